@@ -86,7 +86,10 @@ simulate('what is not supported throws, and fails no other call', async (t, { qu
     ),
     t.throwsAsync(queue.trimEvents(1), { message: /does not support trimEvents/ }),
     queue.add('job', {}),
-    t.throwsAsync(queue.add('job', 'x'.repeat(2 ** 20)), { code: 'too-large' }),
+    t.throwsAsync(queue.add('job', 'x'.repeat(2 ** 20)), {
+      code: 'too-large',
+      message: /^bull\/queues\/mail\/adapter\/data\/\d+: .*valueBytes.*store a reference$/,
+    }),
     queue.add('job', {}),
   ]);
   t.is(await queue.count(), 2);

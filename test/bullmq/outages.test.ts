@@ -1,4 +1,5 @@
-import { ConnectionClosedError } from 'bullmq';
+import { ConnectionClosedError, Worker } from 'bullmq';
+import { bullmqBackend } from '../../client/adapters/bullmq.js';
 import { Store } from '../../client/adapters/bullmq/store/store.js';
 import { createInstance, simulate, TOKEN } from './instance.js';
 
@@ -63,3 +64,18 @@ simulate(
     t.is(await job.getState(), 'active');
   },
 );
+
+simulate('what has no job to end closes soon during an outage', async (t, { kv, listen }, cluster) => {
+  const startWorker = () =>
+    new Worker('mail', () => Promise.resolve(), { connection: {} }, bullmqBackend(kv));
+  const earlier = [startWorker(), listen('$')];
+  await cluster.sleep(500);
+  cluster.crash('n1');
+  for (const open of [...earlier.map((one) => () => one), startWorker]) {
+    const one = open();
+    await cluster.sleep(100);
+    const startMs = cluster.nowMs;
+    await one.close();
+    t.true(cluster.nowMs - startMs <= 3000, `it took ${cluster.nowMs - startMs} ms`);
+  }
+});

@@ -171,7 +171,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
   }
 
   async moveToActive(token: string): Promise<Fetched> {
-    await this.#ready;
+    await this.#consumer.waiter.unlessInterrupted(this.#ready);
     return this.#consumer.fetch(token);
   }
 

@@ -1,5 +1,5 @@
 import { keys } from './layout.js';
-import type { Store } from './store/store.js';
+import { CLOSE_GRACE_MS, type Store } from './store/store.js';
 
 /** For so long, a process that has died is still listed. */
 const TTL_MS = 60_000;
@@ -26,6 +26,10 @@ export class Presence {
 
   async close(): Promise<void> {
     this.#cancelRenewal?.();
-    await this.#store.kv.delete(this.#key).catch(() => undefined);
+    const deleted = this.#store.kv.delete(this.#key).catch(() => undefined);
+    await new Promise<void>((resolve) => {
+      const cancel = this.#store.clock.after(CLOSE_GRACE_MS, resolve);
+      void deleted.then(cancel).then(resolve);
+    });
   }
 }

@@ -16,6 +16,16 @@ export interface Found {
 export const ABSENT: Found = { revision: null };
 const NEW_RECORD = '{"state":"waiting"}\n';
 
+/** A node names the operation that it refuses by its position, which the caller does not know. */
+function nameKey(error: Error, ops: readonly Part[]): Error {
+  const [position, at] = /^then\.(\d+)/.exec(error.message) ?? [];
+  const key = ops[Number(at)]?.['key'];
+  if (position === undefined || typeof key !== 'string') return error;
+  const remedy = hasCode(error, 'too-large') ? '; raise that setting, or store a reference' : '';
+  const message = key + error.message.slice(position.length) + remedy;
+  return Object.assign(error, { message, stack: error.stack?.replace(error.message, () => message) });
+}
+
 /** The drafts of several scripts as one transaction, which checks every key that they have read. */
 export class Batch {
   readonly checks = new Map<string, Found>();
@@ -104,7 +114,7 @@ export class Batch {
       this.#revision = revision;
     } catch (error) {
       if (hasCode(error, 'check-failed') || hasCode(error, 'job-lost')) return false;
-      throw error;
+      throw nameKey(error as Error, ops);
     }
     await Promise.allSettled(this.#settlements.map(([queue, job]) => this.#engine.settle(queue, job)));
     return true;

@@ -13,6 +13,9 @@ import { QueueEngine } from './engine.js';
 import { IdAllocator } from './id-allocator.js';
 import { type EnqueueListener, type Hints, type Script, ScriptRunner } from './script-runner.js';
 
+/** For so long, closing waits for a call that it can do without. An outage would last longer. */
+export const CLOSE_GRACE_MS = 1000;
+
 /** What all queues and workers of one factory share. Its reads follow its earlier scripts. */
 export class Store {
   readonly kv: KVClient;

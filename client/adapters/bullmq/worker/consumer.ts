@@ -113,7 +113,8 @@ export class Consumer {
     await this.ahead.release();
     const first = this.#hasBacklog ? await this.#start(await this.#claim(), token) : undefined;
     if (first !== undefined) return first;
-    const [{ rateLimitMs, hasJobs }] = await this.#lookTogether(token);
+    const [seen] = (await this.waiter.unlessInterrupted(this.#lookTogether(token))) ?? [];
+    const { rateLimitMs = 0, hasJobs = false } = seen ?? {};
     if (rateLimitMs > 0) return [null, '', rateLimitMs, 0];
     const second = hasJobs ? await this.#start(await this.#claim(), token) : undefined;
     const { nextDueAt } = this.waiter;

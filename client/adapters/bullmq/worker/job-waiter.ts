@@ -2,7 +2,7 @@ import { JOB_LABEL_LENGTH_MAX } from '../../../../api/queues.js';
 import type { PolledQueue, QueueUpdate } from '../../../../api/types/queues.js';
 import type { Poller, Subscriber } from '../../../operations/queues/poller.js';
 import { decodeNumber, keys } from '../layout.js';
-import type { Store } from '../store/store.js';
+import { CLOSE_GRACE_MS, type Store } from '../store/store.js';
 
 /** Wakes an idle worker when the engine has a job for it, or when a delayed one is due. */
 export class JobWaiter implements Subscriber {
@@ -17,6 +17,7 @@ export class JobWaiter implements Subscriber {
   readonly #name: string;
   readonly #closed = new AbortController();
   readonly #wakers = new Set<() => void>();
+  readonly #interruptListeners = new Set<() => void>();
   #poller: Poller | undefined;
   #isWatching = false;
   /** When the current waits end by themselves. */
@@ -109,6 +110,23 @@ export class JobWaiter implements Subscriber {
   interrupt(): void {
     this.isInterrupted = true;
     this.#wake();
+    for (const listener of this.#interruptListeners) listener();
+  }
+
+  /** Resolves with undefined if the work goes on for long after an interruption. */
+  unlessInterrupted<T>(work: Promise<T>): Promise<T | undefined> {
+    return new Promise((resolve, reject) => {
+      let cancel: (() => void) | undefined;
+      const onInterrupt = () => {
+        cancel ??= this.#store.clock.after(CLOSE_GRACE_MS, () => resolve(undefined));
+      };
+      if (this.isInterrupted) onInterrupt();
+      this.#interruptListeners.add(onInterrupt);
+      void work.then(resolve, reject).then(() => {
+        this.#interruptListeners.delete(onInterrupt);
+        cancel?.();
+      });
+    });
   }
 
   close(): void {
