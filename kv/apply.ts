@@ -73,7 +73,7 @@ export interface StateFacts {
   readonly previousSince: number;
   /** Without them, a count reads every row. */
   readonly stretches?: readonly Stretch[];
-  /** The `metadata` of the previous batch, unless the state was replaced or an entry continued. */
+  /** The `metadata` of the previous batch, unless the state was replaced. */
   readonly metadata?: Metadata | undefined;
 }
 
@@ -91,13 +91,12 @@ export interface AppliedChanges {
    * Set if the entry is not finished: once the changes are written, `applyContinuation` goes on.
    */
   readonly remainder: Remainder | undefined;
+  readonly metadata: Metadata;
 }
 
 export interface AppliedBatch<Result = unknown> extends AppliedChanges {
   /** The results of each entry's commands. Entries without any are left to the next batch. */
   readonly results: readonly (readonly (Result | CommandRefusal)[])[];
-  /** Undefined if continuations follow, which change it further. */
-  readonly metadata: Metadata | undefined;
 }
 
 /**
@@ -236,8 +235,11 @@ export function* applyBatch<C extends NamedCommand, Result extends object>(
   if (revision > 0) set.putUnchained(REVISION_ROW, encodePosition(revision, commandIndex));
   if (set.logTimeMs > beforeMs) set.putUnchained(CLOCK_ROW, encodeTime(set.logTimeMs));
   const remainder = storeRemainder(set, set.tasks);
-  const metadata = { records: METADATA_ROWS.map((row) => set.get(row)), quotas: set.quotas };
-  return { set, results, remainder, metadata: remainder === undefined ? metadata : undefined };
+  return { set, results, remainder, metadata: takeMetadata(set) };
+}
+
+function takeMetadata(set: WorkingSet): Metadata {
+  return { records: METADATA_ROWS.map((row) => set.get(row)), quotas: set.quotas };
 }
 
 /**
@@ -263,7 +265,7 @@ export function* applyContinuation<C extends NamedCommand>(
   set.endContinuation();
   set.putUnchained(CHAIN_ROW, encodeChain(chain));
   if (left.length === 0) set.delete(REMAINDER_ROW);
-  return { set, remainder: storeRemainder(set, left) };
+  return { set, remainder: storeRemainder(set, left), metadata: takeMetadata(set) };
 }
 
 function storeRemainder(set: WorkingSet, tasks: Remainder['tasks']): Remainder | undefined {

@@ -43,8 +43,10 @@ export class PrefixMap<T extends { readonly prefix: string }> {
     return found;
   }
 
-  /** All items, in the order of their prefixes. */
-  list(): T[] {
-    return [...this.#items].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, item]) => item);
+  /** The items in the order of their prefixes. `isWanted` gets the bytes of a prefix. */
+  list(isWanted: (bytes: string) => boolean = () => true): T[] {
+    const found: [string, T][] = [];
+    for (const entry of this.#items) if (isWanted(entry[0])) found.push(entry);
+    return found.sort(([one], [other]) => (one < other ? -1 : 1)).map(([, item]) => item);
   }
 }

@@ -131,3 +131,8 @@ export function encodeTime(timeMs: number): Buffer {
 export function decodeTime(record: Buffer | undefined): number {
   return record?.readDoubleBE(0) ?? 0;
 }
+
+/** The smallest bounds that contain both. */
+export function cover(one: RowBounds, other: RowBounds): RowBounds {
+  return { gte: one.gte < other.gte ? one.gte : other.gte, lt: one.lt > other.lt ? one.lt : other.lt };
+}

@@ -30,6 +30,7 @@ import { LiveReader } from './reads/live-reader.js';
 import { openMetadata } from './reads/metadata.js';
 import { readTxn, readTxnAt } from './reads/read-txn.js';
 import { Reader } from './reads/reader.js';
+import { PrefixMap } from '../kv/prefix-map.js';
 import { readCount, readQuotas } from './reads/recount.js';
 import { StateReads } from './reads/state-reads.js';
 import type { StoreMetadata, Store, StoreStats } from './store.js';
@@ -104,6 +105,9 @@ export class NodeStore implements Store, StoreInternals {
 
   readonly quotas: Store['quotas'] = {
     all: () => readQuotas(new StateReads(this.#state, this)),
+    byPrefix: async () =>
+      (this.hasFeature('quotaRows') ? this.#applier.quotas : undefined) ??
+      new PrefixMap(await this.quotas.all()),
     takeAfterReports: () => {
       const quotas = [...this.#applier.quotasAfterReports.values()];
       if (quotas.length > 0) this.#applier.quotasAfterReports.clear();

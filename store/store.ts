@@ -15,6 +15,7 @@ import type { ChainHash } from '../kv/hash-chain.js';
 import type { HistoryExtent } from '../kv/layout/floor.js';
 import type { KeyRange } from '../kv/key-order.js';
 import type { ClusterTime } from '../kv/layout/deadlines.js';
+import type { PrefixMap } from '../kv/prefix-map.js';
 import type { Quota } from '../kv/layout/quota-rows.js';
 import type { SessionTag } from '../kv/layout/session-rows.js';
 import type { StateFeature } from '../kv/state-format.js';
@@ -161,6 +162,8 @@ export interface Leases {
 
 export interface Quotas {
   all(): Promise<readonly Quota[]>;
+  /** Finds the quotas of keys, from memory if it can. It may be one batch ahead of the state. */
+  byPrefix(): Promise<Pick<PrefixMap<Quota>, 'covering'>>;
   /** The quotas to which reports of children have added since the last call, with their usage. */
   takeAfterReports(): readonly Quota[];
   /**

@@ -21,6 +21,7 @@ import {
   SHARED_ROW_QUOTAS_MAX,
 } from '../older-formats/quotas.js';
 import type { Reading } from '../reading.js';
+import { KEY_ROWS, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -72,10 +73,21 @@ export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes:
     for (const quota of set.quotas.covering(key)) putQuota(set, withUsage(quota, { keys, bytes }));
 }
 
-/** Takes many keys off the quotas at once. `measure` tells how much of them a prefix has. */
-export function* releaseQuotaUsage(set: WorkingSet, measure: (prefix: string) => Reading<Usage>): Reading {
+/**
+ * Takes many keys off the quotas at once. They lie within the bounds, and `measure` tells how much
+ * of them a prefix has.
+ */
+export function* releaseQuotaUsage(
+  set: WorkingSet,
+  { gte, lt }: RowBounds,
+  measure: (prefix: string) => Reading<Usage>,
+): Reading {
+  const overlaps = (bytes: string): boolean => {
+    const first = KEY_ROWS.gte + bytes;
+    return first < lt && (first >= gte || gte.startsWith(first));
+  };
   const quotas: Quota[] = [];
-  for (const quota of hasRows(set) ? set.quotas.list() : readSharedRow(set)) {
+  for (const quota of hasRows(set) ? set.quotas.list(overlaps) : readSharedRow(set)) {
     const { keys, bytes } = yield* measure(quota.prefix);
     if (keys !== 0 || !hasRows(set)) quotas.push(withUsage(quota, { keys: -keys, bytes: -bytes }));
   }

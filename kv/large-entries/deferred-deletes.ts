@@ -31,7 +31,7 @@ import {
 } from '../layout/pending-deletes.js';
 import { addUsage, entryBytes, type Usage } from '../layout/stretches.js';
 import type { Reading } from '../reading.js';
-import { KEY_ROWS, intersect, type Row, type RowBounds } from '../rows.js';
+import { KEY_ROWS, cover, intersect, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -182,7 +182,7 @@ function* addPending(
   bounds: readonly RowBounds[],
   measure: (part: RowBounds) => Reading<Usage>,
 ): Reading {
-  yield* releaseQuotaUsage(set, function* (prefix) {
+  yield* releaseQuotaUsage(set, bounds.reduce(cover), function* (prefix) {
     const usage = { keys: 0, bytes: 0 };
     for (const part of bounds.map((range) => intersect(range, prefixRows(prefix))))
       if (part.gte < part.lt) addUsage(usage, yield* measure(part));

@@ -131,6 +131,11 @@ export class Applier {
     return this.#summary;
   }
 
+  /** The quotas that have rows of their own. Undefined until it has applied its first batch. */
+  get quotas(): Metadata['quotas'] | undefined {
+    return this.#metadata?.quotas;
+  }
+
   /** Pages of ranges read since the start. It grows all the while a large entry is applied. */
   get scanCount(): number {
     return this.#scanCount;
@@ -332,8 +337,9 @@ export class Applier {
     before: StateSummary,
     done: (after: StateSummary) => void,
   ): void {
-    const write = ({ set, remainder }: AppliedChanges): void =>
+    const write = ({ set, remainder, metadata }: AppliedChanges): void =>
       this.#state.write({ ...this.#countBatch(set, applied), isContinued: true }, () => {
+        this.#metadata = metadata;
         const keyCount = decodeCount(set.get(KEY_COUNT_ROW)) - countKeysLeft(before.pendingDeletes);
         if (remainder === undefined) done({ ...before, keyCount });
         else next(remainder);
@@ -344,7 +350,7 @@ export class Applier {
           this.#read(
             this.#state.gate.bypass,
             applied.index,
-            applyContinuation(MACHINE, remainder, before),
+            applyContinuation(MACHINE, remainder, { ...before, metadata: this.#metadata }),
             write,
           );
       });

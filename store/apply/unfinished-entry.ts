@@ -4,7 +4,7 @@
 
 import { keyOfRow, type KeyRange } from '../../kv/key-order.js';
 import { keyRowOfAttached } from '../../kv/keys/leases.js';
-import { KEY_ROWS, isBlobRow, isKeyRow, type Row, type RowBounds } from '../../kv/rows.js';
+import { KEY_ROWS, cover, isBlobRow, isKeyRow, type Row, type RowBounds } from '../../kv/rows.js';
 import { PENDING_DELETES_ROW } from '../../kv/layout/pending-deletes.js';
 import type { Task } from '../../kv/layout/remainder.js';
 import type { WorkingSet } from '../../kv/working-set.js';
@@ -39,8 +39,4 @@ export function describeUnfinished(set: WorkingSet): UnfinishedEntry {
 function deletedRowsOf({ kind, gte, lt }: Task): RowBounds[] {
   if (kind === 'stage-keys' || kind === 'unstage-keys') return [];
   return [kind === 'delete-keys' ? { gte, lt } : { gte: keyRowOfAttached(gte), lt: keyRowOfAttached(lt) }];
-}
-
-function cover(one: RowBounds, other: RowBounds): RowBounds {
-  return { gte: one.gte < other.gte ? one.gte : other.gte, lt: one.lt > other.lt ? one.lt : other.lt };
 }

@@ -94,3 +94,22 @@ test('a tenant at its limit does not hold up the writes under another quota', as
   t.true(quiet! < overwrite!, `${quiet} and ${overwrite}`);
   t.is((await ended(cluster, write('full/b'))).as, FULL);
 });
+
+test('the change of a quota holds at once, and delays no write under another one', async (t) => {
+  const cluster = await startCluster({ size: 3 });
+  const { service } = await cluster.leader();
+  const write = (key: string) => service.update({ op: 'set', key, value: Buffer.alloc(1) });
+  const change = (prefix: string, keysMax: number) =>
+    cluster.clock.until(service.changeQuota({ op: 'quota', prefix, keysMax, bytesMax: 0 }), 'a quota');
+  await change('quiet/', 100);
+  await cluster.clock.until(write('new/a'), 'a write');
+  await change('new/', 2);
+  const writes = Promise.all(['new/b', 'quiet/a'].map(write));
+  const [counted, quiet] = (await cluster.clock.until(writes, 'the writes')).map((result) =>
+    'revision' in result ? result.revision : NaN,
+  );
+  t.true(quiet! < counted!, `${quiet} and ${counted}`);
+  t.is((await ended(cluster, write('new/c'))).as, FULL);
+  await change('new/', 0);
+  t.like(await cluster.clock.until(write('new/c'), 'a write'), { status: 'set' });
+});

@@ -8,14 +8,19 @@ import {
   type Quota,
 } from '../../../kv/layout/quota-rows.js';
 import { MACHINE } from '../../../machine/machine.js';
-import { applyBatch, applyContinuation, type AppliedBatch, type StateFacts } from '../../../kv/apply.js';
+import {
+  applyBatch,
+  applyContinuation,
+  type AppliedBatch,
+  type AppliedChanges,
+  type StateFacts,
+} from '../../../kv/apply.js';
 import type { CommandEntry, CommandResult } from '../../../machine/command.js';
 import type { Reading } from '../../../kv/reading.js';
 import { PREVIOUS_SINCE_ROW, decodeCount, type Row } from '../../../kv/rows.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
 import { REMAINDER_ROW, decodeRemainder } from '../../../kv/layout/remainder.js';
 import type { KeyChange } from '../../../kv/layout/version-rows.js';
-import type { WorkingSet } from '../../../kv/working-set.js';
 
 /** Serves the reads of the state machine from a map, and truncates what it may. */
 export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>): T {
@@ -66,23 +71,31 @@ export function applyToRows(
 ): AppliedBatch<CommandResult> & { readonly changes: readonly KeyChange[] } {
   const applied = readFrom(rows, applyBatch(MACHINE, entries, { ...factsOf(rows), metadata }));
   writeTo(rows, applied);
-  const sets = [applied.set, ...finishEntry(rows, continuationRows)];
-  const changes = sets.flatMap((set) => set.entryChanges.flatMap((entry) => entry.changes));
-  if (applied.results.length === entries.length) return { ...applied, changes };
+  const continuations = finishEntry(rows, continuationRows);
+  const changes = [applied, ...continuations].flatMap(({ set }) =>
+    set.entryChanges.flatMap((entry) => entry.changes),
+  );
+  if (applied.results.length === entries.length)
+    return { ...applied, changes, metadata: continuations.at(-1)?.metadata ?? applied.metadata };
   const rest = applyToRows(rows, entries.slice(applied.results.length), continuationRows);
   return { ...rest, results: [...applied.results, ...rest.results], changes: [...changes, ...rest.changes] };
 }
 
-/** Takes the continuations that are left from the rows alone, as after a crash. */
-export function finishEntry(rows: Map<Row, Buffer>, continuationRows?: number): WorkingSet[] {
-  const sets: WorkingSet[] = [];
+/** Takes the continuations that are left. It starts from the rows alone, as after a crash. */
+export function finishEntry(rows: Map<Row, Buffer>, continuationRows?: number): AppliedChanges[] {
+  const continuations: AppliedChanges[] = [];
   for (let record; (record = rows.get(REMAINDER_ROW)) !== undefined;) {
     const continuation = readFrom(
       rows,
-      applyContinuation(MACHINE, decodeRemainder(record), factsOf(rows), continuationRows),
+      applyContinuation(
+        MACHINE,
+        decodeRemainder(record),
+        { ...factsOf(rows), metadata: continuations.at(-1)?.metadata },
+        continuationRows,
+      ),
     );
     writeTo(rows, continuation);
-    sets.push(continuation.set);
+    continuations.push(continuation);
   }
-  return sets;
+  return continuations;
 }

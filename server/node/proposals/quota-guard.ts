@@ -17,11 +17,12 @@
  *     set c     3               3           a recount finds that c exists, so it passes
  *
  * A recount reads only the quotas of its commands, and holds up only the writes under those. So a
- * tenant at its limit does not delay the others. A new leader has no ledger, and a changed quota
- * makes it invalid. Both need a recount of all quotas. Every command that sets a key while the disk
- * is short of space waits for a recount too.
+ * tenant at its limit does not delay the others, and neither does a change of its quota. A new
+ * leader has no ledger, and needs a recount of all quotas. Every command that sets a key while the
+ * disk is short of space waits for a recount too.
  */
 
+import { QUOTAS_MAX } from '../../../api/limits.js';
 import { decodeCommand, encodeCommand } from '../../../machine/codec/commands.js';
 import type { Command } from '../../../machine/command.js';
 import { keysOf } from '../../../machine/commands.js';
@@ -65,7 +66,6 @@ export interface WaitingCommand {
 interface Basis {
   readonly term: number;
   readonly dataBytesMax: number;
-  readonly quotaChanges: number;
   /** An upgrade may change which keys a prefix covers. */
   readonly stateFormat: number;
 }
@@ -74,7 +74,6 @@ export class QuotaGuard {
   readonly #options: QuotaGuardOptions;
   #ledger = new QuotaLedger([]);
   #basis: Basis | undefined;
-  #quotaChanges = 0;
   /** In the order of arrival. Recounts follow each other until it is empty. */
   readonly #waiting = new Set<WaitingCommand>();
   #waitingBytes = 0;
@@ -93,7 +92,7 @@ export class QuotaGuard {
     // A range may hold any key, so it neither overtakes a waiting command nor is overtaken.
     if (this.#waiting.size > 0 && namesRange(command)) return false;
     if (this.#ranges.size > 0 && keysOf(command).length > 0) return false;
-    if (command.op === 'quota') this.#quotaChanges += 1;
+    if (command.op === 'quota') this.#noteChange(command.prefix);
     if (!fitsDisk(disk, command)) return !this.#leads();
     if (!this.#isLedgerValid())
       return (
@@ -122,6 +121,12 @@ export class QuotaGuard {
     if (!this.#isRecounting) void this.#recountAll();
   }
 
+  /** The account of a deleted quota stays until a write meets it, or all are counted again. */
+  #noteChange(prefix: string): void {
+    if (this.#ledger.size < 2 * QUOTAS_MAX) this.#ledger.invalidate(prefix);
+    else this.#basis = undefined;
+  }
+
   #contest({ command }: WaitingCommand): void {
     for (const prefix of this.#ledger.listPrefixes(command)) this.#contested.add(prefix);
   }
@@ -135,7 +140,6 @@ export class QuotaGuard {
     return (
       basis?.term === this.#options.node.state.term &&
       basis.stateFormat === this.#options.node.stateFormat &&
-      basis.quotaChanges === this.#quotaChanges &&
       basis.dataBytesMax === this.#options.dataBytesMax()
     );
   }
@@ -155,7 +159,6 @@ export class QuotaGuard {
       term,
       stateFormat: node.stateFormat,
       dataBytesMax: dataBytesMax(),
-      quotaChanges: this.#quotaChanges,
     };
     const batch = this.#nextBatch();
     const prefixes = this.#isLedgerValid()
@@ -179,6 +182,8 @@ export class QuotaGuard {
     }
     this.#basis = basis;
     if (prefixes === undefined) this.#ledger = new QuotaLedger([]);
+    // The count lacks those that were deleted.
+    else this.#ledger.forget(prefixes);
     this.#decide(batch, count, basis.dataBytesMax);
     // The id of a new job may put it under a quota that was not read. The next recount reads all.
     if (batch.every((waiting) => this.#waiting.has(waiting))) this.#basis = undefined;
@@ -269,7 +274,7 @@ export class QuotaGuard {
   }
 
   #submit(waiting: WaitingCommand): void {
-    if (waiting.command.op === 'quota') this.#quotaChanges += 1;
+    if (waiting.command.op === 'quota') this.#noteChange(waiting.command.prefix);
     this.#options.node.submit(this.#remove(waiting).bytes, waiting.settle, waiting.command);
   }
 

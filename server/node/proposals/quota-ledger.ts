@@ -34,9 +34,22 @@ export class QuotaLedger {
     this.reset(quotas);
   }
 
+  get size(): number {
+    return this.#accounts.size;
+  }
+
   /** Starts the accounts of these quotas again, from their real usage. */
   reset(quotas: readonly Quota[]): void {
     for (const quota of quotas) this.#accounts.set({ ...quota });
+  }
+
+  /** For a quota that may have changed: nothing more fits until it is counted again. */
+  invalidate(prefix: string): void {
+    this.#accounts.set({ prefix, keysMax: 1, bytesMax: 1, keys: Infinity, bytes: Infinity });
+  }
+
+  forget(prefixes: readonly string[]): void {
+    for (const prefix of prefixes) this.#accounts.delete(prefix);
   }
 
   /** Takes in growth that no command was charged for. */

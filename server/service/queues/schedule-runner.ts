@@ -4,7 +4,6 @@
  * group rests, and only one of its schedules is tried each second.
  */
 
-import { PrefixMap } from '../../../kv/prefix-map.js';
 import { splitKey } from '../../../queues/layout.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../node/scheduler.js';
 import { ServiceError } from '../../../api/service-error.js';
@@ -98,7 +97,7 @@ export class ScheduleRunner {
 
   async #findDue(firstAt: number, nowMs: number): Promise<Map<string, DueGroup>> {
     const { store } = this.#parts.node;
-    const quotas = new PrefixMap(await store.quotas.all());
+    const quotas = await store.quotas.byPrefix();
     const groups = new Map<string, DueGroup>();
     await store.queues.forEachSchedule(firstAt, nowMs, (key) => {
       const prefix = quotas.covering(key)[0]?.prefix ?? splitKey(key)?.queue ?? '';

@@ -6,8 +6,8 @@ export const QUOTA_MUTANTS: readonly Mutant[] = [
   {
     name: 'ledger-outlives-its-quota',
     breaks: 'a change of a quota makes the leader count again',
-    original: 'basis.quotaChanges === this.#quotaChanges &&',
-    replacement: '',
+    original: 'this.#accounts.set({ prefix, keysMax: 1, bytesMax: 1, keys: Infinity, bytes: Infinity });',
+    replacement: ';',
     workload: 'quotas',
   },
   {
