@@ -151,8 +151,8 @@ export const FIRST_FORMAT = {
   quotaRows: 10,
   /** The failures of children take only the room that the quotas of their parent have left. */
   reportRoom: 10,
-  /** A claim and the search for a step read a bounded part of the journals. */
-  boundedJournals: 10,
+  /** The work for a job has a bound, whatever its keys hold. Later entries delete its journal. */
+  boundedWork: 10,
   /** An entry that is skipped closes the sessions of its writes. */
   closeSessions: 10,
   /** Jobs may have a `rank`, and all low priorities are counted together. */

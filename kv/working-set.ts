@@ -73,7 +73,7 @@ interface DecodedRow<T> {
 
 /** A working set, for code that must not change it. */
 export type ReadonlyWorkingSet = Readonly<
-  Pick<WorkingSet, 'get' | 'getCounter' | 'format' | 'order' | 'pendingDeletes' | 'revision'>
+  Pick<WorkingSet, 'get' | 'getCounter' | 'format' | 'order' | 'pendingDeletes' | 'putCount' | 'revision'>
 > &
   ClusterTime;
 

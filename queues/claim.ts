@@ -46,7 +46,7 @@ export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<Cla
   for (const job of yield* findClaimable(queue, command)) {
     const runsAlone = isolates && job.suspect === true;
     if (runsAlone && (jobs.length > 0 || command.busy === true)) break;
-    const valueBytes = yield* measureValue(queue, job);
+    const valueBytes = yield* measureWhole(queue, job);
     bytes += valueBytes ?? 0;
     if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
     // An import may have yet to bring the rest of it.
@@ -91,7 +91,7 @@ function* findClaimable(queue: Queue, { limit, busy, passSuspects }: ClaimComman
     if (jobs.length === count || ready.length < count + ahead || ahead === JOBS_MAX) break;
   }
   const keys = jobs.flatMap(({ id, value }) => (value === undefined ? queue.keyIn('jobs', id) : []));
-  const keysMax = supports(queue.set.format, 'boundedJournals') ? CLAIM_STEP_KEYS_MAX : Infinity;
+  const keysMax = supports(queue.set.format, 'boundedWork') ? CLAIM_STEP_KEYS_MAX : Infinity;
   let taken = 0;
   let named = 0;
   for (const job of jobs) {
@@ -144,8 +144,12 @@ function* readJobs(queue: Queue, ids: readonly string[]): Reading<StoredJob[]> {
 }
 
 /** Undefined if the value is missing, or a step, which would then run a second time. */
-function* measureValue(queue: Queue, job: StoredJob): Reading<number | undefined> {
+function* measureWhole(queue: Queue, job: StoredJob): Reading<number | undefined> {
   for (const key of stepKeys(queue.key, job)) if (!(yield* queue.has(key))) return undefined;
+  return yield* measureValue(queue, job);
+}
+
+function* measureValue(queue: Queue, job: StoredJob): Reading<number | undefined> {
   return job.value?.length ?? (yield* queue.find(queue.keyIn('jobs', job.id))).header?.valueBytes;
 }
 
@@ -198,10 +202,12 @@ export function* restoreClaim(
   const ids = kept.jobs.map(({ value }) => value.toString());
   yield* queue.fetch(ids.map((id) => queue.keyIn('records', id)));
   const jobs: ClaimedJob[] = [];
+  // The claim has checked the journals, which may have grown to any length since.
+  const measure = supports(set.format, 'boundedWork') ? measureValue : measureWhole;
   let bytes = 0;
   for (const id of ids) {
     const job = yield* queue.findClaimed({ id, claim: kept.revision });
-    const valueBytes = job && (yield* measureValue(queue, job));
+    const valueBytes = job && (yield* measure(queue, job));
     if (job === undefined || valueBytes === undefined) continue;
     // Somebody may have replaced the values by longer ones.
     bytes += valueBytes;

@@ -14,6 +14,7 @@ import { chooseId, keyIn } from './layout.js';
 import { batchOf } from './queue-batch.js';
 import type { Queue } from './queue.js';
 import { JOB_INLINE_BYTES_MAX, encodeStoredJob, hasEnded, shapeJob, type StoredJob } from './records.js';
+import { hashToFraction } from './steps/step-records.js';
 
 type NewJob = JobInput & Pick<StoredJob, 'parent'>;
 
@@ -112,6 +113,9 @@ function* addJob(
   return isReplacing ? { id, duplicate: false, replaced: true } : { id, duplicate: false };
 }
 
+/** An entry that has chosen or passed over so many ids leaps over the next. Part of the format. */
+const ADJACENT_IDS_MAX = 4096;
+
 /** Passes over ids that are in use: imported jobs have the revisions of another cluster. */
 function* takeId(queue: Queue): Reading<string> {
   const { format, revision } = queue.set;
@@ -120,6 +124,9 @@ function* takeId(queue: Queue): Reading<string> {
     const id = chooseId(revision, counter.idCount);
     counter.idCount += 1;
     if (!(yield* queue.has(queue.keyIn('records', id))) && !(yield* hasOlderJob(queue, id))) return id;
+    // A client may have taken any number of them, but can't foresee the stamp of the entry.
+    if (counter.idCount >= ADJACENT_IDS_MAX && supports(format, 'boundedWork'))
+      counter.idCount += Math.floor(hashToFraction(`${id} ${queue.set.logTimeMs}`) * 2 ** 32);
   }
 }
 

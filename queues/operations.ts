@@ -37,7 +37,7 @@ import type { JobOps } from './queue-batch.js';
 import { Queue, measureJson, readQueue } from './queue.js';
 import { INLINE_STEPS_BYTES_MAX, decodeStoredJob } from './records.js';
 import { planCancel, planGrowth } from './settle.js';
-import { INDEX_GROWTH_BYTES, fetchNames } from './steps/journal.js';
+import { INDEX_GROWTH_BYTES, countTailPuts, fetchNames, hasPutsLeft } from './steps/journal.js';
 import { bucketKey, chooseBucket } from './steps/step-records.js';
 import { checkStep, measureStep, sendMessage, storeStep, usesJournal } from './steps/steps.js';
 import { TIMER_BYTES } from './steps/timers.js';
@@ -115,9 +115,25 @@ type RecordOp = StepOp | SendOp | CallOp;
 
 const isRecordOp = (op: NamedOp): op is RecordOp => op.op === 'step' || op.op === 'send' || op.op === 'call';
 
+/** Fewer operations can't use up the puts of an entry, since a tail has 80 records at most. */
+const UNCOUNTED_OPS_MAX = 256;
+
+/** Whether the entry has enough puts, even if each job of these operations writes its next page. */
+function* havePutsEnough(view: PlanningView, ops: readonly RecordOp[]): Reading<boolean> {
+  if (ops.length <= UNCOUNTED_OPS_MAX || !supports(view.set.format, 'boundedWork')) return true;
+  let puts = 0;
+  for (const { key, id } of new Map(ops.map((op) => [keyIn(op.key, 'records', op.id), op])).values()) {
+    const job = yield* readQueue(view, key).findJob(id);
+    if (job !== undefined) puts += countTailPuts(job);
+  }
+  return hasPutsLeft(view.set, puts);
+}
+
 function* checkRecord(view: PlanningView, op: RecordOp, ops: readonly NamedOp[]) {
   const [at, queue] = [ops.indexOf(op), readQueue(view, op.key)];
-  const own = ops.filter(isRecordOp).filter(({ key, id }) => key === op.key && id === op.id);
+  const all = ops.filter(isRecordOp);
+  if (all[0] === op && !(yield* havePutsEnough(view, all))) return { status: 'too-large' as const };
+  const own = all.filter(({ key, id }) => key === op.key && id === op.id);
   const job = own[0] === op && own.length > 1 ? yield* queue.findJob(op.id) : undefined;
   if (job !== undefined)
     yield* fetchNames(

@@ -6,6 +6,7 @@ import type { WorkingSet } from '../kv/working-set.js';
 import type { EnqueueOp, CompleteOp } from './command.js';
 import type { QueueSummary } from './indexes/summary.js';
 import type { Link, StoredJob } from './records.js';
+import type { FoundSteps } from './steps/step-records.js';
 
 /** A change of a key that the indexes of its queue have yet to follow. */
 export interface QueueChange {
@@ -52,9 +53,9 @@ export class QueueBatch {
   readonly jobs = new Map<Buffer, StoredJob | undefined>();
   /** The ids of claimed jobs, by their records in the result. `condenseClaim` needs them. */
   readonly claimedIds = new Map<Buffer, string>();
-  /**
-   * The folders that `steps/stored-steps.ts` has listed. The store does not change during a batch.
-   */
+  /** The searches in the keys of steps, so that operations which repeat one don't pay again. */
+  readonly foundSteps: FoundSteps = new Map();
+  /** What `older-formats/step-folder.ts` has listed. The store does not change during a batch. */
   readonly stepFolders = new Map<Row, ReadonlyMap<string, readonly Row[]>>();
 
   /** The executors of operations on jobs, by the transaction that they belong to. */

@@ -7,6 +7,8 @@ import { leaseOf } from '../kv/layout/records.js';
 import type { Reading } from '../kv/reading.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { keyIn, type Folder } from './layout.js';
+import { batchOf } from './queue-batch.js';
+import type { FoundSteps } from './steps/step-records.js';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -25,6 +27,10 @@ export class QueueKeys {
 
   get format(): number {
     return this.set.format;
+  }
+
+  get foundSteps(): FoundSteps {
+    return batchOf(this.set).foundSteps;
   }
 
   /** The time of day of the entry, which is the same on every node. */

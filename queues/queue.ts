@@ -45,7 +45,7 @@ import {
   type StoredJob,
 } from './records.js';
 import { hashToFraction } from './steps/step-records.js';
-import { findStepKeys } from './steps/stored-steps.js';
+import { findFirstStepKeys, scheduleSweep } from './steps/stored-steps.js';
 
 /** After so many doublings, every backoff is at its maximum. */
 const DOUBLINGS_MAX = 53;
@@ -65,7 +65,7 @@ export const measureJson = (value: unknown): number =>
 /** What the planning of a transaction may know of a queue. */
 export type JobReader = Pick<
   Queue,
-  'key' | 'format' | 'keyIn' | 'read' | 'fetch' | 'findJob' | 'findClaimed'
+  'key' | 'format' | 'foundSteps' | 'keyIn' | 'read' | 'fetch' | 'findJob' | 'findClaimed'
 >;
 
 export class Queue extends QueueKeys {
@@ -285,6 +285,7 @@ export class Queue extends QueueKeys {
   *removeParts(job: StoredJob): Reading {
     const keys = yield* findPartKeys(this, job);
     if (keys.length > 1) yield* this.fetch(keys);
+    yield* scheduleSweep(this, job);
     for (const key of keys) yield* this.remove(key);
     if (job.dedupeKey !== undefined && (yield* this.findLatestId(job.dedupeKey)) === job.id)
       yield* this.remove(this.keyIn('dedupe', job.dedupeKey));
@@ -349,9 +350,9 @@ export function shortenJob({
   };
 }
 
-/** The keys that a job has besides its record. */
+/** The keys that are deleted together with the record of a job. */
 export function* findPartKeys(queue: QueueKeys, job: StoredJob): Reading<string[]> {
-  const keys = yield* findStepKeys(queue, job);
+  const keys = yield* findFirstStepKeys(queue, job);
   if (job.hasValueKey === true) keys.push(queue.keyIn('jobs', job.id));
   if (job.hasResultKey === true) keys.push(queue.keyIn('results', job.id));
   if (job.hasFailures === true) keys.push(queue.keyIn('failures', job.id));

@@ -28,6 +28,7 @@ import {
   hasEnded,
   type StoredJob,
 } from './records.js';
+import { hasPutsLeft } from './steps/journal.js';
 import { isVoid } from './steps/step-records.js';
 import { findStep, resetSteps } from './steps/steps.js';
 import { updateTimers } from './steps/timers.js';
@@ -52,8 +53,14 @@ export function* applySettle(
   if (jobs.length > 1) yield* fetchParts(queue, jobs);
   const results: SettledJob[] = [];
   for (const job of jobs) {
-    const state = yield* 'claim' in job ? settleClaimed(queue, job) : settleById(queue, job);
-    results.push({ id: job.id, state });
+    // Such an action is left undone, so the job returns at the end of its claim, or stays dead.
+    if ('resetSteps' in job && job.resetSteps.length > 0 && !hasPutsLeft(set))
+      results.push({ id: job.id, state: 'claim' in job ? 'lost' : 'missing' });
+    else
+      results.push({
+        id: job.id,
+        state: yield* 'claim' in job ? settleClaimed(queue, job) : settleById(queue, job),
+      });
   }
   return { status: 'settled', revision: set.revision, jobs: results };
 }

@@ -8,6 +8,7 @@
  */
 
 import type { ChildEnd, JobRef } from '../../api/types/queues.js';
+import { integerToLatin1 } from '../../kv/codec/integers.js';
 import { rowsUnder, toLatin1, type Row, type RowBounds } from '../../kv/rows.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { encodeJson } from '../checks.js';
@@ -15,7 +16,25 @@ import { LINK_TASK_ROWS } from '../indexes/indexes.js';
 import { batchOf } from '../queue-batch.js';
 import { hasEnded, type Link, type Parent, type StoredJob } from '../records.js';
 
+/** The job is gone, so its journal is deleted, from this page on (`steps/stored-steps.ts`). */
+export interface SweepTask extends JobRef {
+  readonly task: 'sweep';
+  readonly page: number;
+  readonly pages: number;
+  /** When the job was deleted: the entry, and its puts until then. */
+  readonly revision: number;
+  readonly putCount: number;
+}
+
 export type LinkTask =
+  | SweepTask
+  /** The entry that has ended the child had no puts left for its report. The value is in Base64. */
+  | ({
+      readonly task: 'tell';
+      readonly end: ChildEnd;
+      readonly value?: string | undefined;
+      readonly isFull: boolean;
+    } & Link)
   /** The parent is gone, so its children are cancelled. */
   | { readonly task: 'cancel'; readonly parent: Parent }
   /** The record of the child was deleted or replaced. */
@@ -33,8 +52,14 @@ export const linkRows = (parent: Parent): RowBounds => rowsUnder(LINK_ROWS.gte +
 export const linkRow = (link: Link): Row => LINK_ROWS.gte + encodeLink(link);
 
 export function putTask(set: WorkingSet, task: LinkTask): void {
-  const name = task.task === 'report' ? encodeLink(task) : encodeParent(task.parent);
-  set.putUnchained(LINK_TASK_ROWS.gte + name + task.task, encodeJson(task));
+  set.putUnchained(LINK_TASK_ROWS.gte + nameTask(task) + task.task, encodeJson(task));
+}
+
+/** Sweeps sort after the tasks that jobs wait for, and in the order in which they were caused. */
+function nameTask(task: LinkTask): string {
+  if (task.task !== 'sweep') return 'child' in task ? encodeLink(task) : encodeParent(task.parent);
+  const { revision, putCount, key, id } = task;
+  return `~${integerToLatin1(revision)}${integerToLatin1(putCount)}${toLatin1(JSON.stringify([key, id]))}`;
 }
 
 /** Undefined if the job has called no child, or has ended. */

@@ -9,10 +9,10 @@ import type { WorkingSet } from '../../kv/working-set.js';
 import { batchOf, type ChildReport } from '../queue-batch.js';
 import { FIELD_BYTES_MIN, Queue, cutText } from '../queue.js';
 import { INLINE_STEPS_BYTES_MAX, type Parent, type StoredJob } from '../records.js';
-import { INDEX_GROWTH_BYTES, fetchNames } from '../steps/journal.js';
+import { INDEX_GROWTH_BYTES, fetchNames, hasPutsLeft } from '../steps/journal.js';
 import { isVoid, type StepRecord } from '../steps/step-records.js';
 import { findStep, measureStep, writeStep } from '../steps/steps.js';
-import { encodeParent, isSameJob, toParent } from './links.js';
+import { encodeParent, isSameJob, putTask, toParent } from './links.js';
 
 /** The parent, unless it has ended, or another job has its id. */
 export function* findParent(queue: Queue, { id, since }: Parent): Reading<StoredJob | undefined> {
@@ -31,7 +31,11 @@ export function* reportChildEnds(set: WorkingSet): Reading {
     const name = encodeParent(report.parent);
     if (byParent.get(name)?.push(report) === undefined) byParent.set(name, [report]);
   }
-  for (const reports of byParent.values()) yield* tellParent(set, reports[0].parent, reports);
+  for (const reports of byParent.values())
+    if (hasPutsLeft(set)) yield* tellParent(set, reports[0].parent, reports);
+    else
+      for (const { value, ...report } of reports)
+        putTask(set, { ...report, task: 'tell', value: value && Buffer.from(value).toString('base64') });
 }
 
 /** Returns the job as it must be saved then, or undefined if the report does not count. */

@@ -1,6 +1,7 @@
 /**
  * `follow-links`: works off the tasks of `links.ts`. The leader proposes it for as long as there
- * are any, so a tree of jobs of any size and depth is cancelled in entries of a bounded size.
+ * are any. So a tree of jobs of any size and depth is cancelled in entries of a bounded size, and a
+ * journal of any length is deleted in such entries.
  */
 
 import { scanCurrent } from '../../kv/keys/reads.js';
@@ -10,16 +11,19 @@ import { LINK_TASK_ROWS } from '../indexes/indexes.js';
 import { batchOf } from '../queue-batch.js';
 import { Queue } from '../queue.js';
 import type { Link, Parent } from '../records.js';
-import { PAGE_BYTES_MAX, decodeSteps, pageKey } from '../steps/step-records.js';
+import { PAGE_BYTES_MAX, decodeSteps, limitPageRecords, pageKey } from '../steps/step-records.js';
 import { findStep } from '../steps/steps.js';
+import { sweepSlice } from '../steps/stored-steps.js';
 import { findChild } from './calls.js';
-import { linkRows, putTask, type LinkTask } from './links.js';
+import { linkRows, putTask, type LinkTask, type SweepTask } from './links.js';
 import { findParent } from './reports.js';
 
 /** An entry ends with the job or page that reaches this number. Part of the format. */
 export const LINK_WORK_MAX = 250;
 /** A page counts once for each so many bytes. */
 const WORK_BYTES = 4096;
+/** For a slice of a journal, so that an entry deletes about 500 keys, as a purge does. */
+const SLICE_WORK = 12;
 
 /** Returns the work that it has done. */
 export function* followLinks(set: WorkingSet): Reading<number> {
@@ -28,10 +32,23 @@ export function* followLinks(set: WorkingSet): Reading<number> {
     const task = JSON.parse(record.toString()) as LinkTask;
     set.putUnchained(row, undefined);
     if (task.task === 'report') yield* reportIfGone(set, task);
+    else if (task.task === 'tell') {
+      const value = task.value === undefined ? undefined : Buffer.from(task.value, 'base64');
+      batchOf(set).childEnds.push({ ...task, value });
+    } else if (task.task === 'sweep') work += yield* sweepJournal(set, task, LINK_WORK_MAX - work);
     else if (task.task === 'cancel') work += yield* cancelChildren(set, task.parent, LINK_WORK_MAX - work);
     else work += yield* auditCalls(set, task, LINK_WORK_MAX - work);
     if ((work += 1) >= LINK_WORK_MAX) break;
   }
+  return work;
+}
+
+function* sweepJournal(set: WorkingSet, task: SweepTask, workMax: number): Reading<number> {
+  const queue = new Queue(set, task.key);
+  let left: SweepTask | undefined = task;
+  let work = 0;
+  for (; left !== undefined && work < workMax; work += SLICE_WORK) left = yield* sweepSlice(queue, left);
+  if (left !== undefined) putTask(set, left);
   return work;
 }
 
@@ -69,7 +86,7 @@ function* auditCalls(set: WorkingSet, task: LinkTask & { task: 'audit' }, workMa
     const bytes =
       page === pages ? job.inlineSteps : yield* queue.read(pageKey(queue.key, job.id, page), PAGE_BYTES_MAX);
     work += 1 + Math.floor((bytes?.length ?? 0) / WORK_BYTES);
-    for (const { name, child, finishedAt } of decodeSteps(bytes)) {
+    for (const { name, child, finishedAt } of decodeSteps(bytes, limitPageRecords(set.format))) {
       if (child === undefined || finishedAt !== undefined) continue;
       // A failure that a retry has voided is followed by a new call, once the handler gets there.
       const { end, value } = (yield* findStep(queue, job, name, true)) ?? {};

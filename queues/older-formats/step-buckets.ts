@@ -4,6 +4,7 @@
  */
 
 import type { Reading } from '../../kv/reading.js';
+import { supports } from '../../kv/state-format.js';
 import type { QueueKeys } from '../queue-keys.js';
 import { INLINE_STEPS_BYTES_MAX, type StoredJob } from '../records.js';
 import type { KeyReader } from '../steps/journal.js';
@@ -14,15 +15,25 @@ import {
   encodeSteps,
   hasBucket,
   isNamed,
+  searchOnce,
   type StepRecord,
 } from '../steps/step-records.js';
 
 /** Each step may rewrite all others, so `rewrittenBytes` bounds the steps of one transaction. */
 export const BUCKET_LIMITS = { steps: 1000, bytes: 1024 * 1024, rewrittenBytes: 16 * 1024 * 1024 };
 
-function* readBucket(queue: KeyReader, job: StoredJob, bucket: number): Reading<StepRecord[]> {
+function* readBucket(queue: KeyReader, job: StoredJob, bucket: number): Reading<readonly StepRecord[]> {
   if (!hasBucket(job, bucket)) return [];
-  return decodeSteps(yield* queue.read(bucketKey(queue.key, job.id, bucket), BUCKET_LIMITS.bytes));
+  const bytes = yield* queue.read(bucketKey(queue.key, job.id, bucket), BUCKET_LIMITS.bytes);
+  const recordsMax = supports(queue.format, 'boundedWork') ? BUCKET_LIMITS.steps : Infinity;
+  return bytes ? searchOnce(queue.foundSteps, bytes, undefined, () => decodeSteps(bytes, recordsMax)) : [];
+}
+
+/** The size of the bucket for that name. A client may have written more than the record counts. */
+export function* measureBucket(queue: KeyReader, job: StoredJob, name: string): Reading<number> {
+  const bucket = chooseBucket(name);
+  if (!hasBucket(job, bucket) || !supports(queue.format, 'boundedWork')) return 0;
+  return (yield* queue.read(bucketKey(queue.key, job.id, bucket), BUCKET_LIMITS.bytes))?.length ?? 0;
 }
 
 export function* findInBuckets(
@@ -50,7 +61,8 @@ export function* writeToBuckets(
   const [inline, inBucket] = [decodeSteps(job.inlineSteps), yield* readBucket(queue, job, bucket)];
   const before = inline.find(isSame) ?? inBucket.find(isSame);
   const added = encodeSteps([{ ...step, number: before?.number ?? steps }]);
-  const encodeOthers = (all: StepRecord[]): Buffer => encodeSteps(all.filter((one) => one !== before));
+  const encodeOthers = (all: readonly StepRecord[]): Buffer =>
+    encodeSteps(all.filter((one) => one !== before));
   const kept = (before === undefined ? job.inlineSteps : undefined) ?? encodeOthers(inline);
   const counted = {
     ...job,

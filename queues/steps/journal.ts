@@ -8,6 +8,7 @@ import { asBuffer } from '../../kv/codec/cursor.js';
 import { hashString } from '../../kv/hash-chain.js';
 import type { Reading } from '../../kv/reading.js';
 import { supports } from '../../kv/state-format.js';
+import type { ReadonlyWorkingSet } from '../../kv/working-set.js';
 import type { QueueKeys } from '../queue-keys.js';
 import { INLINE_STEPS_BYTES_MAX, JOURNAL_MAX, type JournalCounts, type StoredJob } from '../records.js';
 import {
@@ -18,7 +19,9 @@ import {
   encodeSteps,
   indexKey,
   isNamed,
+  limitPageRecords,
   pageKey,
+  searchOnce,
   type StepRecord,
 } from './step-records.js';
 
@@ -36,8 +39,26 @@ export const INDEX_GROWTH_BYTES = 1024;
  * search ends after these, even if somebody has written another index. Part of the format.
  */
 const SEARCHED_PAGES_MAX = 4;
+/** A key of the index has the names of four pages on average. Part of the format. */
+const INDEX_ENTRIES_MAX = 2048;
 
-export type KeyReader = Pick<QueueKeys, 'key' | 'read' | 'format'>;
+/**
+ * An entry numbers its puts with 16 bits, and one page may change 80 keys of the index. So an entry
+ * writes pages only up to this number. The rest is for its other puts. Part of the format.
+ */
+const PAGE_PUTS_MAX = 40_000;
+
+/** Whether the entry may still add to journals, with so many further puts. */
+export function hasPutsLeft(set: ReadonlyWorkingSet, puts = 0): boolean {
+  return set.putCount + puts <= PAGE_PUTS_MAX || !supports(set.format, 'boundedWork');
+}
+
+/** The keys of the index that change for the present tail, once that becomes a page. */
+export function countTailPuts({ journal = EMPTY_JOURNAL, inlineSteps }: StoredJob): number {
+  return Math.min(countIndexKeys(journal.pages), decodeSteps(inlineSteps).length);
+}
+
+export type KeyReader = Pick<QueueKeys, 'key' | 'read' | 'format' | 'foundSteps'>;
 
 function encodeEntry(name: string, isMessage: boolean, page = 0): Buffer {
   const hash = { a: 0, b: 0 };
@@ -67,8 +88,31 @@ function splitEntries(bytes: Buffer): Buffer[] {
   return Array.from({ length }, (_, at) => bytes.subarray(at * ENTRY_BYTES, (at + 1) * ENTRY_BYTES));
 }
 
-function findIn(bytes: Uint8Array | undefined, name: string, isMessage: boolean): StepRecord | undefined {
-  return bytes && decodeNamedSteps(asBuffer(bytes), name).findLast(isNamed(name, isMessage));
+/** Drops the entries that no search reaches, so that the next page does not copy them again. */
+function trimIndex(bytes: Buffer): Buffer {
+  if (bytes.length <= INDEX_ENTRIES_MAX * ENTRY_BYTES) return bytes;
+  const counts = new Map<number, number>();
+  const reached = splitEntries(bytes)
+    .reverse()
+    .filter((entry) => {
+      const hash = entry.readUIntBE(0, HASH_BYTES);
+      const count = (counts.get(hash) ?? 0) + 1;
+      counts.set(hash, count);
+      return count <= SEARCHED_PAGES_MAX;
+    });
+  return Buffer.concat(reached.slice(0, INDEX_ENTRIES_MAX).reverse());
+}
+
+function findIn(
+  { foundSteps, format }: KeyReader,
+  bytes: Uint8Array | undefined,
+  name: string,
+  isMessage: boolean,
+): StepRecord | undefined {
+  if (bytes === undefined) return undefined;
+  return searchOnce(foundSteps, bytes, name, () =>
+    decodeNamedSteps(asBuffer(bytes), name, limitPageRecords(format)),
+  ).findLast(isNamed(name, isMessage));
 }
 
 function locateEntry(queue: KeyReader, { id, journal = EMPTY_JOURNAL }: StoredJob, entry: Buffer): string {
@@ -78,13 +122,14 @@ function locateEntry(queue: KeyReader, { id, journal = EMPTY_JOURNAL }: StoredJo
 /** The keys of the pages that may have the name of this entry, the latest first. */
 function* findPages(queue: KeyReader, job: StoredJob, wanted: Buffer): Reading<string[]> {
   const bytes = (yield* queue.read(locateEntry(queue, job, wanted), INDEX_BYTES_MAX)) ?? Buffer.alloc(0);
-  const hash = wanted.subarray(0, HASH_BYTES);
-  const pagesMax = supports(queue.format, 'boundedJournals') ? SEARCHED_PAGES_MAX : Infinity;
+  const entries = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const [high, low] = [wanted.readInt32BE(), wanted.readUInt16BE(4)];
+  const pagesMax = supports(queue.format, 'boundedWork') ? SEARCHED_PAGES_MAX : Infinity;
   const pages: number[] = [];
-  let at = bytes.lastIndexOf(hash);
-  for (; at >= 0 && pages.length < pagesMax; at = at === 0 ? -1 : bytes.lastIndexOf(hash, at - 1))
-    if (at % ENTRY_BYTES === 0 && at + ENTRY_BYTES <= bytes.length)
-      pages.push(bytes.readUInt16BE(at + HASH_BYTES));
+  let at = bytes.length - (bytes.length % ENTRY_BYTES) - ENTRY_BYTES;
+  for (; at >= 0 && pages.length < pagesMax; at -= ENTRY_BYTES)
+    if (entries.getInt32(at) === high && entries.getUint16(at + 4) === low)
+      pages.push(entries.getUint16(at + HASH_BYTES));
   return [...new Set(pages)].map((page) => pageKey(queue.key, job.id, page));
 }
 
@@ -106,10 +151,10 @@ export function* findInJournal(
   isMessage: boolean,
 ): Reading<StepRecord | undefined> {
   const { pages } = job.journal ?? EMPTY_JOURNAL;
-  let found = findIn(job.inlineSteps, name, isMessage);
+  let found = findIn(queue, job.inlineSteps, name, isMessage);
   if (found !== undefined || pages === 0) return found;
   for (const key of yield* findPages(queue, job, encodeEntry(name, isMessage)))
-    found ??= findIn(yield* queue.read(key, PAGE_BYTES_MAX), name, isMessage);
+    found ??= findIn(queue, yield* queue.read(key, PAGE_BYTES_MAX), name, isMessage);
   return found;
 }
 
@@ -156,5 +201,10 @@ function* writePage(queue: QueueKeys, id: string, page: number, bytes: Buffer): 
     byIndex.set(index, index === split ? [] : stored);
   }
   for (const entry of [...moved, ...added]) byIndex.get(chooseIndex(entry, count))?.push(entry);
-  for (const [index, own] of byIndex) yield* queue.put(indexKey(queue.key, id, index), Buffer.concat(own));
+  const trims = supports(queue.format, 'boundedWork');
+  for (const [index, own] of byIndex)
+    yield* queue.put(
+      indexKey(queue.key, id, index),
+      trims ? trimIndex(Buffer.concat(own)) : Buffer.concat(own),
+    );
 }

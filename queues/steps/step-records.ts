@@ -3,6 +3,7 @@
 import { CHILD_ENDS, JOB_RESULT_BYTES_MAX, STEP_KINDS, STEP_MARKS } from '../../api/queues.js';
 import type { ChildEnd, JobRef, StepKind, StepMark } from '../../api/types/queues.js';
 import { hashString } from '../../kv/hash-chain.js';
+import { supports } from '../../kv/state-format.js';
 import {
   COUNT,
   JOB_REF,
@@ -50,6 +51,29 @@ const LINE_BYTES_MAX = 1024;
 /** The line of a call has the key of a queue, and that of a message may name all timers. */
 const CALL_LINE_BYTES_MAX = 8192;
 export const PAGE_BYTES_MAX = INLINE_STEPS_BYTES_MAX + CALL_LINE_BYTES_MAX + JOB_RESULT_BYTES_MAX;
+
+/** A page is a tail and one more record, and a record has over 50 bytes. */
+const PAGE_RECORDS_MAX = 80;
+
+/** The records of a page that count, since a client may have written more. */
+export function limitPageRecords(format: number): number {
+  return supports(format, 'boundedWork') ? PAGE_RECORDS_MAX : Infinity;
+}
+
+/** By the value of a key, and then by the name that was searched; undefined for all names. */
+export type FoundSteps = Map<Uint8Array, Map<string | undefined, readonly StepRecord[]>>;
+
+export function searchOnce(
+  found: FoundSteps,
+  bytes: Uint8Array,
+  name: string | undefined,
+  search: () => readonly StepRecord[],
+): readonly StepRecord[] {
+  const byName = found.get(bytes) ?? new Map<string | undefined, readonly StepRecord[]>();
+  const steps = byName.get(name) ?? search();
+  found.set(bytes, byName.set(name, steps));
+  return steps;
+}
 
 const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: number }>({
   name: LABEL,
@@ -109,12 +133,16 @@ export function hasBucket({ stepBuckets = 0 }: JobRecord, bucket: number): boole
  * had its id. A record that was written by hand may name thousands, so they are made one by one.
  */
 export function* stepKeys(queue: string, job: JobRecord): Generator<string, void> {
-  if (job.journal !== undefined) {
-    const { pages } = job.journal;
-    for (let page = 0; page < pages; page += 1) yield pageKey(queue, job.id, page);
-    for (let index = 0; index < countIndexKeys(pages); index += 1) yield indexKey(queue, job.id, index);
-  } else if (job.stepBuckets !== undefined)
+  if (job.journal !== undefined) yield* journalKeys(queue, job.id, 0, job.journal.pages);
+  else if (job.stepBuckets !== undefined)
     for (const bucket of BUCKETS) if (hasBucket(job, bucket)) yield bucketKey(queue, job.id, bucket);
+}
+
+/** The keys that a journal gains as it grows from one number of pages to another. */
+export function* journalKeys(queue: string, id: string, from: number, to: number): Generator<string, void> {
+  for (let page = from; page < to; page += 1) yield pageKey(queue, id, page);
+  for (let index = countIndexKeys(from); index < countIndexKeys(to); index += 1)
+    yield indexKey(queue, id, index);
 }
 
 /** The number of the keys that the record names for the journal of its job. */
@@ -134,9 +162,9 @@ export function encodeSteps(steps: readonly StepRecord[]): Buffer {
 }
 
 /** The records in one key, up to the first bytes that are none. */
-export function decodeSteps(bytes: Uint8Array = new Uint8Array()): StepRecord[] {
+export function decodeSteps(bytes: Uint8Array = new Uint8Array(), recordsMax = Infinity): StepRecord[] {
   const steps: StepRecord[] = [];
-  for (let at = 0; ;) {
+  for (let at = 0; steps.length < recordsMax;) {
     const valueAt = bytes.indexOf(LINE_FEED, at) + 1;
     const line = decodeRecord(STEP, bytes.subarray(at, valueAt), CALL_LINE_BYTES_MAX);
     if (line === undefined || ((line.child ?? line.after) === undefined && valueAt - at > LINE_BYTES_MAX))
@@ -146,6 +174,7 @@ export function decodeSteps(bytes: Uint8Array = new Uint8Array()): StepRecord[] 
     if (at > bytes.length) return steps;
     steps.push(valueBytes === undefined ? step : { ...step, value: bytes.subarray(valueAt, at) });
   }
+  return steps;
 }
 
 /** How `encodeSteps` ends the line of a record that has a value. */
@@ -153,10 +182,10 @@ const VALUE_BYTES = /,"valueBytes":(\d+)\}\n$/;
 const VALUE_BYTES_LENGTH_MAX = 32;
 
 /** The records with this name. It steps over the others without decoding them. */
-export function decodeNamedSteps(bytes: Buffer, name: string): StepRecord[] {
+export function decodeNamedSteps(bytes: Buffer, name: string, recordsMax = Infinity): StepRecord[] {
   const start = Buffer.from(`{"name":${JSON.stringify(name)},`);
   const steps: StepRecord[] = [];
-  for (let [at, match] = [0, bytes.indexOf(start)]; match >= 0;) {
+  for (let [at, match, count] = [0, bytes.indexOf(start), 0]; match >= 0 && count < recordsMax; count += 1) {
     const valueAt = bytes.indexOf(LINE_FEED, at) + 1;
     if (valueAt === 0) break;
     const lineEnd = bytes.toString('latin1', Math.max(at, valueAt - VALUE_BYTES_LENGTH_MAX), valueAt);

@@ -12,7 +12,12 @@ import {
 import type { Reading } from '../../kv/reading.js';
 import { supports } from '../../kv/state-format.js';
 import type { CallOp, JobOpResult, SendOp, StepOp } from '../command.js';
-import { BUCKET_LIMITS, findInBuckets, writeToBuckets } from '../older-formats/step-buckets.js';
+import {
+  BUCKET_LIMITS,
+  findInBuckets,
+  measureBucket,
+  writeToBuckets,
+} from '../older-formats/step-buckets.js';
 import type { JobReader, Queue } from '../queue.js';
 import { hasEnded, type Calls, type JobRecord, type StoredJob } from '../records.js';
 import { appendToJournal, findInJournal, type KeyReader } from './journal.js';
@@ -74,7 +79,8 @@ export function* checkStep(
   );
   if (usesJournal(format, job))
     return count > JOB_STEPS_MAX || bytes > JOB_STEPS_BYTES_MAX ? 'job-full' : undefined;
-  const isCostly = supports(format, 'stepJournal') && own.length * bytes > BUCKET_LIMITS.rewrittenBytes;
+  const rewritten = Math.max(bytes, job && !isDuplicate ? yield* measureBucket(queue, job, op.name) : 0);
+  const isCostly = supports(format, 'stepJournal') && own.length * rewritten > BUCKET_LIMITS.rewrittenBytes;
   return isCostly || count > BUCKET_LIMITS.steps || bytes > BUCKET_LIMITS.bytes ? 'job-full' : undefined;
 }
 

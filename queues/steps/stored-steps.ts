@@ -1,21 +1,25 @@
 /**
- * Finds the keys that a job really has for its steps. Its record tells the number of its pages, but
- * a client may have written any number there. So the work follows the keys that exist.
+ * Finds and deletes the keys that a job really has for its steps. Its record tells the number of
+ * its pages, but a client may have written any number there. So the work follows the keys that
+ * exist.
  */
 
-import { fetchRows, scanRows } from '../../kv/keys/reads.js';
+import { fetchRows } from '../../kv/keys/reads.js';
 import type { Reading } from '../../kv/reading.js';
-import { rowsUnder, type Row } from '../../kv/rows.js';
-import type { WorkingSet } from '../../kv/working-set.js';
-import { batchOf } from '../queue-batch.js';
+import { supports } from '../../kv/state-format.js';
+import { putTask, type SweepTask } from '../children/links.js';
+import { searchJournalKeys } from '../older-formats/step-folder.js';
 import type { QueueKeys } from '../queue-keys.js';
 import type { JobRecord } from '../records.js';
-import { countIndexKeys, indexKey, pageKey, stepKeys } from './step-records.js';
+import { journalKeys, stepKeys } from './step-records.js';
 
 /** So many keys are taken on the word of the record. It covers all buckets of state format 7. */
 const TRUSTED_KEYS_MAX = 16;
 
-/** The keys of `stepKeys` in their order. It may leave out those that are missing. */
+/** A journal is deleted in slices of so many pages, with their part of the index. */
+export const SLICE_PAGES = 16;
+
+/** The keys of `stepKeys` in their order. It may end early if one of them is missing. */
 export function* findStepKeys(queue: QueueKeys, job: JobRecord): Reading<string[]> {
   const { set } = queue;
   const keys: string[] = [];
@@ -25,7 +29,8 @@ export function* findStepKeys(queue: QueueKeys, job: JobRecord): Reading<string[
     if (keys.length === Math.max(TRUSTED_KEYS_MAX, 2 * checked)) {
       const rows = keys.slice(checked).map(set.order.keyRow);
       yield* fetchRows(set, rows);
-      if (rows.some((row) => set.get(row) === undefined)) return yield* searchJournalKeys(queue, job);
+      if (rows.some((row) => set.get(row) === undefined))
+        return supports(set.format, 'boundedWork') ? keys : yield* searchJournalKeys(queue, job);
       checked = keys.length;
     }
     keys.push(key);
@@ -33,37 +38,42 @@ export function* findStepKeys(queue: QueueKeys, job: JobRecord): Reading<string[
   return keys;
 }
 
-/** For a journal with a gap. The keys of one job form no range, so it lists their whole folder. */
-function* searchJournalKeys({ set, key }: QueueKeys, { id, journal }: JobRecord): Reading<string[]> {
-  const firstRow = set.order.keyRow(pageKey(key, id, 0));
-  const folder = firstRow.slice(0, firstRow.lastIndexOf('/') + 1);
-  const suffix = firstRow.slice(folder.length + 'p0'.length);
-  const rows = new Set((yield* listFolder(set, folder)).get(suffix));
-  for (const row of set.changesIn(rowsUnder(folder)).keys()) if (row.endsWith(suffix)) rows.add(row);
-  const select = (toKey: typeof pageKey, count: number): string[] =>
-    [...rows]
-      .flatMap((row) => {
-        const number = Number.parseInt(row.slice(folder.length + 1), 10);
-        return number >= 0 && number < count && row === set.order.keyRow(toKey(key, id, number))
-          ? number
-          : [];
-      })
-      .sort((one, other) => one - other)
-      .map((number) => toKey(key, id, number));
-  const pages = journal?.pages ?? 0;
-  return [...select(pageKey, pages), ...select(indexKey, countIndexKeys(pages))];
+function isSwept({ format }: QueueKeys, { journal }: JobRecord): boolean {
+  return supports(format, 'boundedWork') && (journal?.pages ?? 0) > SLICE_PAGES;
 }
 
-/** The rows that the store has in a folder `steps/`, by their ends: a dash and the id of a job. */
-function* listFolder(set: WorkingSet, folder: Row): Reading<ReadonlyMap<string, readonly Row[]>> {
-  const known = batchOf(set).stepFolders.get(folder);
-  if (known !== undefined) return known;
-  const bySuffix = new Map<string, Row[]>();
-  yield* scanRows(rowsUnder(folder), (row) => {
-    const suffix = row.slice(row.indexOf('-', folder.length));
-    if (bySuffix.get(suffix)?.push(row) === undefined) bySuffix.set(suffix, [row]);
-    return true;
-  });
-  batchOf(set).stepFolders.set(folder, bySuffix);
-  return bySuffix;
+/** The keys of steps that are deleted by the entry that deletes their job. */
+export function* findFirstStepKeys(queue: QueueKeys, job: JobRecord): Reading<string[]> {
+  if (!isSwept(queue, job)) return yield* findStepKeys(queue, job);
+  return [...journalKeys(queue.key, job.id, 0, SLICE_PAGES)];
+}
+
+/** Leaves the other slices to later entries. Call it before the first one is deleted. */
+export function* scheduleSweep(queue: QueueKeys, job: JobRecord): Reading {
+  if (!isSwept(queue, job)) return;
+  const { set, key } = queue;
+  const { id, journal: { pages = 0 } = {} } = job;
+  const { revision, putCount } = set;
+  for (const first of journalKeys(key, id, 0, SLICE_PAGES))
+    if (yield* queue.has(first)) {
+      putTask(set, { task: 'sweep', key, id, page: SLICE_PAGES, pages, revision, putCount });
+      return;
+    }
+}
+
+/** Deletes one slice, and returns what is left. A slice without any key ends the journal. */
+export function* sweepSlice(queue: QueueKeys, task: SweepTask): Reading<SweepTask | undefined> {
+  const page = Math.min(task.page + SLICE_PAGES, task.pages);
+  const keys = [...journalKeys(queue.key, task.id, task.page, page)];
+  yield* queue.fetch(keys);
+  let hasKeys = false;
+  for (const key of keys) {
+    const { header } = yield* queue.find(key);
+    if (header === undefined) continue;
+    hasKeys = true;
+    // A later write belongs to another job with that id.
+    const isOlder = (header.revision - task.revision || header.changeIndex - task.putCount) < 0;
+    if (isOlder) yield* queue.remove(key);
+  }
+  return hasKeys && page < task.pages ? { ...task, page } : undefined;
 }

@@ -119,6 +119,7 @@ async function readOutcomes(
     const source: KeyReader = {
       key,
       format: reader.store.stateFormat,
+      foundSteps: new Map(),
       // oxlint-disable-next-line require-yield
       *read(name) {
         wanted.add(name);

@@ -5,15 +5,24 @@ import { listQuotas } from '../../../apps/testing/invariants/apply-to-rows.js';
 import type { Quota } from '../../../kv/layout/quota-rows.js';
 import { listRequiredSets } from '../../../machine/write-sizes.js';
 import type { Command } from '../../../machine/command.js';
-import { splitKey } from '../../../queues/layout.js';
+import { supports } from '../../../kv/state-format.js';
+import { keysOf, mustApplyAlone } from '../../../machine/commands.js';
+import { partsOf } from '../../../machine/compare-txn.js';
+import { LINK_WORK_MAX } from '../../../queues/children/tasks.js';
+import { folderPrefix, splitKey } from '../../../queues/layout.js';
 import { decodeStoredJob, type StoredJob } from '../../../queues/records.js';
 import type { Replica } from './replica.js';
 
 /** For each job that an entry changes: its state, a short error, and the report to its parent. */
 const JOB_GROWTH_BYTES = 400;
 
+/** What one part of a command may read and write. The generator has no value above 4,200 bytes. */
+const PART_ROWS = 40;
+const PART_BYTES = 40_000;
+
 export interface Before {
   readonly rowCount: number;
+  readonly keys: readonly string[];
   readonly quotas: readonly Quota[];
   readonly jobs: ReadonlyMap<string, StoredJob>;
 }
@@ -21,17 +30,45 @@ export interface Before {
 export function observe(state: Replica): Before {
   const quotas = listQuotas(state.rows);
   const jobs = new Map<string, StoredJob>();
-  for (const { key, value } of quotas.length > 0 ? state.keys() : []) {
-    const job = decodeStoredJob(splitKey(key)?.name ?? '', value);
+  for (const { key, value } of state.keys()) {
+    const job = key.includes('/records/') ? decodeStoredJob(splitKey(key)?.name ?? '', value) : undefined;
     if (job !== undefined) jobs.set(key, job);
   }
-  return { rowCount: state.rows.size, quotas, jobs };
+  return { rowCount: state.rows.size, keys: state.keys().map(({ key }) => key), quotas, jobs };
 }
 
-/** Reads follow the size of the entry and the rows that exist, and never a number in a value. */
-export function checkWork(state: Replica, before: Before, entryBytes: number): void {
-  const max = 200 + entryBytes + 2 * before.rowCount;
-  assert(state.lookups <= max, `an entry reads too much: ${state.lookups} rows, of ${max} at most`);
+/** The operations of a command, or the jobs or keys that it names or may take. */
+function countParts(command: Command, { jobs }: Before): number {
+  if (command.op === 'claim') return Math.min(command.limit, jobs.size);
+  if (command.op === 'drain') return jobs.size;
+  if (command.op === 'follow-links') return jobs.size + LINK_WORK_MAX / 16;
+  if (command.op === 'txn') return command.checks.length + command.ops.length;
+  if (command.op === 'compare-txn') return partsOf(command).length;
+  return 'jobs' in command ? command.jobs.length : keysOf(command).length;
+}
+
+/** What a command may read besides its parts. */
+function countRangeRows(command: Command, { rowCount, keys }: Before): number {
+  if (command.op === 'drain' || command.op === 'follow-links') return 0;
+  if (command.op !== 'claim') return mustApplyAlone(command) ? 3 * rowCount : 0;
+  // A claim checks the journals that it hands out, and each round as many keys as it has found.
+  return 2 * keys.filter((key) => key.startsWith(folderPrefix(command.key, 'steps'))).length;
+}
+
+/**
+ * The work of an entry follows its size, and never a number in a value. Only a command on a range
+ * may read as many rows as exist, as any may before the format that bounds the work for a job.
+ */
+export function checkWork(state: Replica, before: Before, commands: readonly Command[]): void {
+  const sum = (count: typeof countParts): number =>
+    commands.reduce((all, one) => all + count(one, before), 0);
+  const parts = 1 + sum(countParts);
+  const isBounded = supports(state.format, 'boundedWork');
+  const { rows, writtenBytes } = state.work;
+  const rowsMax = PART_ROWS * parts + (isBounded ? sum(countRangeRows) : 200 + 3 * before.rowCount);
+  assert(rows <= rowsMax, `an entry reads too much: ${rows} rows, of ${rowsMax} at most`);
+  if (isBounded && !commands.some(mustApplyAlone))
+    assert(writtenBytes <= PART_BYTES * parts, `an entry writes too much: ${writtenBytes} bytes`);
 }
 
 /** The leader refuses the writes for which a quota has no room. This checks all other entries. */

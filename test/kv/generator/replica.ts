@@ -1,4 +1,4 @@
-import type { Reading } from '../../../kv/reading.js';
+import type { Reading, RowPage } from '../../../kv/reading.js';
 import { MACHINE } from '../../../machine/machine.js';
 import assert from 'node:assert/strict';
 import { factsOf, finishEntry, readFrom } from '../../../apps/testing/invariants/apply-to-rows.js';
@@ -36,8 +36,8 @@ export const FILLER = '#';
 export class Replica {
   readonly rows = new Map<Row, Buffer>();
   index = 0;
-  /** The rows that the latest batch has asked for by their names. */
-  lookups = 0;
+  /** Of the latest batch: the rows that it has asked for or scanned, and the size of its writes. */
+  readonly work = { rows: 0, writtenBytes: 0 };
   #metadata: Metadata | undefined;
   #keys: StoredKey[] | undefined;
 
@@ -50,25 +50,35 @@ export class Replica {
       this.#count(applyBatch(MACHINE, takeBatch(MACHINE, entries), facts)),
     );
     const { puts, deletes } = set.changes();
+    this.work.writtenBytes = puts.reduce((sum, [, { length }]) => sum + length, 0);
     for (const [row, record, isNew] of puts) {
       // The store would drop a later delete of it, unless it has flushed in between.
       if (isNew && rows.has(row)) assert.fail(`a stored row is written as new: ${JSON.stringify(row)}`);
       rows.set(row, record);
     }
     for (const row of deletes) rows.delete(row);
-    finishEntry(rows);
+    this.#metadata = finishEntry(rows).at(-1)?.metadata ?? metadata;
     this.index += results.length;
-    this.#metadata = metadata;
     this.#keys = undefined;
     return results;
   }
 
   *#count<T>(reading: Reading<T>): Reading<T> {
-    this.lookups = 0;
+    const { work } = this;
+    work.rows = 0;
     for (let step = reading.next(); ; step = reading.next()) {
       if (step.done === true) return step.value;
-      if ('rows' in step.value) this.lookups += step.value.rows.length;
-      yield step.value;
+      const request = step.value;
+      if ('rows' in request) {
+        work.rows += request.rows.length;
+        yield request;
+      } else {
+        const take = (page: RowPage): void => {
+          work.rows += page.entries.length;
+          request.take(page);
+        };
+        yield { ...request, take };
+      }
     }
   }
 

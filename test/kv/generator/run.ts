@@ -17,10 +17,12 @@ import { isHistoryRow } from '../../../kv/history.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
 import { isBlobRow, type Row } from '../../../kv/rows.js';
 import { FIRST_FORMAT, STATE_FORMAT } from '../../../kv/state-format.js';
+import { LINK_TASK_ROWS } from '../../../queues/indexes/indexes.js';
 import { checkQuotas, checkWork, observe } from './bounds.js';
 import { drawCommand } from './commands.js';
 import { checkDerivedRows } from './derived-rows.js';
 import { Draw, QUEUES } from './draw.js';
+import { drawLongJournal } from './long-journals.js';
 import { FILLER, Replica } from './replica.js';
 
 const ROUNDS = 150;
@@ -61,11 +63,12 @@ export class Run {
     if (draw.chance(0.5))
       this.#append([{ op: 'quota', prefix: 'a/', keysMax: 0, bytesMax: draw.of(500, 8000) }]);
     const [upgradeAt, largeDeleteAt] = [draw.integer(0, 1.5 * ROUNDS), draw.integer(0, 4 * ROUNDS)];
-    const familyAt = draw.integer(0, 2 * ROUNDS);
+    const [familyAt, journalAt] = [draw.integer(0, 2 * ROUNDS), draw.integer(0, 3 * ROUNDS)];
     for (let round = 0; round < ROUNDS; round += 1) {
       if (round === upgradeAt) this.#append([{ op: 'upgrade', format: newest, wallClockOffsetMs: 0 }]);
       if (round === largeDeleteAt) this.#deleteManyKeys();
       if (round === familyAt) this.#startFamily();
+      if (round === journalAt) for (const command of drawLongJournal(draw)) this.#append([command]);
       this.#append(this.#drawEntry());
       if (round % 5 === 4) inspect?.(this.state);
     }
@@ -79,7 +82,12 @@ export class Run {
       this.#append([{ op: 'purge', revision: next.revision, rowsMax: 5000 }]);
     if (state.format >= FIRST_FORMAT.jobRecords)
       for (const key of QUEUES) this.#append([{ op: 'convert-jobs', key }]);
-    if (state.format >= FIRST_FORMAT.children) this.#append([{ op: 'follow-links' }]);
+    for (
+      let left = 5;
+      left > 0 && [...state.rows.keys()].some((row) => row.startsWith(LINK_TASK_ROWS.gte));
+      left -= 1
+    )
+      this.#append([{ op: 'follow-links' }]);
     const left = [...state.rows.keys()].filter((row) => /^[akjqx]/.test(row));
     assert(left.length === 0, `rows have outlived their keys: ${JSON.stringify(left)}`);
   }
@@ -212,7 +220,7 @@ export class Run {
     this.state.restart();
     const before = observe(this.state);
     const [results = []] = this.state.applyBatch([entry]);
-    checkWork(this.state, before, bytes.length);
+    checkWork(this.state, before, commands);
     if (this.state.format >= FIRST_FORMAT.reportRoom) checkQuotas(this.state, before, commands);
     this.results.push(results.map((result) => decodeResult(encodeResult(result))));
     if (this.state.format === STATE_FORMAT) this.#upgradedAt = Math.min(this.#upgradedAt, entry.index);

@@ -87,7 +87,8 @@ test('children are cancelled in bounded entries, but not those of a new job with
   family.call(600);
   family.settle({ action: 'cancel', id: 'p' });
   family.start().call(1);
-  t.deepEqual(family.followLinks(), [LINK_WORK_MAX + 1, LINK_WORK_MAX + 1, 101]);
+  // The last entry also deletes the second slice of the parent's journal.
+  t.deepEqual(family.followLinks(), [LINK_WORK_MAX + 1, LINK_WORK_MAX + 1, 101 + 13]);
   t.is(family.children.length, 1);
   family.completeChildren(1);
   t.deepEqual(family.reports, ['completed']);

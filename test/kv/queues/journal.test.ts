@@ -58,6 +58,7 @@ test('outcomes are numbered without a gap, and each is found again on whichever 
     if (!pending) finished.add(op.name);
   }
   queue.complete(claim);
+  while (queue.run({ op: 'follow-links' }, 'expired').count > 0);
   t.deepEqual(queue.folders(), ['records']);
 });
 

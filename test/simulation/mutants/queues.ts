@@ -240,7 +240,7 @@ const STEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'steps-outlive-job',
     breaks: 'steps are deleted with their job',
-    original: 'const keys = yield* findStepKeys(queue, job)',
+    original: 'const keys = yield* findFirstStepKeys(queue, job)',
     replacement: 'const keys = []',
   },
 ];
