@@ -70,9 +70,14 @@ export async function runProgram(
   if (code !== 0) throw new Error(`${command[0] ?? ''} ended with ${program.state}:\n${program.lastLines()}`);
 }
 
+/** Their values mean nothing on another machine. */
+const FOLDER_OPTIONS = new Set<string | undefined>(['--dir', '--bullmq']);
+
 /** Describes this invocation of `npm run <script>`. */
 export function originOf(script: string, machine: string): Origin {
-  const args = process.argv.slice(2);
+  const args = process.argv
+    .slice(2)
+    .map((arg, at, all) => (FOLDER_OPTIONS.has(all[at - 1]) ? 'FOLDER' : arg));
   const separator = args.length === 0 || script.includes('--') ? [] : ['--'];
   const command = [`npm run ${script}`, ...separator, ...args].join(' ');
   return { machine, command, date: new Date().toISOString() };

@@ -1,25 +1,32 @@
 /**
  * `npm run bench -- node`: what a Node.js program gets from quorumkv through its SDK, and from etcd
- * through npm's `etcd3`. Three nodes of each take turns. Before that, both are measured idle.
+ * through npm's `etcd3`. Three nodes of each take turns: first with default settings, where both
+ * are also measured idle, and then with TLS and users.
  */
 
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Etcd3, EtcdLockFailedError } from 'etcd3';
-import { KVClient } from 'quorumkv-client';
-import { quorumkv, startProduct, type Cluster } from '../../launcher/cluster.js';
+import { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError, type IOptions } from 'etcd3';
+import { KVClient, KVError, type KVClientOptions } from 'quorumkv-client';
+import { quorumkv, startProduct, type Cluster, type Product } from '../../launcher/cluster.js';
 import { originOf, runBenchmark } from '../command.js';
-import { benchCommand, positive, type ReportOptions } from '../load/options.js';
+import { benchCommand, listOf, oneOf, positive, type ReportOptions } from '../load/options.js';
 import { waitUntilIdle } from '../load/runs.js';
 import { integer, mebibytes, tableHead, tableRow } from '../report/format.js';
-import { publishSection } from '../report/pages.js';
+import { publishSection, SECTIONS } from '../report/pages.js';
 import { medianOf, ratioOf, ratioText } from '../report/spread.js';
 import { etcd } from '../systems/etcd.js';
+import { Authority, secureEtcd, secureQuorumkv } from '../systems/secured.js';
 import { machine } from './machine.js';
 import { clusterUse } from './processes.js';
 
 const NODES = 3;
 const KEYS = 10_000;
+/** All that the user may write. */
+const PREFIX = 'a/';
+const SETUPS = ['plain', 'secured'] as const;
 const VALUE = 'v'.repeat(256);
 
 interface Client {
@@ -37,7 +44,7 @@ interface Work {
   readonly call: (client: Client, caller: number) => Promise<unknown>;
 }
 
-const anyKey = (): string => `k/${Math.floor(Math.random() * KEYS)}`;
+const anyKey = (): string => `${PREFIX}${Math.floor(Math.random() * KEYS)}`;
 const set: Work['call'] = (client) => client.set(anyKey());
 const get: Work['call'] = (client) => client.get(anyKey());
 
@@ -46,12 +53,20 @@ const WORKS: readonly Work[] = [
   { title: 'set, one at a time', callers: 1, call: set },
   { title: 'get, 64 callers', callers: 64, call: get },
   { title: 'get, one at a time', callers: 1, call: get },
-  { title: 'lock and release, 16 locks', callers: 16, call: (client, caller) => client.lock(`l/${caller}`) },
-  { title: 'lock and release, 8 callers on one', callers: 8, call: (client) => client.lock('l/one') },
+  {
+    title: 'lock and release, 16 locks',
+    callers: 16,
+    call: (client, caller) => client.lock(`${PREFIX}l/${caller}`),
+  },
+  {
+    title: 'lock and release, 8 callers on one',
+    callers: 8,
+    call: (client) => client.lock(`${PREFIX}l/one`),
+  },
 ];
 
-function sdkClient(cluster: Cluster): Client {
-  const kv = new KVClient(cluster.nodes.map(({ http }) => http));
+function sdkClient(cluster: Cluster, user?: KVClientOptions): Client {
+  const kv = new KVClient(user ?? { endpoints: cluster.nodes.map(({ http }) => http) });
   return {
     cluster,
     set: (key) => kv.set(key, VALUE),
@@ -62,8 +77,8 @@ function sdkClient(cluster: Cluster): Client {
 }
 
 /** It calls the leader, as the SDK does by itself. */
-async function etcd3Client(cluster: Cluster): Promise<Client> {
-  const client = new Etcd3({ hosts: `http://${(await cluster.leader()).http}` });
+async function etcd3Client(cluster: Cluster, user?: IOptions): Promise<Client> {
+  const client = new Etcd3(user ?? { hosts: `http://${(await cluster.leader()).http}` });
   // Its locks don't wait.
   const lock = (name: string): Promise<unknown> =>
     client
@@ -110,23 +125,33 @@ async function measureIdle({ cluster, set: write }: Client, signal: AbortSignal)
 }
 
 const options = benchCommand('bench -- node', "The SDK on quorumkv, beside npm's etcd3 on etcd.")
+  .option('--setups <names>', 'without TLS and users, or with them', listOf(oneOf(SETUPS)), [...SETUPS])
   .option('--rounds <n>', 'rounds of each work', positive, 5)
   .option('--seconds <n>', 'how long a round takes on each system', positive, 2)
   .option('--warm-up <n>', 'seconds of each work before its first round', positive, 5)
   .option('--no-save', 'does not change the documents')
   .option('--limit <minutes>', 'time limit', positive, 20)
   .parse()
-  .opts<ReportOptions & Readonly<Record<'rounds' | 'seconds' | 'warmUp', number>>>();
+  .opts<ReportOptions & Readonly<Record<'rounds' | 'seconds' | 'warmUp', number>> & { setups: string[] }>();
 
-async function compare(clients: readonly Client[], signal: AbortSignal): Promise<void> {
-  const { version } = createRequire(import.meta.url)('etcd3/package.json') as { version: string };
-  const origin = originOf('bench -- node', machine(`the SDK and etcd3 ${version}`, true));
+const { version } = createRequire(import.meta.url)('etcd3/package.json') as { version: string };
+const origin = originOf('bench -- node', machine(`the SDK and etcd3 ${version}`, true));
+
+function report(section: 'idle' | 'node' | 'secured', lines: readonly string[]): void {
+  console.log(['', `${SECTIONS[section]}:`, '', ...lines].join('\n'));
+  if (options.save) publishSection(section, lines, origin);
+}
+
+async function compareIdle(clients: readonly Client[], signal: AbortSignal): Promise<string[]> {
   const [own = [], peer = []] = await Promise.all(clients.map((client) => measureIdle(client, signal)));
-  const idle = [
+  return [
     ...tableHead(['an idle node', 'CPU time, of one core', 'memory']),
     tableRow(['quorumkv', ...own]),
     tableRow(['etcd', ...peer]),
   ];
+}
+
+async function compareRates(clients: readonly Client[], signal: AbortSignal): Promise<string[]> {
   const lines = tableHead(['work', 'quorumkv/s', 'etcd/s', 'ratio']);
   for (const work of WORKS) {
     const rates = clients.map((): number[] => []);
@@ -138,28 +163,74 @@ async function compare(clients: readonly Client[], signal: AbortSignal): Promise
     const medians = rates.map((one) => integer(medianOf(one)));
     lines.push(tableRow([work.title, ...medians, ratioText(ratioOf(ours, theirs))]));
   }
-  console.log([origin.machine, '', ...idle, '', ...lines].join('\n'));
-  if (!options.save) return;
-  publishSection('idle', idle, origin);
-  publishSection('node', lines, origin);
+  return lines;
 }
 
-await runBenchmark(options.limit, async (signal) => {
+/** Throws unless the cluster holds the client to its prefix. */
+async function checkRights(client: Client): Promise<void> {
+  try {
+    await client.set('outside');
+  } catch (error) {
+    if (error instanceof EtcdPermissionDeniedError) return;
+    if (error instanceof KVError && error.code === 'forbidden') return;
+    throw error;
+  }
+  throw new Error('the user could write outside its prefix, so its rights are not checked');
+}
+
+type System = readonly [Product, (cluster: Cluster) => Client | Promise<Client>];
+
+/** Starts a cluster of each system for `use`, and stops them afterwards. */
+async function withClients(
+  systems: readonly System[],
+  signal: AbortSignal,
+  use: (clients: readonly Client[]) => Promise<void>,
+): Promise<void> {
   const clusters: Cluster[] = [];
   const clients: Client[] = [];
   try {
-    for (const [product, connect] of [
-      [quorumkv(), sdkClient],
-      [etcd, etcd3Client],
-    ] as const) {
+    for (const [product, connect] of systems) {
       const cluster = await startProduct(product, NODES, options.dir, signal);
       clusters.push(cluster);
       clients.push(await connect(cluster));
     }
-    await compare(clients, signal);
-    return 0;
+    await use(clients);
   } finally {
     for (const client of clients) await client.close();
-    for (const cluster of clusters) await cluster.stop();
+    await Promise.all(clusters.map((cluster) => cluster.stop()));
   }
+}
+
+function comparePlain(signal: AbortSignal): Promise<void> {
+  const systems: System[] = [
+    [quorumkv(), sdkClient],
+    [etcd, etcd3Client],
+  ];
+  return withClients(systems, signal, async (clients) => {
+    report('idle', await compareIdle(clients, signal));
+    report('node', await compareRates(clients, signal));
+  });
+}
+
+function compareSecured(signal: AbortSignal): Promise<void> {
+  mkdirSync(options.dir, { recursive: true });
+  const folder = mkdtempSync(path.join(options.dir, 'certificates-'));
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  const authority = new Authority(folder);
+  const [ours, theirs] = [secureQuorumkv(authority), secureEtcd(authority)];
+  const systems: System[] = [
+    [ours.product, async (cluster) => sdkClient(cluster, await ours.createUser(cluster, PREFIX))],
+    [theirs.product, async (cluster) => etcd3Client(cluster, await theirs.createUser(cluster, PREFIX))],
+  ];
+  return withClients(systems, signal, async (clients) => {
+    for (const client of clients) await checkRights(client);
+    report('secured', await compareRates(clients, signal));
+  });
+}
+
+await runBenchmark(options.limit, async (signal) => {
+  console.log(origin.machine);
+  if (options.setups.includes('plain')) await comparePlain(signal);
+  if (options.setups.includes('secured')) await compareSecured(signal);
+  return 0;
 });

@@ -16,7 +16,7 @@ import { integer, tableHead, tableRow } from '../report/format.js';
 import { publishSection } from '../report/pages.js';
 import { medianOf, rangeText, spreadOf } from '../report/spread.js';
 import { TEXT } from './costs/setup.js';
-import { POSTGRESQL_USER, postgresql } from './postgresql.js';
+import { describePostgresql, POSTGRESQL_USER, postgresql } from './postgresql.js';
 import { loadBullMQ, splitAddress, valkey } from './systems.js';
 
 const NODES = 3;
@@ -145,6 +145,8 @@ await runBenchmark(30, async (signal) => {
     ...WORKS.map((work, at) => tableRow([work, ...describe(at)])),
   ];
   console.log(table.join('\n'));
-  if (options.save) publishSection('bullmq', table, originOf('bench -- bullmq', machine(versions, false)));
+  const load =
+    options.postgresql === undefined ? versions : `${versions} and ${describePostgresql(options.postgresql)}`;
+  if (options.save) publishSection('bullmq', table, originOf('bench -- bullmq', machine(load, false)));
   return 0;
 });

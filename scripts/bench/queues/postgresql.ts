@@ -8,6 +8,12 @@ import { splitAddress } from './systems.js';
 
 export const POSTGRESQL_USER = 'postgres';
 
+/** Its name and version, such as `PostgreSQL 15.4`. */
+export function describePostgresql(bin: string): string {
+  const text = execFileSync(path.join(bin, 'postgres'), ['--version'], { encoding: 'utf8' });
+  return `PostgreSQL ${/\d[\d.]*/.exec(text)?.[0] ?? 'of an unknown version'}`;
+}
+
 /** @param bin the folder of its programs */
 export function postgresql(bin: string): Product {
   // It refuses to run as root.

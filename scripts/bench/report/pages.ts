@@ -12,6 +12,7 @@ export const MARKERS = ['<!-- prettier-ignore-start -->\n', '<!-- prettier-ignor
 /** The headings of the sections that have figures. */
 export const SECTIONS = {
   node: 'What a Node.js program gets',
+  secured: 'With TLS and users',
   queues: 'Queues',
   bullmq: 'BullMQ on quorumkv',
   etcd: 'Compared with etcd',

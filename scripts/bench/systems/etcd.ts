@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { z } from 'zod';
-import { ROOT, ask, type NodeAddresses, type Product } from '../../launcher/cluster.js';
+import { ROOT, ask, type Product } from '../../launcher/cluster.js';
 
 const COMMAND = 'etcd';
 const RANGE = '/v3/kv/range';
@@ -37,18 +37,24 @@ export const etcd: Product = {
     };
     return [COMMAND, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)];
   },
-  async notReady(node) {
-    // A linearizable read needs a leader and a majority.
-    const { ok, text } = await ask(node, RANGE, JSON.stringify({ key: base64('ready') }));
-    return ok ? undefined : text;
-  },
-  async leads(node: NodeAddresses) {
-    const { ok, text } = await ask(node, '/v3/maintenance/status', '{}');
-    if (!ok) return false;
-    const { leader, header } = status.parse(JSON.parse(text));
-    return leader === header.member_id;
-  },
+  ...createEtcdChecks(ask),
 };
+
+export function createEtcdChecks(askNode: typeof ask): Pick<Product, 'notReady' | 'leads'> {
+  return {
+    async notReady(node) {
+      // A linearizable read needs a leader and a majority.
+      const { ok, text } = await askNode(node, RANGE, JSON.stringify({ key: base64('ready') }));
+      return ok ? undefined : text;
+    },
+    async leads(node) {
+      const { ok, text } = await askNode(node, '/v3/maintenance/status', '{}');
+      if (!ok) return false;
+      const { leader, header } = status.parse(JSON.parse(text));
+      return leader === header.member_id;
+    },
+  };
+}
 
 /** `GRPC_FAST_PATH=false` gives `etcd.fastPath: false` to the nodes of tests and benchmarks. */
 export const usesGrpcFastPath = z
