@@ -26,7 +26,7 @@ interface Page {
   readonly Pool: new (options: object) => Database & { end(): Promise<void> };
   readonly placeOrder: (db: Database, item: string) => Promise<void>;
   readonly relay: (db: Database, queue: object) => Promise<void>;
-  readonly writeInvoice: (db: Database, job: object) => Promise<void>;
+  readonly writeInvoice: (db: Database, job: object, id?: string) => Promise<void>;
 }
 
 const readCode = (wanted: string): string =>
@@ -93,8 +93,27 @@ test('each order gets one invoice, though relays and handlers fail between the c
 
   const others = ['copies', 'reminders'].map((name) => node.kv.queue(name, { keepResultMs: '1m' }));
   for (const other of others) {
-    other.work((job) => writeInvoice(db, job));
+    other.work((job) => writeInvoice(db, job, job.key));
     await other.result((await other.enqueue('1', { id: 'same' })).id);
   }
   t.is((await db.query('SELECT * FROM invoices WHERE order_id = 1')).rows.length, 3);
+
+  // A relay that comes back after the queue has forgotten the id.
+  const forgetful = node.kv.queue('forgetful', { keepIdMs: 0 });
+  let runs = 0;
+  forgetful.work(async (job) => {
+    await writeInvoice(db, job);
+    runs += 1;
+  });
+  const waitForRuns = (count: number) =>
+    waitFor('the job is completed', async () => runs === count && (await forgetful.stats()).active === 0);
+  await placeOrder(db, 'coffee');
+  await t.throwsAsync(relay(crashingAtDelete, forgetful), { message: 'crash' });
+  await waitForRuns(1);
+  await relay(db, forgetful);
+  await waitForRuns(2);
+  t.is(
+    (await db.query("SELECT * FROM invoices JOIN orders ON id = order_id WHERE item = 'coffee'")).rows.length,
+    1,
+  );
 });
