@@ -102,6 +102,10 @@ export interface Problem {
   readonly failed?: readonly string[];
   /** `revision-compacted`: the first revision that is still in the history. */
   readonly oldestRevision?: string;
+  /** `revision-compacted`: the same for another node, if its history is longer but too short. */
+  readonly oldestRevisionElsewhere?: string;
+  /** `revision-compacted`: another node has the revision, or none has answered. */
+  readonly askAnotherNode?: true;
 }
 
 /** The media type of a `Problem`. */

@@ -21,6 +21,10 @@ export interface ErrorDetails {
   readonly retryAfterSeconds?: number;
   /** `revision-compacted`: the first revision that is still complete in the history. */
   readonly oldestRevision?: number;
+  /** `revision-compacted`: the same for another node, if its history is longer but too short. */
+  readonly oldestRevisionElsewhere?: number;
+  /** `revision-compacted`: another node has the revision, or none has answered. */
+  readonly askAnotherNode?: true;
   /** The parameter, header or field at fault. */
   readonly field?: string;
   /** `revision-mismatch`: the current revision of the key; null: there is no such key. */

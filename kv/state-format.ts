@@ -157,6 +157,8 @@ export const FIRST_FORMAT = {
   closeSessions: 10,
   /** Jobs may have a `rank`, and all low priorities are counted together. */
   lowPriorities: 10,
+  /** Every member tells the others how far back its history reaches. */
+  floorQueries: 10,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

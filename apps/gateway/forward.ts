@@ -9,7 +9,6 @@ import { RetryState } from '../../client/calls/retry-state.js';
 import type { Failure } from '../../client/transport/failure.js';
 import { interpret } from '../../client/transport/response.js';
 import { Sessions } from '../../client/calls/session.js';
-import { HistorySearch } from '../../client/operations/watches/history-search.js';
 import { replacedFailure } from '../../client/transport/known-cluster.js';
 import { calculateResponseMs, type Exchange } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
@@ -54,7 +53,7 @@ export function createForwarder(
 ): Forward {
   const nextNumber = createSequenceNumbers(new Sessions(channel), channel.clock);
   const forwarder = { channel, upstream, onRetry, nextNumber, streamNodes: new Map<string, string>() };
-  return (request) => (request.kind.isStream ? forwardStream : forward)(forwarder, request);
+  return (request) => forward(forwarder, request);
 }
 
 interface Forwarder {
@@ -64,36 +63,6 @@ interface Forwarder {
   readonly nextNumber: ReturnType<typeof createSequenceNumbers>;
   /** The node of each open stream of watches, by the path that changes the stream. */
   readonly streamNodes: Map<string, string>;
-}
-
-/** If a node's history lacks the start of a watch, each of the others is asked once. */
-async function forwardStream(forwarder: Forwarder, request: ForwardRequest): Promise<Reply> {
-  const { channel, upstream } = forwarder;
-  const endMs = channel.clock.nowMs() + request.timeoutMs;
-  let reply = await forward(forwarder, request);
-  const refusal = readFailure('', reply);
-  if (refusal?.code !== 'revision-compacted') return reply;
-  const search = new HistorySearch(channel, refusal, 0);
-  while (search.hasCandidates && channel.clock.nowMs() < endMs && !request.signal.aborted) {
-    const origin = channel.nodes.pick(search.restrict({ route: 'any', readyAt: () => 0 }));
-    const limits = calculateLimits(channel, endMs, request.body, false);
-    const exchange = await upstream.send({ ...request, ...limits, origin, isStream: true });
-    if (exchange.kind === 'streaming') {
-      rememberStream(forwarder.streamNodes, exchange, origin);
-      return exchange;
-    }
-    const failure = readFailure(origin, exchange);
-    if (failure === undefined) break;
-    search.recordFailure(origin, failure);
-    if (search.refusal === failure && exchange.kind === 'response') reply = exchange;
-  }
-  return reply;
-}
-
-function readFailure(origin: string, reply: Reply | Exchange): Failure | undefined {
-  if (reply.kind === 'streaming' || reply.kind === 'problem') return undefined;
-  const result = interpret(origin, [], reply);
-  return 'failure' in result ? result.failure : undefined;
 }
 
 async function forward(

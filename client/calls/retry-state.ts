@@ -25,6 +25,8 @@ export class RetryState {
   #readyTimes: Map<string, number> | undefined;
   /** The node of the last attempt, if another one is to be tried next. */
   #avoided: string | undefined;
+  /** How often each node has answered with `askAnotherNode`. */
+  #misses: Map<string, number> | undefined;
   #attempts = 0;
   /** Consecutive redirects. */
   #redirects = 0;
@@ -50,7 +52,8 @@ export class RetryState {
 
   nodeRequest(): NodeRequest {
     const { route, preferred } = this.#operation;
-    return { route, preferred, avoided: this.#avoided, readyAt: (origin) => this.#readyAt(origin) };
+    const readyAt = (origin: string): number => this.#readyAt(origin);
+    return { route, preferred, avoided: this.#avoided, misses: this.#misses, readyAt };
   }
 
   /**
@@ -90,7 +93,9 @@ export class RetryState {
     if (failure.isBatchRefusal === true) this.batchRefusals += 1;
     if (isThrottle(failure)) this.#throttles += 1;
     const counted = this.#attempts - this.#renewals - this.#throttles - this.batchRefusals;
-    if (failure.retryable !== true || counted >= retry.attemptsMax) return undefined;
+    const isMiss = failure.askAnotherNode === true && origin !== undefined;
+    if ((failure.retryable !== true && !isMiss) || counted >= retry.attemptsMax) return undefined;
+    if (isMiss) (this.#misses ??= new Map()).set(origin, (this.#misses.get(origin) ?? 0) + 1);
     // One redirect to the leader is normal, but two nodes that redirect to each other must not
     // cause a busy loop.
     this.#redirects = failure.redirected === true ? this.#redirects + 1 : 0;
@@ -102,7 +107,8 @@ export class RetryState {
     const isLeaderBusy =
       this.#operation.route === 'leader' &&
       (failure.code === 'overloaded' || failure.code === 'rate-limited');
-    this.#avoided = isLeaderBusy || failure.isBatchRefusal === true ? undefined : origin;
+    // After a miss, the same address beats an unreachable one: it may be a load balancer.
+    this.#avoided = isLeaderBusy || isMiss || failure.isBatchRefusal === true ? undefined : origin;
     if (origin !== undefined) (this.#readyTimes ??= new Map()).set(origin, readyMs);
     // Other refusals concern only the node that responded.
     const nextMs = isLeaderBusy
@@ -134,10 +140,13 @@ export class RetryState {
     const earlier = this.#lastRefusal ?? (failure.code === 'timeout' ? this.#lastConnectionError : undefined);
     const lastRefusal = failure.nodeFailed === true ? earlier : undefined;
     // Which node was tried last is arbitrary. If one reported that there is no leader, prefer that.
-    const leaderless = failure.code === 'unavailable' && lacksLeader(lastRefusal) ? lastRefusal : undefined;
-    const reported = leaderless ?? failure;
-    const other = leaderless === undefined ? lastRefusal : failure;
-    const link = leaderless === undefined ? '; before that: ' : '; then: ';
+    // The same goes for a history that is too short.
+    const isTelling =
+      (failure.code === 'unavailable' && lacksLeader(lastRefusal)) || lastRefusal?.askAnotherNode === true;
+    const telling = isTelling ? lastRefusal : undefined;
+    const reported = telling ?? failure;
+    const other = telling === undefined ? lastRefusal : failure;
+    const link = telling === undefined ? '; before that: ' : '; then: ';
     const message =
       withKey(reported, key) +
       tries +

@@ -8,6 +8,8 @@ export interface Failure extends ErrorDetails {
   readonly retryAfterMs?: number | undefined;
   /** The node did not respond, or is shutting down: try another one next. */
   readonly nodeFailed?: boolean;
+  /** The history of the node is too short, but that of another one may not be. */
+  readonly askAnotherNode?: boolean;
   /** The node redirected the call to the leader (307). */
   readonly redirected?: boolean;
   /** Refused only because of other calls in the same batch, so not counted as an attempt. */

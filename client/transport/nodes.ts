@@ -41,6 +41,8 @@ export interface NodeRequest {
   readonly preferred?: string | undefined;
   /** Comes last: it has just refused the call. */
   readonly avoided?: string | undefined;
+  /** How often each node has lacked the history. Of the reachable ones, the lowest comes first. */
+  readonly misses?: ReadonlyMap<string, number> | undefined;
 }
 
 /** What `ClusterIdentity` keeps about a node. */
@@ -136,7 +138,7 @@ export class NodePool {
   }
 
   /** Picks the node for the next attempt. */
-  pick({ route, preferred, avoided, readyAt }: NodeRequest): string {
+  pick({ route, preferred, avoided, misses, readyAt }: NodeRequest): string {
     const first = route === 'leader' ? this.#leader : preferred;
     const nowMs = this.#platform.clock.nowMs();
     /** The first difference decides; the smaller number comes first. */
@@ -145,6 +147,7 @@ export class NodePool {
       Number(this.#isPaused(node)),
       Number(node.origin === avoided),
       Number(!this.#isTrusted(node)),
+      misses?.get(node.origin) ?? 0,
       Number(node.origin !== first),
       Number(!node.isEndpoint),
       node.lastPick[route],

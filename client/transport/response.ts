@@ -172,7 +172,8 @@ export function failureOfResponse(
     requestId: asString(body['requestId']) ?? asString(headers[HEADERS.requestId.toLowerCase()]),
     field: asString(body['field']),
     currentRevision: currentRevision === null ? null : asString(currentRevision),
-    oldestRevision: asString(body['oldestRevision']),
+    oldestRevision: asString(body['oldestRevisionElsewhere'] ?? body['oldestRevision']),
+    askAnotherNode: body['askAnotherNode'] === true,
     retryAfterMs: retryAfterOf(asString(headers['retry-after'])),
     nodeFailed: code === 'shutting-down' || code === 'unavailable',
   };

@@ -62,13 +62,17 @@ export function problemFor(
     const detail = `see the log of this node: ${requestId}`;
     return { problem: { ...problemOf('internal', detail, requestId), ...hint }, headers: {} };
   }
-  const { headers, retryAfterSeconds, failed, oldestRevision, ...details } = error.details;
+  const { headers, retryAfterSeconds, failed, oldestRevision, oldestRevisionElsewhere, ...details } =
+    error.details;
   const problem = {
     ...problemOf(error.code, error.message, requestId, error.outcome),
     ...hint,
     ...details,
     ...(failed && { succeeded: false as const, failed }),
     ...(oldestRevision !== undefined && { oldestRevision: String(oldestRevision) }),
+    ...(oldestRevisionElsewhere !== undefined && {
+      oldestRevisionElsewhere: String(oldestRevisionElsewhere),
+    }),
   };
   const isBusy = problem.status === 429 || problem.status === 503;
   const seconds = retryAfterSeconds ?? (isBusy ? RETRY_AFTER_SECONDS : undefined);

@@ -30,6 +30,8 @@ export interface LeaderLink extends SpaceQuery, ClockQuery {
   members(leader: NodeId, timeoutMs: number): Promise<MembersReport | undefined>;
   /** See `Contention.answerFollower`; undefined if the leader does not tell. */
   load(leader: NodeId, tenant: string | undefined, timeoutMs: number): Promise<Load | undefined>;
+  /** The revision after which a member has all changes; undefined if it does not answer in time. */
+  floor(member: NodeId, timeoutMs: number): Promise<number | undefined>;
   /** The workers of each queue that the leader has seen; undefined if it does not tell. */
   workers(
     leader: NodeId,

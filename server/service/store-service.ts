@@ -31,6 +31,7 @@ import { deadlineFor, propose, proposeExpiry, type ProposerParts } from './write
 import { Queues } from './queues/queues.js';
 import type { ScheduleParts } from './queues/schedules.js';
 import type { SeenWorkers } from './queues/seen-workers.js';
+import { OtherHistories } from './reads/other-histories.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
 import { KeepAlives } from './writes/keep-alives.js';
 import { findSizeError, refusalOf, resultOf, updateResultOf, type ResultWith } from './writes/results.js';
@@ -78,6 +79,7 @@ const LEASE_IDS_MAX = 2 ** 47;
 export class StoreService implements Service, ClientService {
   readonly #parts: ServiceParts & { readonly expire: Expire };
   readonly #freshReads: FreshReads;
+  readonly #histories: OtherHistories;
   readonly #store: Store;
   readonly #admission: Admission;
   readonly #keepAlives: KeepAlives;
@@ -91,6 +93,7 @@ export class StoreService implements Service, ClientService {
     this.#parts = { ...parts, expire: (commands) => proposeExpiry(parts, commands) };
     const { node, clock, snapshots } = parts;
     this.#freshReads = new FreshReads(parts);
+    this.#histories = new OtherHistories(parts);
     const memberCount = (): number => node.configuration.members.length;
     const askLeader = (tenant: string | undefined) => {
       const leader = parts.leadership.known ?? node.state.id;
@@ -236,7 +239,7 @@ export class StoreService implements Service, ClientService {
 
   readonly readTxnAt: ClientService['readTxnAt'] = async (txn, at) => {
     await this.#fresh('linearizable');
-    return updateResultOf(txn, await this.#store.readTxnAt(txn, at));
+    return updateResultOf(txn, await this.#histories.explain(at.revision, this.#store.readTxnAt(txn, at)));
   };
 
   readonly pipeline: ClientService['pipeline'] = async (ops, consistency, authorize) => {
@@ -389,8 +392,10 @@ export class StoreService implements Service, ClientService {
     return this.#store.watch(query, position);
   };
 
-  readonly watch: ClientService['watch'] = async (query, from, end, takeTurn) =>
-    iterateWatch(await this.openWatch(query, from), this.#parts.clock, end, !('key' in query), takeTurn);
+  readonly watch: ClientService['watch'] = async (query, from, end, takeTurn) => {
+    const watch = await this.#histories.explain(from?.after, this.openWatch(query, from));
+    return iterateWatch(watch, this.#parts.clock, end, !('key' in query), takeTurn);
+  };
 
   readonly log: ClientService['log'] = async (limit) => summarizeLog(this.#parts, limit);
 
@@ -398,13 +403,15 @@ export class StoreService implements Service, ClientService {
     await this.#fresh(consistency);
     const expire = consistency === 'stale' ? undefined : this.#parts.expire;
     const read = () => (at === undefined ? this.#store.get(keys, expire) : this.#store.getAt(keys, at));
-    return await (admitter?.get(keys.length, read) ?? read());
+    const result = admitter?.get(keys.length, read) ?? read();
+    return await (at === undefined ? result : this.#histories.explain(at.revision, result));
   };
 
   readonly list: ClientService['list'] = async (query, consistency, gate = UNGATED) => {
     await this.#freshReads.waitForCursor(query.preferredRevision ?? 0, consistency, this.#begin());
     const expire = consistency === 'stale' ? undefined : this.#parts.expire;
-    return gate.scan(estimateListRows(query), () => this.#store.list(query, expire), measureList);
+    const page = gate.scan(estimateListRows(query), () => this.#store.list(query, expire), measureList);
+    return this.#histories.explain(query.at?.revision, page);
   };
 
   readonly keyHistory: ClientService['keyHistory'] = async (query, consistency, gate = UNGATED) => {

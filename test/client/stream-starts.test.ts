@@ -52,7 +52,7 @@ test('a write that waits for a start keeps its time limit and its signal, and en
 });
 
 const compacted = (oldestRevision: string): Step =>
-  problem('revision-compacted', { body: { oldestRevision } });
+  problem('revision-compacted', { body: { oldestRevision, askAnotherNode: true } });
 
 /** A new member, whose history is too short for any watch, and a message that is older. */
 async function startNewMember(t: ExecutionContext) {
@@ -78,7 +78,10 @@ test('a subscriber gets a message that a new member lacks from a node that has i
 test('a client that knows only the new member learns of the others before its watch gives up', async (t) => {
   const { store, member, fromRevision } = await startNewMember(t);
   const old = await store.serve();
-  const refuse = problem('revision-compacted', { headers: { 'kv-members': '5' } });
+  const refuse = problem('revision-compacted', {
+    headers: { 'kv-members': '5' },
+    body: { askAnotherNode: true },
+  });
   member.script(
     onPath(PATHS.watch, refuse, ok({ members: [{ http: member.address }, { http: old.address }] })),
   );
@@ -94,14 +97,26 @@ test('a watch waits for the node with the history, if that is down for a moment'
   t.like((await kv.watch({ key: 'pubsub/c' }, { fromRevision }).next()).value, { value: 'old' });
 });
 
-test('a watch that no node can serve fails with the longest history, and ignores a dead address', async (t) => {
-  const { store, member, fromRevision } = await startNewMember(t);
-  const [longer, shorter] = [await store.serve(compacted('80')), await store.serve(compacted('100'))];
-  const endpoints = [member.address, longer.address, shorter.address, await refusing()];
-  const error = await errorOf(t, clientOf(t, endpoints).watch({ key: 'k' }, { fromRevision }).next());
+test('a watch that no node can serve fails at once, with the longest history', async (t) => {
+  const store = await startProxiedNode(t);
+  const body = { oldestRevision: '90', oldestRevisionElsewhere: '80' };
+  const member = await store.serve(problem('revision-compacted', { body }));
+  const kv = clientOf(t, [member.address, await refusing()]);
+  const error = await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next());
   t.true(error instanceof CompactedError);
   t.like(error, { oldestRevision: '80' });
-  t.deepEqual([longer.seen.length, shorter.seen.length], [1, 1]);
+  t.is(member.seen.length, 1);
+});
+
+test('if the node with the history stays out of reach, a read and a resumed watch end in time', async (t) => {
+  const store = await startProxiedNode(t);
+  const ended: Step = (response) =>
+    void response.writeHead(200, { 'content-type': 'text/event-stream' }).end();
+  const member = await store.serve(ended, compacted('90'));
+  const { kv } = clientWithStoppedClock(t, member.address, { timeoutMs: 50 });
+  const compaction = { code: 'revision-compacted', oldestRevision: '90', retryable: false };
+  t.like(await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next()), compaction);
+  t.like(await errorOf(t, kv.get('k', { revision: '1' })), compaction);
 });
 
 test('a watch that a shared stream refuses asks on its own, which a gateway may send elsewhere', async (t) => {
@@ -111,6 +126,7 @@ test('a watch that a shared stream refuses asks on its own, which a gateway may 
     code: 'revision-compacted',
     detail: 'gone',
     retryable: false,
+    askAnotherNode: true,
     outcome: 'not-applied',
   };
   const refuse: Step = (response) =>

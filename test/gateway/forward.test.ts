@@ -243,8 +243,11 @@ test('a wait for jobs may last longer than the timeouts of the gateway', async (
 });
 
 test('a watch that the history of one node lacks goes to another', async (t) => {
+  let askAnotherNode = true;
   const short = await fakeNode(t, (_, response) =>
-    problem(response, 410, 'revision-compacted', 'not-applied'),
+    response
+      .writeHead(410, { 'content-type': 'application/problem+json' })
+      .end(JSON.stringify({ code: 'revision-compacted', outcome: 'not-applied', askAnotherNode })),
   );
   const long = await fakeNode(t, (_, response) =>
     response.writeHead(200, { 'content-type': 'text/event-stream' }).end('id: 1\n\n'),
@@ -254,5 +257,6 @@ test('a watch that the history of one node lacks goes to another', async (t) => 
   for (let turn = 0; turn < 2; turn += 1) t.is(await (await fetch(url)).text(), 'id: 1\n\n');
   t.true(short.requests.length > 0);
   long.close();
+  askAnotherNode = false;
   t.like(await (await fetch(url)).json(), { code: 'revision-compacted' });
 });

@@ -28,17 +28,12 @@ export class StreamPool {
     return origin;
   }
 
-  /**
-   * Returns whether it joins the stream of another watch.
-   *
-   * @param isAlone it gets a stream of its own, which no other watch joins
-   */
-  subscribe(origin: string, subscription: Subscription, isAlone = false): boolean {
+  /** @param isAlone it gets a stream of its own, which no other watch joins */
+  subscribe(origin: string, subscription: Subscription, isAlone = false): void {
     const mayJoin = !isAlone && subscription.rejections < REJECTIONS_MAX;
     const shared = mayJoin ? this.#streams.get(origin) : undefined;
     if (shared === undefined) this.#open(origin, subscription, isAlone);
     else shared.join(subscription);
-    return shared !== undefined;
   }
 
   #open(origin: string, first: Subscription, isAlone = false): void {

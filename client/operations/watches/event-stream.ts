@@ -15,23 +15,17 @@ import { recordFailure } from '../../calls/streams/shared-stream.js';
 import { type Ending, Subscription, type WatchRequest } from '../../calls/streams/subscription.js';
 import type { StreamItem, StreamOptions, WatchTarget } from './watch-source.js';
 import { isRecord } from '../../json.js';
-import { HistorySearch } from './history-search.js';
 
 /** The longest `Retry-After` that is respected: a node may send a date, and clocks may be wrong. */
 const RETRY_AFTER_MS_MAX = 60_000;
-
-/** How often a search of the history looks whether the members are known. */
-const MEMBERS_CHECK_MS = 20;
 
 export class EventStream {
   readonly #namespace: Namespace<Uint8Array>;
   readonly #watch: Omit<WatchRequest, 'lastEventId'>;
   readonly #signal: AbortSignal;
   readonly #canStartOver: boolean;
-  /** Present from a `revision-compacted` until a node accepts the watch. */
-  #search: HistorySearch | undefined;
-  /** Whether its last attempt was on the stream of another watch. */
-  #hasJoined = false;
+  /** The last refusal by a node whose history is too short, until another accepts the watch. */
+  #miss: Failure | undefined;
   /** The failures since the last event. */
   #retryState: RetryState;
   /** The watch fails if no connection succeeds before this time. */
@@ -62,7 +56,7 @@ export class EventStream {
   }
 
   async *items(): AsyncGenerator<StreamItem, void> {
-    const { closed, clock } = this.#namespace;
+    const { closed, clock, context, settings } = this.#namespace;
     const signal = this.#signal;
     let reported: Failure | undefined;
     while (!signal.aborted) {
@@ -71,16 +65,19 @@ export class EventStream {
         const message = `${replacedFailure(cluster).message}; read the keys again, and watch from there`;
         throw createError({ code: 'revision-compacted', message });
       }
-      if (this.#search?.hasCandidates === false) {
-        if (!this.#search.expectsMembers) throw this.#compactedError(this.#search);
-        await sleep(clock, MEMBERS_CHECK_MS, signal);
-        continue;
-      }
-      const origin = this.#pickNode();
+      const origin = context.nodes.pick({
+        ...this.#retryState.nodeRequest(),
+        preferred: context.streams.origin,
+      });
       const failure = yield* this.#subscribe(origin);
       if (failure === 'cancelled' || this.#signal.aborted) break;
       if (failure === 'overflow' || cluster.isReplaced()) continue;
-      if (this.#recordInSearch(origin, failure)) continue;
+      if (failure.askAnotherNode === true) {
+        if (this.#canStartOver) throw createError(failure);
+        // The other node may be unreachable from here for good.
+        this.#deadlineMs = Math.min(this.#deadlineMs, clock.nowMs() + settings.timeoutMs);
+        this.#miss = failure;
+      }
       const retryAfterMs = Math.min(failure.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX);
       const failed = { origin, failure: { ...failure, retryAfterMs } };
       this.#retryState.recordFailure(failure);
@@ -91,35 +88,11 @@ export class EventStream {
       const error = createError({ ...reported, outcome: 'not-applied' });
       if (nextMs === undefined) throw error;
       if (nextMs + ATTEMPT_MIN_MS > this.#deadlineMs)
-        throw this.#search === undefined ? error : this.#compactedError(this.#search);
-      yield { type: 'disconnected', error };
+        throw this.#miss === undefined ? error : createError(this.#miss);
+      if (failure !== this.#miss) yield { type: 'disconnected', error };
       await sleep(clock, nextMs - clock.nowMs(), signal);
     }
     throw stopError({ closed, signal });
-  }
-
-  #pickNode(): string {
-    const { nodes, streams } = this.#namespace.context;
-    const request = { ...this.#retryState.nodeRequest(), preferred: streams.origin };
-    return nodes.pick(this.#search?.restrict(request) ?? request);
-  }
-
-  /** Returns whether the search of the history goes on at once, without a pause. */
-  #recordInSearch(origin: string, failure: Failure): boolean {
-    const { context, clock, settings } = this.#namespace;
-    if (failure.code === 'revision-compacted' && !this.#canStartOver) {
-      const isFirst = this.#search === undefined;
-      const waitMs = Math.min(settings.timeoutMs, this.#deadlineMs - clock.nowMs());
-      this.#search ??= new HistorySearch(context, failure, waitMs);
-      // Behind a gateway, a shared stream stays with one node, but a new one may lead to another.
-      if (isFirst && this.#hasJoined && context.nodes.origins.length === 1) return true;
-    }
-    this.#search?.recordFailure(origin, failure);
-    return this.#search?.isCandidate(origin) === false;
-  }
-
-  #compactedError({ refusal }: HistorySearch): Error {
-    return createError({ ...refusal, outcome: 'not-applied' });
   }
 
   /** Yields the items of one subscription; returns why it ended. */
@@ -136,14 +109,15 @@ export class EventStream {
       );
     const stopTimer = waitMs === Infinity ? undefined : clock.after(waitMs, onTimeout);
     try {
-      const isAlone = this.#search !== undefined && context.nodes.origins.length === 1;
-      this.#hasJoined = context.streams.subscribe(origin, subscription, isAlone);
+      // Behind a load balancer, a shared stream keeps its node, but a new one may find another.
+      const isAlone = this.#miss !== undefined && this.#retryState.nodeRequest().misses?.has(origin) === true;
+      context.streams.subscribe(origin, subscription, isAlone);
       const isOpen = await subscription.opened;
       stopTimer?.();
       if (isOpen) {
         if (settings.pin !== undefined) settings.pin.cluster ??= cluster;
         this.#deadlineMs = Infinity;
-        this.#search = undefined;
+        this.#miss = undefined;
         yield { type: 'connected' };
       }
       for (;;) {

@@ -104,10 +104,8 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
       kvShapes.load,
       ({ tenant }) => options.admission?.()?.contention.answerFollower(tenant) ?? null,
     ),
-    [KV_METHODS.space]: identifiedMethod(roster, {}, () => {
-      startedNode();
-      return status().space;
-    }),
+    [KV_METHODS.space]: reportSpace(options),
+    [KV_METHODS.floor]: identifiedMethod(roster, {}, () => readFloor(startedNode())),
     [KV_METHODS.time]: identifiedMethod(roster, TIME_SHAPE, (query) => tellTime(startedNode(), query)),
     [KV_METHODS.workers]: reportWorkers(options),
     [CLUSTER_STATUS_METHOD]: identifiedMethod(roster, {}, async () => {
@@ -153,6 +151,13 @@ function proposeForwarded(
 function requireServedFormat(node: Node): Node {
   if (!node.hasServedFormat) throw new ServiceError('no-leader', 'the node is still upgrading its state');
   return node;
+}
+
+function reportSpace({ roster, node, status }: ControlMethodsOptions) {
+  return identifiedMethod(roster, {}, () => {
+    requireStarted(node());
+    return status().space;
+  });
 }
 
 function reportWorkers({ roster, workers }: ControlMethodsOptions) {
@@ -214,6 +219,10 @@ function sizeFault(command: Command, commandBytes: number, valueBytesMax: number
   return commandBytes > bytesMax
     ? `it has ${commandBytes} bytes, at most ${bytesMax} are allowed`
     : undefined;
+}
+
+async function readFloor({ store }: Node): Promise<number> {
+  return (await store.history.extent()).lost;
 }
 
 const TIME_SHAPE = { withJump: z.boolean().optional() };

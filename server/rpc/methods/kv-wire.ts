@@ -15,6 +15,7 @@ export const KV_METHODS = Object.freeze({
   readIndex: 'kv.readIndex',
   load: 'kv.load',
   space: 'kv.space',
+  floor: 'kv.floor',
   time: 'kv.time',
   workers: 'kv.workers',
 });

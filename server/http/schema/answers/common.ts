@@ -48,4 +48,11 @@ export const problem = z.strictObject({
   oldestRevision: anyRevision
     .describe('With `revision-compacted`: the first revision that is still in the history')
     .optional(),
+  oldestRevisionElsewhere: anyRevision
+    .describe('With `revision-compacted`: the same for another node, if its history is longer but too short')
+    .optional(),
+  askAnotherNode: z
+    .literal(true)
+    .describe('With `revision-compacted`: another node has the revision, or none has answered this one')
+    .optional(),
 });

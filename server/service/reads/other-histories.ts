@@ -1,0 +1,59 @@
+/**
+ * Histories differ in length: a node that has caught up from a snapshot has only the newest
+ * changes. So before a node refuses a revision, it asks how far back the other members reach, and
+ * tells the client whether one of them is worth asking.
+ */
+
+import { ServiceError } from '../../../api/service-error.js';
+import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
+import type { Index } from '../../../raft/entry.js';
+import type { LeaderParts } from '../parts.js';
+
+/** A member that hangs delays a refusal by this much. */
+const ASK_TIMEOUT_MS = 500;
+
+export class OtherHistories {
+  readonly #parts: Pick<LeaderParts, 'node' | 'link'>;
+  /** The calls in flight, which concurrent refusals share. */
+  #asking: Promise<readonly (Index | undefined)[]> | undefined;
+
+  constructor(parts: Pick<LeaderParts, 'node' | 'link'>) {
+    this.#parts = parts;
+  }
+
+  /** Adds to the `revision-compacted` of a read that needs the changes after this revision. */
+  async explain<T>(after: Index | undefined, read: Promise<T>): Promise<T> {
+    try {
+      return await read;
+    } catch (error) {
+      const isCompacted = error instanceof ServiceError && error.code === 'revision-compacted';
+      throw isCompacted && after !== undefined ? await this.#withOthers(after, error) : error;
+    }
+  }
+
+  async #withOthers(after: Index, refusal: ServiceError): Promise<ServiceError> {
+    const { store } = this.#parts.node;
+    const { lost, compacted } = await store.history.extent();
+    // A compaction holds on every node.
+    if (lost < indexOfRevision(compacted) || !store.hasFeature('floorQueries')) return refusal;
+    const floors = await (this.#asking ??= this.#askOthers().finally(() => (this.#asking = undefined)));
+    const lowest = Math.min(...floors.filter((floor) => floor !== undefined));
+    const isCutOff = floors.length > 0 && lowest === Infinity;
+    if (lowest >= lost && !isCutOff) return refusal;
+    const { code, message, details } = refusal;
+    if (lowest > after && !isCutOff)
+      return new ServiceError(code, message, { oldestRevisionElsewhere: lowest + 1, ...details });
+    return new ServiceError(code, `${message}, or ask another node, which may have a longer history`, {
+      askAnotherNode: true,
+      // Behind a load balancer, only a new connection leads to another node.
+      headers: { Connection: 'close' },
+      ...details,
+    });
+  }
+
+  #askOthers(): Promise<readonly (Index | undefined)[]> {
+    const { node, link } = this.#parts;
+    const others = node.configuration.members.filter(({ id }) => id !== node.state.id);
+    return Promise.all(others.map(({ id }) => link.floor(id, ASK_TIMEOUT_MS)));
+  }
+}
