@@ -1,7 +1,10 @@
 /** `--replace`: three nodes under steady writes replace a member, and take a backup meanwhile. */
 
+import { get, type IncomingMessage } from 'node:http';
+import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { PATHS } from '../../../api/paths.js';
+import { messageOf } from '../command.js';
 import { integer, mebibytes } from '../report/format.js';
 import { MeasuredNode, checkCount } from './measured-node.js';
 import { scatteredKey, setKeys, type KeySet } from './scattered-keys.js';
@@ -19,10 +22,17 @@ async function writeDuring({ node }: MeasuredNode, { keys, size }: KeySet, work:
       const key = scatteredKey(Math.floor(Math.random() * keys));
       const body = JSON.stringify({ key, value: 'v'.repeat(size) });
       const startMs = performance.now();
-      const response = await fetch(`http://${node.http}${PATHS.set}`, { method: 'POST', body });
-      await response.arrayBuffer();
+      const failure = await fetch(`http://${node.http}${PATHS.set}`, { method: 'POST', body })
+        .then(async (response) => {
+          const answer = await response.text();
+          return response.ok ? undefined : answer;
+        })
+        .catch(messageOf);
       tally.writes += 1;
-      if (!response.ok) tally.failures += 1;
+      if (failure !== undefined) {
+        if (tally.failures === 0) console.log(`the first failed write: ${failure}`);
+        tally.failures += 1;
+      }
       tally.longestMs = Math.max(tally.longestMs, performance.now() - startMs);
       await delay(WRITE_PAUSE_MS);
     }
@@ -31,12 +41,14 @@ async function writeDuring({ node }: MeasuredNode, { keys, size }: KeySet, work:
   return tally;
 }
 
-/** Resolves with its size. */
+/** Resolves with its size. `fetch` would wait only five minutes for the snapshot. */
 async function downloadBackup({ node }: MeasuredNode, signal: AbortSignal): Promise<number> {
-  const response = await fetch(`http://${node.http}${PATHS.snapshot}`, { signal });
-  if (!response.ok || response.body === null) throw new Error(`no backup: ${await response.text()}`);
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    get(`http://${node.http}${PATHS.snapshot}`, { signal }, resolve).on('error', reject);
+  });
+  if (response.statusCode !== 200) throw new Error(`no backup: ${await text(response)}`);
   let bytes = 0;
-  for await (const chunk of response.body as AsyncIterable<Uint8Array>) bytes += chunk.length;
+  for await (const chunk of response as AsyncIterable<Buffer>) bytes += chunk.length;
   return bytes;
 }
 
@@ -63,6 +75,7 @@ export async function replaceMember(
     await first.waitUntilReady();
     const members = [first, await join('node2'), await join('node3')];
     await setKeys(first.client, set);
+    console.log(`three nodes have ${integer(set.keys)} keys; replacing a member ...`);
     const { term, leaderId } = await first.status();
     const lost = leaderId === 'node3' ? 'node2' : 'node3';
     const leader = members[Number(leaderId?.at(-1)) - 1] ?? first;
