@@ -8,6 +8,7 @@ import { WALL_CLOCK_ROW, decodeTime, isKeyRow } from '../kv/rows.js';
 import { FIRST_FORMAT, keyOrderOf } from '../kv/state-format.js';
 import { PENDING_DELETES_ROW, decodePendingDeletes, findDelete } from '../kv/layout/pending-deletes.js';
 import type { WrappingKey } from '../persistence/encryption/key-ring.js';
+import { reusedMemory } from '../persistence/reused-memory.js';
 import { NOTHING_APPLIED, type Range, type StateRow } from '../persistence/state-store.js';
 import { skippedTables } from '../snapshot/content/content.js';
 import { encryptedBackup } from '../snapshot/encryption/encrypted-backup.js';
@@ -91,32 +92,39 @@ export class RestoredState {
     // The jump of the revisions counts from this time, so it must not be too late.
     const createdAtMs = timeOfDayMs(this.#time) - DRIFT_MS_MAX;
     yield encoder.header({ clusterId: this.#clusterId, nodeId: 'restore', createdAtMs, applied, codec: 0 });
+    const blockMemory = reusedMemory();
     let block: StateRow[] = [];
     let bytes = 0;
     let keys = 0;
-    for await (const row of this.listRows()) {
-      block.push(row);
-      bytes += row[0].length + row[1].length;
-      if (isKeyRow(row[0])) keys += 1;
-      if (bytes < BLOCK_BYTES) continue;
-      yield encoder.block(encodeRows(block));
-      progress(keys);
-      block = [];
-      bytes = 0;
+    for await (const rows of this.listRows()) {
+      for (const row of rows) {
+        block.push(row);
+        bytes += row[0].length + row[1].length;
+        if (isKeyRow(row[0])) keys += 1;
+        if (bytes < BLOCK_BYTES) continue;
+        yield encoder.block(encodeRows(block, blockMemory));
+        progress(keys);
+        block = [];
+        bytes = 0;
+      }
     }
     if (block.length > 0) yield encoder.block(encodeRows(block));
     yield encoder.footer().data;
   }
 
-  /** The rows that a new cluster starts with. Each blob follows its key. */
-  async *listRows(): AsyncGenerator<StateRow> {
+  /** The rows that a new cluster starts with, page by page. Each blob follows its key. */
+  async *listRows(): AsyncGenerator<readonly StateRow[]> {
     const isKept = restoreFilter();
     const skipped = skippedTables(FIRST_FORMAT.versionRows);
     for (const [at, gte] of ['', ...skipped.map(({ lt }) => lt)].entries()) {
       const lt = skipped[at]?.gte;
-      for await (const { row, blob } of this.#scanWithBlobs({ gte, ...(lt !== undefined && { lt }) })) {
-        if (isKept(row)) yield row;
-        if (blob !== undefined) yield blob;
+      for await (const page of this.#scanWithBlobs({ gte, ...(lt !== undefined && { lt }) })) {
+        const rows: StateRow[] = [];
+        for (const { row, blob } of page) {
+          if (isKept(row)) rows.push(row);
+          if (blob !== undefined) rows.push(blob);
+        }
+        yield rows;
       }
     }
   }
@@ -125,34 +133,40 @@ export class RestoredState {
   async *listKeys(prefix: string): AsyncGenerator<RestoredKey> {
     const { prefixRows, keyOfRow } = keyOrderOf(this.#state.stateFormat);
     const pending = decodePendingDeletes((await this.#state.getMany([PENDING_DELETES_ROW]))[0]);
-    for await (const { row, blob } of this.#scanWithBlobs(prefixRows(prefix))) {
-      const [name, record] = row;
-      if (findDelete(pending, name, record) !== undefined) continue;
-      const { deadlineMs } = decodeHeader(record);
-      yield {
-        key: keyOfRow(name),
-        value: blob?.[1] ?? inlineValue(record),
-        expiresAtMs:
-          deadlineMs > 0 ? deadlineMs + this.#time.wallClockOffsetMs : dateOfDeadline(deadlineMs, this.#time),
-        ...(deadlineMs < 0 && { hasDate: true }),
-        isLeased: leaseOf(record) !== 0,
-      };
+    for await (const page of this.#scanWithBlobs(prefixRows(prefix))) {
+      for (const { row, blob } of page) {
+        const [name, record] = row;
+        if (findDelete(pending, name, record) !== undefined) continue;
+        const { deadlineMs } = decodeHeader(record);
+        yield {
+          key: keyOfRow(name),
+          value: blob?.[1] ?? inlineValue(record),
+          expiresAtMs:
+            deadlineMs > 0
+              ? deadlineMs + this.#time.wallClockOffsetMs
+              : dateOfDeadline(deadlineMs, this.#time),
+          ...(deadlineMs < 0 && { hasDate: true }),
+          isLeased: leaseOf(record) !== 0,
+        };
+      }
     }
   }
 
   /** Reads the blobs of many keys with one call to the engine. */
-  async *#scanWithBlobs(bounds: Pick<Range, 'gte' | 'lt'>): AsyncGenerator<RowWithBlob> {
+  async *#scanWithBlobs(bounds: Pick<Range, 'gte' | 'lt'>): AsyncGenerator<readonly RowWithBlob[]> {
     let rows: StateRow[] = [];
     let bytes = 0;
-    for await (const row of this.#state.scan(bounds)) {
-      rows.push(row);
-      bytes += row[0].length + row[1].length + (isKeyRow(row[0]) ? decodeHeader(row[1]).valueBytes : 0);
-      if (bytes < READ_BYTES) continue;
-      yield* await this.#addBlobs(rows);
-      rows = [];
-      bytes = 0;
+    for await (const page of this.#state.scan(bounds)) {
+      for (const row of page) {
+        rows.push(row);
+        bytes += row[0].length + row[1].length + (isKeyRow(row[0]) ? decodeHeader(row[1]).valueBytes : 0);
+        if (bytes < READ_BYTES) continue;
+        yield await this.#addBlobs(rows);
+        rows = [];
+        bytes = 0;
+      }
     }
-    yield* await this.#addBlobs(rows);
+    yield await this.#addBlobs(rows);
   }
 
   async #addBlobs(rows: readonly StateRow[]): Promise<RowWithBlob[]> {

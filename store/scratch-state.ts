@@ -28,7 +28,8 @@ import { restoreSnapshot } from '../snapshot/restore.js';
 import type { AppliedEntry } from './store.js';
 
 const CACHE_BYTES = 16 * 1024 * 1024;
-const PAGE = Object.freeze({ limit: 1000, bytesMax: 256 * 1024 });
+/** Small rows end a page by their number, so the engine reads none ahead that the page drops. */
+const PAGE = Object.freeze({ limit: 1000, bytesMax: 1024 * 1024 });
 
 /** Its methods must be called one at a time. */
 export class ScratchState {
@@ -122,11 +123,11 @@ export class ScratchState {
     return this.#call((done) => this.#storage.state.getMany(rows, done));
   }
 
-  /** The rows of a range, in order. */
-  async *scan(bounds: Pick<Range, 'gte' | 'lt'>): AsyncGenerator<StateRow> {
+  /** The rows of a range, in order and page by page: a promise for each row costs too much. */
+  async *scan(bounds: Pick<Range, 'gte' | 'lt'>): AsyncGenerator<readonly StateRow[]> {
     for (let range: Range = { ...bounds, ...PAGE }; ;) {
       const { entries, more } = await this.#call<Scan>((done) => this.#storage.state.scan(range, done));
-      yield* entries;
+      yield entries;
       const last = entries.at(-1);
       if (!more || last === undefined) return;
       range = { ...range, gt: last[0] };

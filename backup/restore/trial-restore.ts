@@ -57,8 +57,8 @@ function restore(access: ArchiveAccess, goal: Goal) {
   return replay(access, goal, async ({ state, moment, hashes }) => {
     const { keyCount } = state;
     const digest = createHash('sha256');
-    for await (const [row, record] of state.listRows())
-      digest.update(`${row.length} ${record.length} ${row}`).update(record);
+    for await (const rows of state.listRows())
+      for (const [row, record] of rows) digest.update(`${row.length} ${record.length} ${row}`).update(record);
     return { ...hashes, moment, keyCount, digest: digest.digest('hex') };
   });
 }
