@@ -1,5 +1,6 @@
 /** Creates snapshots when they are due, and truncates the log after them. */
 
+import type { NodeId } from '../../membership/configuration.js';
 import type { Index, Position } from '../../raft/entry.js';
 import { isInactive } from '../../raft/reads.js';
 import type { CreationProgress } from '../../snapshot/create.js';
@@ -47,6 +48,8 @@ export class SnapshotCreator {
   #resume: () => void = () => undefined;
   /** Snapshots that are being sent to followers, which continue with the log after them. */
   readonly #transfers = new Set<{ readonly index: Index }>();
+  /** For members that have got a snapshot: the least that each has lagged since, in bytes. */
+  readonly #backlogs = new Map<NodeId, number>();
   /** The log after this index is kept for the archive of backups. */
   #retainedIndex: Index | undefined;
   /** The last one was cancelled for lack of space, which was logged. */
@@ -284,6 +287,14 @@ export class SnapshotCreator {
     };
   }
 
+  /**
+   * The log that has grown while a member got the snapshot of `index` does not count as its lag.
+   * Without that log it would need another snapshot, which would leave it just as far behind.
+   */
+  allowBacklog(id: NodeId, index: Index): void {
+    this.#backlogs.set(id, this.#sizes.between(index, this.#host.state.log.applied));
+  }
+
   /** Keeps the log after `index`; undefined releases it. */
   retainLog(index: Index | undefined): void {
     if (this.#stopped || index === this.#retainedIndex) return;
@@ -385,12 +396,21 @@ export class SnapshotCreator {
     if (current.role !== 'leader') return [];
     const members = [...current.progress].map(([id, { match }]) => ({
       index: match,
-      bytesBehind: this.#sizes.between(match, log.applied),
+      bytesBehind: this.#measureLag(id, match),
       isResponsive: !isInactive(state, current, id),
     }));
     const { trailingLogBytes } = this.#parts.creator;
     return this.#spareBytes < 0
       ? retainedIndexes(members, log.base.index, LOW_DISK_SHARE * trailingLogBytes, 0)
       : retainedIndexes(members, log.base.index, trailingLogBytes, this.#measureGrowth().stateBytes);
+  }
+
+  /** The size of the log that a member lacks, less its backlog if the disk has room for that. */
+  #measureLag(id: NodeId, match: Index): number {
+    const bytes = this.#sizes.between(match, this.#host.state.log.applied);
+    const backlog = Math.min(bytes, this.#backlogs.get(id) ?? 0);
+    if (backlog > 0) this.#backlogs.set(id, backlog);
+    else this.#backlogs.delete(id);
+    return this.#spareBytes < 0 ? bytes : bytes - backlog;
   }
 }

@@ -124,6 +124,7 @@ export class SnapshotSenders {
         if (this.#leads(term)) this.#host.drive((core) => core.sendChunk(to, file.position, chunk));
       },
       done: (result) => {
+        if (result.type === 'received') this.#creator.allowBacklog(to, file.position.index);
         unpin();
         if (result.type === 'stalled' && sender.progress().bytes > 0) this.#interrupted.set(to, file.id);
         else if (result.type !== 'stalled') this.#interrupted.delete(to);

@@ -95,6 +95,38 @@ test('the log that was kept for a member goes when it has caught up', async (t) 
   t.deepEqual(node.compacted.slice(0, 3), [2, 2, 5]);
 });
 
+/** Its member has installed the snapshot of entry 2, while the log grew by thrice the state. */
+async function leaderAfterLongTransfer() {
+  const { node, id, send } = await leaderWithSnapshot();
+  const compactAt = async (index: number, logBytes: number): Promise<number | undefined> => {
+    const { length } = node.compacted;
+    await node.apply(index - 1, logBytes);
+    await node.take(index);
+    await until(() => node.compacted.length > length, 'the log is compacted again');
+    return node.compacted.at(-1);
+  };
+  await send();
+  await compactAt(4, 330_000);
+  const { length } = node.compacted;
+  node.answer({ from: 'n2', snapshotId: id, index: 2 });
+  await until(() => node.compacted.length > length, 'the transfer has ended');
+  return { node, compactAt };
+}
+
+test('the log that a long transfer has left is kept until its member falls further behind', async (t) => {
+  const { node, compactAt } = await leaderAfterLongTransfer();
+  t.is(node.compacted.at(-1), 2);
+  t.is(await compactAt(6, 100_000), 2);
+  t.is(await compactAt(8, 100_000), 8);
+});
+
+test('a member that has caught up after a long transfer has the usual bound again', async (t) => {
+  const { node, compactAt } = await leaderAfterLongTransfer();
+  node.follow('n2', 4);
+  t.is(await compactAt(6, 10), 4);
+  t.is(await compactAt(8, 200_000), 8);
+});
+
 test('a member gets a new snapshot if the log since the last is a quarter of the state', async (t) => {
   const { node, send } = await leaderWithSnapshot();
   await node.apply(3, 20_000);
