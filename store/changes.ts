@@ -38,6 +38,8 @@ export type WatchQuery = WatchedKeys & {
   readonly startEtcdRevision?: number;
   /** Whose share of the node's watches it takes (`watch.maxPerClient`). */
   readonly client?: string;
+  /** Learns of the events that its client is sent. */
+  readonly onRead?: (events: readonly ChangeEvent[]) => void;
   /** Who has opened it, for `GET /cluster/watches`. */
   readonly by?: { readonly client?: string | undefined; readonly remote?: string | undefined };
 };

@@ -6,6 +6,7 @@
 import type { Consistency } from '../../api/types.js';
 import type { Update } from '../../machine/command.js';
 import { isReadOnly, type AnyTxn } from '../../machine/any-txn.js';
+import type { WatchQuery } from '../../store/changes.js';
 import { type Amount, isUpkeep, measureCall, measureEntries, sumAmounts } from '../admission/cost.js';
 import { returnedBytes } from '../service/pipeline.js';
 import type {
@@ -21,7 +22,7 @@ type Args<Method extends keyof ClientService> = Parameters<ClientService[Method]
 
 const ONE: Amount = { operations: 1, bytes: 0 };
 
-/** The methods that it does not override are free: watches, waits, and administration. */
+/** The methods that it does not override are free: waits and administration. */
 export class MeteredService extends GuardedService {
   readonly #client: ClientRights;
 
@@ -93,6 +94,18 @@ export class MeteredService extends GuardedService {
   override keyHistory(...args: Args<'keyHistory'>) {
     const read = () => super.keyHistory(...args);
     return this.#meter(ONE, read, ({ items }) => measureFound({ entries: items.map(({ entry }) => entry) }));
+  }
+
+  override openWatch(...[query, from]: Args<'openWatch'>) {
+    return super.openWatch(this.#withCount(query), from);
+  }
+
+  override watch(...[query, ...rest]: Args<'watch'>) {
+    return super.watch(this.#withCount(query), ...rest);
+  }
+
+  #withCount(query: WatchQuery): WatchQuery {
+    return { ...query, onRead: (events) => this.#client.admitter?.countEvents(events) };
   }
 
   override openSession() {

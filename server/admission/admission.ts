@@ -36,7 +36,7 @@ export class Admission implements AdmitterParts {
   readonly clock: AdmissionOptions['clock'];
   readonly writes: FairQueue;
   readonly scans: FairQueue;
-  /** One step at a time. Those that wait are bounded by the memory of their connections. */
+  /** One step at a time. Those that wait are bounded by the memory of their open connections. */
   readonly payloads: FairQueue;
   readonly acceptPause: AcceptPause;
   readonly contention: Contention;

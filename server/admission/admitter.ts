@@ -2,6 +2,7 @@
 
 import { ServiceError } from '../../api/service-error.js';
 import type { Command } from '../../machine/command.js';
+import type { ChangeEvent } from '../../store/changes.js';
 import type { ReadResult, ScanGate } from '../../store/queries.js';
 import { type Deadline, halfOf } from '../common/deadline.js';
 import type { Clock } from '../common/ports.js';
@@ -24,7 +25,9 @@ const SMALL_READ_KEYS_MAX = 16;
 const ROWS_PER_KEY = 2;
 /** The same for a write. */
 const ROWS_PER_WRITE = 4;
-/** How often a read that waits for its turn asks whether its client has left. */
+/** Five such scans fit into the window of a shared node. */
+const SHORT_SCAN_ROWS = 200;
+/** How often work that waits for its turn asks whether its client has left. */
 const GONE_CHECK_MS = 200;
 
 export interface RequestSource {
@@ -74,6 +77,14 @@ export class Admitter implements ScanGate {
     this.#tenant.throttle.charge(amount);
   }
 
+  /** No limit holds for the events of a watch, since a late one may miss the history. */
+  countEvents(events: readonly ChangeEvent[]): void {
+    let bytes = 0;
+    for (const { change } of events) bytes += change.key.length + (change.value?.length ?? 0);
+    this.#tenant.recordCall(this.#parts.clock.nowMs());
+    this.#count({ operations: 0, bytes });
+  }
+
   /** For a request that was refused before it got here. */
   recordRefusal(): void {
     this.#tenant.totals.refused += 1;
@@ -87,6 +98,8 @@ export class Admitter implements ScanGate {
 
   /** Pays for these calls from the tenant's `Allowance`. If that fails, they must be paced. */
   tryAllowance(calls: readonly Amount[]): boolean {
+    // Each keep-alive of a stream is a call of its own.
+    this.#hasBegun = false;
     const sum = sumAmounts(calls);
     if (!this.#tenant.allowance.trySpend(sum, this.#source.limits, this.#parts.clock.nowMs())) return false;
     this.#count(sum);
@@ -151,21 +164,27 @@ export class Admitter implements ScanGate {
    *
    * @param inTurn runs it when the event loop has time
    */
-  async compute<T>(step: () => T, inTurn: <R>(work: () => R) => R | Promise<R>): Promise<T> {
+  compute<T>(step: () => T, inTurn: <R>(work: () => R) => R | Promise<R>): Promise<T> {
     const { clock, payloads } = this.#parts;
-    const timed = (): { result: T; costMs: number } => {
+    const timed = (): [T] => {
       const startMs = clock.nowMs();
-      return { result: step(), costMs: clock.nowMs() - startMs };
+      try {
+        return [step()];
+      } finally {
+        payloads.charge(this.#flow, clock.nowMs() - startMs);
+      }
     };
-    const start = async () => inTurn(timed);
-    const work = { flow: this.#flow, cost: 1, start, refuse: start };
-    return (await this.#run(payloads, { ...work, measure: ({ costMs }) => costMs })).result;
+    // In an array, since the turn must not last as long as a promise that the step returns.
+    return this.#runUnlessGone(payloads, { cost: 1, start: async () => inTurn(timed) }).then(([one]) => one);
   }
 
-  /** See `ScanGate`. */
+  /** See `ScanGate`. After a short scan, the next one of the tenant is taken to be short too. */
   scan<T>(rows: number, read: () => Promise<T>, measure: (result: T) => readonly [number, number]) {
-    return this.#read(rows, read, (result) => {
+    const tenant = this.#tenant;
+    const estimate = tenant.lastScanRows < SHORT_SCAN_ROWS ? Math.min(rows, SHORT_SCAN_ROWS) : rows;
+    return this.#read(estimate, read, (result) => {
       const [rowsRead, bytes] = measure(result);
+      tenant.lastScanRows = rowsRead;
       this.charge({ operations: Math.floor(rowsRead / ROWS_PER_OPERATION), bytes: 0 });
       return calculateScanCost(rowsRead, bytes);
     });
@@ -180,17 +199,20 @@ export class Admitter implements ScanGate {
   }
 
   #read<T>(rows: number, read: () => Promise<T>, measure: (result: T) => number): Promise<T> {
-    return this.#run(this.#parts.scans, {
+    const start = () => (this.#source.isGone() ? Promise.reject(callerGone()) : read());
+    return this.#runUnlessGone(this.#parts.scans, { cost: calculateScanCost(rows), start, measure });
+  }
+
+  /** A closed connection has no share of the memory any more, so its requests must not stay. */
+  #runUnlessGone<T>(queue: FairQueue, work: Pick<Work<T>, 'cost' | 'start' | 'measure'>): Promise<T> {
+    return this.#run(queue, {
+      ...work,
       flow: this.#flow,
-      cost: calculateScanCost(rows),
-      start: () => (this.#source.isGone() ? Promise.reject(callerGone()) : read()),
-      measure,
       deadline: () => ({ after: (task) => this.#whenGone(task) }),
       refuse: () => Promise.reject(this.#source.isGone() ? callerGone() : tooManyReads()),
     });
   }
 
-  /** A closed connection has no share of the memory any more, so its requests must not stay. */
   #whenGone(task: () => void): () => void {
     const { clock } = this.#parts;
     const check = (): void => {

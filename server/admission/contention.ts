@@ -38,12 +38,14 @@ export interface ContentionOptions {
 
 export class Contention {
   readonly #options: ContentionOptions;
-  #lastTenant: string | undefined;
+  /** The latest call. */
+  #last: { readonly tenant?: string | undefined; readonly atMs: number } = { atMs: -Infinity };
   #sharedUntilMs = -Infinity;
   #writes = SHARED_WRITES_MIN;
   /** The event loop at the latest step. */
   #loop = { atMs: -Infinity, busyMs: 0, isBusy: false };
-  #leader: Load | undefined;
+  /** The latest answer of the leader. One that is too busy to answer must not pass for idle. */
+  #answer: { readonly load: Load; readonly atMs: number } | undefined;
   /** Infinity while the answer is due. */
   #askedMs = -Infinity;
 
@@ -57,6 +59,11 @@ export class Contention {
 
   get #hasSeveralTenants(): boolean {
     return this.#options.clock.nowMs() < this.#sharedUntilMs;
+  }
+
+  get #leader(): Load | undefined {
+    const { load, atMs = -Infinity } = this.#answer ?? {};
+    return this.#options.clock.nowMs() < atMs + ALONE_AFTER_MS ? load : undefined;
   }
 
   /** How many writes may be in progress. */
@@ -73,11 +80,11 @@ export class Contention {
     const answer = askLeader(this.#hasSeveralTenants ? undefined : tenant);
     this.#askedMs = Infinity;
     const learn = (load: Load | undefined): void => {
-      this.#leader = load;
       this.#askedMs = clock.nowMs();
+      if (load !== undefined) this.#answer = { load, atMs: this.#askedMs };
     };
-    if (answer === undefined) learn(undefined);
-    else void answer.then(learn);
+    if (answer !== undefined) void answer.then(learn);
+    else [this.#answer, this.#askedMs] = [undefined, clock.nowMs()];
   }
 
   /** @param tenant the only one of the follower; undefined if it has several */
@@ -88,9 +95,10 @@ export class Contention {
   }
 
   #record(tenant: string | undefined): void {
-    if (tenant === undefined || tenant !== (this.#lastTenant ?? tenant))
-      this.#sharedUntilMs = this.#options.clock.nowMs() + ALONE_AFTER_MS;
-    this.#lastTenant = tenant;
+    const atMs = this.#options.clock.nowMs();
+    if (tenant === undefined) this.#sharedUntilMs = atMs + ALONE_AFTER_MS;
+    else if (tenant !== this.#last.tenant) this.#sharedUntilMs = this.#last.atMs + ALONE_AFTER_MS;
+    this.#last = { tenant, atMs };
   }
 
   #step(): void {

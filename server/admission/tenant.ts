@@ -26,6 +26,7 @@ export class Tenant {
   readonly renewals = {};
   readonly sessions: Holdings<number>;
   readonly leases: Holdings<LeaseId>;
+  lastScanRows = Infinity;
   lastCallMs: number;
   #older: Sample;
   #newer: Sample;

@@ -25,7 +25,7 @@ import { crossSiteCheck, listOwnHosts } from './cross-site.js';
 import { ClientGone, problemFor, badField, displayName } from './errors.js';
 import { measureBody, reserveAnswer } from './memory/charges.js';
 import { parseTarget } from './target.js';
-import { inTurn } from './turns.js';
+import { inSharedTurn, inTurn } from './turns.js';
 
 interface MiddlewareOptions {
   readonly service: Service;
@@ -78,7 +78,8 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
         state.isGone = createGoneCheck(ctx, startMs);
         if (permit !== undefined) {
           permit.isGone = state.isGone;
-          state.inTurn ??= (work) => permit.admitter?.compute(work, inTurn) ?? inTurn(work);
+          state.inTurn ??= (work) =>
+            permit.admitter?.isShared === true ? permit.admitter.compute(work, inSharedTurn) : inTurn(work);
         }
         await route();
         if (permit !== undefined && method === 'GET') guardAnswer(ctx, permit);

@@ -3,13 +3,10 @@
  * a leader that blocks for an election timeout is replaced.
  */
 
-/**
- * A turn starts no more work on payloads after this time. A small call takes several turns, and
- * Node.js accepts only one connection in each.
- */
-const PAYLOAD_MS_MAX = 1;
-/** The same for starting requests, which share a log entry if they start in one turn. */
-const BEGIN_MS_MAX = 10;
+/** A turn starts no more of this work after this time. */
+const TURN_MS_MAX = 10;
+/** The same while tenants share the node, since the small call of another takes several turns. */
+const SHARED_TURN_MS_MAX = 1;
 /** Smaller payloads are handled at once. */
 const LARGE_BYTES = 64 * 1024;
 
@@ -17,16 +14,19 @@ const LARGE_BYTES = 64 * 1024;
 export type InTurn = <T>(work: () => T) => T | Promise<T>;
 
 /** For work on large payloads. */
-export const inTurn = turnQueue(PAYLOAD_MS_MAX);
+export const inTurn = turnQueue();
+
+/** Like `inTurn`, on a shared node. */
+export const inSharedTurn = turnQueue(SHARED_TURN_MS_MAX);
 
 /**
  * For starting requests and connections, many of which may arrive at once. A queue of its own, so
  * that small requests don't wait for large payloads.
  */
-export const beginInTurn = turnQueue(BEGIN_MS_MAX);
+export const beginInTurn = turnQueue();
 
 /** Like `beginInTurn` for anonymous callers, so that clients don't wait for them. */
-export const anonymousInTurn = turnQueue(BEGIN_MS_MAX);
+export const anonymousInTurn = turnQueue();
 
 /** Whether this many bytes or characters are to be handled with `inTurn`. */
 export function isLarge(length: number): boolean {
@@ -39,7 +39,7 @@ export function inTurnIfLarge<T>(length: number, work: () => T, queue = inTurn):
 }
 
 /** A queue that runs work in order: now, or in a later turn if this one has used up its time. */
-function turnQueue(turnMsMax: number): InTurn {
+function turnQueue(turnMsMax = TURN_MS_MAX): InTurn {
   const waiting: (() => void)[] = [];
   /** The end of this turn's time; undefined before its first work. */
   let endMs: number | undefined;

@@ -129,6 +129,7 @@ export class Watcher implements Watch, ChunkReader {
       return this.read(through);
     }
     this.#context.totals.events += events.length;
+    if (events.length > 0) this.query.onRead?.(events);
     return events;
   }
 

@@ -8,13 +8,13 @@ import { Contention, type Load, SHARED_WRITES_MIN } from '../../../server/admiss
 
 const WRITES_MAX = 2000;
 
-function startContention(leader?: Load) {
+function startContention(answer?: () => Load | undefined) {
   const time = { nowMs: 0, busyMs: 0 };
   const contention = new Contention({
     clock: { nowMs: () => time.nowMs, busyMs: () => time.busyMs },
     writesMax: () => WRITES_MAX,
     areWritesWaiting: () => true,
-    askLeader: () => leader && Promise.resolve(leader),
+    askLeader: () => answer && Promise.resolve(answer()),
   });
   /** The window after two seconds in which the tenants call, and the event loop works that much. */
   return async (busyShare: number, ...tenants: string[]): Promise<number> => {
@@ -39,9 +39,22 @@ test('a shared node narrows its window while it is busy, and widens it while it 
 });
 
 test('an idle follower narrows its window only for a leader that is both shared and busy', async (t) => {
-  t.is(await startContention({ isShared: true, isBusy: true })(0, 'ann'), SHARED_WRITES_MIN);
-  t.is(await startContention({ isShared: false, isBusy: true })(0, 'ann'), WRITES_MAX);
-  t.is(await startContention({ isShared: true, isBusy: false })(0, 'ann'), WRITES_MAX);
+  t.is(await startContention(() => ({ isShared: true, isBusy: true }))(0, 'ann'), SHARED_WRITES_MIN);
+  t.is(await startContention(() => ({ isShared: false, isBusy: true }))(0, 'ann'), WRITES_MAX);
+  t.is(await startContention(() => ({ isShared: true, isBusy: false }))(0, 'ann'), WRITES_MAX);
+});
+
+test('the calls of another tenant count for ten seconds, and so does the last answer of a leader', async (t) => {
+  const measureWindow = startContention();
+  await measureWindow(1, 'ann');
+  for (let seconds = 0; seconds < 10; seconds += 2) await measureWindow(1);
+  t.is(await measureWindow(1, 'bob'), WRITES_MAX);
+
+  const answers = [{ isShared: true, isBusy: true }];
+  const onFollower = startContention(() => answers.pop());
+  t.is(await onFollower(0, 'ann'), SHARED_WRITES_MIN);
+  for (let seconds = 2; seconds < 10; seconds += 2) await onFollower(0, 'ann');
+  t.is(await onFollower(0, 'ann'), WRITES_MAX);
 });
 
 /** Each step takes 5 ms, and a turn of the event loop. */

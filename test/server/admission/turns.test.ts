@@ -154,6 +154,35 @@ test('a count in a transaction ends when its caller has gone', async (t) => {
   t.true(scans.count - scansPerCount <= 4, `${scans.count - scansPerCount} further scans`);
 });
 
+test('the short listings of a tenant run side by side, whatever their limit', async (t) => {
+  const { connect, leader, run } = await startWithKeys();
+  const list = (user: string) =>
+    connect(user)
+      .request()
+      .list({ ...PAGE, prefix: 'ka99' }, 'stale');
+  await run(Promise.all([list('quiet'), list('lister')]));
+  const { store } = leader.node;
+  const read = store.list.bind(store);
+  let [running, most] = [0, 0];
+  Object.assign(store, {
+    list(...args: Parameters<typeof read>) {
+      most = Math.max(most, (running += 1));
+      return read(...args).finally(() => (running -= 1));
+    },
+  });
+  await run(Promise.all(Array.from({ length: 20 }, () => list('lister'))));
+  t.is(most, 5);
+});
+
+test('the events of watches count as bytes of their tenant', async (t) => {
+  const { connect, leader, run } = await startSharedCluster(['ann'], { size: 1 });
+  const open = () => connect('ann').request().openWatch({ key: 'key' }, undefined);
+  const watches = await run(Promise.all([open(), open(), open()]));
+  await run(leader.service.update(set('key', 'x'.repeat(97))));
+  await run(Promise.all(watches.map((watch) => watch.read())));
+  t.like(leader.service.admission().report(1).tenants, [{ name: 'ann', total: { bytes: 300 } }]);
+});
+
 test('a write pays for the ranges that it reads, and the write behind it does not', async (t) => {
   const { leader, connect, run } = await startWithKeys();
   const counts = { ...COUNT, then: [set('x'), ...COUNT.then, ...COUNT.then] };
@@ -173,18 +202,28 @@ test('a write pays for the ranges that it reads, and the write behind it does no
   );
 });
 
-test('scans that wait for their turn leave when their caller has gone', async (t) => {
+test('scans and payloads that wait for their turn leave when their caller has gone', async (t) => {
   const { connect, clock, leader, run } = await startWithKeys();
-  const { scans } = leader.service.admission();
+  const admission = leader.service.admission();
+  const queues = [admission.scans, admission.payloads];
   const endless = () => new Promise(() => undefined);
-  void scans.run({ flow: {}, connection: {}, cost: 1e9, start: endless, refuse: endless });
+  for (const queue of queues)
+    void queue.run({ flow: {}, connection: {}, cost: 1e9, start: endless, refuse: endless });
   const lister = connect('lister');
   const lists = Array.from({ length: 10 }, () => codeOf(lister.request().list(PAGE, 'stale')));
+  const limits = { operationsPerSecond: 0, bytesPerSecond: 0 };
+  const admitter = admission.admitterFor({
+    user: 'lister',
+    connection: {},
+    limits,
+    isGone: () => lister.isClosed,
+  });
+  lists.push(codeOf(admitter.compute(t.fail, (work) => work())));
   await clock.run(1000);
-  t.true(scans.hasWaiters);
+  t.true(queues.every((queue) => queue.hasWaiters));
   lister.isClosed = true;
   t.deepEqual(new Set(await run(Promise.all(lists))), new Set(['timeout']));
-  t.false(scans.hasWaiters);
+  t.false(queues.some((queue) => queue.hasWaiters));
 });
 
 test('on a shared node a pipeline takes several turns, and keeps the order on each key', async (t) => {
