@@ -231,6 +231,7 @@ module.exports = {
           'older-formats',
           // They apply the entries of older releases.
           '^kv/(commands/(command|table)|history|keys/(keys|quotas))\\.ts$',
+          '^queues/steps/stored-steps\\.ts$',
           // They meet the jobs of state formats 6 and 7.
           '^queues/(by-format|claim|commands|drain|expiry|hooks|plain-writes|queue)\\.ts$',
           '^(queues/(indexes/job-indexes|steps/steps)|machine/commands)\\.ts$',
