@@ -33,6 +33,13 @@ export interface Release {
   readonly KVClient: typeof KVClient;
 }
 
+/**
+ * Hard links spare the disk 600 MB for each release, but can't cross file systems. They are safe,
+ * since npm replaces the folder of a package, and never writes into its files.
+ */
+const LINK_OR_COPY_PACKAGES =
+  'mkdir "$0" && { cp -al node_modules/* "$0" 2>/dev/null || cp -af node_modules/* "$0"; }';
+
 const COMPILE = [path.join(ROOT, 'node_modules/typescript-7/bin/tsc'), '--noCheck', '--project'];
 
 /** The programs and the SDK. Most of `npm run build` would go into type checks and the console. */
@@ -49,12 +56,7 @@ export async function buildRelease(scope: Scope, commit: string): Promise<Releas
     await run(folder, ['git', 'clone', '--quiet', '--shared', '--no-checkout', ROOT, '.']);
     await run(folder, ['git', 'checkout', '--quiet', commit]);
     // So npm only has to change the few packages that differ from the release's lock file.
-    await run(ROOT, [
-      'sh',
-      '-c',
-      'mkdir "$0" && cp -a node_modules/* "$0"',
-      path.join(folder, 'node_modules'),
-    ]);
+    await run(ROOT, ['sh', '-c', LINK_OR_COPY_PACKAGES, path.join(folder, 'node_modules')]);
     await run(folder, [...NPM_INSTALL, '--no-save', '--ignore-scripts']);
     for (const command of listBuildCommands(commit)) await run(folder, command);
   });
