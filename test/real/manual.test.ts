@@ -16,9 +16,9 @@ const AFTER_README = [
   'docs/operations/security.md',
   'docs/operations/cli.md',
   'docs/applications/queues.md',
-
   'docs/applications/publish.md',
   'docs/applications/embedding.md',
+  'docs/operations/sharing.md',
 ];
 
 const test = needs(TERMINAL, program('curl'), program('openssl'));
