@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
@@ -10,7 +10,9 @@ import { run, temporaryFolder } from './programs.js';
 import { isolate, publishCommand } from './registry.js';
 
 test('actionlint finds nothing wrong with the workflows', async (t) => {
-  const workflows = ['ci', 'frameworks', 'release', 'site'].map((name) => `.github/workflows/${name}.yml`);
+  const workflows = readdirSync(path.join(ROOT, '.github/workflows')).map(
+    (name) => `.github/workflows/${name}`,
+  );
   t.is(await run(ROOT, ['actionlint', ...workflows]), '');
 });
 
