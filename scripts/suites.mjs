@@ -3,7 +3,7 @@
  * costs more than a second of CPU time, and ava starts one for each file. So it is given a suite
  * for each folder: `dist/suites/test/kv.js` imports `dist/test/kv/*.test.js`.
  */
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 
@@ -32,7 +32,9 @@ export function writeSuites(root, isWanted) {
     });
     const suite = `dist/suites/${name}.js`;
     mkdirSync(path.join(root, path.dirname(suite)), { recursive: true });
-    writeFileSync(path.join(root, suite), imports.join(''));
+    // Another ava may be reading it.
+    const [target, text] = [path.join(root, suite), imports.join('')];
+    if (!existsSync(target) || readFileSync(target, 'utf8') !== text) writeFileSync(target, text);
     return suite;
   });
 }

@@ -20,6 +20,15 @@ const KILL_AFTER_MS = 5_000;
 const STALL_TIMEOUT_MS =
   360_000 + 30 * (Number(process.env.JOBS) || 0) + 100 * (Number(process.env.ORDERS) || 0);
 
+/**
+ * These spend most of their time waiting for leases and timers, and need little CPU time. In a run
+ * of all of `test/real/`, they take turns in a fourth process, so that they keep no CPU idle.
+ */
+const WAITING = [
+  ...['patroni', 'slow/backups', 'jobs/handlers', 'jobs/transfers', 'jobs/orders', 'clocks'],
+  ...['sweeps/total-losses', 'etcdctl', 'vault'],
+];
+
 let passed = 0;
 let failed = 0;
 let skipped = 0;
@@ -111,9 +120,11 @@ async function runTests(args, env) {
   // Hundreds of processes load the same files: Node.js 22 and later keep what V8 compiled.
   const compileCache = path.join(ROOT, 'dist/compile-cache');
   rmSync(compileCache, { recursive: true, force: true });
+  // If this is set, each start of Node.js 20 takes 70 ms longer. Only downloads need it.
+  const { NODE_EXTRA_CA_CERTS, ...inherited } = process.env;
   let counts = { passed: 0, failed: 0, skipped: 0, unfinished: [] };
   const code = await run([bin('ava'), ...filters], {
-    env: { ...process.env, NODE_COMPILE_CACHE: compileCache, ...env },
+    env: { ...inherited, TEST_EXTRA_CA_CERTS: NODE_EXTRA_CA_CERTS, NODE_COMPILE_CACHE: compileCache, ...env },
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     detached: true,
     onSpawn(child) {
@@ -141,19 +152,32 @@ async function runTests(args, env) {
   failed += code === 0 ? 0 : Math.max(counts.failed, 1);
 }
 
-async function buildAndTest(args, env) {
-  if (await check('build', () => ensureBuilt(options))) await runTests(args, { SUITES: 'false', ...env });
+/** Each of `runs` has the arguments of an ava, and all run at the same time. */
+async function buildAndTest(runs, env) {
+  if (await check('build', () => ensureBuilt(options)))
+    await Promise.all(runs.map((args) => runTests(args, { SUITES: 'false', ...env })));
 }
 
-async function testReal(names) {
-  // A name is that of a file, or of a folder. The files of `slow/` lie deeper, and run as suites.
-  const files = (names.length === 0 ? ['*'] : names).flatMap((name) => [
+/** A name is that of a file, or of a folder. The files of `slow/` lie deeper, and run as suites. */
+function listRealPatterns(names) {
+  return names.flatMap((name) => [
     `dist/suites/test/real/${name}{,/**/*}.js`,
     name.includes('/') ? `dist/test/real/${name}.test.js` : `dist/test/real/${name}{,/*}.test.js`,
   ]);
+}
+
+function planRealRuns(names) {
+  if (names.length > 0) return [listRealPatterns(names)];
+  const waiting = listRealPatterns(WAITING);
+  const others = [...listRealPatterns(['*']), ...waiting.map((pattern) => `!${pattern}`)];
+  return [others, ['--concurrency=1', ...waiting]];
+}
+
+async function testReal(names) {
+  const runs = planRealRuns(names).map((args) => ['--timeout=6m', ...args]);
   const cache = mkdtempSync(path.join(tmpdir(), 'quorumkv-cache-'));
   process.once('exit', () => rmSync(cache, { recursive: true, force: true }));
-  await buildAndTest(['--timeout=6m', ...files], {
+  await buildAndTest(runs, {
     SUITES: 'real',
     WITH_ROCKSDB: 'true',
     TEST_CACHE: cache,
@@ -164,7 +188,7 @@ const given = process.argv.slice(2);
 if (await check('install', () => ensureInstalled(options))) {
   if (given.length === 0) await checkAndTest();
   else if (given[0] === '--real') await testReal(given.slice(1));
-  else await buildAndTest(given);
+  else await buildAndTest([given]);
 }
 console.log(`\n${passed} passed, ${failed} failed, ${skipped} skipped`);
 process.exit(failed === 0 ? 0 : 1);

@@ -18,6 +18,11 @@ const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 const INHERITED = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^npm_(package|lifecycle|config_local_prefix)/.test(name)),
 );
+/** `scripts/test.mjs` hides these from the tests. Programs that may download get them back. */
+export const REGISTRY_CERTIFICATES: Environment =
+  process.env['TEST_EXTRA_CA_CERTS'] === undefined
+    ? {}
+    : { NODE_EXTRA_CA_CERTS: process.env['TEST_EXTRA_CA_CERTS'] };
 const NO_VERSION_CHECKS = { npm_config_update_notifier: 'false', YARN_DISABLE_SELF_UPDATE_CHECK: 'true' };
 
 export const NPM_INSTALL: Command = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund'];
@@ -53,9 +58,10 @@ export async function cachedFolder(
 
 /** Resolves with the trimmed standard output; rejects with all output if the command fails. */
 export function run(cwd: string, [file = '', ...args]: Command, env: Environment = {}): Promise<string> {
+  const certificates = file === process.execPath ? {} : REGISTRY_CERTIFICATES;
   const options = {
     cwd,
-    env: { ...INHERITED, ...NO_VERSION_CHECKS, ...env },
+    env: { ...INHERITED, ...NO_VERSION_CHECKS, ...certificates, ...env },
     timeout: COMMAND_MS_MAX,
     maxBuffer: OUTPUT_BYTES_MAX,
   };

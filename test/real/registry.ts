@@ -6,7 +6,15 @@ import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import type { Scope } from '../integration/shared-fixture.js';
 import { Daemon } from './daemon.js';
-import { installNode, installPackages, programIn, run, temporaryFolder, type Command } from './programs.js';
+import {
+  installNode,
+  installPackages,
+  programIn,
+  REGISTRY_CERTIFICATES,
+  run,
+  temporaryFolder,
+  type Command,
+} from './programs.js';
 
 const MANIFEST = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
   readonly version: string;
@@ -63,6 +71,7 @@ export async function startRegistryWithRelease(scope: Scope): Promise<Registry> 
   const network = Object.entries(process.env).filter(([name]) => /_proxy$|_CA_CERTS$/i.test(name));
   verdaccio.start([program, '--config', 'config.yaml', '--listen', address], {
     ...(Object.fromEntries(network) as Record<string, string>),
+    ...REGISTRY_CERTIFICATES,
     ...node.env,
   });
   await verdaccio.waitFor('Verdaccio answers', async () => (await fetch(`${url}-/ping`)).ok);
