@@ -9,6 +9,7 @@ import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { shared } from '../integration/shared-fixture.js';
+import { isFullMatrix } from './matrix.js';
 import { installNode, NPM_INSTALL, pack, run, temporaryFolder } from './programs.js';
 
 const IMPORTS = {
@@ -76,46 +77,52 @@ function launch(t: ExecutionContext, [node = '', ...args]: readonly string[], cw
   };
 }
 
-for (const version of ['20', '24'])
-  for (const file of ['import.mjs', 'require.cjs'])
-    test.serial(
-      `three embedded instances outlive a blocked and a killed one: Node.js ${version}, ${file}`,
-      async (t) => {
-        const command = [
-          path.join((await installNode(t, version)).bin, 'node'),
-          path.join(await installed(), file),
-        ];
-        const cwd = temporaryFolder(t);
+const VARIANTS = [
+  { version: '20', file: 'require.cjs' },
+  { version: '24', file: 'import.mjs' },
+];
+if (isFullMatrix)
+  VARIANTS.push({ version: '20', file: 'import.mjs' }, { version: '24', file: 'require.cjs' });
 
-        const single = launch(t, command, cwd, { raft: { nodeID: 'single' } });
-        t.is(await single.ask('increment'), 1);
-        t.log(
-          `a single node has served a write ${String(await single.ask('uptime'))} ms after its process began`,
-        );
-        t.deepEqual(await single.end(), [0, null]);
+for (const { version, file } of VARIANTS)
+  test.serial(
+    `three embedded instances outlive a blocked and a killed one: Node.js ${version}, ${file}`,
+    async (t) => {
+      const command = [
+        path.join((await installNode(t, version)).bin, 'node'),
+        path.join(await installed(), file),
+      ];
+      const cwd = temporaryFolder(t);
 
-        const nodes = (await freeAddresses(3)).map((rpcAddr, at) => ({ id: `n${at}`, rpcAddr }));
-        const instances = new Map(
-          nodes.map(({ id }) => [id, launch(t, command, cwd, { raft: { nodeID: id }, nodes })]),
-        );
-        const all = [...instances.values()];
-        await Promise.all(all.map((instance) => instance.ask('ready')));
-        for (const [at, instance] of all.entries()) t.is(await instance.ask('increment'), at + 1);
+      const single = launch(t, command, cwd, { raft: { nodeID: 'single' } });
+      t.is(await single.ask('increment'), 1);
+      t.log(
+        `a single node has served a write ${String(await single.ask('uptime'))} ms after its process began`,
+      );
+      t.deepEqual(await single.end(), [0, null]);
 
-        const before = (await all[0]?.ask('status')) as { readonly leaderId: string };
-        const leader = instances.get(before.leaderId);
-        if (leader === undefined) throw new Error(`there is no leader: ${JSON.stringify(before)}`);
-        const others = all.filter((instance) => instance !== leader);
-        const blocked = leader.ask('block');
-        t.is(await others[0]?.ask('increment'), 4);
-        await blocked;
-        for (const instance of all) t.deepEqual(await instance.ask('status'), before);
+      const nodes = (await freeAddresses(3)).map((rpcAddr, at) => ({ id: `n${at}`, rpcAddr }));
+      const instances = new Map(
+        nodes.map(({ id }) => [id, launch(t, command, cwd, { raft: { nodeID: id }, nodes })]),
+      );
+      const all = [...instances.values()];
+      await Promise.all(all.map((instance) => instance.ask('ready')));
+      for (const [at, instance] of all.entries()) t.is(await instance.ask('increment'), at + 1);
 
-        await leader.kill();
-        for (const [at, instance] of others.entries()) t.is(await instance.ask('increment'), at + 5);
-        for (const instance of others) t.deepEqual(await instance.end(), [0, null]);
-      },
-    );
+      const before = (await all[0]?.ask('status')) as { readonly leaderId: string };
+      const leader = instances.get(before.leaderId);
+      if (leader === undefined) throw new Error(`there is no leader: ${JSON.stringify(before)}`);
+      const others = all.filter((instance) => instance !== leader);
+      const blocked = leader.ask('block');
+      t.is(await others[0]?.ask('increment'), 4);
+      await blocked;
+      for (const instance of all) t.deepEqual(await instance.ask('status'), before);
+
+      await leader.kill();
+      for (const [at, instance] of others.entries()) t.is(await instance.ask('increment'), at + 5);
+      for (const instance of others) t.deepEqual(await instance.end(), [0, null]);
+    },
+  );
 
 test.serial('quorumkv/node has types, and loads where require takes no ES modules, as in Jest', async (t) => {
   const folder = await installed();

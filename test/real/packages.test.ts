@@ -11,6 +11,7 @@ import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { shared } from '../integration/shared-fixture.js';
 import { Daemon } from './daemon.js';
+import { isFullMatrix } from './matrix.js';
 import {
   BUN_PACKAGE,
   installNode,
@@ -34,8 +35,8 @@ const INSTALLED_BYTES_MAX = 133e6;
 const BUILD_TOOLS = ['cmake', 'make', 'ninja', 'cc', 'c++', 'gcc', 'g++'];
 
 const TOOLS = [
-  ...['npm10@npm:npm@10', 'npm11@npm:npm@11', 'pnpm@12', 'yarn@1', '@yarnpkg/cli-dist@4'],
-  ...[`${BUN_PACKAGE}@1.5.0`, 'jest@30'],
+  ...['npm10@npm:npm@10', 'pnpm@12', 'yarn@1', 'jest@30'],
+  ...(isFullMatrix ? ['npm11@npm:npm@11', '@yarnpkg/cli-dist@4', `${BUN_PACKAGE}@1.5.0`] : []),
 ];
 
 const fixture = shared(async (scope) => {
@@ -166,12 +167,14 @@ interface Manager {
 const FROZEN = ['install', '--frozen-lockfile'];
 const MANAGERS: Readonly<Record<string, Manager>> = {
   'npm 10': { program: 'npm10', node: OLDEST_NODE, locked: ['ci'], triesSdk: true },
-  'npm 11': { program: 'npm11', node: '24', locked: ['ci'] },
   pnpm: { program: 'pnpm', node: '24', locked: FROZEN, triesSdk: true },
-  // It refuses a dependency that does not support the running Node.js.
-  'Yarn 1': { program: 'yarn1', node: OLDEST_NODE, locked: FROZEN },
-  'Yarn 4': { program: 'yarn4', node: '24', locked: ['install', '--immutable'] },
-  Bun: { program: 'bun', node: '24', locked: FROZEN },
+  ...(isFullMatrix && {
+    'npm 11': { program: 'npm11', node: '24', locked: ['ci'] },
+    // It refuses a dependency that does not support the running Node.js.
+    'Yarn 1': { program: 'yarn1', node: OLDEST_NODE, locked: FROZEN },
+    'Yarn 4': { program: 'yarn4', node: '24', locked: ['install', '--immutable'] },
+    Bun: { program: 'bun', node: '24', locked: FROZEN },
+  }),
 };
 
 for (const [name, { program, node, locked, triesSdk }] of Object.entries(MANAGERS))
@@ -188,19 +191,22 @@ for (const [name, { program, node, locked, triesSdk }] of Object.entries(MANAGER
     await serveWithLevelDbAndManager(t, programs, env);
   });
 
-test.serial('npm 11 installs the packed file, and again from its lock file', async (t) => {
-  const { npm11, registry } = await fixture();
-  const { programs, env, install } = await createProject(t, '24');
-  await install([...npm11, 'install', registry.tarball('quorumkv')]);
-  await install([...npm11, 'ci']);
-  await serve(t, programs, env);
-});
+// The tests `embedded` and `image` also install a packed file, and the programs under a prefix.
+if (isFullMatrix) {
+  test.serial('npm 11 installs the packed file, and again from its lock file', async (t) => {
+    const { npm11, registry } = await fixture();
+    const { programs, env, install } = await createProject(t, '24');
+    await install([...npm11, 'install', registry.tarball('quorumkv')]);
+    await install([...npm11, 'ci']);
+    await serve(t, programs, env);
+  });
 
-test.serial('the programs work after a global installation', async (t) => {
-  const { folder, env, install } = await createProject(t, '24');
-  await install([...(await fixture()).npm11, 'install', '--global', '--prefix', folder, 'quorumkv']);
-  await serve(t, path.join(folder, 'bin'), env);
-});
+  test.serial('the programs work after a global installation', async (t) => {
+    const { folder, env, install } = await createProject(t, '24');
+    await install([...(await fixture()).npm11, 'install', '--global', '--prefix', folder, 'quorumkv']);
+    await serve(t, path.join(folder, 'bin'), env);
+  });
+}
 
 function listFiles(folder: string): readonly string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })

@@ -13,6 +13,7 @@ import { KVClient } from '../../client/index.js';
 import { STATE_FORMAT, supports } from '../../kv/state-format.js';
 import { shared } from '../integration/shared-fixture.js';
 import { waitFor } from '../integration/wait-for.js';
+import { isFullMatrix } from './matrix.js';
 import { run, temporaryFolder } from './programs.js';
 import { RELEASES, buildRelease, stateFormatOf, waitForFormat, type Release } from './releases.js';
 
@@ -155,7 +156,7 @@ const [first, second, third] = [releaseOf('0.1.0'), releaseOf('0.2.0'), releaseO
 const ORIGINS: readonly Origin[] = [
   { format: 1, release: first },
   { format: 4, release: second },
-  { format: 4, release: second, isEncrypted: true },
+  ...(isFullMatrix ? [{ format: 4, release: second, isEncrypted: true }] : []),
   { format: 5, release: third, engine: 'auto' },
   { format: 5, release: third, engine: 'auto', isEncrypted: true },
   { format: 6, release: releaseOf('0.4.0'), engine: 'auto' },
