@@ -170,9 +170,8 @@ export class Backend extends QueueCommands implements IQueueBackend {
     return null;
   }
 
-  async moveToActive(token: string): Promise<Fetched> {
-    await this.#consumer.waiter.unlessInterrupted(this.#ready);
-    return this.#consumer.fetch(token);
+  moveToActive(token: string): Promise<Fetched> {
+    return this.#consumer.fetch(token, this.#ready);
   }
 
   moveToCompleted(job: AnyJob, value: unknown, removal: Removal, token: string, fetchNext: boolean) {
