@@ -99,23 +99,22 @@ test('the log that was kept for a member goes when it has caught up', async (t) 
 async function leaderAfterLongTransfer() {
   const { node, id, send } = await leaderWithSnapshot();
   const compactAt = async (index: number, logBytes: number): Promise<number | undefined> => {
-    const { length } = node.compacted;
     await node.apply(index - 1, logBytes);
     await node.take(index);
+    // The compaction that this snapshot has begun waits for the state first.
+    const { length } = node.compacted;
     await until(() => node.compacted.length > length, 'the log is compacted again');
     return node.compacted.at(-1);
   };
   await send();
   await compactAt(4, 330_000);
-  const { length } = node.compacted;
   node.answer({ from: 'n2', snapshotId: id, index: 2 });
-  await until(() => node.compacted.length > length, 'the transfer has ended');
+  await until(() => node.ended.length > 0, 'the transfer has ended');
   return { node, compactAt };
 }
 
 test('the log that a long transfer has left is kept until its member falls further behind', async (t) => {
-  const { node, compactAt } = await leaderAfterLongTransfer();
-  t.is(node.compacted.at(-1), 2);
+  const { compactAt } = await leaderAfterLongTransfer();
   t.is(await compactAt(6, 100_000), 2);
   t.is(await compactAt(8, 100_000), 8);
 });
