@@ -94,7 +94,7 @@ export class Admission implements AdmitterParts {
       const idle = [...this.#tenants.values()].sort((one, other) => one.lastCallMs - other.lastCallMs);
       for (const old of idle.slice(0, TENANTS_MAX / 10)) this.#tenants.delete(old.name);
     }
-    this.#tenants.set(name, (tenant = new Tenant(name, this.clock)));
+    this.#tenants.set(name, (tenant = new Tenant(name, this.clock, () => this.#tenants.size - 1)));
     return tenant;
   }
 

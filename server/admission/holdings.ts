@@ -8,17 +8,21 @@ import type { Clock } from '../common/ports.js';
 
 /** The idle ones are not dropped at every call, which would make a burst quadratic. */
 const SWEEP_EVERY_MS = 5000;
+/** Whoever holds many leaves this many for each other tenant, up to as many as it holds. */
+const LEFT_PER_TENANT = 4;
 
 export class Holdings<Id> {
   readonly #clock: Pick<Clock, 'nowMs'>;
+  readonly #countOthers: () => number;
   /** The oldest first. */
   readonly #held = new Map<Id, { readonly ttlMs: number; usedMs: number }>();
   /** Requests for a further one that are not decided yet. */
   #requests = 0;
   #sweptMs = -Infinity;
 
-  constructor(clock: Pick<Clock, 'nowMs'>) {
+  constructor(clock: Pick<Clock, 'nowMs'>, countOthers: () => number) {
     this.#clock = clock;
+    this.#countOthers = countOthers;
   }
 
   /**
@@ -31,9 +35,10 @@ export class Holdings<Id> {
   ): Promise<Id> {
     this.#sweep(max);
     const held = Math.min(this.#held.size + this.#requests, max);
+    const forOthers = Math.min(held, LEFT_PER_TENANT * this.#countOthers());
     this.#requests += 1;
     try {
-      const id = await open(max - Math.floor(held / HELD_PER_FREE));
+      const id = await open(max - Math.max(forOthers, Math.floor(held / HELD_PER_FREE)));
       this.#held.set(id, { ttlMs, usedMs: this.#clock.nowMs() });
       return id;
     } finally {

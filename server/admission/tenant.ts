@@ -31,11 +31,11 @@ export class Tenant {
   #older: Sample;
   #newer: Sample;
 
-  constructor(name: string, clock: Pick<Clock, 'nowMs' | 'after'>) {
+  constructor(name: string, clock: Pick<Clock, 'nowMs' | 'after'>, countOthers: () => number) {
     this.name = name;
     this.throttle = new Throttle(clock);
-    this.sessions = new Holdings(clock);
-    this.leases = new Holdings(clock);
+    this.sessions = new Holdings(clock, countOthers);
+    this.leases = new Holdings(clock, countOthers);
     this.lastCallMs = clock.nowMs();
     this.#older = this.#newer = { atMs: this.lastCallMs - PERIOD_MS / 5, totals: { ...this.totals } };
   }

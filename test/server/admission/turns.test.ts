@@ -267,6 +267,17 @@ test('a user that takes all the sessions it can leaves some for others', async (
     t.is(await run(codeOf(connect(user).request().openSession())), 'done');
 });
 
+test('a user that takes all the sessions it can leaves more, the more tenants a node has', async (t) => {
+  const names = Array.from({ length: 20 }, (_, at) => `quiet${at}`);
+  const { connect, run } = await startSharedCluster(['greedy', ...names], { size: 1, sessionsMax: 100 });
+  const open = (user: string) => run(codeOf(connect(user).request().openSession()));
+  for (const name of names) await run(connect(name).request().read(['k'], 'stale'));
+  let held = 0;
+  while ((await open('greedy')) === 'done') held += 1;
+  t.is(held, 50);
+  for (const name of [...names, ...names]) t.is(await open(name), 'done');
+});
+
 test('a user that takes all the leases it can leaves some for others, and gets back those it revokes', async (t) => {
   const { leader, connect, run } = await startSharedCluster(['greedy', 'quiet'], { size: 1 });
   const { leases } = leader.node.store;
