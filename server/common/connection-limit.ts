@@ -13,6 +13,8 @@ export class ConnectionLimit {
   readonly #max: number;
   /** The oldest first. */
   readonly #accounts = new Set<Account>();
+  /** The next one last. */
+  #victims: Account[] = [];
 
   constructor(max: number) {
     this.#max = max;
@@ -22,18 +24,28 @@ export class ConnectionLimit {
     this.#accounts.add(account);
     account.onClose(() => this.#accounts.delete(account));
     if (this.#accounts.size <= this.#max) return;
+    while (this.#victims.at(-1)?.isClosed === true) this.#victims.pop();
+    if (this.#victims.length === 0) this.#victims = this.#chooseVictims();
+    this.#victims.pop()?.disconnect();
+  }
+
+  /** It looks at all connections, so it chooses for the next ones too where that is safe. */
+  #chooseVictims(): Account[] {
     const newest = Math.max(1, Math.min(NEWEST_MAX, Math.floor(this.#max / 4)));
     const older = [...this.#accounts].slice(0, -newest).filter(({ isPeer }) => !isPeer);
-    (
-      chooseVictim(older.filter(({ isAnonymous }) => isAnonymous)) ?? findNewestOfLargest(older)
-    )?.disconnect();
+    const stranger = chooseVictim(older.filter(({ isAnonymous }) => isAnonymous));
+    return stranger === undefined ? findNewestOfLargest(older, this.#max / 100) : [stranger];
   }
 }
 
-/** The newest, so that a client with too many connections keeps those that it has long had. */
-function findNewestOfLargest(accounts: readonly Account[]): Account | undefined {
+/**
+ * The newest, so that a client with too many connections keeps those that it has long had. They are
+ * so few that it has the most until the last of them is closed.
+ */
+function findNewestOfLargest(accounts: readonly Account[], countMax: number): Account[] {
   const counts = new Map<Account['owner'], number>();
   for (const { owner } of accounts) counts.set(owner, (counts.get(owner) ?? 0) + 1);
-  const most = [...counts.values()].reduce((one, other) => Math.max(one, other), 0);
-  return accounts.findLast(({ owner }) => counts.get(owner) === most);
+  const [most = 0, second = 0] = [...counts.values()].sort((one, other) => other - one);
+  const count = Math.max(1, Math.floor(Math.min(countMax, (most - second) / 2)));
+  return accounts.filter(({ owner }) => counts.get(owner) === most).slice(-count);
 }

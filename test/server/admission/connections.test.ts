@@ -36,6 +36,18 @@ test('a lone user gets all connections, and gives them up to other users and nod
   t.deepEqual([peers, quiet, greedy, greedy.slice(0, 50)].map(countOpen), [4, 10, 86, 50]);
 });
 
+test('under a high limit too, only the user that has the most loses connections', (t) => {
+  const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
+  const users = [600, 400, 300].map((count, at) =>
+    Array.from({ length: count }, () => {
+      const account = open(memory, `user${at}`);
+      limit.add(account);
+      return account;
+    }),
+  );
+  t.deepEqual(users.map(countOpen), [350, 350, 300]);
+});
+
 test('a user with many connections leaves the others their share of the memory', (t) => {
   const memory = new MemoryBudget({ poolBytes: 64 * MIB });
   const greedy = Array.from({ length: 100 }, () => new Charge(open(memory, 'greedy')));
