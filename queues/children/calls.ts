@@ -9,7 +9,7 @@ import { enqueueJob } from '../enqueue.js';
 import { Queue } from '../queue.js';
 import type { Link, StoredJob } from '../records.js';
 import { findStep, storeStep, usesJournal } from '../steps/steps.js';
-import { isSameLink, toLink } from './links.js';
+import { isReportDeferred, isSameLink, toLink } from './links.js';
 import { findParent, findReport } from './reports.js';
 
 const SAME_GROUP =
@@ -47,7 +47,7 @@ export function* callChild(queue: Queue, op: CallOp): Reading<JobOpResult> {
       earlier === undefined
         ? (yield* findStep(queue, job, name, true))?.end !== undefined
         : earlier.state === 'dead';
-    if (!hasFailed) return unchanged;
+    if (!hasFailed || (yield* isReportDeferred(set, { parent, child }))) return unchanged;
     if (
       earlier !== undefined &&
       child.key === children.key &&

@@ -9,6 +9,8 @@
 
 import type { ChildEnd, JobRef } from '../../api/types/queues.js';
 import { integerToLatin1 } from '../../kv/codec/integers.js';
+import { fetchRows } from '../../kv/keys/reads.js';
+import type { Reading } from '../../kv/reading.js';
 import { rowsUnder, toLatin1, type Row, type RowBounds } from '../../kv/rows.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { encodeJson } from '../checks.js';
@@ -53,6 +55,13 @@ export const linkRow = (link: Link): Row => LINK_ROWS.gte + encodeLink(link);
 
 export function putTask(set: WorkingSet, task: LinkTask): void {
   set.putUnchained(LINK_TASK_ROWS.gte + nameTask(task) + task.task, encodeJson(task));
+}
+
+/** Whether the child has ended, and its report waits for `follow-links`. */
+export function* isReportDeferred(set: WorkingSet, link: Link): Reading<boolean> {
+  const row = `${LINK_TASK_ROWS.gte}${encodeLink(link)}tell`;
+  yield* fetchRows(set, [row]);
+  return set.get(row) !== undefined;
 }
 
 /** Sweeps sort after the tasks that jobs wait for, and in the order in which they were caused. */

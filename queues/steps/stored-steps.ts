@@ -44,8 +44,9 @@ function isSwept({ format }: QueueKeys, { journal }: JobRecord): boolean {
 
 /** The keys of steps that are deleted by the entry that deletes their job. */
 export function* findFirstStepKeys(queue: QueueKeys, job: JobRecord): Reading<string[]> {
-  if (!isSwept(queue, job)) return yield* findStepKeys(queue, job);
-  return [...journalKeys(queue.key, job.id, 0, SLICE_PAGES)];
+  if (!supports(queue.format, 'boundedWork') || job.journal === undefined)
+    return yield* findStepKeys(queue, job);
+  return [...journalKeys(queue.key, job.id, 0, Math.min(job.journal.pages, SLICE_PAGES))];
 }
 
 /** Leaves the other slices to later entries. Call it before the first one is deleted. */

@@ -84,15 +84,16 @@ test('a job that has taken the id meanwhile keeps its journal, even within the s
   t.is(queue.claim().length, 1);
 });
 
-test('a journal with a gap makes its job dead, and is deleted with it', (t) => {
-  const queue = new Journals();
-  queue.fill('a', 100);
-  queue.commit(...[3, 40, 41].map((page) => ({ op: 'delete', key: pageKey(key, 'a', page) }) as const));
-  t.deepEqual(queue.claim(), []);
-  t.deepEqual(queue.settle({ action: 'remove', id: 'a' }), ['removed']);
-  queue.followLinks();
-  t.is(queue.stepKeyCount, 0);
-});
+for (const pages of [16, 100])
+  test(`a journal of ${pages} pages with a gap makes its job dead, and is deleted with it`, (t) => {
+    const queue = new Journals();
+    queue.fill('a', pages);
+    queue.commit(...[3, 40, 41].map((page) => ({ op: 'delete', key: pageKey(key, 'a', page) }) as const));
+    t.deepEqual(queue.claim(), []);
+    t.deepEqual(queue.settle({ action: 'remove', id: 'a' }), ['removed']);
+    queue.followLinks();
+    t.is(queue.stepKeyCount, 0);
+  });
 
 test('a record that names pages which never existed leaves no work behind', (t) => {
   const queue = new Journals();
@@ -191,6 +192,23 @@ test('an entry that has written many keys adds no reports and resets no steps', 
   t.deepEqual(listReports(), []);
   queue.followLinks();
   t.like(listReports(), [{ end: 'completed', value: result }]);
+});
+
+test('a repeated call does not run a child again whose failure has yet to be reported', (t) => {
+  const queue = new Journals();
+  queue.enqueue(job('', { id: 'p' }));
+  const call = {
+    op: 'call',
+    key,
+    ...queue.take(),
+    name: 'c',
+    child: { key, ...job('', { maxAttempts: 1 }) },
+  } as const;
+  queue.commit(call);
+  const jobs = [{ action: 'fail', ...queue.take(), error: 'e' }] as const;
+  t.like(applyLate(queue, { op: 'settle', key, jobs }), { jobs: [{ state: 'dead' }] });
+  queue.commit(call);
+  t.deepEqual(queue.claim(), []);
 });
 
 test('state format 9 deletes a long journal with its job', (t) => {
