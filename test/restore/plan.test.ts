@@ -51,3 +51,17 @@ test('a job from before the upgrade is restored only after its converted record 
   const expected = ['records/a', 'records/b', 'waiting/1', 'dead/a'].map((name) => ({ key: toKey(name) }));
   t.like(await Readable.from(planned).toArray(), ['same', ...expected]);
 });
+
+test('the pages that are left of a deleted job are written again, since the cluster is deleting them', async (t) => {
+  const names = ['', 'records/gone', 'records/kept', 'steps/p20-gone', 'steps/p20-kept'];
+  const backup = names.map((name) => ({ key: `queues/q/${name}`, value: Buffer.alloc(0), isLeased: false }));
+  const live = backup.toSpliced(1, 1).map(({ key }) => ({ key, value: '', revision: '1' }));
+  const planned = planChanges(Readable.from(backup), Readable.from(live), { onlyMissing: true, nowMs: 0 });
+  t.like(await Readable.from(planned).toArray(), [
+    'same',
+    { action: 'create' },
+    'same',
+    { action: 'overwrite', key: 'queues/q/steps/p20-gone', revision: '1' },
+    'same',
+  ]);
+});

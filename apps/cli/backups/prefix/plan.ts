@@ -57,13 +57,19 @@ export async function* planChanges(
   // So it is deleted last, and a restore that is repeated after an interruption still finds it.
   const deletedQueues: Change[] = [];
   const lateJobs: Change[] = [];
+  const writtenRecords = new Set<string>();
   for await (const pair of pairKeys(backup, cluster)) {
     const { key } = pair.live ?? pair.old;
     const queue = queueOfKey(key);
     if (queue === key) queues.add(key);
     const isQueued = queue !== undefined && queues.has(queue);
-    const planned =
+    let planned =
       pair.live === undefined ? planMissing(pair.old, options) : planPresent(pair, isQueued, options);
+    if (typeof planned !== 'string' && key.startsWith(`${queue}records/`)) writtenRecords.add(key);
+    // The cluster may still be deleting the journal of a job, and spares only what is written
+    // later.
+    if (planned === 'same' && pair.old && pair.live && writtenRecords.has(toRecordKey(key)))
+      planned = toWrite('overwrite', pair.old, pair.live.revision);
     if (!isQueued || typeof planned === 'string') yield planned;
     else if (options.skipsQueues === true) yield 'queued';
     else if (queue === key && planned.action === 'delete') deletedQueues.push({ ...planned, queue });
@@ -72,6 +78,11 @@ export async function* planChanges(
   }
   yield* lateJobs;
   yield* deletedQueues;
+}
+
+/** That of the job, if this is a page of its journal or of the index. */
+function toRecordKey(key: string): string {
+  return key.replace(/\/steps\/[pi]\d+-(?=[^/]+$)/, '/records/');
 }
 
 /**
