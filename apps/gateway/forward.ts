@@ -79,6 +79,8 @@ async function forward(
   const preferred = streamNodes.get(request.path);
   const state = new RetryState({ route: kind.route, retry: policy, preferred }, channel, startMs);
   let { cluster } = identity;
+  /** It says more than the failure of a node that was asked afterwards. */
+  let miss: NodeResponse | undefined;
   try {
     for (;;) {
       // A backup may contain the write, and the new cluster would not recognise it.
@@ -113,6 +115,7 @@ async function forward(
       recordOutcome(nodes, origin, result, failure);
       if (failure === undefined) return exchange as NodeResponse;
       state.recordFailure(failure);
+      if (failure.askAnotherNode === true) miss = exchange as NodeResponse;
       let resumeMs: number | undefined;
       if (sequence !== undefined && SESSION_CODES.has(failure.code)) {
         sequence.session.end();
@@ -126,7 +129,8 @@ async function forward(
         // The SDK would take it for the answer to its only attempt, and send the write again.
         return problem('timeout', state.toError(failure).message);
       } else resumeMs = state.nextAttemptMs({ origin, failure });
-      if (resumeMs === undefined || resumeMs >= endMs) return finalReply(exchange, failure, state);
+      if (resumeMs === undefined || resumeMs >= endMs)
+        return (failure.retryable === true ? miss : undefined) ?? finalReply(exchange, failure, state);
       onRetry(origin, failure.code);
       await sleep(clock, resumeMs - clock.nowMs(), signal);
     }

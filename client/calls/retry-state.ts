@@ -40,6 +40,8 @@ export class RetryState {
   batchRefusals = 0;
   /** The last error response, as opposed to a failure without a response. */
   #lastRefusal: Failure | undefined;
+  /** The last one with `askAnotherNode`. */
+  #lastMiss: Failure | undefined;
   /** The last failure to connect, with its cause, such as a certificate that is not trusted. */
   #lastConnectionError: Failure | undefined;
 
@@ -71,6 +73,7 @@ export class RetryState {
   recordFailure(failure: Failure): void {
     this.#attempts += 1;
     if (failure.nodeFailed !== true) this.#lastRefusal = failure;
+    if (failure.askAnotherNode === true) this.#lastMiss = failure;
     if (failure.code === 'unavailable' && failure.cause !== undefined) this.#lastConnectionError = failure;
     // Reads change nothing.
     if (failure.outcome === 'unknown' && this.#operation.retry !== 'read') this.outcome = 'unknown';
@@ -141,9 +144,9 @@ export class RetryState {
     const lastRefusal = failure.nodeFailed === true ? earlier : undefined;
     // Which node was tried last is arbitrary. If one reported that there is no leader, prefer that.
     // The same goes for a history that is too short.
-    const isTelling =
-      (failure.code === 'unavailable' && lacksLeader(lastRefusal)) || lastRefusal?.askAnotherNode === true;
-    const telling = isTelling ? lastRefusal : undefined;
+    const miss = failure.retryable === true || failure.nodeFailed === true ? this.#lastMiss : undefined;
+    const telling =
+      miss ?? (failure.code === 'unavailable' && lacksLeader(lastRefusal) ? lastRefusal : undefined);
     const reported = telling ?? failure;
     const other = telling === undefined ? lastRefusal : failure;
     const link = telling === undefined ? '; before that: ' : '; then: ';

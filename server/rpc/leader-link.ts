@@ -13,6 +13,7 @@ import {
   CLUSTER_STATUS_METHOD,
   COMMANDS_MAX,
   KV_METHODS,
+  readHistorySpan,
   readLoad,
   readMembers,
   readProposalOutcomes,
@@ -79,10 +80,8 @@ export function createLeaderLink(control: Pick<ControlClient, 'call'>, clock: Cl
       const [steadyMs, wallMs] = Array.isArray(answer) ? (answer as unknown[]) : [];
       return typeof steadyMs === 'number' && typeof wallMs === 'number' ? { steadyMs, wallMs } : undefined;
     },
-    async floor(member, timeoutMs) {
-      const answer = await control.call(member, KV_METHODS.floor, {}, timeoutMs).catch(() => undefined);
-      return typeof answer === 'number' ? answer : undefined;
-    },
+    floor: (member, timeoutMs) =>
+      control.call(member, KV_METHODS.floor, {}, timeoutMs).then(readHistorySpan, () => undefined),
     space: (member, timeoutMs) =>
       control.call(member, KV_METHODS.space, {}, timeoutMs).then(readSpace, () => undefined),
   };

@@ -12,6 +12,12 @@ import type { ClockQuery } from '../node/time-of-day/clock-poll.js';
 import type { Leadership } from './leadership.js';
 import type { WorkerReport } from './queues/seen-workers.js';
 
+/** A node has the changes after `lost`, through `applied`. */
+export interface HistorySpan {
+  readonly lost: number;
+  readonly applied: number;
+}
+
 /**
  * Calls to other nodes, implemented by `rpc/leader-link.ts`. None rejects; an outcome `unresolved`
  * also covers a call that was sent and not answered, since it may have taken effect.
@@ -30,8 +36,8 @@ export interface LeaderLink extends SpaceQuery, ClockQuery {
   members(leader: NodeId, timeoutMs: number): Promise<MembersReport | undefined>;
   /** See `Contention.answerFollower`; undefined if the leader does not tell. */
   load(leader: NodeId, tenant: string | undefined, timeoutMs: number): Promise<Load | undefined>;
-  /** The revision after which a member has all changes; undefined if it does not answer in time. */
-  floor(member: NodeId, timeoutMs: number): Promise<number | undefined>;
+  /** How far the history of a member reaches; undefined if it does not answer in time. */
+  floor(member: NodeId, timeoutMs: number): Promise<HistorySpan | undefined>;
   /** The workers of each queue that the leader has seen; undefined if it does not tell. */
   workers(
     leader: NodeId,

@@ -260,3 +260,22 @@ test('a watch that the history of one node lacks goes to another', async (t) => 
   askAnotherNode = false;
   t.like(await (await fetch(url)).json(), { code: 'revision-compacted' });
 });
+
+test('a short history is reported, and not the failure of the node that was asked after it', async (t) => {
+  const refuse = (status: number, problem: object) =>
+    fakeNode(t, (_, response) =>
+      response
+        .writeHead(status, { 'content-type': 'application/problem+json' })
+        .end(JSON.stringify({ outcome: 'not-applied', ...problem })),
+    );
+  const short = await refuse(410, { code: 'revision-compacted', askAnotherNode: true });
+  const joining = await refuse(503, { code: 'no-quorum', retryable: true });
+  const url = await gatewayFor(t, [short.address, joining.address], { timeout: 500 });
+  // On a busy machine, the time may be over before both nodes were asked.
+  const answer = await waitFor('a request that both nodes got', async () => {
+    const before = [short, joining].map(({ requests }) => requests.length);
+    const body: unknown = await (await fetch(`${url}/get?key=k&revision=1`)).json();
+    return [short, joining].every(({ requests }, at) => requests.length > before[at]! + 1) && body;
+  });
+  t.like(answer, { code: 'revision-compacted' });
+});

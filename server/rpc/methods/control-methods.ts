@@ -18,6 +18,7 @@ import type { Members } from '../../members/members.js';
 import { joinSchema } from '../../members/request.js';
 import type { Node } from '../../node/node.js';
 import type { Clock } from '../../common/ports.js';
+import type { HistorySpan } from '../../service/parts.js';
 import type { SeenWorkers } from '../../service/queues/seen-workers.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { deadlineFor, proposeHere, type Space } from '../../service/writes/proposer.js';
@@ -221,8 +222,8 @@ function sizeFault(command: Command, commandBytes: number, valueBytesMax: number
     : undefined;
 }
 
-async function readFloor({ store }: Node): Promise<number> {
-  return (await store.history.extent()).lost;
+async function readFloor({ store }: Node): Promise<HistorySpan> {
+  return { lost: (await store.history.extent()).lost, applied: store.applied.index };
 }
 
 const TIME_SHAPE = { withJump: z.boolean().optional() };

@@ -97,6 +97,12 @@ export function readReadIndexOutcome(answer: unknown): ReadIndexOutcome | undefi
   return readIndexOutcome.safeParse(answer).data;
 }
 
+const historySpan = z.object({ lost: index, applied: index });
+
+export function readHistorySpan(answer: unknown) {
+  return historySpan.safeParse(answer).data;
+}
+
 const load = z.object({ isShared: z.boolean(), isBusy: z.boolean() });
 
 export function readLoad(answer: unknown) {

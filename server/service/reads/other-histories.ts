@@ -7,7 +7,7 @@
 import { ServiceError } from '../../../api/service-error.js';
 import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
 import type { Index } from '../../../raft/entry.js';
-import type { LeaderParts } from '../parts.js';
+import type { HistorySpan, LeaderParts } from '../parts.js';
 
 /** A member that hangs delays a refusal by this much. */
 const ASK_TIMEOUT_MS = 500;
@@ -15,7 +15,7 @@ const ASK_TIMEOUT_MS = 500;
 export class OtherHistories {
   readonly #parts: Pick<LeaderParts, 'node' | 'link'>;
   /** The calls in flight, which concurrent refusals share. */
-  #asking: Promise<readonly (Index | undefined)[]> | undefined;
+  #asking: Promise<readonly (HistorySpan | undefined)[]> | undefined;
 
   constructor(parts: Pick<LeaderParts, 'node' | 'link'>) {
     this.#parts = parts;
@@ -36,9 +36,11 @@ export class OtherHistories {
     const { lost, compacted } = await store.history.extent();
     // A compaction holds on every node.
     if (lost < indexOfRevision(compacted) || !store.hasFeature('floorQueries')) return refusal;
-    const floors = await (this.#asking ??= this.#askOthers().finally(() => (this.#asking = undefined)));
-    const lowest = Math.min(...floors.filter((floor) => floor !== undefined));
-    const isCutOff = floors.length > 0 && lowest === Infinity;
+    const spans = await (this.#asking ??= this.#askOthers().finally(() => (this.#asking = undefined)));
+    const answers = spans.filter((span) => span !== undefined);
+    // A member that is still empty, or far behind, has lost nothing yet.
+    const lowest = Math.min(...answers.filter(({ applied }) => applied > after).map((span) => span.lost));
+    const isCutOff = spans.length > 0 && answers.length === 0;
     if (lowest >= lost && !isCutOff) return refusal;
     const { code, message, details } = refusal;
     if (lowest > after && !isCutOff)
@@ -51,7 +53,7 @@ export class OtherHistories {
     });
   }
 
-  #askOthers(): Promise<readonly (Index | undefined)[]> {
+  #askOthers(): Promise<readonly (HistorySpan | undefined)[]> {
     const { node, link } = this.#parts;
     const others = node.configuration.members.filter(({ id }) => id !== node.state.id);
     return Promise.all(others.map(({ id }) => link.floor(id, ASK_TIMEOUT_MS)));
