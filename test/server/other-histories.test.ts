@@ -7,14 +7,17 @@ import { OtherHistories } from '../../server/service/reads/other-histories.js';
 
 /** This node has lost all changes through revision 1,000, and is asked for those after 500. */
 async function sendsOn(...others: (HistorySpan | undefined)[]): Promise<boolean> {
-  const store = { history: { extent: async () => ({ lost: 1000, compacted: 0 }) }, hasFeature: () => true };
+  const store = {
+    history: { extent: () => Promise.resolve({ lost: 1000, compacted: 0 }) },
+    hasFeature: () => true,
+  };
   const node = { store, state: { id: 'self' }, configuration: { members: others.map((_, id) => ({ id })) } };
-  const link = { floor: async (id: number) => others[id] };
+  const link = { floor: (id: number) => Promise.resolve(others[id]) };
   const histories = new OtherHistories({ node, link } as unknown as LeaderParts);
   const refusal = Promise.reject(new ServiceError('revision-compacted', 'gone'));
   return histories
     .explain(500, refusal)
-    .catch(({ details }: ServiceError) => details.askAnotherNode === true);
+    .catch((error: unknown) => (error as ServiceError).details.askAnotherNode === true);
 }
 
 test('only a member that has the revision is worth asking, and any if none answers', async (t) => {

@@ -214,7 +214,7 @@ test('a claim counts once for each job that it gets', async (t) => {
 test('an operator sees the requests that a rate has refused', async (t) => {
   const { clientOf, connect, leader, run } = await start(t);
   await run(clientOf('root').auth.setUser('ann', { requestsPerSecond: 1 }));
-  const codes = await run(times(50, () => codeOf((async () => connect('ann').request())())));
+  const codes = await run(times(50, () => codeOf(Promise.resolve().then(() => connect('ann').request()))));
   const ann = leader.service
     .admission()
     .report(10)

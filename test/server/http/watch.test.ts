@@ -53,7 +53,7 @@ test('the watched keys and the start', async (t) => {
   await watch('?prefix=&fromRevision=7', '9.2');
   const by = { client: undefined, remote: '127.0.0.1' };
   t.deepEqual(
-    service.callsOf('watch').map(([query, from]) => ({ query, from })),
+    service.callsOf('watch').map(([{ onRead: _, ...query }, from]) => ({ query, from })),
     [
       { query: { key: 'a/b', by }, from: undefined },
       { query: { prefix: 'a', by }, from: { after: 6, n: 0 } },

@@ -111,8 +111,8 @@ const MODEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'child-called-twice',
     breaks: 'a call enqueues its child once',
-    original: 'if (!hasFailed)\n            return unchanged',
-    replacement: 'if (false)\n            return unchanged',
+    original: 'if (!hasFailed || ',
+    replacement: 'if (false || ',
   },
   {
     name: 'child-end-unreported',
