@@ -29,6 +29,9 @@ const WAITING = [
   ...['sweeps/total-losses', 'etcdctl', 'vault'],
 ];
 
+/** A run of all of `test/real/` leaves these out under `MATRIX=reduced`. They need much CPU time. */
+const FULL_MATRIX_ONLY = ['node-releases', 'runtimes', 'systems/windows', 'bench', 'sweeps/mutants'];
+
 let passed = 0;
 let failed = 0;
 let skipped = 0;
@@ -169,7 +172,10 @@ function listRealPatterns(names) {
 function planRealRuns(names) {
   if (names.length > 0) return [listRealPatterns(names)];
   const waiting = listRealPatterns(WAITING);
-  const others = [...listRealPatterns(['*']), ...waiting.map((pattern) => `!${pattern}`)];
+  const leftOut = process.env.MATRIX === 'reduced' ? FULL_MATRIX_ONLY : [];
+  if (leftOut.length > 0) console.log(`MATRIX=reduced leaves out ${leftOut.join(', ')}.`);
+  const excluded = [...waiting, ...listRealPatterns(leftOut)].map((pattern) => `!${pattern}`);
+  const others = [...listRealPatterns(['*']), ...excluded];
   return [others, ['--concurrency=1', ...waiting]];
 }
 

@@ -3,11 +3,10 @@
 import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
-import { isFullMatrix } from './matrix.js';
 import { installNode, programIn, run } from './programs.js';
 
 /** The oldest supported release, and the newest of each later line. */
-const VERSIONS = isFullMatrix ? ['20.19.0', '22', '24', '26'] : ['20.19.0', '26'];
+const VERSIONS = ['20.19.0', '22', '24', '26'];
 
 /** Native modules, the start of a node and of `npm start`, and import and require of the SDK. */
 const TEST_FILES = [
