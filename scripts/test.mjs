@@ -29,7 +29,7 @@ const WAITING = [
   ...['sweeps/total-losses', 'etcdctl', 'vault'],
 ];
 
-/** A run of all of `test/real/` leaves these out under `MATRIX=reduced`. They need much CPU time. */
+/** A run of all of `test/real/` leaves these out under `MATRIX=reduced`, to save CPU time. */
 const FULL_MATRIX_ONLY = ['node-releases', 'runtimes', 'systems/windows', 'bench', 'sweeps/mutants'];
 
 let passed = 0;
