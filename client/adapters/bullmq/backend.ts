@@ -170,8 +170,9 @@ export class Backend extends QueueCommands implements IQueueBackend {
     return null;
   }
 
-  moveToActive(token: string): Promise<Fetched> {
-    return this.#consumer.fetch(token, this.#ready);
+  async moveToActive(token: string): Promise<Fetched> {
+    await this.#consumer.waiter.unlessInterrupted(this.#ready);
+    return this.#consumer.fetch(token);
   }
 
   moveToCompleted(job: AnyJob, value: unknown, removal: Removal, token: string, fetchNext: boolean) {

@@ -92,13 +92,10 @@ export class Consumer {
     return (this.waiter.hasReadyJobs || this.ahead.isHeld) && Date.now() < this.waiter.nextDueAt;
   }
 
-  /** @param ready nothing is read before it has resolved */
-  async fetch(token: string, ready: Promise<unknown>): Promise<Fetched> {
-    const earlierCalls = this.#store.idle();
-    await this.waiter.unlessInterrupted(ready);
+  async fetch(token: string): Promise<Fetched> {
     this.#series.beforeFetch();
     try {
-      return await this.#fetch(token, earlierCalls);
+      return await this.#fetch(token);
     } catch (error) {
       await new Promise<void>((resolve) => this.#store.clock.after(REFUSAL_PAUSE_MS, resolve));
       throw translateError(error);
@@ -112,13 +109,11 @@ export class Consumer {
     return this.waiter.isInterrupted ? undefined : this.#aside(this.#fetch(token));
   }
 
-  /** As on Redis, it sees what the calls before it have added, and does not wait for later ones. */
-  async #fetch(token: string, earlierCalls = this.#store.idle()): Promise<Fetched> {
+  async #fetch(token: string): Promise<Fetched> {
     await this.ahead.release();
     const first = this.#hasBacklog ? await this.#start(await this.#claim(), token) : undefined;
     if (first !== undefined) return first;
-    const look = earlierCalls.then(() => this.#lookTogether(token));
-    const [seen] = (await this.waiter.unlessInterrupted(look)) ?? [];
+    const [seen] = (await this.waiter.unlessInterrupted(this.#lookTogether(token))) ?? [];
     const { rateLimitMs = 0, hasJobs = false } = seen ?? {};
     if (rateLimitMs > 0) return [null, '', rateLimitMs, 0];
     const second = hasJobs ? await this.#start(await this.#claim(), token) : undefined;
@@ -129,6 +124,7 @@ export class Consumer {
   /** Promotes the jobs that are due. Otherwise it only reads, so an idle worker commits nothing. */
   async #look(): Promise<{ rateLimitMs: number; hasJobs: boolean }> {
     const [store, queue] = [this.#store, this.#queue];
+    await store.idle();
     const [stats, limit] = await Promise.all([
       store.engine.stats(queue),
       findLimit(store, queue, this.#options.limiter),
