@@ -104,7 +104,7 @@ export interface Problem {
   readonly oldestRevision?: string;
   /** `revision-compacted`: the same for another node, if its history is longer but too short. */
   readonly oldestRevisionElsewhere?: string;
-  /** `revision-compacted`: another node has the revision, or none has answered. */
+  /** With `revision-compacted`: another node has the revision, or no other node has answered. */
   readonly askAnotherNode?: true;
 }
 

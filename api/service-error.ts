@@ -23,7 +23,7 @@ export interface ErrorDetails {
   readonly oldestRevision?: number;
   /** `revision-compacted`: the same for another node, if its history is longer but too short. */
   readonly oldestRevisionElsewhere?: number;
-  /** `revision-compacted`: another node has the revision, or none has answered. */
+  /** With `revision-compacted`: another node has the revision, or no other node has answered. */
   readonly askAnotherNode?: true;
   /** The parameter, header or field at fault. */
   readonly field?: string;

@@ -73,7 +73,9 @@ export interface StateFacts {
   readonly previousSince: number;
   /** Without them, a count reads every row. */
   readonly stretches?: readonly Stretch[];
-  /** The `metadata` of the previous batch, unless the state was replaced. */
+  /**
+   * The `metadata` that the previous batch has returned; undefined if the state was replaced since.
+   */
   readonly metadata?: Metadata | undefined;
 }
 

@@ -29,7 +29,10 @@ function* readBucket(queue: KeyReader, job: StoredJob, bucket: number): Reading<
   return bytes ? searchOnce(queue.foundSteps, bytes, undefined, () => decodeSteps(bytes, recordsMax)) : [];
 }
 
-/** The size of the bucket for that name. A client may have written more than the record counts. */
+/**
+ * The stored size of the bucket that holds the step `name`. The job's record may count fewer bytes,
+ * since a client can write to the bucket directly.
+ */
 export function* measureBucket(queue: KeyReader, job: StoredJob, name: string): Reading<number> {
   const bucket = chooseBucket(name);
   if (!hasBucket(job, bucket) || !supports(queue.format, 'boundedWork')) return 0;

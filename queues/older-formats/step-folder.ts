@@ -32,7 +32,7 @@ export function* searchJournalKeys({ set, key }: QueueKeys, { id, journal }: Job
   return [...select(pageKey, pages), ...select(indexKey, countIndexKeys(pages))];
 }
 
-/** The rows that the store has in a folder `steps/`, by their ends: a dash and the id of a job. */
+/** The rows in a folder `steps/`, grouped by their suffix, which is a dash and the id of a job. */
 function* listFolder(set: WorkingSet, folder: Row): Reading<ReadonlyMap<string, readonly Row[]>> {
   const known = batchOf(set).stepFolders.get(folder);
   if (known !== undefined) return known;

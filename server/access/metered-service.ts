@@ -22,7 +22,7 @@ type Args<Method extends keyof ClientService> = Parameters<ClientService[Method]
 
 const ONE: Amount = { operations: 1, bytes: 0 };
 
-/** The methods that it does not override are free: waits and administration. */
+/** Methods that this class does not override, such as waits and administration, are not counted. */
 export class MeteredService extends GuardedService {
   readonly #client: ClientRights;
 
@@ -180,7 +180,7 @@ function measureFound({ entries }: { readonly entries: Parameters<typeof measure
   return ofBytes(measureEntries(entries));
 }
 
-/** A claim counts once for each job that it gets, the first of which it has paid for. */
+/** A claim costs one operation for each job. The first job was charged before the call. */
 function measureOutcome(outcome: PipelineOutcome): Amount {
   const result = 'result' in outcome ? outcome.result : undefined;
   const operations = result?.status === 'claimed' ? Math.max(0, result.jobs.length - 1) : 0;

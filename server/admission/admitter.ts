@@ -203,7 +203,10 @@ export class Admitter implements ScanGate {
     return this.#runUnlessGone(this.#parts.scans, { cost: calculateScanCost(rows), start, measure });
   }
 
-  /** A closed connection has no share of the memory any more, so its requests must not stay. */
+  /**
+   * Drops waiting work whose client has left, since the memory budget no longer counts the requests
+   * of a closed connection.
+   */
   #runUnlessGone<T>(queue: FairQueue, work: Pick<Work<T>, 'cost' | 'start' | 'measure'>): Promise<T> {
     return this.#run(queue, {
       ...work,

@@ -12,7 +12,10 @@ import type { RateLimits } from './throttle.js';
 
 /** Each job that the limit lets a worker claim needs a result, and may need renewals. */
 const LIMITS_PER_ALLOWANCE = 2;
-/** Added for each second, so that even the lowest limit leaves room for some hundred locks. */
+/**
+ * Every allowance gets this much more in each second, so that a user with the lowest limit can
+ * still renew about 300 locks.
+ */
 const BASE: Amount = { operations: 100, bytes: 1024 * 1024 };
 /** After a pause, the allowance of this time may be spent at once. */
 const BURST_MS = 10_000;

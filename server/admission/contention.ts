@@ -13,7 +13,7 @@ import type { Clock } from '../common/ports.js';
 
 /** A tenant that has been the only one for this long is alone. */
 export const ALONE_AFTER_MS = 10_000;
-/** The writes that may be in progress on a shared node, however busy it is. */
+/** The smallest window of a shared node: this many writes may always be in progress. */
 export const SHARED_WRITES_MIN = 128;
 
 /** The least time between two changes of that number, and between two questions to the leader. */

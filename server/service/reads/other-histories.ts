@@ -9,7 +9,7 @@ import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
 import type { Index } from '../../../raft/entry.js';
 import type { HistorySpan, LeaderParts } from '../parts.js';
 
-/** A member that hangs delays a refusal by this much. */
+/** How long a node waits for the other members before it refuses a revision. */
 const ASK_TIMEOUT_MS = 500;
 
 export class OtherHistories {

@@ -85,7 +85,10 @@ export class JobWaiter implements Subscriber {
     if (dueAt < this.#wakesAt) this.#wake();
   }
 
-  /** BullMQ's time limit may end after `nextDueAt`, since not every call can tell it that time. */
+  /**
+   * Ends at `nextDueAt` at the latest. BullMQ does not always know when the next delayed job is
+   * due, so its `timeoutMs` may be too long.
+   */
   async wait(timeoutMs: number): Promise<void> {
     if (this.isInterrupted || this.#closed.signal.aborted) return;
     const now = Date.now();

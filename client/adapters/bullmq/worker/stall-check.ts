@@ -12,7 +12,10 @@ export class StallCheck {
   readonly #store: Store;
   readonly #queue: string;
   readonly #options: Options;
-  /** The jobs that were found stalled when they were claimed, until the next check. */
+  /**
+   * Jobs that turned out to have stalled when this worker claimed them. The next check reports
+   * them.
+   */
   readonly #claimed: { readonly id: string; onReported?: () => void }[] = [];
 
   constructor(store: Store, queue: string, options: Options) {
