@@ -94,7 +94,7 @@ export const JUMP_MS_MIN = 1000;
 
 /**
  * Of sessions, leases and watches, a tenant may hold this many times as many as are still free (the
- * dynamic threshold of Choudhury and Hahne, 1998). So one tenant takes nine tenths, and ten leave 1
- * %.
+ * dynamic threshold of Choudhury and Hahne, 1998). So one tenant takes nine tenths, and ten leave
+ * one hundredth.
  */
 export const HELD_PER_FREE = 9;
