@@ -1,16 +1,40 @@
-import test from 'ava';
-import { scripted, hung } from '../client/scripted-server.js';
+import test, { type ExecutionContext } from 'ava';
+import { scripted, hung, ok } from '../client/scripted-server.js';
 import { startKv } from './kv.js';
 import { twoMembers } from './two-members.js';
 
+async function linesAt80Columns(t: ExecutionContext, address: string, args: readonly string[]) {
+  const NODE_OPTIONS = '--import=data:text/javascript,process.stdout.columns=80';
+  const { stdout } = await startKv(t, address, [...args, '-o', 'table'], { NODE_OPTIONS }).done;
+  return String(stdout).trimEnd().split('\n');
+}
+
 test('kv status has a line for each member at 80 columns', async (t) => {
   const { address } = await scripted(t, twoMembers(hung));
-  const NODE_OPTIONS = '--import=data:text/javascript,process.stdout.columns=80';
-  const { stdout } = await startKv(t, address, ['status', '-o', 'table'], { NODE_OPTIONS }).done;
-  const [, ...lines] = String(stdout).trimEnd().split('\n');
+  const [, ...lines] = await linesAt80Columns(t, address, ['status']);
   t.true(lines.length <= 5 && lines.every(({ length }) => length <= 80), lines.join('\n'));
   t.regex(
     lines.join('\n'),
     /^n1 +leader +127\.0\.0\.1:8080 .* making 7.*\nn2 +unknown .* no .*\n\(not shown: /m,
   );
+});
+
+test('kv status has a line for each member with the long addresses of pods, too', async (t) => {
+  const pod = 'quorumkv-1.quorumkv-nodes.payments.svc.cluster.local:8080';
+  const { address } = await scripted(t, twoMembers(hung, pod));
+  const [, ...lines] = await linesAt80Columns(t, address, ['status']);
+  t.regex(lines.join('\n'), /^n1 +leader .* 1\.2\.3 *\nn2 +unknown .* no .*\n\(not shown: .*http/m);
+});
+
+test('the latencies and the backups have a line for each row at 80 columns', async (t) => {
+  const call = {
+    ...{ type: 'AppendEntries', isHeartbeat: true, from: 'quorumkv-0', to: 'quorumkv-1' },
+    ...{ calls: 1_234_567, errors: 0, meanMs: 1.5, p50Ms: 1, p99Ms: 22.75, maxMs: 310 },
+  };
+  const { address } = await scripted(t, ok({ nodes: [{ calls: [call] }] }));
+  const latencies = await linesAt80Columns(t, address, ['latency', 'stats']);
+  t.regex(latencies.join('\n'), /^AppendEntries \(heartbeat\) +quorumkv-0 +quorumkv-1 .* 22\.75/m);
+  const from = ['--from', 'test/server/backups/archive-0.3.0'];
+  const backups = await linesAt80Columns(t, address, ['backups', 'list', ...from]);
+  t.regex(backups.join('\n'), /^3 +2026-12-26T16:27:45.*\n6 +2026-12-26T16:27:49/m);
 });

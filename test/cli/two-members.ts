@@ -4,7 +4,7 @@ import { ok, type Step } from '../client/scripted-server.js';
 
 const MEMBER = { raft: 'h:1', rpc: 'h:2', voter: true, receivesSnapshot: null, shortOf: null };
 
-const STATUS = {
+const describeCluster = (secondAddress: string) => ({
   ...{ id: 'n1', cluster: 'demo', term: 3, commitIndex: 12, waitingFor: null },
   ...{ isLeader: true, leaderId: 'n1', leader: { id: 'n1', http: '127.0.0.1:8080' } },
   members: [
@@ -14,18 +14,18 @@ const STATUS = {
       snapshot: { phase: 'making', bytes: 7, totalBytes: null },
     },
     {
-      ...{ ...MEMBER, id: 'n2', role: 'unknown', http: '127.0.0.1:8090', version: null },
+      ...{ ...MEMBER, id: 'n2', role: 'unknown', http: secondAddress, version: null },
       ...{ matchIndex: null, lagEntries: null, lagBytes: null, lastContactMs: null, reachable: false },
       snapshot: null,
     },
   ],
-};
+});
 
 /** Reports the two members, accepts every change of them, and leaves other requests to `step`. */
 export const twoMembers =
-  (step: Step): Step =>
+  (step: Step, secondAddress = '127.0.0.1:8090'): Step =>
   (response, seen, socket) => {
     const isAboutMembers = /^\/cluster\/(status|members|transfer)/.test(seen.path);
-    const answer = ok(seen.method === 'GET' ? STATUS : { success: true });
+    const answer = ok(seen.method === 'GET' ? describeCluster(secondAddress) : { success: true });
     (isAboutMembers ? answer : step)(response, seen, socket);
   };

@@ -14,7 +14,8 @@ export async function listBackups({ format, signal }: Context, flags: ArchiveFla
   const catalog = await withTarget(flags, (target) => readBackups(target, signal));
   const { fullBackups, spans, gaps } = catalog;
   const rows = fullBackups.map(({ index, timeMs, bytes, name }) => [index, formatTime(timeMs), bytes, name]);
-  await print(format, [describeArchive(catalog)], ['revision', 'time', 'bytes', 'full backup'], rows);
+  const head = ['revision', 'time', 'bytes', 'full backup'];
+  await print(format, [describeArchive(catalog)], head, rows, ['full backup']);
   if (format === 'json') return;
   const gapLines = gaps.map(({ after, before }) => {
     const end = before === undefined ? 'the next full backup' : formatMoment(before);

@@ -103,5 +103,5 @@ export async function latencyStats(context: Context): Promise<void> {
     call.errors,
     ...[call.meanMs, call.p50Ms, call.p99Ms, call.maxMs].map((ms) => ms.toFixed(2)),
   ]);
-  await print(context.format, [{ calls }], LATENCY_HEAD, rows);
+  await print(context.format, [{ calls }], LATENCY_HEAD, rows, ['mean ms', 'max ms', 'calls', 'p50 ms']);
 }

@@ -121,7 +121,7 @@ export function printMembers(
   members: readonly MemberStatus[],
 ): Promise<void> {
   const hasSnapshots = members.some(({ snapshot }) => snapshot !== null);
-  const optional = ['lag bytes', 'match index', 'last contact', 'version', 'voter'];
+  const optional = ['lag bytes', 'match index', 'last contact', 'http', 'version', 'voter'];
   const ordered = hasSnapshots ? [...optional, 'snapshot'] : ['snapshot', ...optional];
   return print(format, [document], MEMBER_HEAD, members.map(memberRow), ordered);
 }
