@@ -1,6 +1,6 @@
 /** A commander `Command` whose handlers get a `Context`. */
 
-import { Command, type CommandOptions } from 'commander';
+import { Command, type CommandOptions, type ParseOptionsResult } from 'commander';
 import { closest, distance } from 'fastest-levenshtein';
 import type { Context } from './context.js';
 
@@ -12,10 +12,21 @@ export type Run = (command: Command, handler: Handler<[]>, timeoutMs?: number) =
 
 export class KVCommand extends Command {
   readonly #run: Run;
+  #words: readonly string[] = [];
 
   constructor(name: string | undefined, run: Run) {
     super(name);
     this.#run = run;
+    // Commander reads the value `-Very` as `-V -ery`. It would print the version, and exit with 0.
+    this.on('option:version', () => {
+      const word = this.#words.find((one) => one.startsWith('-V') && one !== '-V');
+      if (word !== undefined) this.error(`error: unknown option '${word}'`);
+    });
+  }
+
+  override parseOptions(words: string[]): ParseOptionsResult {
+    this.#words = [...words];
+    return super.parseOptions(words);
   }
 
   override createCommand(name?: string): KVCommand {
@@ -49,12 +60,16 @@ export class KVCommand extends Command {
   defaultHandler(handler: Handler<[]>): this {
     return this.allowExcessArguments().action(() => {
       const [word] = this.args;
-      if (word === undefined) return this.#run(this, handler);
-      const names = this.commands.map((known) => known.name());
-      const near = closest(word, names);
-      const hint = distance(word, near) <= 2 ? `\n(Did you mean ${near}?)` : '';
-      return this.error(`error: unknown command '${word}'${hint}`);
+      return word === undefined ? this.#run(this, handler) : this.refuseCommand(word);
     });
+  }
+
+  /** Ends with the error for a word that names none of its subcommands. */
+  refuseCommand(word: string): never {
+    const names = this.commands.map((known) => known.name());
+    const near = closest(word, names);
+    const hint = distance(word, near) <= 2 ? `\n(Did you mean ${near}?)` : '';
+    return this.error(`error: unknown command '${word}'${hint}`);
   }
 
   /** Appends examples to the help. `lines` must start with a line feed. */

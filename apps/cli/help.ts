@@ -1,6 +1,7 @@
-/** The list of commands in `kv --help`: grouped by task, with one line for each. */
+/** `kv help`, and the list of commands in it: grouped by task, with one line for each. */
 
 import type { Command } from 'commander';
+import type { KVCommand } from './command.js';
 
 /** The summary of each command, by its heading. A summary fits a terminal of 80 columns. */
 const TASKS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
@@ -45,6 +46,7 @@ const TASKS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'About kv:': {
     completion: 'Print a completion script for a shell.',
     version: 'Print the version of this program.',
+    help: 'Print the help of a command.',
   },
 };
 
@@ -56,5 +58,21 @@ export function groupCommands(program: Command): void {
       if (summary !== undefined) command.helpGroup(heading).summary(summary);
     }
   }
-  program.commandsGroup('About kv:').helpCommand('help [command]', 'Print the help of a command.');
+}
+
+/** Commander's own `help` takes only one word, and so can't describe `kv queue add`. */
+export function addHelpCommand(program: KVCommand): void {
+  program
+    .command('help [command...]')
+    .description('Print the help of a command, such as `kv help queue add`.')
+    .action((words: readonly string[]) => {
+      let command: Command = program;
+      for (const word of words) {
+        const next = command.commands.find((sub) => [sub.name(), ...sub.aliases()].includes(word));
+        if (next === undefined) break;
+        command = next;
+      }
+      if (command === program && words[0] !== undefined) program.refuseCommand(words[0]);
+      command.help();
+    });
 }

@@ -2,6 +2,7 @@
 /** `kv`: the command line of quorumkv. */
 
 import { EXIT, failureOf, withContext } from './context.js';
+import { warn } from './output.js';
 import { createProgram } from './program.js';
 
 /** The exit codes that shells report for these signals. */
@@ -29,10 +30,12 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   });
 }
 
-// The reader of the output has exited (`kv export | head`).
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
-    process.exit(error.code === 'EPIPE' ? SIGNAL_EXIT.SIGPIPE : EXIT.error);
+    // The reader of the output has exited (`kv export | head`).
+    if (error.code === 'EPIPE') process.exit(SIGNAL_EXIT.SIGPIPE);
+    if (stream === process.stdout) warn(`standard output can't be written: ${error.message}`);
+    process.exit(EXIT.error);
   });
 }
 

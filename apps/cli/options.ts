@@ -85,10 +85,12 @@ export function refuseFlags(flags: object, names: readonly string[], reason: str
 
 /** Adds a likely remedy to a message of commander. */
 export function withRemedy(message: string): string {
-  return message.replace(
-    /^(error: too many arguments for 'set'\.) .*/,
-    '$1 A value with spaces goes in quotes.',
-  );
+  return message
+    .replace(/^(error: too many arguments for 'set'\.) .*/, '$1 A value with spaces goes in quotes.')
+    .replace(
+      /^error: unknown option '(?!--\w)[^]*'/,
+      '$&; long options have two dashes, and a value that begins with a dash goes after --',
+    );
 }
 
 export function parseInteger(text: string): number {

@@ -11,7 +11,7 @@ import { KVCommand } from './command.js';
 import { completionScript, SHELLS, type Shell } from './completion.js';
 import { EXIT, type Context, type GlobalOptions } from './context.js';
 import { addFileCommands } from './files/commands.js';
-import { groupCommands } from './help.js';
+import { addHelpCommand, groupCommands } from './help.js';
 import { addKeyCommands } from './keys/commands.js';
 import { warnIfNotReady } from './http.js';
 import { parseDuration, parseEndpoints, withRemedy } from './options.js';
@@ -65,6 +65,7 @@ export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
   addClusterCommands(program);
   addAuthCommands(program);
   addLocalCommands(program);
+  addHelpCommand(program);
   groupCommands(program);
   return program.defaultHandler((context) => {
     if (prompt === undefined) throw new Error('a command is missing; type help for a list of commands');
