@@ -28,6 +28,19 @@ test('long names leave the buttons of a narrow window in view, and hex dumps do 
   t.true(((await dump.boundingBox())?.height ?? Infinity) < 90);
 });
 
+test('in a narrow window, a long label does not run into its number', async (t) => {
+  const counts = { operations: 50, bytes: 5000, waitedMs: 10, refused: 2 };
+  const tenants = [{ name: 'alice', perSecond: counts, total: counts }];
+  const page = await consoleFor(t, 'tenants', {
+    'cluster/tenants': () => ({ nodes: [{ id: 'n1', count: 1, tenants }] }),
+  });
+  await page.setViewportSize({ width: 375, height: 700 });
+  // The label has no element. It is wider than its column, so it must take a second line.
+  const cell = page.locator('td[data-label="Refused per second"]');
+  const [whole, number] = await Promise.all([cell.boundingBox(), cell.locator('div').boundingBox()]);
+  t.true(whole!.height > 1.5 * number!.height, `${whole!.height} pixels beside ${number!.height}`);
+});
+
 test('a dead member can be removed in a narrow window, but not made the leader', async (t) => {
   const members = [...MEMBERS.slice(0, 2), member('quorumkv-2', { reachable: false })];
   const page = await consoleFor(t, 'members', { 'cluster/status': () => statusOf(members) });

@@ -31,7 +31,9 @@ function TenantList({ nodes, unreachable = [] }: TenantsResponse) {
   return (
     <>
       <p class="muted">
-        {isComplete ? 'The' : 'The busiest'} users, and addresses without one, in the last seconds.
+        A tenant is a user, or the address of a client that has not signed in. The rates are those of the last
+        five to ten seconds.
+        {!isComplete && ' Only the busiest tenants are listed.'}
         {unreachable.length > 0 && ` Unknown on ${unreachable.join(', ')}.`}
       </p>
       {rows.length === 0 ? (
