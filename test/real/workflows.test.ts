@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
@@ -18,6 +18,30 @@ test('actionlint finds nothing wrong with the workflows', async (t) => {
 
 test('a workflow builds the image', (t) => {
   t.regex(readFileSync(path.join(ROOT, '.github/workflows/ci.yml'), 'utf8'), /^ +- run: docker build /m);
+});
+
+/** The variables with which a copy of `.ci/run` starts the real tests. It installs nothing. */
+async function readTestEnvironment(t: ExecutionContext, variables: readonly string[]): Promise<string[]> {
+  const folder = temporaryFolder(t);
+  cpSync(path.join(ROOT, '.ci/run'), path.join(folder, '.ci/run'));
+  const programs = { 'apt-get': '', micromamba: '', etcdutl: '', npm: '[ "$1" != run ] || env' };
+  for (const [name, script] of Object.entries(programs))
+    writeFileSync(path.join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  const env = ['env', '-i', `PATH=${folder}:/usr/bin:/bin`, `ETCD_DIR=${folder}`, ...variables];
+  const lines = (await run(folder, [...env, 'bash', '.ci/run', 'test:real'])).split('\n');
+  return lines.filter((line) => !/^(PATH|ETCD_DIR|CI|PWD|OLDPWD|SHLVL|_)=/.test(line)).toSorted();
+}
+
+test('.ci/run reduces what the manual says, and the nightly workflow reduces nothing', async (t) => {
+  const manual = readFileSync(path.join(ROOT, 'docs/internals/testing.md'), 'utf8');
+  const rows = manual.matchAll(/^\| `([A-Z_]+)` +\|.*\| `?([\w.,]+)`? +\|$/gm);
+  const reduced = [...rows].map(([, name, value = '']) => `${name}=${value.replaceAll(',', '')}`);
+  t.deepEqual(await readTestEnvironment(t, []), reduced.toSorted());
+
+  const workflow = readFileSync(path.join(ROOT, '.github/workflows/search.yml'), 'utf8');
+  const [, nightly = ''] = /((?: \w+=\w+)+) bash \.ci\/run test:real$/m.exec(workflow) ?? [];
+  const variables = nightly.trim().split(' ');
+  t.deepEqual(await readTestEnvironment(t, variables), variables.toSorted());
 });
 
 test('the release publishes by the script that the tests run, and in no other way', (t) => {
