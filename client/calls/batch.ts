@@ -7,7 +7,7 @@ import { type Consistency, HEADERS } from '../../api/types.js';
 import { TRACEPARENT } from '../../api/types/trace-context.js';
 import { recordOutcome, type Channel } from './attempt.js';
 import type { ClusterHints } from '../transport/nodes.js';
-import type { Failure } from '../transport/failure.js';
+import { type Failure, isThrottle } from '../transport/failure.js';
 import {
   asBatchRefusal,
   hintsOf,
@@ -211,7 +211,17 @@ export class Batch implements SharedRequest {
 
   #deliver(calls: readonly BatchedCall[], response: CallResponse): void {
     for (const call of calls)
-      call.receive(this.origin, call.jobGroup?.responseFor(call, response) ?? response);
+      call.receive(
+        this.origin,
+        this.#shortenWait(call, call.jobGroup?.responseFor(call, response) ?? response),
+      );
+  }
+
+  /** An urgent call that a limit has refused together with others may pass at once without them. */
+  #shortenWait({ isUrgent }: BatchedCall, response: CallResponse): CallResponse {
+    if (!isUrgent || !('failure' in response) || !isThrottle(response.failure)) return response;
+    if (this.#calls.every((call) => call.isUrgent)) return response;
+    return { ...response, failure: { ...response.failure, retryAfterMs: 0 } };
   }
 
   #settle(sent: readonly Callers[], exchange: Exchange): void {

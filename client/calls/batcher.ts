@@ -170,6 +170,7 @@ export class Batcher {
     for (const call of successors) {
       if (this.#isFull(batch)) break;
       if (!isBatched(call) || !isUnsent(call) || (batch.isPipeline && !this.#fitsPipelines(call))) continue;
+      if (first.isApart && !call.isUrgent) continue;
       if (call.place?.mayJoin(batch.has) === true && batch.add(call))
         call.place.collectSuccessors(successors);
     }

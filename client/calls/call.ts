@@ -80,7 +80,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall {
   readonly retryState: RetryState;
   /**
    * Present if it keeps its order among the calls on its keys. It stays there until it is settled
-   * and its request has ended, even if it was aborted.
+   * and its request has ended, even if it was aborted, unless it `mayBeOvertaken`.
    */
   place: Place | undefined = undefined;
   /** It is in one of the batcher's lists. */
@@ -173,6 +173,10 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall {
     return this.#operation.isUrgent === true;
   }
 
+  get isApart(): boolean {
+    return this.#operation.isRenewal === true || (this.isUrgent && this.#context.calls.isThrottled);
+  }
+
   get claims(): readonly KeyClaim[] {
     return this.#operation.claims ?? [];
   }
@@ -195,9 +199,16 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall {
   }
 
   onFree(): void {
-    const { batchers, calls } = this.#context;
-    const isApart = this.#operation.isRenewal === true || (this.isUrgent && calls.isThrottled);
-    batchers[isApart ? 'urgent' : this.#operation.route].offer(this);
+    this.#makeWay();
+    this.#context.batchers[this.isApart ? 'urgent' : this.#operation.route].offer(this);
+  }
+
+  #makeWay(): void {
+    const { place } = this;
+    if (this.#operation.mayBeOvertaken !== true || !this.#context.calls.isThrottled) return;
+    this.place = undefined;
+    // Not at once, since thousands behind it may make way in turn, which would overflow the stack.
+    void Promise.resolve().then(() => place?.leave());
   }
 
   /**
@@ -360,6 +371,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall {
   #slowDown({ retryAfterMs = 0 }: Failure): void {
     const deadlineMs = this.#context.calls.recordThrottle(retryAfterMs);
     if (this.#limits.isDefault) this.deadlineMs = Math.max(this.deadlineMs, deadlineMs);
+    this.#makeWay();
     if (this.retryState.outcome === 'unknown') return;
     // Its number would hold up the window of the session, and with it the renewals. Later calls on
     // its keys were refused with it, and give up theirs too.

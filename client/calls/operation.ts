@@ -53,6 +53,8 @@ interface CallTraits {
   isUrgent?: boolean;
   /** It renews a claim. A node lets it pass other calls only if they are not in its request. */
   readonly isRenewal?: boolean;
+  /** Urgent calls wait behind it, so it gives up its place while a limit delays the client. */
+  readonly mayBeOvertaken?: boolean;
 }
 
 /** The request of a call. */

@@ -61,9 +61,23 @@ export function jobOperation({ name, key, lane, job }: JobCall): Operation<Respo
     JSON.stringify({ op: name, session, jobs });
   const pipelined = { name, kind: OP_KINDS.json, key, value: '', length, job, json };
   const claims = [{ access: 'write', key: lane }] as const;
-  const isUrgent = 'claim' in job && !('progress' in job);
+  const mayBeOvertaken = 'progress' in job;
+  const isUrgent = 'claim' in job && !mayBeOvertaken;
   const isRenewal = 'action' in job && job.action === 'extend';
-  return { name, spec, retry, route, path, body, claims, pipelined, isUrgent, isRenewal, read: readJob };
+  return {
+    name,
+    spec,
+    retry,
+    route,
+    path,
+    body,
+    claims,
+    pipelined,
+    isUrgent,
+    isRenewal,
+    mayBeOvertaken,
+    read: readJob,
+  };
 }
 
 /** Its body is read only when it is sent. */

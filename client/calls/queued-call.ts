@@ -19,6 +19,9 @@ export interface QueuedCall extends Claimant {
   readonly place: Place | undefined;
   readonly traceparent: string | undefined;
   readonly isWaiting: boolean;
+  readonly isUrgent: boolean;
+  /** Only urgent calls may share its request now, so that a node lets it pass a limit. */
+  readonly isApart: boolean;
   isExtensible: boolean;
   isListed: boolean;
   mayGroup: boolean;

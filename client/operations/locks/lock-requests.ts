@@ -133,7 +133,9 @@ export class LockRequests {
     const body = { key, id: this.#id, ...(permits !== undefined && { permits }) };
     const read = fieldOf<UnlockResponse, 'released'>('released');
     try {
-      return await namespace.call(keyUpdateOperation(namespace, 'unlock', body, read, sending), limits);
+      const operation = keyUpdateOperation(namespace, 'unlock', body, read, sending);
+      operation.isUrgent = true;
+      return await namespace.call(operation, limits);
     } catch (error) {
       if (this.cluster.isReplaced()) return false;
       throw error;

@@ -120,11 +120,13 @@ function createContext<J, V>(
   checkCodec(codec);
   checkCodec(resultCodec);
   const defaults = { ...encodeRunOptions(options, {}), keepIdMs: checkDelay('keepIdMs', options.keepIdMs) };
-  // Workers don't wait for the enqueues of their client.
-  const lane = `${key}active/`;
+  // Workers don't wait for the enqueues of their client, and renewals not for its other
+  // settlements. One that arrives after the result of its job changes nothing.
+  const chooseLane = (job: Settlement): string =>
+    'claim' in job ? `${key}${job.action === 'extend' ? 'renewals' : 'active'}/` : key;
   const bind = (bound: Namespace<V>): QueueContext<J, V> => {
     const settle = async (job: Settlement, limits: CallOptions = {}) =>
-      (await bound.call(jobOperation({ name: 'settle', key, lane, job }), limits))['state'];
+      (await bound.call(jobOperation({ name: 'settle', key, lane: chooseLane(job), job }), limits))['state'];
     const pinned = () => bind(bound.pinned());
     return { key, codec, resultCodec, defaults, name, namespace: bound, settle, pinned };
   };

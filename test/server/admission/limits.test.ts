@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { KVClient } from '../../../client/client.js';
 import { createContext, Namespace } from '../../../client/namespace.js';
+import type { Job } from '../../../client/operations/queues/worker/types.js';
 import type { KVClientOptions } from '../../../client/options.js';
 import { type Platform, systemPlatform } from '../../../client/platform.js';
 import { settingsOf } from '../../../client/settings.js';
@@ -136,15 +137,70 @@ test('a limited user keeps its lock, its lease and its claim during its own bulk
   const seconds = await time(
     () =>
       new Promise((done) => {
-        const handle = async (): Promise<void> => {
+        const handle = async (job: Job): Promise<void> => {
           runs += 1;
-          done(await times(1200, (at) => kv.set(`k${at}`, 'v')));
+          const writes = Array.from({ length: 1200 }, (_, at) => kv.set(`k${at}`, 'v'));
+          for (const [at, write] of writes.entries()) await write.then(() => void job.progress(at));
+          done(undefined);
         };
         queue.work(handle, { ttlMs: 1000, onError: (error) => void errors.push(error) });
       }),
   );
   t.true(seconds > 10, `${seconds} s`);
   t.deepEqual([lock.isHeld(), lease.isAlive(), runs, errors], [true, true, 1, []]);
+});
+
+/** At a limit of 10 operations, the next call is due 49 s later. */
+function overdraw(kv: KVClient): Promise<unknown> {
+  const atomic = kv.atomic();
+  for (let at = 0; at < 500; at += 1) atomic.set(`k${at}`, 'v');
+  return atomic.commit();
+}
+
+/** How the handler of the job `big` goes on after it has overdrawn the limit. */
+const ENDINGS: Readonly<Record<string, (job: Job) => unknown>> = {
+  'awaits a progress report': (job) => job.progress('written'),
+  'leaves progress reports behind': (job) => [1, 2].forEach((step) => void job.progress(step)),
+  returns: () => undefined,
+};
+
+for (const autoPipeline of [true, false])
+  for (const [ending, end] of Object.entries(ENDINGS))
+    test(`a worker beyond its limit keeps its claims and delivers its results if a handler ${ending}, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
+      const { clientOf, clock, run } = await start(t, { sweeping: true });
+      const root = clientOf('root');
+      const queue = root.queue('q', { keepResultMs: '1h' });
+      const ids = ['big', 'long', ...Array.from({ length: 30 }, (_, at) => `short${at}`)];
+      await run(Promise.all(ids.map((id) => queue.enqueue('', { id }))));
+      await run(root.auth.setUser('ann', { operationsPerSecond: 10 }));
+      const kv = clientOf('ann', { autoPipeline });
+      const errors: unknown[] = [];
+      const handle = async (job: Job): Promise<unknown> => {
+        if (job.id === 'big') return overdraw(kv).then(() => end(job));
+        await new Promise<void>((resolve) => clock.after(job.id === 'long' ? 45_000 : 8000, resolve));
+        return void job.progress('done');
+      };
+      kv.queue('q').work(handle, { concurrency: 32, onError: (error) => void errors.push(error) });
+      const listOpen = async (): Promise<string[]> => {
+        const jobs = await run(Promise.all(ids.map((id) => queue.get(id))));
+        return ids.filter((_, at) => jobs[at]?.state !== 'completed' || jobs[at].attempt !== 1);
+      };
+      await clock.run(12_000);
+      t.deepEqual(await listOpen(), ending.startsWith('awaits') ? ['big', 'long'] : ['long']);
+      await clock.run(60_000);
+      t.deepEqual([await listOpen(), errors], [[], []]);
+      if (ending.startsWith('awaits')) t.is((await run(queue.get('big')))?.progress, 'written');
+    });
+
+test('a lock is released at once beside a call that the limit refuses', async (t) => {
+  const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 } });
+  const kv = clientOf('ann');
+  const lock = await run(kv.lock('lock'));
+  await run(overdraw(kv));
+  const write = kv.set('k', 'v');
+  const seconds = await time(() => lock.release());
+  t.true(seconds < 2, `${seconds} s`);
+  await run(write);
 });
 
 test('new keys that look like locks are no renewals, and are held to the limit', async (t) => {
