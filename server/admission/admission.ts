@@ -25,6 +25,11 @@ const SCANS_WAITING_MAX = 65_536;
 /** Beyond this number, those are forgotten that have been idle longest. */
 export const TENANTS_MAX = 10_000;
 
+/** Sessions and leases are left for the tenants that have made a call within this time. */
+const PRESENT_MS = 60_000;
+/** Those that have left are not looked for at every new session, since there may be thousands. */
+const SWEEP_EVERY_MS = 1000;
+
 export interface AdmissionOptions extends Pick<ContentionOptions, 'askLeader'> {
   readonly clock: Pick<Clock, 'nowMs' | 'after' | 'soon' | 'busyMs'>;
   /** `limits.pendingRequests`. All windows together are half of it, since each may overshoot. */
@@ -41,6 +46,9 @@ export class Admission implements AdmitterParts {
   readonly acceptPause: AcceptPause;
   readonly contention: Contention;
   readonly #tenants = new Map<string, Tenant>();
+  /** Those of them that have lately made a call. */
+  readonly #present = new Set<Tenant>();
+  #sweptMs = -Infinity;
   /** The flows of what is forwarded, by member and session. */
   readonly #forwarded = new NamedFlows();
 
@@ -83,6 +91,7 @@ export class Admission implements AdmitterParts {
     const nowMs = this.clock.nowMs();
     const tenant = this.#findTenant(source.user ?? `(${source.connection.remoteAddress ?? 'local'})`);
     tenant.recordCall(nowMs);
+    this.#present.add(tenant);
     this.contention.recordCall(tenant.name);
     return new Admitter(this, tenant, source);
   }
@@ -92,10 +101,23 @@ export class Admission implements AdmitterParts {
     if (tenant !== undefined) return tenant;
     if (this.#tenants.size >= TENANTS_MAX) {
       const idle = [...this.#tenants.values()].sort((one, other) => one.lastCallMs - other.lastCallMs);
-      for (const old of idle.slice(0, TENANTS_MAX / 10)) this.#tenants.delete(old.name);
+      for (const old of idle.slice(0, TENANTS_MAX / 10)) {
+        this.#tenants.delete(old.name);
+        this.#present.delete(old);
+      }
     }
-    this.#tenants.set(name, (tenant = new Tenant(name, this.clock, () => this.#tenants.size - 1)));
+    this.#tenants.set(name, (tenant = new Tenant(name, this.clock, () => this.#countPresent() - 1)));
     return tenant;
+  }
+
+  #countPresent(): number {
+    const nowMs = this.clock.nowMs();
+    if (nowMs - this.#sweptMs >= SWEEP_EVERY_MS) {
+      this.#sweptMs = nowMs;
+      for (const tenant of this.#present)
+        if (nowMs - tenant.lastCallMs > PRESENT_MS) this.#present.delete(tenant);
+    }
+    return this.#present.size;
   }
 
   /**

@@ -278,6 +278,16 @@ test('a user that takes all the sessions it can leaves more, the more tenants a 
   for (const name of [...names, ...names]) t.is(await open(name), 'done');
 });
 
+test('no sessions are left for tenants that have gone', async (t) => {
+  const names = Array.from({ length: 20 }, (_, at) => `gone${at}`);
+  const { clock, connect, run } = await startSharedCluster(['ann', ...names], { size: 1, sessionsMax: 100 });
+  for (const name of names) await run(connect(name).request().read(['k'], 'stale'));
+  await clock.run(61_000);
+  let held = 0;
+  while ((await run(codeOf(connect('ann').request().openSession()))) === 'done') held += 1;
+  t.is(held, 90);
+});
+
 test('a user that takes all the leases it can leaves some for others, and gets back those it revokes', async (t) => {
   const { leader, connect, run } = await startSharedCluster(['greedy', 'quiet'], { size: 1 });
   const { leases } = leader.node.store;
