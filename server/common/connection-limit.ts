@@ -13,7 +13,7 @@ export class ConnectionLimit {
   readonly #max: number;
   /** The oldest first. */
   readonly #accounts = new Set<Account>();
-  /** The next one last. */
+  /** The next one last. Each new connection takes one off, also if there is room for it. */
   #victims: Account[] = [];
 
   constructor(max: number) {
@@ -23,7 +23,11 @@ export class ConnectionLimit {
   add(account: Account): void {
     this.#accounts.add(account);
     account.onClose(() => this.#accounts.delete(account));
-    if (this.#accounts.size <= this.#max) return;
+    if (this.#accounts.size <= this.#max) {
+      // It may have taken the place of one of their owner's, whose lead shrinks as by an eviction.
+      this.#victims.shift();
+      return;
+    }
     while (this.#victims.at(-1)?.isClosed === true) this.#victims.pop();
     if (this.#victims.length === 0) this.#victims = this.#chooseVictims();
     this.#victims.pop()?.disconnect();

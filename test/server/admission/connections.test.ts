@@ -48,6 +48,20 @@ test('under a high limit too, only the user that has the most loses connections'
   t.deepEqual(users.map(countOpen), [350, 350, 300]);
 });
 
+test('a user that once had the most connections loses none when another has more', (t) => {
+  const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
+  const connect = (count: number, user: string): Account[] =>
+    Array.from({ length: count }, () => {
+      const account = open(memory, user);
+      limit.add(account);
+      return account;
+    });
+  const ann = connect(1001, 'ann');
+  for (const account of ann.slice(0, 900)) account.disconnect();
+  const bob = connect(950, 'bob');
+  t.deepEqual([ann, bob].map(countOpen), [100, 900]);
+});
+
 test('a user with many connections leaves the others their share of the memory', (t) => {
   const memory = new MemoryBudget({ poolBytes: 64 * MIB });
   const greedy = Array.from({ length: 100 }, () => new Charge(open(memory, 'greedy')));
