@@ -10,6 +10,8 @@ import { PENDING_DELETES_ROW, decodePendingDeletes, findDelete } from '../kv/lay
 import type { WrappingKey } from '../persistence/encryption/key-ring.js';
 import { reusedMemory } from '../persistence/reused-memory.js';
 import { NOTHING_APPLIED, type Range, type StateRow } from '../persistence/state-store.js';
+import { LINE_FEED, decodeJob } from '../queues/records.js';
+import { SLICE_PAGES } from '../queues/steps/stored-steps.js';
 import { skippedTables } from '../snapshot/content/content.js';
 import { encryptedBackup } from '../snapshot/encryption/encrypted-backup.js';
 import { SnapshotEncoder, encodeRows, type SnapshotHeader } from '../snapshot/format.js';
@@ -33,6 +35,12 @@ export interface RestoredKey {
   /** It was given that time as a date, and not as a time to live. */
   readonly hasDate?: boolean;
   readonly isLeased: boolean;
+}
+
+/** Whether the job with this record has pages that its deletion would leave to later entries. */
+export function hasLongJournal(record: Buffer): boolean {
+  const job = decodeJob(record.subarray(0, record.indexOf(LINE_FEED) + 1));
+  return (job?.journal?.pages ?? 0) > SLICE_PAGES;
 }
 
 /** The backup of a cluster that has applied nothing. */

@@ -2,7 +2,9 @@
 
 import { Readable } from 'node:stream';
 import test from 'ava';
+import { JOB_DEFAULTS } from '../../api/queues.js';
 import { planChanges } from '../../apps/cli/backups/prefix/plan.js';
+import { encodeStoredJob } from '../../queues/records.js';
 
 test('a job whose claim or delay has ended since the backup is restored, unlike other keys', async (t) => {
   const keys = ['active/a', 'delayed/b', 'done/c'].map((name) => `queues/mail/${name}`);
@@ -52,16 +54,39 @@ test('a job from before the upgrade is restored only after its converted record 
   t.like(await Readable.from(planned).toArray(), ['same', ...expected]);
 });
 
-test('the pages that are left of a deleted job are written again, since the cluster is deleting them', async (t) => {
-  const names = ['', 'records/gone', 'records/kept', 'steps/p20-gone', 'steps/p20-kept'];
-  const backup = names.map((name) => ({ key: `queues/q/${name}`, value: Buffer.alloc(0), isLeased: false }));
-  const live = backup.toSpliced(1, 1).map(({ key }) => ({ key, value: '', revision: '1' }));
+function encodeRecord(id: string, pages: number): Buffer {
+  const journal = { pages, records: pages, outcomes: pages, messages: 0 };
+  const job = { ...JOB_DEFAULTS, id, attempt: 0, enqueuedAt: 0, value: Buffer.from('1'), journal };
+  return encodeStoredJob({ ...job, state: 'waiting' });
+}
+
+test('the pages that are left of a deleted job are written again, if the cluster may be deleting them', async (t) => {
+  const values = {
+    '': Buffer.alloc(0),
+    'records/gone': encodeRecord('gone', 17),
+    'records/kept': encodeRecord('kept', 17),
+    // The entry that deletes such a job deletes all its pages.
+    'records/short': encodeRecord('short', 16),
+    'steps/p15-short': Buffer.alloc(0),
+    'steps/p16-gone': Buffer.alloc(0),
+    'steps/p16-kept': Buffer.alloc(0),
+  };
+  const backup = Object.entries(values).map(([name, value]) => ({
+    key: `queues/q/${name}`,
+    value,
+    isLeased: false,
+  }));
+  const live = backup
+    .filter(({ key }) => !/records\/(gone|short)$/.test(key))
+    .map(({ key, value }) => ({ key, value, revision: '1' }));
   const planned = planChanges(Readable.from(backup), Readable.from(live), { onlyMissing: true, nowMs: 0 });
   t.like(await Readable.from(planned).toArray(), [
     'same',
     { action: 'create' },
     'same',
-    { action: 'overwrite', key: 'queues/q/steps/p20-gone', revision: '1' },
+    { action: 'create' },
+    'same',
+    { action: 'overwrite', key: 'queues/q/steps/p16-gone', revision: '1' },
     'same',
   ]);
 });

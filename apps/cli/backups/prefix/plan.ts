@@ -1,12 +1,13 @@
 /**
  * Compares the keys of a backup with those of a running cluster. Both come in the order of their
- * bytes, so one pass suffices, with a page of each in memory.
+ * bytes, so one pass suffices, with a page of each in memory. Only the jobs that must come late,
+ * and the keys of queues and of jobs with long journals, are kept until the end.
  */
 
 import type { KVEntry } from 'quorumkv-client';
 import { bytesOfKey } from '../../../../api/byte-keys.js';
 import { isTimedJobKey, queueOfKey } from '../../../../api/queues.js';
-import type { RestoredKey } from '../../../../store/restored-state.js';
+import { type RestoredKey, hasLongJournal } from '../../../../store/restored-state.js';
 import type { Value } from '../../value.js';
 
 /** `revision` is the one that the key had in the comparison; null: it was missing. */
@@ -57,7 +58,7 @@ export async function* planChanges(
   // So it is deleted last, and a restore that is repeated after an interruption still finds it.
   const deletedQueues: Change[] = [];
   const lateJobs: Change[] = [];
-  const writtenRecords = new Set<string>();
+  const sweptRecords = new Set<string>();
   for await (const pair of pairKeys(backup, cluster)) {
     const { key } = pair.live ?? pair.old;
     const queue = queueOfKey(key);
@@ -65,10 +66,11 @@ export async function* planChanges(
     const isQueued = queue !== undefined && queues.has(queue);
     let planned =
       pair.live === undefined ? planMissing(pair.old, options) : planPresent(pair, isQueued, options);
-    if (typeof planned !== 'string' && key.startsWith(`${queue}records/`)) writtenRecords.add(key);
-    // The cluster may still be deleting the journal of a job, and spares only what is written
+    // The cluster may still be deleting the long journal of a job, and spares only what is written
     // later.
-    if (planned === 'same' && pair.old && pair.live && writtenRecords.has(toRecordKey(key)))
+    const isRecordWritten = typeof planned !== 'string' && key.startsWith(`${queue}records/`);
+    if (isRecordWritten && pair.old && hasLongJournal(pair.old.value)) sweptRecords.add(key);
+    if (planned === 'same' && pair.old && pair.live && sweptRecords.has(toRecordKey(key)))
       planned = toWrite('overwrite', pair.old, pair.live.revision);
     if (!isQueued || typeof planned === 'string') yield planned;
     else if (options.skipsQueues === true) yield 'queued';
