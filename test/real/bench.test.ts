@@ -6,8 +6,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { Etcd3, EtcdPermissionDeniedError } from 'etcd3';
+import { KVClient } from 'quorumkv-client';
 import { runLoad, type Load } from '../../scripts/bench/load/load.js';
-import { ROOT } from '../../scripts/launcher/cluster.js';
+import { Authority, type Secured, secureEtcd, secureQuorumkv } from '../../scripts/bench/systems/secured.js';
+import { ROOT, startProduct } from '../../scripts/launcher/cluster.js';
 import { needs, program } from '../needs.js';
 import { run, temporaryFolder } from './programs.js';
 
@@ -58,6 +61,35 @@ needs(program('valkey-server')).serial('the rates of BullMQ', async (t) => {
   t.regex(output, /concurrency of 1 \| [1-9]\S* \| [1-9]/);
   t.deepEqual(readdirSync(dir), [], 'nothing is left behind');
 });
+
+/** Starts one node, and resolves with the options of a client that may write under `a/`. */
+async function startSecured<Options>(
+  t: ExecutionContext,
+  secure: (authority: Authority) => Secured<Options>,
+): Promise<Options> {
+  const folder = temporaryFolder(t);
+  const system = secure(new Authority(folder));
+  const cluster = await startProduct(system.product, 1, folder);
+  t.teardown(() => cluster.stop());
+  return system.createUser(cluster, 'a/');
+}
+
+needs(program('openssl')).serial('the user of the secured quorumkv writes only its prefix', async (t) => {
+  const kv = new KVClient(await startSecured(t, secureQuorumkv));
+  t.teardown(() => kv.close());
+  await kv.set('a/k', 'v');
+  await t.throwsAsync(kv.set('outside', 'v'), { code: 'forbidden' });
+});
+
+needs(program('openssl'), program('etcd')).serial(
+  'the user of the secured etcd writes only its prefix',
+  async (t) => {
+    const client = new Etcd3(await startSecured(t, secureEtcd));
+    t.teardown(() => client.close());
+    await client.put('a/k').value('v');
+    await t.throwsAsync(client.put('outside').value('v').exec(), { instanceOf: EtcdPermissionDeniedError });
+  },
+);
 
 const value = 'v'.repeat(1000);
 
