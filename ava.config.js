@@ -7,8 +7,8 @@ const SEED = './dist/test/seed.js';
 const LONGEST = [
   ...['server', 'client', 'testing', 'server/http'],
   // The first two also build and pack what others need.
-  ...['real/upgrade-data', 'real/packages', 'real/slow/integration', 'real/patroni'],
-  ...['real/slow/backups', 'real/helm', 'real/slow/startup', 'real/upgrade', 'real/manual'],
+  ...['real/upgrade-data', 'real/packages', 'real/slow/integration'],
+  ...['real/helm', 'real/slow/startup', 'real/upgrade', 'real/manual'],
   ...['real/node-releases', 'real/slow/cli', 'real/helm/recovery', 'real/runtimes', 'real/slow/failover'],
   ...['real/slow/simulation', 'real/slow/programs', 'real/previous-release/programs', 'real/overload'],
   ...['real/systems/windows', 'real/workflows', 'real/sweeps/watch-soak'],

@@ -36,7 +36,7 @@ jobs:
         if: matrix.script == 'test:real'
         run: docker run --rm -v "$PWD/.ci:/ci:ro" -v "$RUNNER_TEMP/etcd:/out" debian:12 bash /ci/install-etcd /out
       # As root, since the tests of full disks mount file systems.
-      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" INSTALLATIONS=all MATRIX=full bash .ci/run ${{ matrix.script }}
+      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" MATRIX=full bash .ci/run ${{ matrix.script }}
 
   image:
     name: The image, in a cluster of containers

@@ -62,4 +62,4 @@ jobs:
       - name: Take etcd 3.5 from Debian
         run: docker run --rm -v "$PWD/.ci:/ci:ro" -v "$RUNNER_TEMP/etcd:/out" debian:12 bash /ci/install-etcd /out
       # As root, since the tests of full disks mount file systems.
-      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" INSTALLATIONS=all FULL_SIZES=true bash .ci/run test:real
+      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" FULL_SIZES=true bash .ci/run test:real

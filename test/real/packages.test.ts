@@ -252,7 +252,7 @@ const FROM_GIT: Readonly<Record<string, GitInstallation>> = {
     ],
     node: '24',
   },
-  ...(process.env['INSTALLATIONS'] === 'all' && {
+  ...(isFullMatrix && {
     'npm, under Node.js 20': { command: ({ gitUrl }) => [...NPM_INSTALL, gitUrl], node: OLDEST_NODE },
     'npm, under Node.js 24': { command: ({ gitUrl }) => [...NPM_INSTALL, gitUrl], node: '24' },
     // It ignores package-lock.json, and the newest tools of the build refuse Node.js 20.
