@@ -155,20 +155,32 @@ async function listDescendants(
 
 /** Returns false if the job or one of those descendants is locked. */
 export async function removeTree(store: Store, ref: JobRef, withChildren: boolean): Promise<boolean> {
-  const descendants = withChildren ? await listDescendants(store, ref) : [];
-  const isRemoved = await store.run(
+  const first = await removeRoot(store, ref, withChildren ? undefined : []);
+  if (first !== 'has-children') return first === 'removed';
+  const descendants = await listDescendants(store, ref);
+  if ((await removeRoot(store, ref, descendants)) !== 'removed') return false;
+  await removeAll(store, descendants, removeUnlocked);
+  return true;
+}
+
+/** @param descendants is undefined until they are listed, which only a parent needs */
+function removeRoot(
+  store: Store,
+  ref: JobRef,
+  descendants: readonly Job[] | undefined,
+): Promise<'removed' | 'locked' | 'has-children'> {
+  return store.run(
     async (draft) => {
       const job = await findJob(draft, ref);
-      if (job === undefined) return true;
+      if (job === undefined) return 'removed';
       if (await isNextIteration(draft, job)) throw errors.scheduledJob(job.id);
-      for (const one of [job, ...descendants]) if (await isLocked(draft, one)) return false;
+      if (job.children !== undefined && descendants === undefined) return 'has-children';
+      for (const one of [job, ...(descendants ?? [])]) if (await isLocked(draft, one)) return 'locked';
       await removeJob(draft, job);
-      return true;
+      return 'removed';
     },
     { reads: [keys.job(ref)] },
   );
-  if (isRemoved) await removeAll(store, descendants, removeUnlocked);
-  return isRemoved;
 }
 
 export async function removeUnprocessedChildren(store: Store, ref: JobRef): Promise<void> {
