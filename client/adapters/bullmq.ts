@@ -4,8 +4,12 @@ import { type BackendFactory, type IQueueBackend, Queue } from 'bullmq';
 import { type AnyClient, checkClient } from './check-client.js';
 import { Backend } from './bullmq/backend.js';
 import { errors } from './bullmq/errors.js';
+import type { BullmqBackendOptions } from './bullmq/queue-commands.js';
 import { Store } from './bullmq/store/store.js';
 import type { KVClient } from '../client.js';
+import { checkFlag, checkKnownOptions } from '../settings.js';
+
+export type { BullmqBackendOptions };
 
 /** BullMQ 5 has no backends, and a later major release may change what they must do. */
 function checkRelease(): void {
@@ -21,10 +25,17 @@ function checkRelease(): void {
  * Lets BullMQ 6 keep its queues in quorumkv. Pass the result to its `setDefaultBackendFactory`.
  * Closing a queue or a worker leaves the client open. It throws for another major release.
  */
-export function bullmqBackend(kv: AnyClient): BackendFactory<IQueueBackend, unknown> {
+export function bullmqBackend(
+  kv: AnyClient,
+  backendOptions: BullmqBackendOptions = {},
+): BackendFactory<IQueueBackend, unknown> {
   checkClient(kv);
+  checkKnownOptions(backendOptions, ['repeatPromotedJobs'], '');
+  checkFlag('repeatPromotedJobs', backendOptions.repeatPromotedJobs, false);
   checkRelease();
   const store = new Store(kv as KVClient<unknown>);
-  return (name, options, { blocking = false, withBlockingConnection = false } = {}) =>
-    new Backend(store, name, options, withBlockingConnection ? 'worker' : blocking ? 'listener' : 'producer');
+  return (name, options, { blocking = false, withBlockingConnection = false } = {}) => {
+    const role = withBlockingConnection ? 'worker' : blocking ? 'listener' : 'producer';
+    return new Backend(store, name, options, role, backendOptions);
+  };
 }

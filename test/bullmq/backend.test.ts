@@ -3,15 +3,17 @@
 import { once } from 'node:events';
 import { ConnectionClosedError, Job, type JobJson } from 'bullmq';
 import { Store } from '../../client/adapters/bullmq/store/store.js';
-import { createFlow, createInstance, LOCK_MS, simulate, TOKEN } from './instance.js';
+import { createFlow, createInstance, simulate, TOKEN } from './instance.js';
 
-simulate('a job of a busy queue takes three commits, and leaves no key', async (t, { kv }) => {
+simulate('a job of a busy queue takes three commits, and leaves no key', async (t, { kv }, cluster) => {
   const { worker, queue, take } = createInstance(kv, { concurrency: 2 });
   const JOBS = 10;
   const add = () => queue.add('job', {}, { removeOnComplete: true });
   const measure = async () => [Number((await kv.set('mark', '')).revision), await kv.count()] as const;
   await Promise.all([add(), add(), add()]);
   let job = (await take())!;
+  // The job that was claimed for the second slot goes back.
+  await cluster.sleep(100);
   const [revision, keys] = await measure();
   for (let count = 0; count < JOBS; count += 1) {
     await add();
@@ -47,33 +49,6 @@ simulate(
     t.regex((await engine.get('foreign'))!.error!, /belongs to BullMQ/);
   },
 );
-
-simulate(
-  'a stalled job goes to another worker, and the first can no longer end it',
-  async (t, { queue, take }, cluster) => {
-    await queue.add('job', {});
-    const first = (await take())!;
-    await cluster.sleep(2 * LOCK_MS);
-    await t.throwsAsync(first.moveToCompleted(1, TOKEN), { message: /Missing lock/ });
-    t.like(await createInstance(cluster.client()).take('other'), { stalledCounter: 1, attemptsStarted: 2 });
-    await t.throwsAsync(first.moveToCompleted(1, TOKEN), { message: /Lock mismatch/ });
-  },
-);
-
-simulate('a stalled job waits for a check that is near, but not for long', async (t, one, cluster) => {
-  const { worker, take } = createInstance(cluster.client(), { stalledInterval: 100, maxStalledCount: 9 });
-  const { id } = await one.queue.add('job', {});
-  await one.take();
-  await cluster.sleep(2 * LOCK_MS);
-  const order: unknown[] = [];
-  await Promise.all([
-    take().then(() => order.push('run')),
-    cluster.sleep(200).then(async () => order.push(await worker.getBackend().moveStalledJobsToWait())),
-  ]);
-  t.deepEqual(order, [[id], 'run']);
-  await cluster.sleep(2 * LOCK_MS);
-  await t.notThrowsAsync((await take())!.moveToCompleted(1, TOKEN, false));
-});
 
 simulate('what is not supported throws, and fails no other call', async (t, { queue }) => {
   await Promise.all([
@@ -157,22 +132,6 @@ simulate('the engine refuses lifo with a group or a delay', async (t, { kv }) =>
   }
 });
 
-simulate('an upsert leaves the job that waits in a paused queue', async (t, { queue }) => {
-  await queue.pause();
-  await (await queue.upsertJobScheduler('s', { pattern: '0 0 1 1 *' })).promote();
-  await queue.upsertJobScheduler('s', { pattern: '0 0 1 7 *' });
-  t.like(await queue.getJobCounts(), { waiting: 1, delayed: 1 });
-});
-
-simulate('an upsert does not repeat a time whose job was promoted', async (t, { queue, take }) => {
-  const upsert = () => queue.upsertJobScheduler('leap', { pattern: '0 0 29 2 *' });
-  await (await upsert()).promote();
-  await take();
-  const [next] = await queue.getDelayed();
-  t.is((await upsert()).id, next!.id);
-  t.like(await queue.getJobCounts(), { active: 1, delayed: 1 });
-});
-
 simulate(
   'a job of an idle queue takes four commits, with the event drained',
   async (t, { kv, queue, take, listen }) => {
@@ -219,19 +178,3 @@ simulate('a job that is added and removed in one commit leaves nothing', async (
   await Promise.all([queue.add('first', {}, options), queue.add('last', {}, options)]);
   t.like(await engine.stats(), { delayed: 1 });
 });
-
-simulate(
-  'no lock runs out while a worker fills its slots, but all do afterwards',
-  async (t, { kv, queue, engine }, cluster) => {
-    const concurrency = 16;
-    const { take } = createInstance(kv, { concurrency });
-    await queue.addBulk(Array.from({ length: concurrency }, () => ({ name: 'job', data: {} })));
-    for (let slot = 0; slot < concurrency; slot += 1) {
-      cluster.pause('n1', LOCK_MS / 8);
-      t.is((await take())!.stalledCounter, 0);
-    }
-    t.like(await engine.stats(), { active: concurrency, failed: 0 });
-    await cluster.sleep(2 * LOCK_MS);
-    t.like(await engine.stats(), { active: 0 });
-  },
-);

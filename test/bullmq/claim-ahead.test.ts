@@ -1,8 +1,7 @@
-/** A worker with one slot and quick jobs holds the claim of the job after the running one. */
+/** A worker holds the claim of its next job while it fills slots, or has one and quick jobs. */
 
 import { Job, type JobJson, type JobsOptions } from 'bullmq';
-import { Store } from '../../client/adapters/bullmq/store/store.js';
-import { createInstance, type Instance, simulate, TOKEN } from './instance.js';
+import { countRequests, createInstance, type Instance, simulate, TOKEN } from './instance.js';
 
 /** Runs the jobs 0 and 1. Then 2 runs, and 3 is held. */
 async function warmUp({ queue, worker, take }: Instance, options: JobsOptions = {}) {
@@ -21,15 +20,38 @@ async function warmUp({ queue, worker, take }: Instance, options: JobsOptions = 
 
 simulate('a quick job takes one request', async (t, one) => {
   const { next } = await warmUp(one);
-  const { transport } = new Store(one.kv as never).internals.namespace.context;
-  const exchange = transport.exchange.bind(transport);
-  let requests = 0;
-  transport.exchange = (request) => {
-    requests += 1;
-    return exchange(request);
-  };
+  const requests = countRequests(one.kv);
   for (let name = 3; name < 13; name += 1) t.is(await next(), String(name));
-  t.is(requests, 10);
+  t.is(requests.count, 10);
+});
+
+simulate('a worker fills a slot with one request, and claims none beyond them', async (t, one, cluster) => {
+  const { kv, take } = createInstance(cluster.client(), { concurrency: 10 });
+  await one.queue.addBulk(Array.from({ length: 20 }, (_, at) => ({ name: String(at), data: {} })));
+  await take();
+  const requests = countRequests(kv);
+  for (let name = 1; name < 10; name += 1) t.is((await take())?.name, String(name));
+  t.is(requests.count, 9);
+  t.like(await one.engine.stats(), { active: 10 });
+});
+
+simulate('under a rate limit, no job is claimed that could not start', async (t, one, cluster) => {
+  const limiter = { max: 5, duration: 3_600_000 };
+  const { kv, take } = createInstance(cluster.client(), { concurrency: 10, limiter });
+  await one.queue.addBulk(Array.from({ length: 20 }, (_, at) => ({ name: String(at), data: {} })));
+  for (let name = 0; name < limiter.max; name += 1) t.is((await take())?.name, String(name));
+  t.like(await one.engine.stats(), { active: limiter.max });
+  const readRevision = async () => Number((await kv.set('mark', '')).revision);
+  const revision = await readRevision();
+  t.is(await take(), undefined);
+  t.is(await readRevision(), revision + 1);
+});
+
+simulate('a worker that stops filling its slots gives the next job back', async (t, one, cluster) => {
+  await one.queue.addBulk(Array.from({ length: 5 }, (_, at) => ({ name: String(at), data: {} })));
+  await createInstance(cluster.client(), { concurrency: 10 }).take();
+  await cluster.sleep(100);
+  t.like(await one.take(), { name: '1', attemptsStarted: 1, stalledCounter: 0 });
 });
 
 simulate('a slow job, and a worker that closes, give the next one back', async (t, one, cluster) => {

@@ -29,6 +29,13 @@ test.serial('counts and the end of a job read no range in a transaction, which s
   );
 });
 
+test.serial('jobs without children are removed without a listing', async (t) => {
+  const { queue, service, ids } = await openQueue(t);
+  await Promise.all(ids.map((id) => queue.remove(id)));
+  t.deepEqual(service.callsOf('list'), []);
+  t.is(await queue.count(), 0);
+});
+
 test.serial('any page lists only its own jobs', async (t) => {
   const { queue, service, ids } = await openQueue(t);
   for (const [start, end] of [

@@ -1,6 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { FlowProducer, type Job, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq';
 import { simulateCluster, type SimulatedCluster } from '../../apps/testing/index.js';
+import { Store } from '../../client/adapters/bullmq/store/store.js';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
 import type { KVClient } from 'quorumkv';
 
@@ -26,6 +27,18 @@ export function createInstance(kv: KVClient, workerOptions: Partial<WorkerOption
 export function createFlow(jobId: string, length: number) {
   const job = (id: string) => ({ name: 'job', queueName: 'mail', opts: { jobId: id } });
   return { ...job(jobId), children: Array.from({ length }, (_, at) => job(`${jobId}-${at}`)) };
+}
+
+/** Counts the requests of this client from now on. */
+export function countRequests(kv: KVClient): { count: number } {
+  const { transport } = new Store(kv as never).internals.namespace.context;
+  const exchange = transport.exchange.bind(transport);
+  const requests = { count: 0 };
+  transport.exchange = (request) => {
+    requests.count += 1;
+    return exchange(request);
+  };
+  return requests;
 }
 
 export type Instance = ReturnType<typeof createInstance>;

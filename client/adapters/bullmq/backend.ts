@@ -38,7 +38,7 @@ import { removeDependency } from './jobs/remove.js';
 import { choosePosition, moveToDelayed, moveToWaiting } from './jobs/states.js';
 import { type JobRef, keys, qualify, splitQueue } from './layout.js';
 import { Presence } from './presence.js';
-import { QueueCommands } from './queue-commands.js';
+import { type BullmqBackendOptions, QueueCommands } from './queue-commands.js';
 import type { Draft } from './store/draft.js';
 import type { Store } from './store/store.js';
 import { Consumer, type Fetched } from './worker/consumer.js';
@@ -74,10 +74,20 @@ export class Backend extends QueueCommands implements IQueueBackend {
   readonly #presence: Presence | undefined;
   readonly #ready: Promise<unknown>;
 
-  constructor(store: Store, name: string, options: Options, role: Role) {
+  constructor(
+    store: Store,
+    name: string,
+    options: Options,
+    role: Role,
+    backendOptions: BullmqBackendOptions,
+  ) {
     const names = new QueueKeys(options.prefix);
     // BullMQ repeats the end of a job after an outage, but not what its handler has called.
-    super(role === 'worker' ? store.withoutTimeLimit() : store, names.getQueueQualifiedName(name));
+    super(
+      role === 'worker' ? store.withoutTimeLimit() : store,
+      names.getQueueQualifiedName(name),
+      backendOptions,
+    );
     this.qualifiedName = this.queue;
     this.keys = names.getKeys(name);
     this.#options = options;
@@ -146,7 +156,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
   // Names
 
   forQueue(name: string, prefix = splitQueue(this.queue).prefix): Backend {
-    return new Backend(this.#shared, name, { prefix }, 'producer');
+    return new Backend(this.#shared, name, { prefix }, 'producer', this.backendOptions);
   }
 
   toKey(id: string): string {

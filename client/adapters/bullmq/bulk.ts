@@ -6,7 +6,7 @@
 import type { JobState } from 'bullmq';
 import { errors } from './errors.js';
 import { reopen } from './jobs/changes.js';
-import { findJob, isLocked, type Job } from './jobs/job.js';
+import { findJob, isRemovable, type Job } from './jobs/job.js';
 import { type Child, listParentKeys } from './jobs/parents.js';
 import { detach, purgeJob, removeJob } from './jobs/remove.js';
 import { isNextIteration } from './jobs/schedulers.js';
@@ -76,7 +76,8 @@ export function requeue(store: Store, selection: Selection): Promise<string[]> {
 export function clean(store: Store, selection: Selection, until = Infinity): Promise<string[]> {
   return changeEach(store, selection, async (draft, job) => {
     const startedOn = job.state === 'prioritized' ? undefined : job.processedOn;
-    if ((job.finishedOn ?? startedOn ?? job.timestamp) > until || (await isLocked(draft, job))) return false;
+    if ((job.finishedOn ?? startedOn ?? job.timestamp) > until || !(await isRemovable(draft, job)))
+      return false;
     if (job.finishedOn === undefined && (await isNextIteration(draft, job))) return false;
     await purgeJob(draft, job);
     return true;
@@ -130,7 +131,7 @@ async function removeAll(store: Store, jobs: readonly Job[], remove: typeof remo
 }
 
 async function removeUnlocked(draft: Draft, job: Job): Promise<void> {
-  if (!(await isLocked(draft, job))) await removeJob(draft, job);
+  if (await isRemovable(draft, job)) await removeJob(draft, job);
 }
 
 /** Parents come before their children, so that removing them in order releases none. */
@@ -175,7 +176,7 @@ function removeRoot(
       if (job === undefined) return 'removed';
       if (await isNextIteration(draft, job)) throw errors.scheduledJob(job.id);
       if (job.children !== undefined && descendants === undefined) return 'has-children';
-      for (const one of [job, ...(descendants ?? [])]) if (await isLocked(draft, one)) return 'locked';
+      for (const one of [job, ...(descendants ?? [])]) if (!(await isRemovable(draft, one))) return 'locked';
       await removeJob(draft, job);
       return 'removed';
     },

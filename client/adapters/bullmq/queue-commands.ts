@@ -17,9 +17,25 @@ import { keys } from './layout.js';
 import { addJobs, type Entry } from './producer.js';
 import type { Draft } from './store/draft.js';
 import { type QueueEvent, toEventOps } from './store/engine.js';
+import type { Store } from './store/store.js';
 import { closeWindow, type Meta, reserveWindow, resetWindow } from './worker/rate-limit.js';
 
+export interface BullmqBackendOptions {
+  /**
+   * An upsert of a job scheduler adds a job for its next time, even if the job of that time has
+   * been promoted. Redis does so too. Default: false.
+   */
+  repeatPromotedJobs?: boolean | undefined;
+}
+
 export class QueueCommands extends Getters {
+  protected readonly backendOptions: BullmqBackendOptions;
+
+  constructor(store: Store, queue: string, backendOptions: BullmqBackendOptions) {
+    super(store, queue);
+    this.backendOptions = backendOptions;
+  }
+
   // Adding jobs
 
   async addJob(job: JobJson, jobId: string, parentKeyOpts?: ParentKeyOpts): Promise<string> {
@@ -63,7 +79,7 @@ export class QueueCommands extends Getters {
     const template = { ...repeat, queue: this.queue, id, next, data, opts };
     return this.store.run(async (draft) => {
       await this.store.checkPriority(jobOptions.priority);
-      return upsertScheduler(draft, template, jobOptions);
+      return upsertScheduler(draft, template, jobOptions, this.backendOptions.repeatPromotedJobs ?? false);
     });
   }
 

@@ -86,7 +86,7 @@ export async function toJson(reader: Pick<Draft, 'get'>, job: Job): Promise<JobJ
 
 /** What the engine has of the job. The commit fails if that changes. */
 export async function readRecord(draft: Draft, ref: JobRef): Promise<{ state?: JobStatus; claim?: number }> {
-  const text = await draft.readText(keys.record(ref));
+  const text = await draft.source.readText(keys.record(ref));
   return text === undefined ? {} : (JSON.parse(text.slice(0, text.indexOf('\n'))) as object);
 }
 
@@ -96,4 +96,9 @@ export async function holdsClaim(draft: Draft, ref: JobRef, claim: string): Prom
 
 export async function isLocked(draft: Draft, job: Job): Promise<boolean> {
   return job.lock !== undefined && holdsClaim(draft, job, job.lock.claim);
+}
+
+/** A lock prevents that only up to its deadline, though the engine ends it a little later. */
+export async function isRemovable(draft: Draft, job: Job): Promise<boolean> {
+  return !(await isLocked(draft, job)) || draft.source.isOverdue(keys.record(job));
 }

@@ -6,7 +6,7 @@
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
 import { toOptionalNumber } from '../arguments.js';
 import { errors } from '../errors.js';
-import { keys } from '../layout.js';
+import { type JobRef, keys } from '../layout.js';
 import type { Draft } from '../store/draft.js';
 import { storeJob } from './add.js';
 import { findJob, type Job } from './job.js';
@@ -27,9 +27,13 @@ export interface Template extends RepeatableOptions {
 
 export interface Scheduler extends Template {
   iterations: number;
+  /** It is added to the time in the id of the latest job, if a promoted job has that time. */
+  idOffset?: number | undefined;
 }
 
-const toJobRef = ({ queue, id, next }: Template) => ({ queue, id: `repeat:${id}:${next}` });
+function toJobRef({ queue, id, next, idOffset = 0 }: Scheduler): JobRef {
+  return { queue, id: `repeat:${id}:${next + idOffset}` };
+}
 
 export async function findScheduler(draft: Draft, queue: string, id: string | undefined) {
   return id === undefined ? undefined : draft.get<Scheduler>(keys.scheduler(queue, id));
@@ -66,16 +70,25 @@ function addIteration(draft: Draft, scheduler: Scheduler, options: JobsOptions):
 /** As on Redis, a job that waits in a paused queue keeps its turn. */
 async function isReplaceable(draft: Draft, { queue, state }: Job): Promise<boolean> {
   if (state !== 'waiting') return state === 'delayed' || state === 'prioritized';
-  return !(await draft.readText(keys.root(queue)))?.includes('"paused":true');
+  return !(await draft.source.readText(keys.root(queue)))?.includes('"paused":true');
 }
 
-export async function upsertScheduler(draft: Draft, given: Template, options: JobsOptions) {
+export async function upsertScheduler(
+  draft: Draft,
+  given: Template,
+  options: JobsOptions,
+  repeatsPromoted: boolean,
+) {
   const template = withNumbers(given);
   const former = await findScheduler(draft, template.queue, template.id);
   const pending = former && (await findJob(draft, toJobRef(former)));
   const isReplacing = pending !== undefined && (await isReplaceable(draft, pending));
   if (isReplacing) await purgeJob(draft, pending);
-  const scheduler = { ...template, offset: template.offset ?? 0, iterations: former?.iterations ?? 1 };
+  const scheduler: Scheduler = {
+    ...template,
+    offset: template.offset ?? 0,
+    iterations: former?.iterations ?? 1,
+  };
   const { every = 0 } = scheduler;
   if (every > 0) {
     // As on Redis, an interval that is text counts as a new one.
@@ -85,12 +98,13 @@ export async function upsertScheduler(draft: Draft, given: Template, options: Jo
   }
   if (isReplacing) scheduler.offset = template.offset ?? former?.offset ?? 0;
   // The job of that time has been promoted, so the one that is replaced keeps its turn.
-  if (!every && isReplacing && former && (await findJob(draft, toJobRef(scheduler))))
-    scheduler.next = former.next;
+  if (!every && !repeatsPromoted && isReplacing && former && (await findJob(draft, toJobRef(scheduler))))
+    Object.assign(scheduler, { next: former.next, idOffset: former.idOffset });
   for (let taken = 0; (await findJob(draft, toJobRef(scheduler))) !== undefined; taken += 1) {
-    if (!every) throw errors.takenIteration();
+    if (!every && !isReplacing) throw errors.takenIteration();
     if (taken === TAKEN_SLOTS_MAX) throw errors.takenSlots();
-    scheduler.next += every;
+    if (every) scheduler.next += every;
+    else scheduler.idOffset = taken + 1;
   }
   return addIteration(draft, scheduler, options);
 }
@@ -104,7 +118,7 @@ export async function advanceScheduler(
 ): Promise<string | null> {
   const former = await findScheduler(draft, queue, id);
   if (former === undefined || toJobRef(former).id !== producerId) return null;
-  const scheduler = { ...withNumbers(former), next, iterations: former.iterations + 1 };
+  const scheduler = { ...withNumbers(former), next, idOffset: undefined, iterations: former.iterations + 1 };
   if (former.every) scheduler.next = calculateNext(scheduler, draft.now, former.next);
   const existing = await findJob(draft, toJobRef(scheduler));
   if (existing === undefined) return addIteration(draft, scheduler, options)[0];
@@ -125,7 +139,15 @@ export async function removeScheduler(draft: Draft, queue: string, id: string): 
 }
 
 /** As BullMQ reads it from Redis. */
-export function toHash({ queue, id, next, iterations, opts, ...rest }: Scheduler): Record<string, string> {
+export function toHash({
+  queue,
+  id,
+  next,
+  idOffset,
+  iterations,
+  opts,
+  ...rest
+}: Scheduler): Record<string, string> {
   const fields = Object.entries<string | number | null>({
     ...rest,
     ic: iterations,

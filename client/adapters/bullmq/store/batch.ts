@@ -11,6 +11,7 @@ const CHARACTERS_MAX = 500_000;
 export interface Found {
   readonly value?: string | undefined;
   readonly revision?: string | null;
+  readonly ttlMs?: number;
 }
 
 export const ABSENT: Found = { revision: null };
@@ -68,7 +69,7 @@ export class Batch {
     missing.forEach((key, at) => this.#fetched.set(key, results[at]?.entries[0] ?? ABSENT));
   }
 
-  async read(key: string): Promise<string | undefined> {
+  async readText(key: string): Promise<string | undefined> {
     if (this.#enqueues.has(key)) return NEW_RECORD;
     if (this.#completions.has(key)) return undefined;
     if (this.#writes.has(key)) return this.#writes.get(key)?.value;
@@ -77,6 +78,10 @@ export class Batch {
     const found = this.#fetched.get(key) ?? ABSENT;
     this.checks.set(key, found);
     return found.value;
+  }
+
+  isOverdue(key: string): boolean {
+    return this.checks.get(key)?.ttlMs === 0;
   }
 
   add(draft: Draft): void {

@@ -11,6 +11,12 @@ export interface Fallback {
   readonly texts: 'whole' | 'split' | 'cut';
 }
 
+interface Source {
+  readText(key: string): Promise<string | undefined>;
+  /** Whether a key that has been read is past its deadline, which a job's record can be. */
+  isOverdue(key: string): boolean;
+}
+
 /**
  * What one script reads and writes with. Values are JSON. A key gives the same object each time it
  * is read, and a written object is encoded only when the script has returned.
@@ -26,20 +32,20 @@ export class Draft implements Fallback {
   readonly events: (readonly [queue: string, event: QueueEvent])[] = [];
   /** They follow the commit. If one is lost, its claim runs out instead. */
   readonly settlements: (readonly [queue: string, settlement: Settlement])[] = [];
-  readonly readText: (key: string) => Promise<string | undefined>;
+  readonly source: Source;
   readonly lacksRoom: boolean;
   readonly texts: Fallback['texts'];
   readonly #values = new Map<string, unknown>();
 
-  constructor(readText: Draft['readText'], { lacksRoom, texts }: Fallback) {
+  constructor(source: Source, { lacksRoom, texts }: Fallback) {
     this.lacksRoom = lacksRoom;
     this.texts = texts;
-    this.readText = readText;
+    this.source = source;
   }
 
   async get<T>(key: string): Promise<T | undefined> {
     if (!this.#values.has(key) && !this.deletedRanges.some((range) => isInRange(key, range))) {
-      const text = await this.readText(key);
+      const text = await this.source.readText(key);
       this.#values.set(key, text === undefined ? undefined : JSON.parse(text));
     }
     return this.#values.get(key) as T | undefined;

@@ -201,7 +201,7 @@ async function fill(batch: Batch, tasks: readonly Task[], fallback: Fallback): P
   const replies: (() => void)[] = [];
   for (const { run, reject } of tasks) {
     if (batch.isFull) break;
-    const draft = new Draft((key) => batch.read(key), fallback);
+    const draft = new Draft(batch, fallback);
     try {
       const reply = await run(draft);
       batch.add(draft);

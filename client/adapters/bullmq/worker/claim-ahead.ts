@@ -1,7 +1,7 @@
 /**
- * A job needs a claim, and then a commit that starts it. A worker with one slot would wait for both
- * in a row. So while its jobs are quick, the commit that ends job A and starts job B takes along
- * the claim of job C. To BullMQ, C is still waiting: it can be changed or removed like any other.
+ * A job needs a claim, and then a commit that starts it. A worker would wait for both in a row when
+ * it fills its slots, or if it has only one and its jobs are quick. So the commit that starts job A
+ * takes along the claim of job B. To BullMQ, B is still waiting, and can be changed or removed.
  */
 
 import type { ClaimResponse } from '../../../../api/types/queues.js';
@@ -45,7 +45,9 @@ export class ClaimAhead {
 
   /** A pause must stop the next job, and a held one would take the place of a running one. */
   async isForbidden(draft: Draft): Promise<boolean> {
-    return /"paused":true|"concurrency"|"rate"/.test((await draft.readText(keys.root(this.#queue))) ?? '');
+    return /"paused":true|"concurrency"|"rate"/.test(
+      (await draft.source.readText(keys.root(this.#queue))) ?? '',
+    );
   }
 
   /** If it fails, the worker's next claim reports the cause. */

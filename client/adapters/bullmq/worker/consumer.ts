@@ -1,6 +1,5 @@
 import type { JobJson, MinimalJob } from 'bullmq';
 import { CLAIM_TTL_MS, JOBS_MAX } from '../../../../api/queues.js';
-import type { ClaimResponse } from '../../../../api/types/queues.js';
 import { changeEach, trim } from '../bulk.js';
 import { hasCode, isOutage, translateError } from '../errors.js';
 import { promote } from '../jobs/changes.js';
@@ -30,11 +29,21 @@ export type Fetched = [job: JobJson | null, id: string, rateLimitMs: number, nex
 interface FinishScript {
   readonly script: (draft: Draft) => Promise<void>;
   readonly reads: readonly string[];
-  /** The job after it was claimed ahead. */
-  readonly wasAhead?: boolean;
-  /** The job after that may be. */
-  readonly goesAhead?: boolean;
 }
+
+interface Next {
+  readonly claimed: Claimed | undefined;
+  /** It was claimed ahead. */
+  readonly wasAhead: boolean;
+}
+
+interface StartOptions {
+  /** The job after it may be claimed ahead. */
+  readonly goesAhead: boolean;
+  readonly before?: FinishScript;
+}
+
+const NO_JOB: Next = { claimed: undefined, wasAhead: false };
 
 type AnyJob = Pick<MinimalJob, 'id' | 'opts' | 'parent'>;
 
@@ -93,9 +102,13 @@ export class Consumer {
   }
 
   async fetch(token: string): Promise<Fetched> {
-    this.#series.beforeFetch();
+    const filled = this.#series.beforeFetch();
     try {
-      return await this.#fetch(token);
+      if (filled === 0) await this.ahead.release();
+      const fetched = await this.#fetch(token, filled + 1 < (this.#options.concurrency ?? 1));
+      const [job, id] = fetched;
+      // Given a time to fetch again, BullMQ runs this job before it fills its other slots.
+      return job === null ? fetched : [job, id, 0, Date.now()];
     } catch (error) {
       await new Promise<void>((resolve) => this.#store.clock.after(REFUSAL_PAUSE_MS, resolve));
       throw translateError(error);
@@ -106,17 +119,19 @@ export class Consumer {
 
   /** After the end of a run. It never rejects. */
   async fetchNext(token: string): Promise<Fetched | undefined> {
-    return this.waiter.isInterrupted ? undefined : this.#aside(this.#fetch(token));
+    if (this.waiter.isInterrupted) return undefined;
+    await this.ahead.release();
+    return this.#aside(this.#fetch(token, false));
   }
 
-  async #fetch(token: string): Promise<Fetched> {
-    await this.ahead.release();
-    const first = this.#hasBacklog ? await this.#start(await this.#claim(), token) : undefined;
+  async #fetch(token: string, hasFurtherSlot: boolean): Promise<Fetched> {
+    const startNext = async () => this.#start(await this.#claim(), token, { goesAhead: hasFurtherSlot });
+    const first = this.#hasBacklog ? await startNext() : undefined;
     if (first !== undefined) return first;
     const [seen] = (await this.waiter.unlessInterrupted(this.#lookTogether(token))) ?? [];
     const { rateLimitMs = 0, hasJobs = false } = seen ?? {};
     if (rateLimitMs > 0) return [null, '', rateLimitMs, 0];
-    const second = hasJobs ? await this.#start(await this.#claim(), token) : undefined;
+    const second = hasJobs || this.ahead.isHeld ? await startNext() : undefined;
     const { nextDueAt } = this.waiter;
     return second ?? [null, '', 0, nextDueAt === Infinity ? 0 : nextDueAt];
   }
@@ -154,28 +169,27 @@ export class Consumer {
     }
   }
 
-  async #claim(): Promise<Claimed | undefined> {
-    return this.#pick(...(await this.#claimTogether(undefined)));
-  }
-
-  #pick({ jobs, more }: ClaimResponse, position = 0): Claimed | undefined {
+  async #claim(): Promise<Next> {
+    const held = await this.ahead.take();
+    const [{ jobs, more }, position] = held ? [held, 0] : await this.#claimTogether(undefined);
     this.waiter.hasReadyJobs = more;
     const job = jobs[position];
-    return job && { ...job, queue: this.#queue };
+    return { claimed: job && { ...job, queue: this.#queue }, wasAhead: held !== undefined };
   }
 
   /** Starts the claimed job, if there is one, in one script with what comes `before`. */
   async #start(
-    claimed: Claimed | undefined,
+    { claimed, wasAhead }: Next,
     token: string,
-    before?: FinishScript,
+    { before, ...options }: StartOptions,
   ): Promise<Fetched | undefined> {
     if (claimed === undefined) {
       if (before !== undefined) await this.#store.run(before.script, { reads: before.reads, isUrgent: true });
       return undefined;
     }
     const { queue, id, claim } = claimed;
-    const { wasAhead = false, goesAhead = false } = before ?? {};
+    const { lockDuration = CLAIM_TTL_MS } = this.#options;
+    const goesAhead = options.goesAhead && lockDuration >= AHEAD_LOCK_MS_MIN;
     let sendsClaim = false;
     const script = async (draft: Draft) => {
       sendsClaim = false;
@@ -197,10 +211,11 @@ export class Consumer {
       const reads = [...(before?.reads ?? []), ...hints.reads, ...settings];
       const keeps = [...hints.keeps, ...settings];
       const started = await this.#store.run(script, { guesses, reads, keeps, onSent, isUrgent: true });
-      if (started === undefined) this.waiter.hasReadyJobs = false;
-      else this.#series.add(claimed);
-      if (started?.hasStalled) await this.stalls.report(id);
-      return started && [started.job, id, 0, 0];
+      if (started === undefined || started.isRateLimited) this.waiter.hasReadyJobs = false;
+      if (started === undefined) return undefined;
+      this.#series.add(claimed);
+      await this.stalls.admit(claimed, started.hasStalled);
+      return [started.job, id, 0, 0];
     } catch (error) {
       void this.#aside(this.#store.engine.settle(queue, { action: 'release', id, claim }));
       // Or it would overtake that job.
@@ -213,16 +228,14 @@ export class Consumer {
 
   /** Resolves with the next job, if one is asked for. */
   async finish(job: AnyJob, token: string, outcome: Outcome, fetchNext: boolean): Promise<Fetched | []> {
-    const { concurrency, lockDuration = CLAIM_TTL_MS } = this.#options;
-    const goesAhead = this.ahead.isQuick && concurrency === 1 && lockDuration >= AHEAD_LOCK_MS_MIN;
+    const goesAhead = this.ahead.isQuick && this.#options.concurrency === 1;
     // A plain job ends in the same commit in which the next one starts.
     const startsNext = fetchNext && isPlain(job) && this.#hasBacklog;
     if (!startsNext) await this.ahead.release();
-    const held = startsNext ? await this.ahead.take() : undefined;
-    const claimed = held ? this.#pick(held) : startsNext ? await this.#aside(this.#claim()) : undefined;
-    const isLast = isPlain(job) && claimed === undefined && (await this.#aside(this.#hasOneJob())) === true;
-    const step = this.#prepareFinish(job, token, outcome, isLast);
-    let next = await this.#start(claimed, token, { wasAhead: held !== undefined, goesAhead, ...step });
+    const taken = (startsNext ? await this.#aside(this.#claim()) : undefined) ?? NO_JOB;
+    const isLast = isPlain(job) && !taken.claimed && (await this.#aside(this.#hasOneJob())) === true;
+    const before = this.#prepareFinish(job, token, outcome, isLast);
+    let next = await this.#start(taken, token, { goesAhead, before });
     this.#hasFinished = !isLast;
     const { count = -1, age } = outcome.keep;
     const trimmed = count > 0 || age !== undefined ? this.#aside(this.#trimTogether(outcome)) : undefined;

@@ -3,9 +3,9 @@ import type { Clock } from '../../../clock.js';
 import type { Claimed, Options } from './start.js';
 
 /**
- * BullMQ's worker fetches a job for each free slot, one after the other. Only then does it run
- * them, and renew their locks. With many slots or slow commits, the first locks would have run out
- * by then, and those jobs would run twice. So they are renewed here while such a series lasts.
+ * BullMQ's worker fetches a job for each free slot, one after the other. Between two fetches it
+ * runs only one of the jobs that it has, and it renews no lock before a job runs. With many slots
+ * or slow commits, those locks would run out. So they are renewed here while such a series lasts.
  */
 export class FetchSeries {
   readonly #clock: Clock;
@@ -22,14 +22,19 @@ export class FetchSeries {
     this.#renew = renew;
   }
 
-  beforeFetch(): void {
+  /** Returns the number of slots that this series has filled, at most. */
+  beforeFetch(): number {
     const { concurrency = 1, lockDuration = CLAIM_TTL_MS, skipLockRenewal = false } = this.#options;
     const nowMs = this.#clock.nowMs();
     this.#pending += 1;
-    if (this.#jobs === undefined || this.#jobs.length >= concurrency || skipLockRenewal) this.#jobs = [];
-    if (this.#jobs.length > 0 && nowMs - this.#renewedAtMs < lockDuration / 4) return;
-    this.#renewedAtMs = nowMs;
-    for (const job of this.#jobs) this.#renew(job);
+    const jobs = (this.#jobs ??= []);
+    // The worker has room for a further job, so the oldest ones have had their turn.
+    jobs.splice(0, jobs.length + 1 - concurrency);
+    if (jobs.length === 0 || nowMs - this.#renewedAtMs >= lockDuration / 4) {
+      this.#renewedAtMs = nowMs;
+      if (!skipLockRenewal) for (const job of jobs) this.#renew(job);
+    }
+    return jobs.length;
   }
 
   add(job: Claimed): void {

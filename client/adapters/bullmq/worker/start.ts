@@ -22,6 +22,7 @@ export type Claimed = ClaimedJob & { readonly queue: string };
 export interface Start {
   readonly job: JobJson;
   readonly hasStalled: boolean;
+  /** The rate limit lets no further job start now. */
   readonly isRateLimited: boolean;
 }
 
@@ -75,7 +76,8 @@ export async function start(
   job.attemptsStarted = (job.attemptsStarted ?? 0) + 1;
   setState(draft, job, 'active', 0);
   emit(draft, job, 'active', { prev: 'waiting' });
-  return { job: await toJson(draft, job), hasStalled, isRateLimited: limit !== undefined };
+  const isRateLimited = (await measureWait(draft, queue, limit?.max)) > 0;
+  return { job: await toJson(draft, job), hasStalled, isRateLimited };
 }
 
 /** The claim has run out, and the engine has put the job back. */
