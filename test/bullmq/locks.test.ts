@@ -2,6 +2,7 @@
 
 import { Worker } from 'bullmq';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
+import { Store } from '../../client/adapters/bullmq/store/store.js';
 import { createInstance, LOCK_MS, simulate, TOKEN } from './instance.js';
 
 const createJobs = (length: number) => Array.from({ length }, () => ({ name: 'job', data: {} }));
@@ -62,6 +63,32 @@ simulate('a job can be removed from the moment that its lock is over', async (t,
   await job.remove();
   await t.throwsAsync(job.moveToCompleted(1, TOKEN, false), { message: /Missing key/ });
   t.like(await one.engine.stats(), { active: 0, waiting: 1 });
+});
+
+simulate('a job whose start was slow gets a whole lock', async (t, one, cluster) => {
+  await one.queue.addBulk(createJobs(1));
+  const { kv, take } = createInstance(cluster.client());
+  const { transport } = new Store(kv as never).internals.namespace.context;
+  const exchange = transport.exchange.bind(transport);
+  transport.exchange = async (request) => {
+    const response = await exchange(request);
+    await cluster.sleep(LOCK_MS / 5);
+    return response;
+  };
+  await take();
+  await cluster.sleep(LOCK_MS * 0.6);
+  t.like(await one.engine.stats(), { active: 1 });
+});
+
+simulate('a check that outlasts its worker and the client reports no error', async (t, one, cluster) => {
+  await one.queue.addBulk(createJobs(1));
+  await one.take();
+  await cluster.sleep(2 * LOCK_MS);
+  const { kv, worker } = createInstance(cluster.client());
+  const check = worker.getBackend().moveStalledJobsToWait();
+  await worker.close();
+  await kv.close();
+  t.deepEqual(await check, []);
 });
 
 for (const finder of ['claim', 'check'])

@@ -209,11 +209,12 @@ export class Backend extends QueueCommands implements IQueueBackend {
 
   async #finish(job: AnyJob, token: string, fetchNext: boolean, outcome: Omit<Outcome, 'finishedOn'>) {
     const finishedOn = Date.now();
-    await this.#changes.get(String(job.id));
-    return {
-      finishedOn,
-      result: await this.#consumer.finish(job, token, { ...outcome, finishedOn }, fetchNext),
-    };
+    const id = String(job.id);
+    const result = await this.#consumer.locks.end(id, async () => {
+      await this.#changes.get(id);
+      return this.#consumer.finish(job, token, { ...outcome, finishedOn }, fetchNext);
+    });
+    return { finishedOn, result };
   }
 
   async moveToDelayed(
@@ -233,11 +234,13 @@ export class Backend extends QueueCommands implements IQueueBackend {
   }
 
   async retryJob(id: string, lifo: boolean, token = ANY_TOKEN, options: RetryJobOpts = {}): Promise<void> {
-    await this.#consumer.promoteDueJobs();
-    await this.#changeLocked(id, token, 'retryJob', (draft, job) => {
-      if (!draft.lacksRoom) Object.assign(job, fitFailure(draft, pickFailure(options.fieldsToUpdate)));
-      countAttempt(job);
-      moveToWaiting(draft, job, choosePosition(job, lifo));
+    await this.#consumer.locks.end(id, async () => {
+      await this.#consumer.promoteDueJobs();
+      await this.#changeLocked(id, token, 'retryJob', (draft, job) => {
+        if (!draft.lacksRoom) Object.assign(job, fitFailure(draft, pickFailure(options.fieldsToUpdate)));
+        countAttempt(job);
+        moveToWaiting(draft, job, choosePosition(job, lifo));
+      });
     });
   }
 
@@ -253,18 +256,24 @@ export class Backend extends QueueCommands implements IQueueBackend {
   }
 
   async extendLock(id: string, token: string, ttlMs: number): Promise<number> {
-    return Number(await this.#consumer.extendLock(id, token, ttlMs));
+    return Number(await this.#consumer.locks.extend(id, token, ttlMs));
   }
 
   async extendLocks(ids: string[], tokens: string[], ttlMs: number): Promise<string[]> {
     const held = await Promise.all(
-      ids.map((id, at) => this.#consumer.extendLock(id, tokens[at] ?? '', ttlMs)),
+      ids.map((id, at) => this.#consumer.locks.extend(id, tokens[at] ?? '', ttlMs)),
     );
     return ids.filter((_, at) => !held[at]);
   }
 
-  moveStalledJobsToWait(): Promise<string[]> {
-    return this.#consumer.stalls.run();
+  async moveStalledJobsToWait(): Promise<string[]> {
+    try {
+      return await this.#consumer.stalls.run();
+    } catch (error) {
+      // BullMQ closes without waiting for its check, and the client may be closed next.
+      if (this.closing !== undefined) return [];
+      throw error;
+    }
   }
 
   // Changing one job
@@ -294,10 +303,12 @@ export class Backend extends QueueCommands implements IQueueBackend {
     command: string,
     script: (draft: Draft, job: Job) => T | Promise<T>,
   ): Promise<T> {
-    return this.#change(id, command, async (draft, job) => {
-      await checkLock(draft, job, token, command);
-      return script(draft, job);
-    });
+    return this.#consumer.locks.end(id, () =>
+      this.#change(id, command, async (draft, job) => {
+        await checkLock(draft, job, token, command);
+        return script(draft, job);
+      }),
+    );
   }
 
   retryFinishedJob({ id = '' }: AnyJob, state: FinishedStatus, options?: RetryOptions): Promise<void> {

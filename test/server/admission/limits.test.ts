@@ -1,89 +1,15 @@
 /** Limits of operations and bytes, with the SDK on the virtual clock of a node. */
 
-import test, { type ExecutionContext } from 'ava';
-import { pino } from 'pino';
-import { KVClient } from '../../../client/client.js';
-import { createContext, Namespace } from '../../../client/namespace.js';
+import test from 'ava';
 import type { Job } from '../../../client/operations/queues/worker/types.js';
-import type { KVClientOptions } from '../../../client/options.js';
-import { type Platform, systemPlatform } from '../../../client/platform.js';
-import { settingsOf } from '../../../client/settings.js';
-import { type Transport, contentType } from '../../../client/transport/transport.js';
 import { FIRST_FORMAT } from '../../../kv/state-format.js';
-import { Authenticator } from '../../../server/access/authenticator.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
-import type { Exchange } from '../../../server/http/context.js';
-import { createMiddleware } from '../../../server/http/middleware.js';
-import { createHandlers } from '../../../server/http/routes/index.js';
 import { createMetrics } from '../../../server/metrics/metrics.js';
 import { TENANT_SERIES_MAX } from '../../../server/metrics/tenant-metrics.js';
 import { configuredPrincipal } from '../../../server/access/principal.js';
 import type { ClientService } from '../../../server/service/service.js';
-import { CONFIG, METRICS } from '../http/harness.js';
-import { testObserver } from '../http/observer.js';
-import {
-  type SharedClusterOptions,
-  codeOf,
-  failuresOf,
-  renewal,
-  set,
-  startSharedCluster,
-} from './shared-cluster.js';
-
-type Shared = Awaited<ReturnType<typeof startSharedCluster>>;
-
-/** Passes requests to the routes of the leader. */
-function createTransport({ leader: { service, users }, config: given, admin }: Shared): Transport {
-  const config = { ...CONFIG, ...given };
-  const authenticator = new Authenticator(config, users);
-  const middleware = createMiddleware({ service, config, authenticator, logger: pino({ level: 'silent' }) });
-  const observer = testObserver(service).observer;
-  const handlers = createHandlers({ service, config, metrics: METRICS, observer, users: admin });
-  return {
-    async exchange({ method, origin, url, headers: own, body: createBody }) {
-      const body = createBody?.();
-      const fields = Object.entries({ ...own, ...contentType(body) });
-      const headers = Object.fromEntries(fields.map(([name, value]) => [name.toLowerCase(), value]));
-      const answered: Record<string, string> = {};
-      const ctx: Exchange = {
-        req: { method, url: url.slice(origin.length), headers, socket: {}, body: Buffer.from(body ?? '') },
-        state: { requestId: '', target: { path: '', query: undefined }, revision: undefined, service },
-        ...{ protocol: 'http', status: 404, body: '', remove: () => undefined },
-        set: (name, value) => void (answered[name.toLowerCase()] = value),
-      };
-      await middleware(ctx, () => handlers[ctx.state.match!.operations.get(method)!.name](ctx));
-      const parts = [ctx.body as string | Buffer | Buffer[]].flat().map((part) => Buffer.from(part));
-      return { kind: 'response', status: ctx.status, headers: answered, body: Buffer.concat(parts) };
-    },
-    stream: () => Promise.reject(new Error('no test here watches')),
-    destroy: () => undefined,
-  };
-}
-
-async function start(t: ExecutionContext, options: SharedClusterOptions = {}) {
-  const shared = await startSharedCluster(['ann', 'bob'], { size: 1, ...options });
-  const { clock, tokens, run } = shared;
-  const platform: Platform = {
-    ...systemPlatform,
-    clock: { ...clock, nowMs: () => clock.nowMs(), afterMicrotasks: (task) => clock.soon(task) },
-    random: () => 0.5,
-    createTransport: () => createTransport(shared),
-  };
-  const clientOf = (user: string, more: Partial<KVClientOptions> = {}): KVClient => {
-    const auth = { token: tokens.get(user)! };
-    const settings = settingsOf<string>({ endpoints: 'http://node:1', auth, discovery: false, ...more });
-    const kv = new KVClient(new Namespace(settings, createContext(settings, platform)));
-    t.teardown(() => run(kv.close()));
-    return kv;
-  };
-  /** Resolves with the seconds that it takes. */
-  const time = async (work: () => Promise<unknown>): Promise<number> => {
-    const startMs = clock.nowMs();
-    await run(work());
-    return (clock.nowMs() - startMs) / 1000;
-  };
-  return { ...shared, clientOf, time };
-}
+import { codeOf, failuresOf, renewal, set } from './shared-cluster.js';
+import { overdraw, start } from './sdk-cluster.js';
 
 const times = <T>(count: number, call: (at: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, at) => call(at)));
@@ -149,13 +75,6 @@ test('a limited user keeps its lock, its lease and its claim during its own bulk
   t.true(seconds > 10, `${seconds} s`);
   t.deepEqual([lock.isHeld(), lease.isAlive(), runs, errors], [true, true, 1, []]);
 });
-
-/** At a limit of 10 operations, the next call is due 49 s later. */
-function overdraw(kv: KVClient): Promise<unknown> {
-  const atomic = kv.atomic();
-  for (let at = 0; at < 500; at += 1) atomic.set(`k${at}`, 'v');
-  return atomic.commit();
-}
 
 /** How the handler of the job `big` goes on after it has overdrawn the limit. */
 const ENDINGS: Readonly<Record<string, (job: Job) => unknown>> = {

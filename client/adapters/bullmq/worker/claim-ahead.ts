@@ -15,6 +15,7 @@ export const HOLD_MS = 25;
 
 interface Held {
   readonly response: Promise<ClaimResponse | undefined>;
+  readonly sentAtMs: number;
   /** The best priority that this process has enqueued since; half a step more with `lifo`. */
   addedPriority: number;
   cancelRelease?: () => void;
@@ -54,7 +55,7 @@ export class ClaimAhead {
   send(): void {
     if (this.#held !== undefined) return;
     const response = this.#store.engine.claim(this.#queue, 1, this.#ttlMs).catch(() => undefined);
-    this.#held = { response, addedPriority: -Infinity };
+    this.#held = { response, sentAtMs: this.#store.clock.nowMs(), addedPriority: -Infinity };
     this.#store.enqueueListeners.add(this.#noteEnqueue);
   }
 
@@ -72,13 +73,13 @@ export class ClaimAhead {
   }
 
   /** Undefined if no job is held, or if another one should come first by now. */
-  async take(): Promise<ClaimResponse | undefined> {
+  async take(): Promise<(ClaimResponse & Pick<Held, 'sentAtMs'>) | undefined> {
     const held = this.isQuick ? this.#held : undefined;
     const response = await held?.response;
     const job = response?.jobs[0];
-    if (held === this.#held && job !== undefined && (held?.addedPriority ?? 0) <= (job.priority ?? 0)) {
+    if (held && held === this.#held && job && held.addedPriority <= (job.priority ?? 0)) {
       this.#drop();
-      return response;
+      return { ...response, sentAtMs: held.sentAtMs };
     }
     await this.release();
     return undefined;

@@ -1,18 +1,18 @@
 import type { JobJson, MinimalJob } from 'bullmq';
-import { CLAIM_TTL_MS, JOBS_MAX } from '../../../../api/queues.js';
+import { JOBS_MAX } from '../../../../api/queues.js';
 import { changeEach, trim } from '../bulk.js';
 import { hasCode, isOutage, translateError } from '../errors.js';
 import { promote } from '../jobs/changes.js';
-import { type Job, requireJob } from '../jobs/job.js';
+import { requireJob } from '../jobs/job.js';
 import { listParentKeys } from '../jobs/parents.js';
 import { keys } from '../layout.js';
 import { coalesce } from '../store/coalesce.js';
 import type { Draft } from '../store/draft.js';
 import type { Store } from '../store/store.js';
 import { ClaimAhead, HOLD_MS } from './claim-ahead.js';
-import { FetchSeries } from './fetch-series.js';
 import { checkChildren, checkLock, finish, type Outcome } from './finish.js';
 import { JobWaiter } from './job-waiter.js';
+import { LockKeeper } from './lock-keeper.js';
 import { countFinished } from './metrics.js';
 import { findLimit, measureWait } from './rate-limit.js';
 import { StallCheck } from './stall-check.js';
@@ -35,6 +35,8 @@ interface Next {
   readonly claimed: Claimed | undefined;
   /** It was claimed ahead. */
   readonly wasAhead: boolean;
+  /** When the claim was sent. */
+  readonly sentAtMs: number;
 }
 
 interface StartOptions {
@@ -43,7 +45,7 @@ interface StartOptions {
   readonly before?: FinishScript;
 }
 
-const NO_JOB: Next = { claimed: undefined, wasAhead: false };
+const NO_JOB: Next = { claimed: undefined, wasAhead: false, sentAtMs: 0 };
 
 type AnyJob = Pick<MinimalJob, 'id' | 'opts' | 'parent'>;
 
@@ -56,11 +58,11 @@ export class Consumer {
   readonly waiter: JobWaiter;
   readonly ahead: ClaimAhead;
   readonly stalls: StallCheck;
+  readonly locks: LockKeeper;
   readonly #store: Store;
   readonly #queue: string;
   readonly #options: Options;
   readonly #onError: (error: unknown) => void;
-  readonly #series: FetchSeries;
   readonly #claimTogether;
   readonly #lookTogether;
   readonly #countTogether;
@@ -71,7 +73,8 @@ export class Consumer {
 
   constructor(store: Store, queue: string, options: Options, onError: (error: unknown) => void) {
     const { clock, engine } = store;
-    const ttlMs = Math.ceil(options.lockDuration ?? CLAIM_TTL_MS);
+    this.locks = new LockKeeper(store, queue, options);
+    const { ttlMs } = this.locks;
     this.waiter = new JobWaiter(store, queue, options.name);
     this.ahead = new ClaimAhead(store, queue, ttlMs);
     this.stalls = new StallCheck(store, queue, options);
@@ -79,11 +82,6 @@ export class Consumer {
     this.#queue = queue;
     this.#options = options;
     this.#onError = onError;
-    this.#series = new FetchSeries(
-      clock,
-      options,
-      ({ id, claim }) => void this.#aside(this.#extend(id, claim, ttlMs)),
-    );
     this.#claimTogether = coalesce(clock, ({ length }) =>
       engine.claim(queue, Math.min(length, JOBS_MAX), ttlMs),
     );
@@ -102,7 +100,7 @@ export class Consumer {
   }
 
   async fetch(token: string): Promise<Fetched> {
-    const filled = this.#series.beforeFetch();
+    const filled = this.locks.beforeFetch();
     try {
       if (filled === 0) await this.ahead.release();
       const fetched = await this.#fetch(token, filled + 1 < (this.#options.concurrency ?? 1));
@@ -113,7 +111,7 @@ export class Consumer {
       await new Promise<void>((resolve) => this.#store.clock.after(REFUSAL_PAUSE_MS, resolve));
       throw translateError(error);
     } finally {
-      this.#series.afterFetch();
+      this.locks.afterFetch();
     }
   }
 
@@ -171,15 +169,16 @@ export class Consumer {
 
   async #claim(): Promise<Next> {
     const held = await this.ahead.take();
+    const sentAtMs = held?.sentAtMs ?? this.#store.clock.nowMs();
     const [{ jobs, more }, position] = held ? [held, 0] : await this.#claimTogether(undefined);
     this.waiter.hasReadyJobs = more;
     const job = jobs[position];
-    return { claimed: job && { ...job, queue: this.#queue }, wasAhead: held !== undefined };
+    return { claimed: job && { ...job, queue: this.#queue }, wasAhead: held !== undefined, sentAtMs };
   }
 
   /** Starts the claimed job, if there is one, in one script with what comes `before`. */
   async #start(
-    { claimed, wasAhead }: Next,
+    { claimed, wasAhead, sentAtMs }: Next,
     token: string,
     { before, ...options }: StartOptions,
   ): Promise<Fetched | undefined> {
@@ -188,8 +187,7 @@ export class Consumer {
       return undefined;
     }
     const { queue, id, claim } = claimed;
-    const { lockDuration = CLAIM_TTL_MS } = this.#options;
-    const goesAhead = options.goesAhead && lockDuration >= AHEAD_LOCK_MS_MIN;
+    const goesAhead = options.goesAhead && this.locks.ttlMs >= AHEAD_LOCK_MS_MIN;
     let sendsClaim = false;
     const script = async (draft: Draft) => {
       sendsClaim = false;
@@ -212,8 +210,8 @@ export class Consumer {
       const keeps = [...hints.keeps, ...settings];
       const started = await this.#store.run(script, { guesses, reads, keeps, onSent, isUrgent: true });
       if (started === undefined || started.isRateLimited) this.waiter.hasReadyJobs = false;
-      if (started === undefined) return undefined;
-      this.#series.add(claimed);
+      if (started === undefined || !(await this.#aside(this.locks.add(claimed, token, sentAtMs))))
+        return undefined;
       await this.stalls.admit(claimed, started.hasStalled);
       return [started.job, id, 0, 0];
     } catch (error) {
@@ -292,17 +290,5 @@ export class Consumer {
       if (!isOutage(error)) this.#onError(error);
       return undefined;
     }
-  }
-
-  /** Resolves with whether the lock still held. */
-  async extendLock(id: string, token: string, ttlMs: number): Promise<boolean> {
-    const ref = { queue: this.#queue, id };
-    const { lock } = (await this.#store.getAtOnce<Job>(keys.job(ref))) ?? {};
-    return lock?.token === token && this.#extend(id, lock.claim, Math.ceil(ttlMs));
-  }
-
-  #extend(id: string, claim: string, ttlMs: number): Promise<boolean> {
-    this.#store.forget(keys.record({ queue: this.#queue, id }));
-    return this.#store.engine.settle(this.#queue, { action: 'extend', id, claim, ttlMs });
   }
 }

@@ -1,0 +1,128 @@
+/**
+ * BullMQ renews a lock only while the handler runs. Before that, a job may wait while the worker
+ * fills its other slots. Afterwards, its end may wait for a limit or for other calls. If the lock
+ * ran out meanwhile, the job would run twice. So it is renewed here in both periods.
+ */
+
+import { CLAIM_TTL_MS } from '../../../../api/queues.js';
+import { isOutage } from '../errors.js';
+import type { Job } from '../jobs/job.js';
+import { keys } from '../layout.js';
+import type { Store } from '../store/store.js';
+import type { Claimed, Options } from './start.js';
+
+/** Beyond so many, the oldest are forgotten. A worker that is driven by hand may abandon jobs. */
+const LOCKS_MAX = 10_000;
+
+interface Lock {
+  readonly id: string;
+  readonly token: string;
+  readonly claim: string;
+}
+
+export class LockKeeper {
+  readonly ttlMs: number;
+  readonly #store: Store;
+  readonly #queue: string;
+  readonly #options: Options;
+  /** With them, a renewal needs no read, which a limit would delay. */
+  readonly #locks = new Map<string, Lock>();
+  readonly #ending = new Set<Lock>();
+  /** The jobs that may still wait for their handlers, since BullMQ has kept fetching. */
+  #series: Lock[] = [];
+  #pendingFetches = 0;
+  #isScheduled = false;
+
+  constructor(store: Store, queue: string, options: Options) {
+    this.ttlMs = Math.ceil(options.lockDuration ?? CLAIM_TTL_MS);
+    this.#store = store;
+    this.#queue = queue;
+    this.#options = options;
+  }
+
+  /** Resolves with false if the start has taken so long that the lock is lost. */
+  async add({ id, claim }: Claimed, token: string, claimedAtMs: number): Promise<boolean> {
+    const lock = { id, token, claim };
+    const isOld = this.#store.clock.nowMs() - claimedAtMs >= this.ttlMs / 4;
+    if (isOld && !this.#options.skipLockRenewal && !(await this.#renew(lock, this.ttlMs))) return false;
+    this.#locks.set(id, lock);
+    const [oldest] = this.#locks.size > LOCKS_MAX ? this.#locks.keys() : [];
+    if (oldest !== undefined) this.#locks.delete(oldest);
+    if (this.#options.concurrency === 1) return true;
+    this.#series.push(lock);
+    this.#endSeriesSoon();
+    return true;
+  }
+
+  /** Returns the number of slots that this series of fetches has filled, at most. */
+  beforeFetch(): number {
+    this.#pendingFetches += 1;
+    // The worker has room for a further job, so the oldest ones have had their turn.
+    this.#series.splice(0, this.#series.length + 1 - (this.#options.concurrency ?? 1));
+    this.#schedule();
+    return this.#series.length;
+  }
+
+  afterFetch(): void {
+    this.#pendingFetches -= 1;
+    this.#endSeriesSoon();
+  }
+
+  /** It goes on if the next fetch follows in this turn of the event loop. */
+  #endSeriesSoon(): void {
+    this.#store.clock.soon(() => {
+      if (this.#pendingFetches === 0) this.#series = [];
+    });
+  }
+
+  /** Keeps the lock of the job until `work` has ended its run. */
+  async end<T>(id: string, work: () => Promise<T>): Promise<T> {
+    const lock = this.#locks.get(id);
+    if (lock === undefined) return work();
+    this.#ending.add(lock);
+    this.#schedule();
+    try {
+      const result = await work();
+      this.#forget(lock);
+      return result;
+    } catch (error) {
+      if (!isOutage(error)) this.#forget(lock);
+      throw error;
+    } finally {
+      this.#ending.delete(lock);
+    }
+  }
+
+  /** Resolves with whether the lock still held. */
+  async extend(id: string, token: string, ttlMs: number): Promise<boolean> {
+    const known = this.#locks.get(id);
+    if (known?.token === token) return this.#renew(known, Math.ceil(ttlMs));
+    const { lock } = (await this.#store.getAtOnce<Job>(keys.job({ queue: this.#queue, id }))) ?? {};
+    return lock?.token === token && this.#renew({ id, ...lock }, Math.ceil(ttlMs));
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#options.skipLockRenewal) return;
+    this.#isScheduled = true;
+    const renewAll = () => {
+      this.#isScheduled = false;
+      const locks = [...this.#series, ...this.#ending].filter((lock) => this.#locks.get(lock.id) === lock);
+      // The call that waits meets the same failure, and reports it.
+      for (const lock of locks) this.#renew(lock, this.ttlMs).catch(() => undefined);
+      if (locks.length > 0 || this.#pendingFetches > 0) this.#schedule();
+    };
+    this.#store.clock.after(this.ttlMs / 4, renewAll, true);
+  }
+
+  async #renew(lock: Lock, ttlMs: number): Promise<boolean> {
+    const { id, claim } = lock;
+    this.#store.forget(keys.record({ queue: this.#queue, id }));
+    const isHeld = await this.#store.engine.settle(this.#queue, { action: 'extend', id, claim, ttlMs });
+    if (!isHeld) this.#forget(lock);
+    return isHeld;
+  }
+
+  #forget(lock: Lock): void {
+    if (this.#locks.get(lock.id) === lock) this.#locks.delete(lock.id);
+  }
+}

@@ -1,0 +1,86 @@
+/** The SDK on the virtual clock of a node. */
+
+import type { ExecutionContext } from 'ava';
+import { pino } from 'pino';
+import { KVClient } from '../../../client/client.js';
+import { createContext, Namespace } from '../../../client/namespace.js';
+import type { KVClientOptions } from '../../../client/options.js';
+import { type Platform, systemPlatform } from '../../../client/platform.js';
+import { settingsOf } from '../../../client/settings.js';
+import { type Transport, contentType } from '../../../client/transport/transport.js';
+import { Authenticator } from '../../../server/access/authenticator.js';
+import type { Exchange } from '../../../server/http/context.js';
+import { createMiddleware } from '../../../server/http/middleware.js';
+import { createHandlers } from '../../../server/http/routes/index.js';
+import { CONFIG, METRICS } from '../http/harness.js';
+import { testObserver } from '../http/observer.js';
+import { type SharedClusterOptions, startSharedCluster } from './shared-cluster.js';
+
+type Shared = Awaited<ReturnType<typeof startSharedCluster>>;
+
+/** Passes requests to the routes of the leader. */
+function createTransport({ leader: { service, users }, config: given, admin }: Shared): Transport {
+  const config = { ...CONFIG, ...given };
+  const authenticator = new Authenticator(config, users);
+  const middleware = createMiddleware({ service, config, authenticator, logger: pino({ level: 'silent' }) });
+  const observer = testObserver(service).observer;
+  const handlers = createHandlers({ service, config, metrics: METRICS, observer, users: admin });
+  return {
+    async exchange({ method, origin, url, headers: own, body: createBody }) {
+      const body = createBody?.();
+      const fields = Object.entries({ ...own, ...contentType(body) });
+      const headers = Object.fromEntries(fields.map(([name, value]) => [name.toLowerCase(), value]));
+      const answered: Record<string, string> = {};
+      const ctx: Exchange = {
+        req: { method, url: url.slice(origin.length), headers, socket: {}, body: Buffer.from(body ?? '') },
+        state: { requestId: '', target: { path: '', query: undefined }, revision: undefined, service },
+        ...{ protocol: 'http', status: 404, body: '', remove: () => undefined },
+        set: (name, value) => void (answered[name.toLowerCase()] = value),
+      };
+      await middleware(ctx, () => handlers[ctx.state.match!.operations.get(method)!.name](ctx));
+      const parts = [ctx.body as string | Buffer | Buffer[]].flat().map((part) => Buffer.from(part));
+      return { kind: 'response', status: ctx.status, headers: answered, body: Buffer.concat(parts) };
+    },
+    // A worker of BullMQ watches for delayed jobs, which no test here waits for.
+    stream: ({ signal }) =>
+      new Promise((resolve) => {
+        const cause = new Error('this transport has no watches');
+        signal.addEventListener('abort', () =>
+          resolve({ kind: 'failed', sent: false, timedOutMs: undefined, cause }),
+        );
+      }),
+    destroy: () => undefined,
+  };
+}
+
+export async function start(t: ExecutionContext, options: SharedClusterOptions = {}) {
+  const shared = await startSharedCluster(['ann', 'bob'], { size: 1, ...options });
+  const { clock, tokens, run } = shared;
+  const platform: Platform = {
+    ...systemPlatform,
+    clock: { ...clock, nowMs: () => clock.nowMs(), afterMicrotasks: (task) => clock.soon(task) },
+    random: () => 0.5,
+    createTransport: () => createTransport(shared),
+  };
+  const clientOf = (user: string, more: Partial<KVClientOptions> = {}): KVClient => {
+    const auth = { token: tokens.get(user)! };
+    const settings = settingsOf<string>({ endpoints: 'http://node:1', auth, discovery: false, ...more });
+    const kv = new KVClient(new Namespace(settings, createContext(settings, platform)));
+    t.teardown(() => run(kv.close()));
+    return kv;
+  };
+  /** Resolves with the seconds that it takes. */
+  const time = async (work: () => Promise<unknown>): Promise<number> => {
+    const startMs = clock.nowMs();
+    await run(work());
+    return (clock.nowMs() - startMs) / 1000;
+  };
+  return { ...shared, clientOf, time };
+}
+
+/** At a limit of 10 operations, the next call is due 49 s later. */
+export function overdraw(kv: KVClient): Promise<unknown> {
+  const atomic = kv.atomic();
+  for (let at = 0; at < 500; at += 1) atomic.set(`k${at}`, 'v');
+  return atomic.commit();
+}
