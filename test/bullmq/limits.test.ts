@@ -12,22 +12,22 @@ async function takeJob(t: ExecutionContext, opts: JobsOptions = {}) {
   const root = createInstance(clientOf('root') as never);
   await run(root.queue.addBulk(['first', 'second'].map((name) => ({ name, data: {}, opts }))));
   const kv = clientOf('ann');
-  const { take } = createInstance(kv as never, { lockDuration: LOCK_MS, concurrency: 1 });
+  const { take, queue: ownQueue } = createInstance(kv as never, { lockDuration: LOCK_MS, concurrency: 1 });
   const job = (await run(take()))!;
   await run(root.kv.auth.setUser('ann', { operationsPerSecond: 10 }));
   await run(overdraw(kv));
-  return { job, take, queue: root.queue, run, clock, time };
+  return { job, ownQueue, queue: root.queue, run, clock, time };
 }
 
-test('renews the lock of a running job, also beside a claim that waits', async (t) => {
-  const { job, take, run, clock, time } = await takeJob(t);
-  const second = take();
+test('renews the lock of a running job, also beside a call on its queue that waits', async (t) => {
+  const { job, ownQueue, run, clock, time } = await takeJob(t);
+  const paused = ownQueue.pause();
   for (let count = 0; count < 6; count += 1) {
     t.true((await time(async () => t.is(await job.extendLock(TOKEN, LOCK_MS), 1))) < 1);
     await clock.run(LOCK_MS / 2);
   }
   await t.notThrowsAsync(run(job.moveToCompleted(1, TOKEN, false)));
-  t.is((await run(second))?.name, 'second');
+  await run(paused);
 });
 
 const fail = (job: Job) => job.moveToFailed(new Error('no route'), TOKEN, true);
