@@ -1,9 +1,11 @@
 /** Deletes keys whose time is up. */
 
-import { hasPassed } from '../layout/deadlines.js';
+import { TTL_ROWS, clockRows, dueRows, hasPassed, keyOfExpiryRow, listClocks } from '../layout/deadlines.js';
 import type { Reading } from '../reading.js';
+import { EXPIRY_ROWS, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { findKey, removeKey } from './keys.js';
+import { scanPage } from './reads.js';
 
 /** The result of a command by which the leader removes what is no longer needed. */
 export interface RemovalResult {
@@ -28,4 +30,19 @@ export function* removeExpiredKeys(set: WorkingSet, keys: readonly string[]): Re
 /** Whether the key counts as gone, though it is still stored. */
 export function isGone(set: WorkingSet, key: string, deadlineMs: number): boolean {
   return hasPassed(deadlineMs, set) && set.hooks.endsAtDeadline(key);
+}
+
+/** The rows of all keys in the store whose deadlines have passed, from the index by deadline. */
+export function* findDueKeys(set: WorkingSet, limit: number): Reading<readonly Row[] | 'too-many'> {
+  const { order } = set;
+  const indexes = [TTL_ROWS, ...listClocks(set).map(clockRows)];
+  // No deadline should be on a clock that was never in use, but a result must not rest on that.
+  const unused = { gte: indexes.at(-1)?.lt ?? EXPIRY_ROWS.gte, lt: EXPIRY_ROWS.lt };
+  const rows: Row[] = [];
+  for (const bounds of [...indexes.map((index) => dueRows(index, set)), unused]) {
+    const { entries, more } = yield* scanPage(bounds, limit);
+    for (const [row] of entries) rows.push(order.keyRow(keyOfExpiryRow(row, order)));
+    if (more || rows.length > limit) return 'too-many';
+  }
+  return rows;
 }

@@ -12,6 +12,9 @@ import type { Row, RowBounds } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { scanKeys } from './reads.js';
 
+/** Fewer keys are one page of a scan. No result depends on it. */
+const SAVED_KEYS_MIN = 1000;
+
 /**
  * The number and size of the keys of a range. Like `scanRows`, it sees the store and not the
  * working set. Every node has stretches of its own, but gets the same sum.
@@ -29,4 +32,19 @@ export function* measureKeys(set: WorkingSet, bounds: RowBounds): Reading<Usage>
     for (const edge of edgesAround(inner, part)) yield* scanKeys(set, edge, add);
   }
   return usage;
+}
+
+/**
+ * For a read of the first `limit` keys of a range that also counts the others: the row from which
+ * on the stretches are worth using. It is the end of the range if they would save little.
+ */
+export function findCountStart({ stretches }: WorkingSet, bounds: RowBounds, limit: number): Row {
+  const inner = stretchesWithin(stretches, bounds);
+  if (sumUsage(inner).keys < limit + SAVED_KEYS_MIN) return bounds.lt;
+  let keys = 0;
+  for (const stretch of inner) {
+    if (keys >= limit) return stretch.gte;
+    keys += stretch.keys;
+  }
+  return bounds.lt;
 }

@@ -82,6 +82,11 @@ export class DeferredDeletes {
     return this.#ranges.some(({ gte, lt }) => row >= gte && row < lt) && !this.#set.has(row);
   }
 
+  /** Whether an earlier range may have deferred keys within the bounds. */
+  overlaps({ gte, lt }: RowBounds): boolean {
+    return this.#ranges.some((range) => range.gte < lt && gte < range.lt);
+  }
+
   /** Call once it is certain that the entry deletes the keys, and before it changes any. */
   *schedule(): Reading {
     const [set, ranges] = [this.#set, this.#ranges];

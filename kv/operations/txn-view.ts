@@ -3,15 +3,17 @@
  * its earlier operations. Nothing is changed yet, so that nothing has to be rolled back.
  */
 
-import { countBelow, type KeyRange } from '../key-order.js';
-import { isGone } from '../keys/expiry.js';
+import { countBelow } from '../key-order.js';
+import { findDueKeys, isGone } from '../keys/expiry.js';
 import { recordOf, valueOf } from '../keys/keys.js';
-import { keepKey, scanKeys, fetchValues, fetchKeys } from '../keys/reads.js';
+import { findCountStart, measureKeys } from '../keys/measure.js';
+import { keepKey, scanKeys, fetchValues, fetchKeys, readHeaders } from '../keys/reads.js';
 import { DeferredDeletes } from '../large-entries/deferred-deletes.js';
 import { timeLeftMs } from '../layout/deadlines.js';
+import { findDelete } from '../layout/pending-deletes.js';
 import { decodeHeader, decodeMetadata } from '../layout/records.js';
 import type { Reading, Visitor } from '../reading.js';
-import type { Row } from '../rows.js';
+import type { Row, RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet, ReadonlyWorkingSet } from '../working-set.js';
 import { TXN_WRITE_BYTES_MAX, type KeyOrRange, type TxnEntry } from './operation.js';
@@ -28,6 +30,9 @@ const NO_READS: ReadLimit = { bytesMax: 0, countsKeys: false };
 
 /** The size of an entry in a result, without its key and value. */
 const ENTRY_BYTES = 64;
+
+/** A count that has to look up more keys than this reads its range instead. */
+const LOOKUPS_MAX = 1000;
 
 export interface FoundKeys {
   readonly count: number;
@@ -54,6 +59,8 @@ export class TxnView {
   readonly #added: Row[] = [];
   /** The keys whose values are needed, and come from the state. */
   readonly #stored: Row[] = [];
+  /** The keys of the store whose deadlines have passed, once a count has needed them. */
+  #due: readonly Row[] | 'too-many' | undefined;
   #returnedBytes = 0;
   #copiedBytes = 0;
   #isTooLarge = false;
@@ -121,7 +128,7 @@ export class TxnView {
   /** These existing keys will be part of the result. */
   willReturn(rows: readonly Row[]): void {
     for (const row of rows) {
-      this.#returnedBytes += this.#entryBytes(row);
+      this.#returnedBytes += this.measureEntry(row);
       if (!this.#written.has(row)) this.#stored.push(row);
     }
   }
@@ -129,7 +136,7 @@ export class TxnView {
   /** The value of this existing key will be written again. The first one may have any size. */
   willCopy(row: Row): void {
     const isFirst = this.#copiedBytes === 0;
-    this.#copiedBytes += this.#entryBytes(row);
+    this.#copiedBytes += this.measureEntry(row);
     this.#isTooLarge ||= !isFirst && this.#copiedBytes > TXN_WRITE_BYTES_MAX;
     if (!this.#written.has(row)) this.#stored.push(row);
   }
@@ -145,24 +152,36 @@ export class TxnView {
     return rows.map((row) => readEntry(this.set, row));
   }
 
-  #entryBytes(row: Row): number {
+  /** What an existing key counts against the limit. */
+  measureEntry(row: Row): number {
     const valueBytes = this.#written.get(row)?.length ?? decodeHeader(recordOf(this.set, row)).valueBytes;
     return valueBytes + (this.#limit.countsKeys ? ENTRY_BYTES + row.length : 0);
+  }
+
+  /** The entries that are read from one range must fit the limit, even if none is returned. */
+  checkRangeSize(bytes: number): void {
+    this.#isTooLarge ||= bytes > this.#limit.bytesMax;
   }
 
   /** Finds the keys to delete. Unless they are returned, most of them may be deferred. */
   *findAll(keys: KeyOrRange, areReturned: boolean): Reading<FoundKeys> {
     if ('key' in keys) return this.findKey(keys.key);
-    const found = yield* this.#findInRange(keys, Infinity, areReturned ? 'take' : 'delete');
+    const bounds = this.set.order.rangeRows(keys);
+    const found = yield* this.#findInRange(bounds, Infinity, areReturned ? 'take' : 'delete');
     yield* fetchKeys(this.set, found.rows);
     return found;
   }
 
   /** Finds the first keys, to read their values, and counts the others without keeping them. */
   *findFirst(keys: KeyOrRange, limit = Infinity): Reading<FoundKeys> {
-    if (!('key' in keys)) return yield* this.#findInRange(keys, limit, 'read');
+    if (!('key' in keys)) return yield* this.#findInRange(this.set.order.rangeRows(keys), limit, 'read');
     const { count, rows } = this.findKey(keys.key);
     return { count, rows: rows.slice(0, limit) };
+  }
+
+  /** Finds all keys of a range, to read their values. */
+  *keepRange(bounds: RowBounds): Reading<readonly Row[]> {
+    return (yield* this.#findInRange(bounds, Infinity, 'read')).rows;
   }
 
   findKey(key: string): FoundKeys {
@@ -174,22 +193,25 @@ export class TxnView {
    * Visits the keys that the store has in a range, while `visit` returns true. Before state format
    * 5, all of them count against the bounds of one entry.
    */
-  *scan(range: KeyRange, visit: Visitor, use: RangeUse = 'read'): Reading {
+  *scan(bounds: RowBounds, visit: Visitor, use: RangeUse = 'read'): Reading {
     if (this.isTooLarge) return;
     const isCharged = use === 'take' || !supports(this.set.format, 'largeReads');
-    const isLive = supports(this.set.format, 'liveRanges');
-    yield* scanKeys(this.set, this.set.order.rangeRows(range), (row, record) => {
-      // The command has deleted the expired keys that it names.
-      if (isLive && this.set.has(row) && this.set.get(row) === undefined) return true;
-      if (use === 'read' && this.isExpired(row, record)) return true;
+    yield* scanKeys(this.set, bounds, (row, record) => {
+      if (this.#isHidden(row, record, use)) return true;
       if (isCharged) this.#budget.charge(row, record);
       return visit(row, record) && !this.isTooLarge;
     });
   }
 
+  #isHidden(row: Row, record: Buffer, use: RangeUse): boolean {
+    const { set } = this;
+    // The command has deleted the expired keys that it names.
+    if (supports(set.format, 'liveRanges') && set.has(row) && set.get(row) === undefined) return true;
+    return use === 'read' && this.isExpired(row, record);
+  }
+
   /** @param use `take` deletes the keys and returns them, so they are bounded like one batch */
-  *#findInRange(range: KeyRange, limit: number, use: RangeUse): Reading<FoundKeys> {
-    const { gte, lt } = this.set.order.rangeRows(range);
+  *#findInRange({ gte, lt }: RowBounds, limit: number, use: RangeUse): Reading<FoundKeys> {
     const deferred = (this.#deferred ??= new DeferredDeletes(this.set));
     const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
     const stored: Row[] = [];
@@ -209,11 +231,19 @@ export class TxnView {
       keepKey(this.set, row, record);
       stored.push(row);
       if (use !== 'read' || !supports(this.set.format, 'largeReads')) return true;
-      keptBytes += this.#entryBytes(row);
-      this.#isTooLarge ||= keptBytes > this.#limit.bytesMax;
+      keptBytes += this.measureEntry(row);
+      this.checkRangeSize(keptBytes);
       return true;
     };
-    yield* this.scan(range, visit, use);
+    const middle = use === 'read' ? findCountStart(this.set, { gte, lt }, limit) : lt;
+    yield* this.scan({ gte, lt: middle }, visit, use);
+    if (middle < lt) {
+      const rest = { gte: middle, lt };
+      const isOnlyCounted = stored.length >= limit && !deferred.overlaps(rest);
+      const counted = isOnlyCounted ? yield* this.#countByStretches(rest) : undefined;
+      if (counted === undefined) yield* this.scan(rest, visit, use);
+      else count += counted;
+    }
     if (firstDeferred !== undefined) {
       const rest = { gte: firstDeferred, lt };
       const fetched = this.set.recordsIn(rest).flatMap(([row]) => (this.exists(row) ? row : []));
@@ -221,6 +251,30 @@ export class TxnView {
       count += fetched.length + (yield* deferred.add(rest));
     }
     return { count, rows: added.length === 0 ? stored : [...stored, ...added].sort().slice(0, limit) };
+  }
+
+  /**
+   * What a scan would count: the keys of the store, less those that are expired, or that this
+   * command deletes. Undefined if there are too many of those. The stretches differ between nodes,
+   * so nothing but the cost may depend on whether this is used.
+   */
+  *#countByStretches(bounds: RowBounds): Reading<number | undefined> {
+    const { set } = this;
+    if (!supports(set.format, 'liveRanges')) return undefined;
+    this.#due ??= yield* findDueKeys(set, LOOKUPS_MAX);
+    if (this.#due === 'too-many') return undefined;
+    // An operation's `convert` may have removed keys too.
+    const suspects = new Set(set.changesIn(bounds).keys());
+    const isWithin = (row: Row): boolean => row >= bounds.gte && row < bounds.lt;
+    for (const row of this.#due) if (isWithin(row)) suspects.add(row);
+    for (const [row, value] of this.#written) if (value === undefined && isWithin(row)) suspects.add(row);
+    if (suspects.size > LOOKUPS_MAX) return undefined;
+    const gone = (suspects.size === 0 ? [] : yield* readHeaders([...suspects])).filter(
+      ([row, record]) =>
+        findDelete(set.pendingDeletes, row, record) === undefined &&
+        (this.#isHidden(row, record, 'read') || (this.#written.has(row) && !this.exists(row))),
+    );
+    return (yield* measureKeys(set, bounds)).keys - gone.length;
   }
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { REVISION_ROW, readPosition, type CommandPosition } from '../../kv/layout/etcd-revision.js';
-import { evaluateCompares } from '../../kv/operations/compares.js';
+import { findFailedTxns, type ValueBudget } from '../../kv/operations/evaluate-compares.js';
 import { executeOps } from '../../kv/operations/execute.js';
 import { TxnView, type PlanningView } from '../../kv/operations/txn-view.js';
 import type { Reading } from '../../kv/reading.js';
@@ -29,9 +29,10 @@ export function* applyCompareTxn(set: WorkingSet, txn: CompareTxnCommand): Readi
     : [COMPARE_TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX];
   const bytesMax = txn.session === undefined ? readBytesMax : sessionBytesMax;
   const view = new TxnView(set, { bytesMax, countsKeys: true });
-  const chosen = yield* choosePath(view, txn, { bytes: readBytesMax });
-  if (chosen === undefined) return { status: 'too-large' };
-  const { succeeded, path } = chosen;
+  const successes = yield* findSuccesses(view, txn, { bytes: readBytesMax });
+  if (successes === undefined) return { status: 'too-large' };
+  const succeeded = successes.has(txn);
+  const path = listPath(txn, successes);
   const ops = path.filter((op) => typeof op !== 'boolean');
   const outcome = yield* executeOps(ALL_OPERATIONS, view, ops);
   if (outcome.status === 'check-failed') {
@@ -57,31 +58,33 @@ export function newestBefore(set: WorkingSet): CommandPosition {
   return record === undefined ? { revision: 0, commandIndex: 0 } : readPosition(record, 0);
 }
 
-/** The operations to execute, and for each nested transaction whether its compares held. */
-type Path = (KeyOp | boolean)[];
+const takenBranch = (txn: Branches, successes: ReadonlySet<Branches>): Branches['then'] =>
+  successes.has(txn) ? txn.then : txn.else;
 
 /**
- * Chooses the branch, and those of the transactions in it. Returns undefined if the compares
- * read too much to tell.
- *
- * @param budget the total size of the values that compares may still read
+ * Those whose compares hold, among the transaction and the nested ones that it reaches. All of one
+ * depth are evaluated together. Returns undefined if the compares read too much to tell.
  */
-function* choosePath(
+function* findSuccesses(
   view: PlanningView,
-  txn: Branches,
-  budget: { bytes: number },
-): Reading<{ readonly succeeded: boolean; readonly path: Path } | undefined> {
-  const succeeded = yield* evaluateCompares(view, txn.compares, budget);
-  if (succeeded === undefined) return undefined;
-  const path: Path = [];
-  for (const op of succeeded ? txn.then : txn.else) {
-    if (op.op !== 'txn') {
-      path.push(op);
-      continue;
-    }
-    const nested = yield* choosePath(view, op, budget);
-    if (nested === undefined) return undefined;
-    path.push(nested.succeeded, ...nested.path);
+  outermost: Branches,
+  budget: ValueBudget,
+): Reading<ReadonlySet<Branches> | undefined> {
+  const successes = new Set<Branches>();
+  for (let txns = [outermost]; txns.length > 0;) {
+    const failed = yield* findFailedTxns(view, txns, budget);
+    if (failed === undefined) return undefined;
+    for (const [at, txn] of txns.entries()) if (!failed.has(at)) successes.add(txn);
+    txns = txns.flatMap((txn) => takenBranch(txn, successes).filter((op) => op.op === 'txn'));
   }
-  return { succeeded, path };
+  return successes;
+}
+
+/** The operations to execute, and for each nested transaction whether its compares held. */
+function listPath(txn: Branches, successes: ReadonlySet<Branches>, path: (KeyOp | boolean)[] = []) {
+  for (const op of takenBranch(txn, successes)) {
+    path.push(op.op === 'txn' ? successes.has(op) : op);
+    if (op.op === 'txn') listPath(op, successes, path);
+  }
+  return path;
 }

@@ -198,8 +198,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'compares-ignored',
     breaks: 'a transaction takes the branch that its compares call for',
-    original: 'const succeeded = yield* ',
-    replacement: 'const succeeded = true; yield* ',
+    original: 'if (!failed.has(at))',
+    replacement: 'if (true)',
   },
   {
     name: 'compares-evaluated-before-the-log',
