@@ -12,6 +12,7 @@ import {
   calculateScanCost,
   calculateWriteCost,
   findSessionId,
+  isRangeTxn,
   isRenewal,
   measureEntries,
   sumAmounts,
@@ -25,6 +26,8 @@ const SMALL_READ_KEYS_MAX = 16;
 const ROWS_PER_KEY = 2;
 /** The same for a write. */
 const ROWS_PER_WRITE = 4;
+/** A tenant's first transaction with a range fills the largest default window. */
+const FIRST_TXN_ROWS = 20_000;
 /** Five such scans fit into the window of a shared node. */
 const SHORT_SCAN_ROWS = 200;
 /** How often work that waits for its turn asks whether its client has left. */
@@ -145,11 +148,21 @@ export class Admitter implements ScanGate {
     if (session !== undefined) sessions.recordUse(session);
     const flow = commands.every(isRenewal) ? renewals : this.#flow;
     const cost = calculateWriteCost(commands);
-    return this.#run(writes, { flow, cost, start, refuse, deadline: () => halfOf(deadline, clock) });
+    const reserve = commands.some(isRangeTxn) ? () => this.#estimateScanOfTxn() : undefined;
+    return this.#run(writes, { flow, cost, reserve, start, refuse, deadline: () => halfOf(deadline, clock) });
+  }
+
+  /**
+   * A charge comes too late for the transactions that are in the log by then, so each is taken to
+   * read as much as the tenant's last one. Those of a lone tenant delay nobody else.
+   */
+  #estimateScanOfTxn(): number {
+    return this.isShared ? Math.floor((this.#tenant.lastTxnRows ?? FIRST_TXN_ROWS) / ROWS_PER_WRITE) : 0;
   }
 
   /** How much a write with a range has read is known only afterwards. */
-  chargeScanOfWrite(rows: number): void {
+  chargeScanOfWrite(command: Command, rows: number): void {
+    if (isRangeTxn(command)) this.#tenant.lastTxnRows = rows;
     this.charge({ operations: Math.floor(rows / ROWS_PER_OPERATION), bytes: 0 });
     this.#parts.writes.charge(this.#flow, rows / ROWS_PER_WRITE);
   }
@@ -239,6 +252,7 @@ export class Admitter implements ScanGate {
       flow: work.flow,
       connection: this.#source.connection,
       cost: work.cost,
+      reserve: work.reserve,
       measure: work.measure,
       deadline: work.deadline,
       start: () => begin(work.start),

@@ -3,6 +3,7 @@
 import { BYTES_PER_WRITE } from '../../api/inspection/tenants.js';
 import { HOLDER_LENGTH_MAX, decodeLockHolder } from '../../api/types/locks.js';
 import type { Command } from '../../machine/command.js';
+import { mustApplyAlone } from '../../machine/commands.js';
 import type { Branches } from '../../machine/compare-txn.js';
 import type { ListQuery, ListResult } from '../../store/queries.js';
 
@@ -79,6 +80,11 @@ export function calculateWriteCost(commands: readonly Command[]): number {
     bytes += amount.bytes;
   }
   return operations + Math.floor(bytes / BYTES_PER_WRITE);
+}
+
+/** Whether it is a transaction that names a range, and so may read any number of keys. */
+export function isRangeTxn(command: Command): boolean {
+  return (command.op === 'txn' || command.op === 'compare-txn') && mustApplyAlone(command);
 }
 
 /** In rows. */

@@ -29,6 +29,11 @@ export interface Work<T> {
   readonly connection: object;
   /** An estimate, if there is `measure`. */
   readonly cost: number;
+  /**
+   * What it takes of the window besides `cost`, for work that is charged afterwards. It is asked
+   * when the work starts, so it can go by the work before it.
+   */
+  readonly reserve?: (() => number) | undefined;
   /** It is called in the order of the connection, and must not wait for the same queue. */
   readonly start: () => Promise<T>;
   /** What it has really cost. */
@@ -85,7 +90,7 @@ export class FairQueue {
       const window = this.#options.window();
       flow.tag = Math.max(flow.tag, this.#virtualTime);
       if (this.#backlogged.size === 0 && this.#runningCost < window) return this.#takeTurn(flow, work);
-      const isSmall = flow.runningCost + work.cost <= this.#options.smallCost;
+      const isSmall = flow.runningCost + work.cost + (work.reserve?.() ?? 0) <= this.#options.smallCost;
       if (isSmall && this.#smallCost < window) return this.#passBy(flow, work);
     }
     return this.#hasRoom(flow, work.cost) ? this.#wait(flow, work) : work.refuse();
@@ -103,18 +108,19 @@ export class FairQueue {
     return waitingCost + cost <= waitingMax / this.#backlogged.size;
   }
 
-  async #takeTurn<T>(flow: Flow, { cost, start, measure }: Work<T>): Promise<T> {
+  async #takeTurn<T>(flow: Flow, { cost, reserve, start, measure }: Work<T>): Promise<T> {
+    const taken = cost + (reserve?.() ?? 0);
     this.#virtualTime = Math.max(this.#virtualTime, flow.tag);
     flow.tag += cost;
-    flow.runningCost += cost;
-    this.#runningCost += cost;
+    flow.runningCost += taken;
+    this.#runningCost += taken;
     try {
       const result = await start();
       if (measure !== undefined) flow.tag += measure(result) - cost;
       return result;
     } finally {
-      flow.runningCost -= cost;
-      this.#runningCost -= cost;
+      flow.runningCost -= taken;
+      this.#runningCost -= taken;
       this.startNext();
     }
   }

@@ -27,6 +27,8 @@ export class Tenant {
   readonly sessions: Holdings<number>;
   readonly leases: Holdings<LeaseId>;
   lastScanRows = Infinity;
+  /** What its latest writing transaction with a range has read. */
+  lastTxnRows: number | undefined;
   lastCallMs: number;
   #older: Sample;
   #newer: Sample;

@@ -119,7 +119,10 @@ async function proposeAdmitted(
       open.forEach((attempt, at) => {
         const outcome = outcomes?.[at];
         if (outcome?.status === 'applied' && mustApplyAlone(attempt.command))
-          authorize?.admitter?.chargeScanOfWrite(parts.node.store.rowsScannedBy(outcome.index));
+          authorize?.admitter?.chargeScanOfWrite(
+            attempt.command,
+            parts.node.store.rowsScannedBy(outcome.index),
+          );
         settle(attempt, outcome);
       });
     } catch (error) {

@@ -202,6 +202,40 @@ test('a write pays for the ranges that it reads, and the write behind it does no
   );
 });
 
+function compareKeys(start: string) {
+  const compares = [{ start, end: 'l', target: 'version', operator: '>', operand: 0 }] as const;
+  return { op: 'compare-txn', compares, then: [set('x')], else: [] } as const;
+}
+
+test('beside 30 writes that compare a large range, the writes of another user wait for one each', async (t) => {
+  const { connect, run } = await startWithKeys();
+  const quiet = connect('quiet');
+  await run(quiet.request().update(set('first')));
+  let doneCount = 0;
+  const compares = Array.from({ length: 30 }, () =>
+    codeOf(connect('lister').request().update(compareKeys('k'))).finally(() => (doneCount += 1)),
+  );
+  await run(quiet.request().update(set('small')));
+  t.true(doneCount <= 1, `${doneCount} came before a small write`);
+  await run(quiet.request().pipeline(sets('bulk', 50), 'linearizable'));
+  t.true(doneCount <= 3, `${doneCount} came before a pipeline`);
+  t.deepEqual(new Set(await run(Promise.all(compares))), new Set(['done']));
+});
+
+test('writes that compare small ranges run side by side, and so do all of a lone user', async (t) => {
+  for (const [users, start] of [
+    [['quiet', 'lister'], 'kc99'],
+    [['lister'], 'k'],
+  ] as const) {
+    const { connect, leader, run } = await startWithKeys();
+    for (const user of users) await run(connect(user).request().update(compareKeys(start)));
+    const compares = Array.from({ length: 30 }, () => connect('lister').request().update(compareKeys(start)));
+    await run(Promise.race(compares));
+    t.false(leader.service.admission().writes.hasWaiters);
+    await run(Promise.all(compares));
+  }
+});
+
 test('scans and payloads that wait for their turn leave when their caller has gone', async (t) => {
   const { connect, clock, leader, run } = await startWithKeys();
   const admission = leader.service.admission();
