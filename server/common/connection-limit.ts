@@ -24,7 +24,7 @@ export class ConnectionLimit {
     this.#accounts.add(account);
     account.onClose(() => this.#accounts.delete(account));
     if (this.#accounts.size <= this.#max) {
-      // It may have taken the place of one of their owner's, whose lead shrinks as by an eviction.
+      // The list was chosen for the lead of one owner, which each new connection may reduce.
       this.#victims.shift();
       return;
     }

@@ -35,6 +35,15 @@ simulate('a worker fills a slot with one request, and claims none beyond them', 
   t.like(await one.engine.stats(), { active: 10 });
 });
 
+simulate('a worker that refills its last slot claims no further job', async (t, one, cluster) => {
+  const { take } = createInstance(cluster.client(), { concurrency: 3 });
+  await one.queue.addBulk(Array.from({ length: 20 }, (_, at) => ({ name: String(at), data: {} })));
+  const jobs = [await take(), await take(), await take()];
+  await jobs[0]!.moveToCompleted(1, TOKEN, false);
+  await take();
+  t.like(await one.engine.stats(), { active: 3 });
+});
+
 simulate('under a rate limit, no job is claimed that could not start', async (t, one, cluster) => {
   const limiter = { max: 5, duration: 3_600_000 };
   const { kv, take } = createInstance(cluster.client(), { concurrency: 10, limiter });

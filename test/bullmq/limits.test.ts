@@ -46,3 +46,17 @@ for (const [state, opts, end] of ENDS)
     t.is(await run(queue.getJobState(job.id!)), state);
     t.like(await run(queue.getJob(job.id!)), { attemptsMade: 1, attemptsStarted: 1, stalledCounter: 0 });
   });
+
+test('stores the failures of many jobs, although their locks are renewed meanwhile', async (t) => {
+  const { clientOf, run } = await start(t, { sweeping: true });
+  const root = createInstance(clientOf('root') as never);
+  const concurrency = 40;
+  await run(root.queue.addBulk(Array.from({ length: concurrency }, () => ({ name: 'job', data: {} }))));
+  const kv = clientOf('ann');
+  const { take } = createInstance(kv as never, { lockDuration: LOCK_MS, concurrency });
+  const jobs = await run(Promise.all(Array.from({ length: concurrency }, () => take())));
+  await run(root.kv.auth.setUser('ann', { operationsPerSecond: 10 }));
+  await run(overdraw(kv));
+  await run(Promise.all(jobs.map((job) => job!.moveToFailed(new Error('no route'), TOKEN, false))));
+  t.like(await run(root.queue.getJobCounts()), { failed: concurrency, active: 0 });
+});

@@ -91,6 +91,16 @@ simulate('a check that outlasts its worker and the client reports no error', asy
   t.deepEqual(await check, []);
 });
 
+simulate('a job that was abandoned loses its lock while its worker polls', async (t, one, cluster) => {
+  await one.queue.addBulk(createJobs(1));
+  const { take } = createInstance(cluster.client(), { concurrency: 5 });
+  const { id } = (await take())!;
+  let job;
+  for (const endMs = cluster.nowMs + 2 * LOCK_MS; job === undefined && cluster.nowMs < endMs;)
+    job = await take();
+  t.like(job, { id, stalledCounter: 1 });
+});
+
 for (const finder of ['claim', 'check'])
   simulate(
     `the jobs of a dead worker return together if a ${finder} finds the first`,

@@ -115,6 +115,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
 
   async #close(): Promise<void> {
     this.#consumer.waiter.close();
+    this.#consumer.locks.endSeries();
     this.#events.close();
     await Promise.all([
       this.#presence?.close(),
@@ -251,8 +252,12 @@ export class Backend extends QueueCommands implements IQueueBackend {
     });
   }
 
-  moveToWaitingChildren(id: string, token: string, { child }: MoveToWaitingChildrenOpts = {}) {
-    return this.#change(id, 'moveToWaitingChildren', (draft, job) => awaitChildren(draft, job, token, child));
+  async moveToWaitingChildren(id: string, token: string, { child }: MoveToWaitingChildrenOpts = {}) {
+    const waits = await this.#change(id, 'moveToWaitingChildren', (draft, job) =>
+      awaitChildren(draft, job, token, child),
+    );
+    if (waits) this.#consumer.locks.delete(id);
+    return waits;
   }
 
   async extendLock(id: string, token: string, ttlMs: number): Promise<number> {

@@ -12,7 +12,7 @@ import { Authenticator } from '../../../server/access/authenticator.js';
 import type { Exchange } from '../../../server/http/context.js';
 import { createMiddleware } from '../../../server/http/middleware.js';
 import { createHandlers } from '../../../server/http/routes/index.js';
-import { CONFIG, METRICS } from '../http/harness.js';
+import { CONFIG, METRICS, MIB } from '../http/harness.js';
 import { testObserver } from '../http/observer.js';
 import { type SharedClusterOptions, startSharedCluster } from './shared-cluster.js';
 
@@ -20,7 +20,8 @@ type Shared = Awaited<ReturnType<typeof startSharedCluster>>;
 
 /** Passes requests to the routes of the leader. */
 function createTransport({ leader: { service, users }, config: given, admin }: Shared): Transport {
-  const config = { ...CONFIG, ...given };
+  const merged = { ...CONFIG, ...given };
+  const config = { ...merged, limits: { ...merged.limits, valueBytes: MIB } };
   const authenticator = new Authenticator(config, users);
   const middleware = createMiddleware({ service, config, authenticator, logger: pino({ level: 'silent' }) });
   const observer = testObserver(service).observer;

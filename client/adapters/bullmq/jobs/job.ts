@@ -86,7 +86,7 @@ export async function toJson(reader: Pick<Draft, 'get'>, job: Job): Promise<JobJ
 
 /** What the engine has of the job. The commit fails if that changes. */
 export async function readRecord(draft: Draft, ref: JobRef): Promise<{ state?: JobStatus; claim?: number }> {
-  const text = await draft.source.readText(keys.record(ref));
+  const text = await draft.source.readText(keys.record(ref), true);
   return text === undefined ? {} : (JSON.parse(text.slice(0, text.indexOf('\n'))) as object);
 }
 

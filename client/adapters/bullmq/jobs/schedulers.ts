@@ -118,8 +118,16 @@ export async function advanceScheduler(
 ): Promise<string | null> {
   const former = await findScheduler(draft, queue, id);
   if (former === undefined || toJobRef(former).id !== producerId) return null;
-  const scheduler = { ...withNumbers(former), next, idOffset: undefined, iterations: former.iterations + 1 };
+  const scheduler: Scheduler = {
+    ...withNumbers(former),
+    next,
+    idOffset: undefined,
+    iterations: former.iterations + 1,
+  };
   if (former.every) scheduler.next = calculateNext(scheduler, draft.now, former.next);
+  // After a time that was repeated, further ones may have been promoted.
+  while (former.idOffset !== undefined && (await findJob(draft, toJobRef(scheduler))) !== undefined)
+    scheduler.idOffset = (scheduler.idOffset ?? 0) + 1;
   const existing = await findJob(draft, toJobRef(scheduler));
   if (existing === undefined) return addIteration(draft, scheduler, options)[0];
   emit(draft, existing, 'duplicated');

@@ -69,15 +69,17 @@ export class Batch {
     missing.forEach((key, at) => this.#fetched.set(key, results[at]?.entries[0] ?? ABSENT));
   }
 
-  async readText(key: string): Promise<string | undefined> {
+  async readText(key: string, outlastsRenewals = false): Promise<string | undefined> {
     if (this.#enqueues.has(key)) return NEW_RECORD;
     if (this.#completions.has(key)) return undefined;
     if (this.#writes.has(key)) return this.#writes.get(key)?.value;
     if (this.#deletedRanges.some((range) => isInRange(key, range))) return undefined;
     if (!this.#fetched.has(key)) await this.prefetch([key]);
     const found = this.#fetched.get(key) ?? ABSENT;
-    this.checks.set(key, found);
-    return found.value;
+    const { value, ttlMs = 0 } = found;
+    // A renewal changes the revision, but not the value.
+    this.checks.set(key, outlastsRenewals && ttlMs > 0 && value !== undefined ? { value, ttlMs } : found);
+    return value;
   }
 
   isOverdue(key: string): boolean {

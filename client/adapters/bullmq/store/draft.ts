@@ -12,7 +12,8 @@ export interface Fallback {
 }
 
 interface Source {
-  readText(key: string): Promise<string | undefined>;
+  /** @param outlastsRenewals lets the commit pass if only the deadline of the key has changed */
+  readText(key: string, outlastsRenewals?: boolean): Promise<string | undefined>;
   /** Whether a key that has been read is past its deadline, which a job's record can be. */
   isOverdue(key: string): boolean;
 }

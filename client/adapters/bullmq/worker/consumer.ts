@@ -100,11 +100,12 @@ export class Consumer {
   }
 
   async fetch(token: string): Promise<Fetched> {
-    const filled = this.locks.beforeFetch();
+    const isInSeries = this.locks.beforeFetch();
     try {
-      if (filled === 0) await this.ahead.release();
-      const fetched = await this.#fetch(token, filled + 1 < (this.#options.concurrency ?? 1));
+      if (!isInSeries) await this.ahead.release();
+      const fetched = await this.#fetch(token, this.locks.count + 1 < (this.#options.concurrency ?? 1));
       const [job, id] = fetched;
+      if (job === null) this.locks.endSeries();
       // Given a time to fetch again, BullMQ runs this job before it fills its other slots.
       return job === null ? fetched : [job, id, 0, Date.now()];
     } catch (error) {
@@ -210,8 +211,7 @@ export class Consumer {
       const keeps = [...hints.keeps, ...settings];
       const started = await this.#store.run(script, { guesses, reads, keeps, onSent, isUrgent: true });
       if (started === undefined || started.isRateLimited) this.waiter.hasReadyJobs = false;
-      if (started === undefined || !(await this.#aside(this.locks.add(claimed, token, sentAtMs))))
-        return undefined;
+      if (started === undefined || !(await this.locks.add(claimed, token, sentAtMs))) return undefined;
       await this.stalls.admit(claimed, started.hasStalled);
       return [started.job, id, 0, 0];
     } catch (error) {

@@ -25,7 +25,7 @@ export class LockKeeper {
   readonly #store: Store;
   readonly #queue: string;
   readonly #options: Options;
-  /** With them, a renewal needs no read, which a limit would delay. */
+  /** This worker's locks, so that a renewal needs no read, which a limit would delay. */
   readonly #locks = new Map<string, Lock>();
   readonly #ending = new Set<Lock>();
   /** The jobs that may still wait for their handlers, since BullMQ has kept fetching. */
@@ -40,11 +40,17 @@ export class LockKeeper {
     this.#options = options;
   }
 
+  get count(): number {
+    return this.#locks.size;
+  }
+
   /** Resolves with false if the start has taken so long that the lock is lost. */
   async add({ id, claim }: Claimed, token: string, claimedAtMs: number): Promise<boolean> {
     const lock = { id, token, claim };
     const isOld = this.#store.clock.nowMs() - claimedAtMs >= this.ttlMs / 4;
-    if (isOld && !this.#options.skipLockRenewal && !(await this.#renew(lock, this.ttlMs))) return false;
+    // After an outage the lock most likely holds, since the cluster's time has stood still.
+    if (isOld && !this.#options.skipLockRenewal && !(await this.#renew(lock, this.ttlMs).catch(() => true)))
+      return false;
     this.#locks.set(id, lock);
     const [oldest] = this.#locks.size > LOCKS_MAX ? this.#locks.keys() : [];
     if (oldest !== undefined) this.#locks.delete(oldest);
@@ -54,13 +60,13 @@ export class LockKeeper {
     return true;
   }
 
-  /** Returns the number of slots that this series of fetches has filled, at most. */
-  beforeFetch(): number {
+  /** Returns whether the fetch continues a series. */
+  beforeFetch(): boolean {
     this.#pendingFetches += 1;
     // The worker has room for a further job, so the oldest ones have had their turn.
     this.#series.splice(0, this.#series.length + 1 - (this.#options.concurrency ?? 1));
     this.#schedule();
-    return this.#series.length;
+    return this.#series.length > 0;
   }
 
   afterFetch(): void {
@@ -68,10 +74,14 @@ export class LockKeeper {
     this.#endSeriesSoon();
   }
 
+  endSeries(): void {
+    this.#series = [];
+  }
+
   /** It goes on if the next fetch follows in this turn of the event loop. */
   #endSeriesSoon(): void {
     this.#store.clock.soon(() => {
-      if (this.#pendingFetches === 0) this.#series = [];
+      if (this.#pendingFetches === 0) this.endSeries();
     });
   }
 
@@ -91,6 +101,11 @@ export class LockKeeper {
     } finally {
       this.#ending.delete(lock);
     }
+  }
+
+  /** For a run that has ended while BullMQ still renewed its lock. */
+  delete(id: string): void {
+    this.#locks.delete(id);
   }
 
   /** Resolves with whether the lock still held. */

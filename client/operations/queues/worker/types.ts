@@ -62,6 +62,7 @@ export interface Job<J = string, V = string, R = unknown> {
   /**
    * Stores any JSON value of up to 1,000 characters, for `Queue.get` and the console. The promise
    * never rejects, and need not be awaited. Any other value is dropped, and `onError` is told.
+   * While a limit delays the client, the end of the job may overtake a report that is not awaited.
    */
   progress(progress: unknown): Promise<void>;
   /**
