@@ -4,16 +4,20 @@ import type { Index } from '../../raft/entry.js';
 
 /** More than are applied before their proposers ask. */
 const ENTRIES_MAX = 1024;
-/** Shorter scans, such as those of claims, are not worth a record. */
+/** An entry that scans fewer, such as a claim, is not worth a record. */
 const ROWS_MIN = 100;
 
 export class ScannedRows {
   /** The oldest first. */
   readonly #byIndex = new Map<Index, number>();
+  #latestIndex: Index | undefined;
+  #latestRows = 0;
 
   add(index: Index, rows: number): void {
-    if (rows < ROWS_MIN) return;
-    this.#byIndex.set(index, this.get(index) + rows);
+    this.#latestRows = (index === this.#latestIndex ? this.#latestRows : 0) + rows;
+    this.#latestIndex = index;
+    if (this.#latestRows < ROWS_MIN) return;
+    this.#byIndex.set(index, this.#latestRows);
     const [oldest = index] = this.#byIndex.keys();
     if (this.#byIndex.size > ENTRIES_MAX) this.#byIndex.delete(oldest);
   }
