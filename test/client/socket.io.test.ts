@@ -1,32 +1,35 @@
 /** The adapter, between real servers and clients of Socket.IO. */
 
-import { once } from 'node:events';
+import { once, type EventEmitter } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import type { Writable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { codecs } from 'quorumkv-client';
+import { codecs, type KVClient } from 'quorumkv-client';
 import { createAdapter, type SocketIoAdapterOptions } from 'quorumkv-client/socket.io';
 import { Server } from 'socket.io';
 import { io as connect, type Socket } from 'socket.io-client';
+import { PATHS } from '../../api/paths.js';
 import { ServiceError } from '../../api/service-error.js';
 import { encodeMessage } from '../../client/adapters/socket.io/codec.js';
 import { TYPES } from '../../client/adapters/socket.io/messages.js';
 import { Requests } from '../../client/adapters/socket.io/requests.js';
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf } from './helpers.js';
-import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
+import { startProxiedNode, VALUE_BYTES_MAX, type ProxiedNode } from './proxied-node.js';
+import { refusing } from './scripted-server.js';
 
 const receive = (socket: Socket, event: string) =>
   new Promise<unknown>((resolve) => socket.once(event, resolve));
 
-async function startInstance(
+/** Its browser has begun to connect. */
+async function listen(
   t: ExecutionContext,
-  address: string,
+  kv: KVClient,
   options: SocketIoAdapterOptions = { heartbeatMs: '1m' },
 ) {
   const errors: unknown[] = [];
-  const kv = clientOf(t, address, { autoPipeline: true });
   const http = createServer().listen(0, '127.0.0.1');
   const io = new Server(http, {
     adapter: createAdapter(kv, { ...options, onError: (error) => errors.push(error) }),
@@ -36,8 +39,21 @@ async function startInstance(
     transports: ['websocket'],
   });
   t.teardown(() => (browser.close(), io.close()));
-  await receive(browser, 'connect');
-  return { io, kv, browser, errors, address };
+  return { io, kv, browser, errors };
+}
+
+async function startInstance(t: ExecutionContext, address: string, options?: SocketIoAdapterOptions) {
+  const instance = await listen(t, clientOf(t, address, { autoPipeline: true }), options);
+  await receive(instance.browser, 'connect');
+  return { address, ...instance };
+}
+
+/** The requests of this client reach the node only after `release`. */
+async function createHeldClient(t: ExecutionContext, node: ProxiedNode) {
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const { address } = await node.serve((...request) => void released.then(() => node.step(...request)));
+  return { kv: clientOf(t, address), release };
 }
 
 const whenServers = (io: Server, count: number) =>
@@ -69,6 +85,10 @@ test('rooms, bytes, acknowledgements and requests reach the other server', async
   t.deepEqual(
     (await a.io.timeout(60_000).fetchSockets()).map(({ id }) => id),
     ids,
+  );
+  t.deepEqual(
+    await (a.io.sockets.adapter as unknown as { allRooms(): Promise<unknown> }).allRooms(),
+    new Set([...ids, 'room']),
   );
   a.io.serverSideEmit('hello', 1);
   t.is(await new Promise((resolve) => b.io.on('hello', resolve)), 1);
@@ -242,6 +262,83 @@ test('a server whose key was deleted shows its presence again', async (t) => {
   await waitFor('both keys are back', async () => (await node.entries()).size === 2);
   await whenServers(a.io, 2);
   t.like(await a.io.timeout(60_000).fetchSockets(), [{ id: a.browser.id }, { id: b.browser.id }]);
+});
+
+test('a server that starts admits a socket only when it hears the others, and they can count it', async (t) => {
+  const node = await startProxiedNode(t);
+  const a = await startInstance(t, (await node.serve()).address);
+  const { kv, release } = await createHeldClient(t, node);
+  const b = await listen(t, kv);
+  // The first packet of a browser asks for its namespace.
+  b.io.engine.once('connection', (connection: EventEmitter) => connection.once('data', release));
+  const welcome = receive(b.browser, 'welcome');
+  await once(b.io, 'connection');
+  a.io.emit('welcome', 'Ada');
+  if (t.is((await node.entries()).size, 2)) t.is(await welcome, 'Ada');
+});
+
+test('a server that starts shows its presence before its first message', async (t) => {
+  const node = await startProxiedNode(t);
+  const kv = clientOf(t, (await node.serve()).address);
+  const writes = kv.watch({ prefix: 'socket.io/' });
+  const io = new Server(createServer(), { adapter: createAdapter(kv) });
+  t.teardown(() => io.close());
+  io.serverSideEmit('hello');
+  const { key } = (await writes.next()).value as { key: string };
+  t.regex(key, /^socket.io\/pubsub\/servers\//);
+});
+
+test('a server that starts without a cluster serves its own sockets', async (t) => {
+  const { io, browser, errors } = await listen(t, clientOf(t, await refusing(), { timeoutMs: 50 }));
+  await receive(browser, 'connect');
+  io.emit('local', 1);
+  t.is(await receive(browser, 'local'), 1);
+  t.not(errors.length, 0);
+});
+
+test('a request reaches a new server although the watch of the asker has not shown it', async (t) => {
+  const node = await startProxiedNode(t);
+  const { address } = await node.serve();
+  const streams: Writable[] = [];
+  const lagging = await node.serve((response, seen, socket) => {
+    if (seen.path === PATHS.watch && seen.method === 'GET') streams.push(socket);
+    node.step(response, seen, socket);
+  });
+  const first = await startInstance(t, address);
+  const asker = await startInstance(t, lagging.address);
+  for (const stream of streams) stream.cork();
+  const last = await startInstance(t, address);
+  for (const { browser } of [first, asker, last]) browser.on('who', (answer: (n: 1) => void) => answer(1));
+  t.is(await asker.io.sockets.adapter.serverCount(), 2);
+  const all = asker.io.timeout(60_000);
+  const requests = Promise.all([all.fetchSockets(), all.emitWithAck('who')]);
+  for (const stream of streams) stream.uncork();
+  const [sockets, answers] = (await requests) as unknown[][];
+  t.deepEqual([sockets!.length, answers], [3, [1, 1, 1]]);
+});
+
+test('a request keeps its place among the other calls', async (t) => {
+  const { a, b } = await setUp(t);
+  a.io.socketsJoin('room');
+  const sockets = a.io.in('room').timeout(60_000).fetchSockets();
+  a.io.socketsLeave('room');
+  t.like(await sockets, [{ id: a.browser.id }, { id: b.browser.id }]);
+});
+
+test('a server that is alone finds its sockets without the cluster', async (t) => {
+  const node = await startProxiedNode(t);
+  const { io, kv } = await startInstance(t, (await node.serve()).address);
+  await kv.close();
+  t.is((await io.fetchSockets()).length, 1);
+});
+
+test('a request does not wait for a server that left while the servers were listed', (t) => {
+  const requests = new Requests();
+  const ends: unknown[] = [];
+  const id = requests.add({ timeoutMs: 1, onResponse: () => undefined, onEnd: (error) => ends.push(error) });
+  requests.forget('gone');
+  requests.expect(id, ['gone']);
+  t.deepEqual(ends, [undefined]);
 });
 
 test('init resolves when the other servers can count this one', async (t) => {

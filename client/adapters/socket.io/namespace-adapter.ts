@@ -14,6 +14,7 @@ const REQUEST_TIMEOUT_MS = 5000;
 export interface SocketNamespace {
   readonly name: string;
   readonly server: { readonly _opts?: { readonly connectionStateRecovery?: unknown } };
+  use(middleware: (socket: unknown, next: () => void) => void): unknown;
   _onServerSideEmit(packet: unknown[]): void;
 }
 
@@ -30,27 +31,30 @@ export class NamespaceAdapter extends Adapter {
   readonly #namespace: SocketNamespace;
   readonly #link: ServerLink;
   readonly #handler: CommandHandler = (command, respond) => this.#execute(command, respond);
+  /** How many other servers the last `broadcastWithAck` waits for, until Socket.IO has asked. */
+  #asked: Promise<number> | number | undefined;
 
   constructor(namespace: SocketNamespace, link: ServerLink) {
     super(namespace);
     this.#namespace = namespace;
     this.#link = link;
     link.addNamespace(namespace.name, this.#handler);
+    // Socket.IO does not wait for `init`. An earlier socket would miss broadcasts and requests.
+    namespace.use((_socket, next) => void link.started.then(next));
   }
 
-  /** Socket.IO does not wait for it, but an application may, before it listens. */
   override init(): Promise<void> {
-    return this.#link.ready;
+    return this.#link.started;
   }
 
   override close(): Promise<void> {
     return this.#link.removeNamespace(this.#namespace.name, this.#handler);
   }
 
-  override serverCount(): Promise<number> {
-    return new Promise((resolve) =>
-      this.#link.withOthers(this.#namespace.name, (uids) => resolve(1 + uids.length)),
-    );
+  override async serverCount(): Promise<number> {
+    const others = this.#asked ?? this.#link.countOthers(this.#namespace.name);
+    this.#asked = undefined;
+    return 1 + (await others);
   }
 
   override broadcast(packet: unknown, options: BroadcastOptions): void {
@@ -73,7 +77,7 @@ export class NamespaceAdapter extends Adapter {
     super.disconnectSockets(options, close);
   }
 
-  /** Socket.IO waits for one count of clients from each server of `serverCount`. */
+  /** Socket.IO calls `serverCount` next, and waits for that many counts of clients. */
   override broadcastWithAck(
     packet: unknown,
     options: BroadcastOptions,
@@ -86,24 +90,31 @@ export class NamespaceAdapter extends Adapter {
       else onClientCount(response.type === TYPES.clientCount ? response.data.clientCount : 0);
     };
     const command = { type: TYPES.broadcast, data: { opts: toSelection(options), packet } };
-    if (isLocal(options)) this.#link.withOthers(name, (uids) => uids.forEach(() => onClientCount(0)));
-    else this.#link.request(name, command, { timeoutMs: options.flags?.timeout ?? 0, onResponse });
+    const handlers = { timeoutMs: options.flags?.timeout ?? 0, onResponse };
+    const asked = isLocal(options) ? 0 : this.#link.request(name, command, handlers);
     super.broadcastWithAck(packet, options, onClientCount, onAck);
+    this.#asked = asked;
   }
 
   override async fetchSockets(options: BroadcastOptions): Promise<unknown[]> {
     const local: Promise<unknown[]> = super.fetchSockets(options);
-    if (isLocal(options) || this.#link.isAlone(this.#namespace.name)) return local;
+    if (isLocal(options)) return local;
     const command = { type: TYPES.fetchSockets, data: { opts: toSelection(options) } };
     const remote: (readonly unknown[])[] = [];
-    await new Promise<void>((resolve, reject) =>
-      this.#link.request(this.#namespace.name, command, {
+    await new Promise<void>((resolve, reject) => {
+      void this.#link.request(this.#namespace.name, command, {
         timeoutMs: options.flags?.timeout || REQUEST_TIMEOUT_MS,
         onResponse: (response) => response.type === TYPES.sockets && remote.push(response.data.sockets),
         onEnd: (error) => (error ? reject(error) : resolve()),
-      }),
-    );
+      });
+    });
     return [await local, ...remote].flat();
+  }
+
+  /** The rooms of all servers. The adapter for Redis has this method beyond those of `Adapter`. */
+  async allRooms(): Promise<Set<Room>> {
+    const sockets = await this.fetchSockets({ rooms: new Set() });
+    return new Set((sockets as { rooms: Iterable<Room> }[]).flatMap(({ rooms }) => [...rooms]));
   }
 
   override serverSideEmit(packet: unknown[]): void {
@@ -115,10 +126,10 @@ export class NamespaceAdapter extends Adapter {
     }
     const command = { type: TYPES.serverEvent, data: { packet: packet.slice(0, -1) } };
     const values: unknown[] = [];
-    this.#link.request(name, command, {
+    void this.#link.request(name, command, {
       timeoutMs: REQUEST_TIMEOUT_MS,
       onResponse: (response) => response.type === TYPES.serverAck && values.push(response.data.packet),
-      // Never within this call, even if there is no other server.
+      // So that an error of the callback does not reach the link.
       onEnd: (error) => queueMicrotask(() => callback(error ?? null, values)),
     });
   }

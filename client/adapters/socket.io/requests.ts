@@ -18,6 +18,8 @@ interface PendingRequest extends RequestHandlers {
   readonly timer: NodeJS.Timeout;
   /** The servers that it waits for, and whether each has responded. Undefined until known. */
   servers?: Map<string, boolean>;
+  /** The servers that have left while `servers` was undefined. */
+  readonly gone: string[];
 }
 
 export class Requests {
@@ -29,7 +31,7 @@ export class Requests {
   add(handlers: RequestHandlers): string {
     const id = String((this.#lastId += 1));
     const timer = setTimeout(() => this.#timeOut(id), Math.min(handlers.timeoutMs, TIMER_MS_MAX));
-    this.#pending.set(id, { timer: handlers.onEnd ? timer : timer.unref(), ...handlers });
+    this.#pending.set(id, { timer: handlers.onEnd ? timer : timer.unref(), gone: [], ...handlers });
     return id;
   }
 
@@ -38,6 +40,7 @@ export class Requests {
     const request = this.#pending.get(id);
     if (request === undefined) return;
     request.servers = new Map(servers.map((uid) => [uid, false]));
+    for (const uid of request.gone) this.#stopWaiting(id, request, uid);
     this.#endIfComplete(id, request);
   }
 
@@ -52,11 +55,7 @@ export class Requests {
 
   /** Stops waiting for a server that has not responded, and ignores it if it does so later. */
   forget(uid: string): void {
-    for (const [id, { servers }] of this.#pending) {
-      if (servers?.get(uid) !== false) continue;
-      this.receive(id, uid, { type: TYPES.noNamespace, data: {} });
-      servers.delete(uid);
-    }
+    for (const [id, request] of this.#pending) this.#stopWaiting(id, request, uid);
   }
 
   /** Resolves when the requests so far have ended, as far as they have an `onEnd`. */
@@ -64,6 +63,13 @@ export class Requests {
     for (const [id, { onEnd }] of [...this.#pending])
       while (onEnd !== undefined && this.#pending.has(id))
         await new Promise<void>((resolve) => (this.#onEnded = resolve));
+  }
+
+  #stopWaiting(id: string, { servers, gone }: PendingRequest, uid: string): void {
+    if (servers === undefined) gone.push(uid);
+    if (servers?.get(uid) !== false) return;
+    this.receive(id, uid, { type: TYPES.noNamespace, data: {} });
+    servers.delete(uid);
   }
 
   #endIfComplete(id: string, { servers, onEnd }: PendingRequest): void {

@@ -33,8 +33,6 @@ const PRESENCE = 'pubsub/servers/';
 /** So the lease of a crashed server ends before a request to it times out, after 5 s. */
 const HEARTBEAT_MS = 2000;
 const RETRY_MS = 1000;
-/** Of the calls that wait for the first connection, the oldest are left to their timeouts. */
-const WAITING_MAX = 10_000;
 
 export interface LinkSettings {
   readonly kv: KVClient<Uint8Array>;
@@ -46,8 +44,11 @@ export interface LinkSettings {
 export type CommandHandler = (command: Command, respond?: (response: Response) => void) => void;
 
 export class ServerLink {
-  /** Resolves when the other servers can first count this one, or when the link has ended. */
-  readonly ready: Promise<void>;
+  /**
+   * Resolves when this server hears the others, and they can count it. It also resolves when the
+   * first attempt fails, so that a server without a cluster serves its own sockets.
+   */
+  readonly started: Promise<void>;
   readonly #uid = randomUUID();
   readonly #settings: LinkSettings;
   readonly #leaseMs: number;
@@ -58,11 +59,11 @@ export class ServerLink {
   readonly #publishing = new Set<Promise<unknown>>();
   readonly #running: Promise<void>;
   #closing: Promise<void> | undefined;
-  #onReady: (() => void) | undefined;
+  #onStarted: (() => void) | undefined;
   /** The keys of the servers that are present. Undefined until it has connected once. */
-  #present: ReadonlyMap<string, unknown> | undefined;
-  /** Callbacks that wait for `#present`. */
-  readonly #onConnected: (() => void)[] = [];
+  #present: Mirror<Uint8Array> | undefined;
+  /** What the next message waits for: the start, and the listings of the requests before it. */
+  #sendable: Promise<void>;
 
   constructor(settings: LinkSettings) {
     this.#settings = settings;
@@ -72,8 +73,10 @@ export class ServerLink {
       sendHeartbeat: (nsp) => this.#sendHeartbeat(nsp, TYPES.heartbeat),
       onGone: (uid) => this.#requests.forget(uid),
     });
-    this.ready = new Promise((resolve) => (this.#onReady = resolve));
-    this.#running = this.#repeat(this.#stop.signal, () => this.#connect()).finally(this.#onReady);
+    this.started = new Promise((resolve) => (this.#onStarted = resolve));
+    // Whoever hears of this server may ask for its sockets next.
+    this.#sendable = this.started;
+    this.#running = this.#repeat(this.#stop.signal, () => this.#connect()).finally(this.#onStarted);
   }
 
   get isClosed(): boolean {
@@ -107,16 +110,10 @@ export class ServerLink {
     await Promise.all(this.#publishing);
   }
 
-  /** Calls back with the ids of the other servers: at once, or when it has first connected. */
-  withOthers(nsp: string, callback: (uids: string[]) => void): void {
-    if (this.#present !== undefined) callback(this.#listOthers(nsp));
-    else if (this.#onConnected.push(() => callback(this.#listOthers(nsp))) > WAITING_MAX)
-      this.#onConnected.shift();
-  }
-
-  /** True if it is known that there is no other server. */
-  isAlone(nsp: string): boolean {
-    return this.#present !== undefined && this.#listOthers(nsp).length === 0;
+  /** Counts the other servers by the mirror, so it needs no cluster. */
+  async countOthers(nsp: string): Promise<number> {
+    await this.started;
+    return this.#listOthers(nsp, this.#present?.keys() ?? []).length;
   }
 
   /** Sends a command to all other servers. Those of one namespace keep their order. */
@@ -124,14 +121,42 @@ export class ServerLink {
     this.#publish(`all${nsp}`, nsp, command);
   }
 
-  request(nsp: string, command: Command, handlers: RequestHandlers): void {
+  /**
+   * Resolves with the number of the servers that it waits for. If it can't find them, that number
+   * is infinite, and the request times out.
+   */
+  async request(nsp: string, command: Command, handlers: RequestHandlers): Promise<number> {
     const requestId = this.#requests.add(handlers);
-    this.send(nsp, { ...command, data: { requestId, ...command.data } } as Command);
-    this.withOthers(nsp, (uids) => this.#requests.expect(requestId, uids));
+    let count = Infinity;
+    const listed = this.#readOthers(nsp).then(
+      (uids) => {
+        count = uids.length;
+        this.#requests.expect(requestId, uids);
+      },
+      () => undefined,
+    );
+    // A server subscribes before it is listed, so it hears what is published after the listing.
+    this.#sendable = this.#sendable.then(() => listed);
+    const request = { ...command, data: { requestId, ...command.data } } as Command;
+    // A server that is alone needs no write to find its sockets.
+    this.#publish(`all${nsp}`, nsp, request, () => count > 0 || command.type !== TYPES.fetchSockets);
+    await listed;
+    return count;
   }
 
-  #listOthers(nsp: string): string[] {
-    const uids = [...(this.#present?.keys() ?? [])].map((key) => key.slice(PRESENCE.length));
+  /** Asks the cluster, since a new server may have sockets before the mirror shows it. */
+  async #readOthers(nsp: string): Promise<string[]> {
+    await this.started;
+    // A server that was alone goes on without the cluster.
+    if (this.#present?.isConnected === false && (await this.countOthers(nsp)) === 0) return [];
+    const keys: string[] = [];
+    const options = { prefix: PRESENCE, keysOnly: true, consistency: 'linearizable' } as const;
+    for await (const { key } of this.#settings.kv.list(options)) keys.push(key);
+    return this.#listOthers(nsp, keys);
+  }
+
+  #listOthers(nsp: string, keys: Iterable<string>): string[] {
+    const uids = [...keys].map((key) => key.slice(PRESENCE.length));
     return [...uids.filter((uid) => uid !== this.#uid), ...this.#heartbeatPeers.list(nsp)];
   }
 
@@ -140,10 +165,11 @@ export class ServerLink {
   }
 
   /** Encodes the message at once, since its caller may change the arguments afterwards. */
-  #publish(channel: string, nsp: string, body: Body): void {
-    const publish = async (): Promise<unknown> => {
+  #publish(channel: string, nsp: string, body: Body, isNeeded = () => true): void {
+    const publish = async (): Promise<void> => {
       const values = encodeMessage({ uid: this.#uid, nsp, hasLease: true, ...body });
-      return Promise.all(values.map((value) => this.#settings.kv.publish(channel, value)));
+      await this.#sendable;
+      if (isNeeded()) await Promise.all(values.map((value) => this.#settings.kv.publish(channel, value)));
     };
     const published = publish()
       .catch((error: unknown) => this.#settings.onError(error))
@@ -168,7 +194,6 @@ export class ServerLink {
           if (type === 'delete') this.#requests.forget(key.slice(PRESENCE.length));
       });
       this.#present = present;
-      for (const callback of this.#onConnected.splice(0)) callback();
       for (const nsp of this.#namespaces.keys()) this.#sendHeartbeat(nsp, TYPES.firstHeartbeat);
       // The others count this server only now that it hears their requests.
       staying = this.#repeat(signal, () => this.#stayPresent(present, signal));
@@ -190,7 +215,7 @@ export class ServerLink {
       while (!signal.aborted && lease.isAlive()) {
         outdated = linkedController([signal, lease.signal]);
         await lease.set(key, new Uint8Array(), { signal });
-        this.#onReady?.();
+        this.#onStarted?.();
         if (!outdated.signal.aborted) await once(outdated.signal, 'abort');
       }
     } finally {
@@ -207,6 +232,7 @@ export class ServerLink {
       try {
         await action();
       } catch (error) {
+        this.#onStarted?.();
         // Not by its class, since the client of an embedded node has another copy of the SDK.
         const { code } = error as Partial<KVError>;
         if (code === 'aborted' || code === 'closed') return;

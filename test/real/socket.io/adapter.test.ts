@@ -170,8 +170,7 @@ test.serial('a gateway of NestJS 11 reaches a second instance', async (t) => {
       return browser;
     }),
   );
-  for (const browser of [first!, second!])
-    await waitFor('both sockets are found', async () => (await browser.emitWithAck('count')) === 2);
+  for (const browser of [first!, second!]) t.is(await browser.emitWithAck('count'), 2);
   first!.emit('say', 'hello');
   t.is(await new Promise((resolve) => second!.once('said', resolve)), 'hello');
 });

@@ -55,6 +55,7 @@ const LAST_CALLS: readonly ((context: Context) => unknown)[] = [
     byLabel((await select(context).emitWithAck('echo', drawValue(context))) as { label: string }[]),
   askServers,
   fetchSockets,
+  listRooms,
   useNewNamespace,
 ];
 
@@ -78,6 +79,12 @@ async function fetchSockets(context: Context): Promise<unknown> {
     rooms: new Set([...rooms].filter((room) => room !== id)),
   });
   return byLabel(sockets.map(describe));
+}
+
+/** Each socket also has a room with its random id. */
+async function listRooms({ namespace }: Context): Promise<unknown> {
+  const rooms = await (namespace.adapter as unknown as { allRooms(): Promise<Set<string>> }).allRooms();
+  return { count: rooms.size, named: ROOMS.filter((room) => rooms.has(room)) };
 }
 
 /** Another server has a socket there. This one finds it, says goodbye, and disconnects it. */
