@@ -178,7 +178,7 @@ export class QueueCommands extends Getters {
       if (changes.some(([name, value]) => meta?.[name] !== value))
         draft.set(key, { ...meta, ...Object.fromEntries(changes) });
     };
-    return this.store.run(script, { reads: [key, keys.limiter(this.queue)] });
+    return this.store.run(script, { reads: [key, keys.limiter(this.queue)], keeps: [key] });
   }
 
   setRateLimit(forMs: number): Promise<void> {
