@@ -164,7 +164,7 @@ export class Permit implements ClientRights {
   async #admitOnceCaughtUp(): Promise<void> {
     const { service, catchUpForRefused } = this.#parts;
     if (!(await catchUpForRefused()) && !service.hasClusterState()) {
-      const detail = `this node does not know the rights of its cluster yet (${service.notReady() ?? 'it lags behind'}); the other nodes answer`;
+      const detail = `this node does not know the rights of its cluster yet (${service.notReady() ?? 'it lags behind'}); try another node`;
       throw new ServiceError(service.leader() === undefined ? 'no-leader' : 'no-quorum', detail);
     }
     await this.decide(() => void this.current());
