@@ -30,8 +30,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'id-free-after-completion',
     breaks: 'the id of a completed job stays taken',
-    original: 'ttlMs > 0',
-    replacement: 'false',
+    original: 'ttlMs > 0 ? this.save(shortenJob(job)',
+    replacement: 'false ? this.save(shortenJob(job)',
   },
   {
     name: 'schedule-stays-due',
