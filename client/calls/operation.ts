@@ -53,7 +53,7 @@ interface CallTraits {
   isUrgent?: boolean;
   /** It renews a claim. A node lets it pass other calls only if they are not in its request. */
   readonly isRenewal?: boolean;
-  /** Urgent calls wait behind it, so it gives up its place while a limit delays the client. */
+  /** While a limit delays the client, the call gives up its place, so that urgent calls pass. */
   readonly mayBeOvertaken?: boolean;
 }
 

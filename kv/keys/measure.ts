@@ -12,7 +12,7 @@ import type { Row, RowBounds } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { scanKeys } from './reads.js';
 
-/** Fewer keys are one page of a scan. No result depends on it. */
+/** Stretches must save at least one page of a scan. No result depends on this number. */
 const SAVED_KEYS_MIN = 1000;
 
 /**

@@ -27,7 +27,7 @@ export const TENANTS_MAX = 10_000;
 
 /** Sessions and leases are left for the tenants that have made a call within this time. */
 const PRESENT_MS = 60_000;
-/** Those that have left are not looked for at every new session, since there may be thousands. */
+/** How often absent tenants are looked for. There may be thousands, so not for every session. */
 const SWEEP_EVERY_MS = 1000;
 
 export interface AdmissionOptions extends Pick<ContentionOptions, 'askLeader'> {
@@ -46,7 +46,7 @@ export class Admission implements AdmitterParts {
   readonly acceptPause: AcceptPause;
   readonly contention: Contention;
   readonly #tenants = new Map<string, Tenant>();
-  /** Those of them that have lately made a call. */
+  /** The tenants that have made a call within `PRESENT_MS`. */
   readonly #present = new Set<Tenant>();
   #sweptMs = -Infinity;
   /** The flows of what is forwarded, by member and session. */

@@ -13,7 +13,7 @@ export class ConnectionLimit {
   readonly #max: number;
   /** The oldest first. */
   readonly #accounts = new Set<Account>();
-  /** The next one last. Each new connection takes one off, also if there is room for it. */
+  /** The next victim comes last. Each new connection removes one, also if there is room. */
   #victims: Account[] = [];
 
   constructor(max: number) {

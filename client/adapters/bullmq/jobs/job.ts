@@ -98,7 +98,7 @@ export async function isLocked(draft: Draft, job: Job): Promise<boolean> {
   return job.lock !== undefined && holdsClaim(draft, job, job.lock.claim);
 }
 
-/** A lock prevents that only up to its deadline, though the engine ends it a little later. */
+/** A lock prevents a removal only up to its deadline. The engine ends the claim a little later. */
 export async function isRemovable(draft: Draft, job: Job): Promise<boolean> {
   return !(await isLocked(draft, job)) || draft.source.isOverdue(keys.record(job));
 }

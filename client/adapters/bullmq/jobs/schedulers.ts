@@ -27,7 +27,7 @@ export interface Template extends RepeatableOptions {
 
 export interface Scheduler extends Template {
   iterations: number;
-  /** It is added to the time in the id of the latest job, if a promoted job has that time. */
+  /** Milliseconds that make the id of the latest job unique, if a promoted job has its time. */
   idOffset?: number | undefined;
 }
 

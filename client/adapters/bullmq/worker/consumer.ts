@@ -33,14 +33,14 @@ interface FinishScript {
 
 interface Next {
   readonly claimed: Claimed | undefined;
-  /** It was claimed ahead. */
+  /** The job was claimed ahead. */
   readonly wasAhead: boolean;
   /** When the claim was sent. */
   readonly sentAtMs: number;
 }
 
 interface StartOptions {
-  /** The job after it may be claimed ahead. */
+  /** The commit that starts this job may take along the claim of the next one. */
   readonly goesAhead: boolean;
   readonly before?: FinishScript;
 }

@@ -11,7 +11,7 @@ import { keys } from '../layout.js';
 import type { Store } from '../store/store.js';
 import type { Claimed, Options } from './start.js';
 
-/** Beyond so many, the oldest are forgotten. A worker that is driven by hand may abandon jobs. */
+/** A worker that is driven by hand may abandon jobs, so only this many locks are remembered. */
 const LOCKS_MAX = 10_000;
 
 interface Lock {
@@ -78,7 +78,7 @@ export class LockKeeper {
     this.#series = [];
   }
 
-  /** It goes on if the next fetch follows in this turn of the event loop. */
+  /** A series goes on if the next fetch follows in this turn of the event loop. */
   #endSeriesSoon(): void {
     this.#store.clock.soon(() => {
       if (this.#pendingFetches === 0) this.endSeries();
@@ -103,7 +103,7 @@ export class LockKeeper {
     }
   }
 
-  /** For a run that has ended while BullMQ still renewed its lock. */
+  /** Forgets the lock of a job that has left the state `active` from within its handler. */
   delete(id: string): void {
     this.#locks.delete(id);
   }

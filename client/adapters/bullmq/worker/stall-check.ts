@@ -6,7 +6,7 @@ import { type Claimed, failIfCancelled, type Options, stall } from './start.js';
 
 /** A job that has stalled waits no longer than this for its worker's check. */
 const REPORT_WAIT_MS_MAX = 1000;
-/** The engine ends claims in rounds, so those of one dead worker may end so far apart. */
+/** The engine ends claims in rounds, so those of one dead worker may end this far apart. */
 const EXPIRY_ROUND_MS = 100;
 
 /** The check that BullMQ's worker makes every `stalledInterval`, and reports as `stalled`. */
@@ -33,7 +33,7 @@ export class StallCheck {
     const { skipStalledCheck, stalledInterval = Infinity, lockDuration = CLAIM_TTL_MS } = this.#options;
     if (skipStalledCheck) return;
     if (hasStalled) this.#unreported.push(id);
-    // The check that is under way may have noticed the end of its earlier claim first.
+    // The check that is under way may have noticed the end of the job's earlier claim first.
     const awaitsReport = hasStalled || (attempt > 1 && this.#isRunning);
     const waitMs = Math.min(REPORT_WAIT_MS_MAX, lockDuration / 4);
     if (!awaitsReport || stalledInterval > waitMs) return;
