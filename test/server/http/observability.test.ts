@@ -51,11 +51,16 @@ test('a quiet stream outlives the timeout of requests', async (t) => {
   const node = await startNode(t, { observer, limits: { requestTimeoutMs } });
   const stop = new AbortController();
   t.teardown(() => stop.abort());
-  const { body } = await fetch(`${node.url}/events?type=member-added`, {
-    headers: { Accept: 'text/event-stream' },
-    signal: stop.signal,
-  });
-  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  const open = () =>
+    fetch(`${node.url}/events?type=member-added`, {
+      headers: { Accept: 'text/event-stream' },
+      signal: stop.signal,
+    });
+  let response = await open();
+  // The same timeout bounds the arrival of the request, which a busy machine may miss.
+  while (response.status === 408) response = await open();
+  t.is(response.status, 200);
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   await reader?.read();
   // Long enough for the timeout to strike: idle sockets are closed after two request timeouts.
   await delay(5 * requestTimeoutMs);
