@@ -37,7 +37,7 @@ export interface RestoredKey {
   readonly isLeased: boolean;
 }
 
-/** Whether the job with this record has pages that its deletion would leave to later entries. */
+/** Whether the job's journal is too long to be deleted in the same log entry as the job. */
 export function hasLongJournal(record: Buffer): boolean {
   const job = decodeJob(record.subarray(0, record.indexOf(LINE_FEED) + 1));
   return (job?.journal?.pages ?? 0) > SLICE_PAGES;

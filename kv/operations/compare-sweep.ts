@@ -38,7 +38,7 @@ export class CompareSweep {
     this.#fail = fail;
   }
 
-  /** Must get the keys of all ranges, in ascending order. */
+  /** Call this method for each key of all the ranges, in ascending order. */
   visit(row: Row, read: (target: Compare['target']) => Operand): void {
     for (let next; (next = this.#waiting.at(-1)) !== undefined && next.gte <= row; this.#waiting.pop())
       if (row < next.lt) this.#open(next);

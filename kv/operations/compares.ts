@@ -38,7 +38,7 @@ export const NUMBER_READERS: Readonly<Record<NumberTarget, (record: Buffer) => I
   etcdCreateRevision: (record) => etcdRevisionOf(decodeMetadata(record).created),
 };
 
-/** Negative, 0, or positive. Both are numbers, or both are values. */
+/** Orders two numbers or two values. The result is negative if `one` is smaller, and 0 if equal. */
 export function compareOperands(one: Operand, other: Operand): number {
   if (typeof one === 'object' && typeof other === 'object') return Buffer.compare(one, other);
   return one < other ? -1 : one > other ? 1 : 0;

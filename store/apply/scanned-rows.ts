@@ -4,7 +4,7 @@ import type { Index } from '../../raft/entry.js';
 
 /** More than are applied before their proposers ask. */
 const ENTRIES_MAX = 1024;
-/** An entry that scans fewer, such as a claim, is not worth a record. */
+/** A log entry that scans fewer rows than this, such as a claim, is not recorded. */
 const ROWS_MIN = 100;
 
 export class ScannedRows {

@@ -103,7 +103,7 @@ export class LockKeeper {
     }
   }
 
-  /** Forgets the lock of a job that has left the state `active` from within its handler. */
+  /** Forgets the lock of a job whose handler has made it wait for its children. */
   delete(id: string): void {
     this.#locks.delete(id);
   }
