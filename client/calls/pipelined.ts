@@ -69,8 +69,9 @@ export function jobOperation({ name, key, job }: JobCall): Operation<ResponseBod
   const json = (session: string | undefined, jobs: readonly unknown[] = body.jobs) =>
     JSON.stringify({ op: name, session, jobs });
   const pipelined = { name, kind: OP_KINDS.json, key, value: '', length, job, json };
-  const claims = [{ access: 'write', key: chooseOrderKey(key, job) }] as const;
   const isPriority = isPriorityCall(name, body);
+  // A call on a range may wait for a limit or a burst, and the job's claim would run out behind it.
+  const claims = [{ access: 'write', key: chooseOrderKey(key, job), passesPrefixes: isPriority }] as const;
   return { name, spec, retry, route, isPriority, path, body, claims, pipelined, read: readJob };
 }
 

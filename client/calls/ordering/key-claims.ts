@@ -15,6 +15,8 @@ export interface KeyClaim {
   readonly key: string;
   /** It stands for all keys that begin with `key`. */
   readonly isPrefix?: boolean;
+  /** The call waits only for earlier calls that name this very key, and for none with a prefix. */
+  readonly passesPrefixes?: boolean;
 }
 
 /** Claims the keys of a range, and possibly more: those with the prefix that all of them share. */
@@ -31,6 +33,7 @@ export function claimRange(
 export function mustWait(later: readonly KeyClaim[], earlier: readonly KeyClaim[]): boolean {
   for (const one of later)
     for (const other of earlier) {
+      if (one.passesPrefixes === true && other.isPrefix === true) continue;
       const conflicts = other.access === 'write' || (other.access !== 'follow' && one.access === 'write');
       if (conflicts && (covers(one, other) || covers(other, one))) return true;
     }

@@ -196,6 +196,27 @@ for (const autoPipeline of [true, false])
       t.true((await time(async () => t.true(await lock.release()))) < 0.5);
     });
 
+/** The SDK orders these with every key that the range may hold, and so with those of a queue. */
+const RANGES = { 'every key': { prefix: '' }, 'other keys': { start: 'a', end: 'c' } };
+
+for (const [name, range] of Object.entries(RANGES))
+  test(`a worker keeps and completes its job while a limit holds back a read of ${name}`, async (t) => {
+    const { clientOf, clock, run } = await start(t, { sweeping: true });
+    const [root, kv] = [clientOf('root'), clientOf('ann')];
+    await run(kv.queue('q').enqueue('job'));
+    const errors: unknown[] = [];
+    const handler = () => new Promise<void>((resolve) => clock.after(20_000, resolve));
+    const worker = kv.queue('q').work(handler, { ttlMs: 5000, onError: (error) => errors.push(error) });
+    await clock.run(1000);
+    await run(root.auth.setUser('ann', { operationsPerSecond: 10 }));
+    await run(overdraw(kv));
+    kv.transaction({ then: [{ op: 'get', ...range }] }).catch(ignore);
+    await clock.run(21_000);
+    t.deepEqual(errors, []);
+    t.like(await run(root.queue('q').stats()), { waiting: 0, active: 0 });
+    await run(worker.close());
+  });
+
 test('writes that get no answer hold up no renewal, and only then is a second session opened', async (t) => {
   const { clientOf, clock, run } = await start(t, { sweeping: true });
   const kv = clientOf('ann', { autoPipeline: false, timeoutMs: 100_000 });
