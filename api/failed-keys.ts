@@ -12,7 +12,7 @@ export class FailedKeys<Failure> {
   #first: Failure | undefined;
   #ofAll: Failure | undefined;
 
-  /** While it is, nothing is skipped, so a caller need not find the keys of an operation. */
+  /** While no operation has failed, none is skipped, so a caller need not find their keys. */
   get isEmpty(): boolean {
     return this.#first === undefined;
   }

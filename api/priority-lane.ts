@@ -25,7 +25,7 @@ const OPERATIONS = [
   'closeSession',
 ] satisfies OperationName[];
 
-/** The same as commands of the log, which a follower forwards. */
+/** The same calls as commands of the log, which a follower forwards. */
 const COMMANDS = ['keep-alive', 'renew-leases', 'end-lease', 'register', 'close-session', 'close-sessions'];
 
 const ETCD_METHODS = [
@@ -37,7 +37,7 @@ const ETCD_METHODS = [
 
 const ALWAYS: ReadonlySet<string> = new Set([...OPERATIONS, ...COMMANDS, ...ETCD_METHODS]);
 
-/** The id and the holder of a lock, with up to four bytes for a character. */
+/** The value of a lock has its id and its holder, with up to four bytes for a character. */
 const LOCK_VALUE_BYTES_MAX = 80 + 4 * HOLDER_LENGTH_MAX;
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -1,6 +1,6 @@
 /** Giving disk space back at the request of an administrator: `/cluster/members/{id}/reclaim`. */
 
-/** In their order. */
+/** The steps of a run, in their order. */
 export const RECLAIM_STEPS = ['history', 'snapshot', 'state'] as const;
 
 export type ReclaimStep = (typeof RECLAIM_STEPS)[number];
@@ -13,9 +13,9 @@ export interface ReclaimRequest {
 export interface ReclaimRun {
   readonly step: ReclaimStep | 'done';
   readonly keepHistory: boolean;
-  /** The size of the data directory when it began. */
+  /** The size of the data directory when the run began. */
   readonly bytesBefore: number;
-  /** A sentence for each part of the space that it could not give back. */
+  /** A sentence for each part of the space that the run could not give back. */
   readonly problems: readonly string[];
 }
 

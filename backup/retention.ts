@@ -18,7 +18,9 @@ export type Retention =
 /** As many as S3 deletes in one request. */
 const DELETE_OBJECTS_MAX = 1000;
 
-/** How many full backups a cluster keeps that hardly runs between them; see `findExpired`. */
+/**
+ * A cluster that hardly runs between its full backups keeps this many of them; see `findExpired`.
+ */
 const BRIEF_RUNS_KEPT = 100;
 
 /**
@@ -50,7 +52,7 @@ export function findExpired(
   return fullBackups.slice(0, Math.max(0, oldestKept));
 }
 
-/** From the full backup of this name to the next one, as far as their names tell. */
+/** The time from the full backup of this name to the next one, as far as their names tell. */
 interface Interval {
   readonly name: string;
   /** 0 if the clock was set back. */

@@ -77,7 +77,7 @@ export const codecs: Codecs = Object.freeze({
     encode: (value) => stringify(value),
     decode: (value) => parse(value) as V,
     forUpdate() {
-      // By `this`, since a copy of the codec may have methods of its own.
+      // It wraps `this`, since a copy of the codec may have methods of its own.
       return keepExactNumbers(this);
     },
   }),

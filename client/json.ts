@@ -1,6 +1,6 @@
 /** JSON for the values of users. */
 
-/** A part of a value that JSON can't hold. A collection is a `Set` or a `Map`. */
+/** Called for each part of a value that JSON can't hold. A collection is a `Set` or a `Map`. */
 export type OnLoss = (message: string, isCollection: boolean) => void;
 
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -61,7 +61,7 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Undefined unless it is an object with such a field of its own. */
+/** Reads a field. Undefined unless the value is an object that has this field of its own. */
 export function readField(value: unknown, name: string | number): unknown {
   return typeof value === 'object' && value !== null && Object.hasOwn(value, name)
     ? Reflect.get(value, name)

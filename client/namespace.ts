@@ -210,7 +210,8 @@ export function createContext(settings: Settings<unknown>, platform?: Platform):
   const probe = (key = 'probe') => {
     const root = new Namespace({ ...settings, failFast: false }, context);
     const read = createOperation('get', { query: { key } }, () => undefined);
-    // Renewals depend on it, so it must not wait for a limit, whose refusal is an answer too.
+    // Renewals fail until the probe is answered, so it must not wait for a limit. A refusal by a
+    // limit is an answer too.
     read.isPriority = true;
     return root.call(read, { signal: context.destroyed.signal, timeoutMs: settings.timeoutMs });
   };

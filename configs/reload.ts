@@ -47,7 +47,10 @@ export function createReloader(
   };
 }
 
-/** For `--check` with `--env-file node.env`, which is how an operator tests the files of a unit. */
+/**
+ * Finds the lines that systemd would misread. An operator tests the files of a unit by `--check`
+ * with `--env-file node.env`.
+ */
 export function findSystemdProblems({ config, envFile }: NodeInputs): string[] {
   const sibling = findSiblingFile(config);
   if (envFile === undefined || sibling === undefined || resolve(envFile) !== resolve(sibling)) return [];

@@ -59,7 +59,10 @@ type Definitions = {
     : CommandDefinition<C, CommandResult>;
 };
 
-/** What follows for a command from its operations (`operations.ts`). Its `feature` does not. */
+/**
+ * The traits that a command gets from its operations (`operations.ts`). It must still name its own
+ * `feature`.
+ */
 function consistsOf<C>(listOps: (command: C) => readonly KeyOp[]) {
   return {
     formatOfOptions: (command: C) => formatOfOps(listOps(command)),

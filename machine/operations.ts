@@ -115,7 +115,7 @@ function leasesOf(ops: readonly KeyOp[]): LeaseId[] {
   return ids;
 }
 
-/** The state format that they and their options need. */
+/** The state format that these operations and their options need. */
 export function formatOfOps(ops: readonly KeyOp[]): number {
   let format: number = FIRST_FORMAT.base;
   for (const op of ops) {

@@ -147,7 +147,7 @@ export interface RaftState {
   stalled: boolean;
   /** What this node tells its leader in `HeartbeatResponse`. */
   hasClients: boolean | undefined;
-  /** The last tick at which it got entries that spares did not get. */
+  /** The last tick at which this node got entries that the spares did not get. */
   aheadTick: number;
   /**
    * See `RaftInitialState`. Until the leader has restored the log up to there, this node neither
@@ -268,9 +268,10 @@ export function resetElectionTimer(state: RaftState): void {
 }
 
 /**
- * A spare that lacks entries can't win an election, so only half of the followers may. They make up
- * for that with the first half of the range. While they wait for a leader that is merely slow, the
- * shortest timeout has passed already, and they don't wait for it again.
+ * A spare that lacks entries can't win an election, so only half of the followers may. To make up
+ * for that, those draw their timeouts from the first half of the range. While they wait for a
+ * leader that is merely slow, the shortest timeout has passed already, and they don't wait for it
+ * again.
  */
 function chooseElectionTicks(state: RaftState): readonly [min: number, max: number] {
   const { current, now, leaderTick = Infinity, aheadTick, options } = state;

@@ -29,7 +29,7 @@ export interface TenantUsage {
   readonly perSecond: TenantCounts;
   /** Since the node has started. */
   readonly total: TenantCounts;
-  /** Those of its user, or else those of the settings. Absent before 0.8.0. */
+  /** The limits of the tenant's user, or else those of the settings. Absent before 0.8.0. */
   readonly limits?: TenantLimits;
 }
 
@@ -94,9 +94,12 @@ const LIMIT_UNITS = ['operations', 'bytes', 'requests'] as const;
 
 export interface LimitUse {
   readonly unit: (typeof LIMIT_UNITS)[number];
-  /** In a second. */
+  /** The amount that the limit allows in a second. */
   readonly max: number;
-  /** On its busiest node, since each counts alone. Undefined for requests, and if no node tells. */
+  /**
+   * What the tenant uses on its busiest node, since each node applies the limit by itself.
+   * Undefined for requests, and if no node has reported.
+   */
   readonly used: number | undefined;
 }
 

@@ -60,8 +60,8 @@ export interface OperationSpec {
    */
   readonly isOrdered?: true;
   /**
-   * The SDK sends it ahead of its other ordinary calls. What it takes, or reports on, runs out
-   * while it waits.
+   * The SDK sends such a call ahead of its other ordinary calls, since the lock, lease or claim
+   * that it concerns would run out during a long wait.
    */
   readonly passesBursts?: true;
   /** It reads or writes keys, so the vitals include its rate and latency. */

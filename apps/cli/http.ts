@@ -71,7 +71,7 @@ export function getFromAny(context: RequestContext, path: string): Promise<unkno
 }
 
 interface Call {
-  /** Makes it a POST, which must be safe to repeat. */
+  /** With a body, the request is a POST, which must be safe to repeat. */
   readonly body?: object | undefined;
   /** The reason to give for a node that lacks the route. */
   readonly unsupported: string;

@@ -15,10 +15,12 @@ export interface Flow {
 
 export class Flows {
   readonly #flows = new Map<string, { readonly slot: number; requests: number }>();
-  /** The one that was used last is used next, since its connections are open. */
+  /** The slot that was freed last is taken next, since its connections are still open. */
   readonly #freeSlots = Array.from({ length: SLOTS_MAX }, (_, at) => SLOTS_MAX + 1 - at);
 
-  /** @param user its credentials, which only a node can check, or else its address */
+  /**
+   * @param user the credentials of the request, which only a node can check, or else its address
+   */
   async run<T>(user: string, isPriority: boolean, work: (flow: Flow) => Promise<T>): Promise<T> {
     const lane = isPriority ? 'priority' : 'ordinary';
     const key = `${lane} ${user}`;

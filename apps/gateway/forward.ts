@@ -22,7 +22,7 @@ export interface ForwardRequest {
   readonly headers: OutgoingHttpHeaders;
   readonly body: Buffer;
   readonly kind: RequestKind;
-  /** That of its flow (`flows.ts`). */
+  /** The slot of the request's flow (`flows.ts`). */
   readonly slot: number;
   readonly timeoutMs: number;
   /** Aborted when the client disconnects. */
@@ -150,7 +150,10 @@ async function forward(
   }
 }
 
-/** The SDK slows down by itself, and would take a gateway that waits for a hung node. */
+/**
+ * The gateway does not wait on behalf of the SDK, which slows down by itself, and would mistake
+ * that wait for a node that hangs.
+ */
 function waitsForLimit({ isFromSdk }: RequestKind, { retryAfterMs = 0 }: Failure, leftMs: number): boolean {
   return !isFromSdk && retryAfterMs < leftMs;
 }

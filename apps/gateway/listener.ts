@@ -26,7 +26,10 @@ interface ListenerOptions {
   readonly localRoutes: LocalRoutes | undefined;
 }
 
-/** Pending requests. As many again are taken from flows that have few; others get `overloaded`. */
+/**
+ * Beyond this many pending requests, only flows with few of them get more, up to twice this number.
+ * The others are answered `overloaded`.
+ */
 export const REQUESTS_MAX = 10_000;
 export const FEW_REQUESTS = 100;
 /** The bodies of all pending requests. */

@@ -24,7 +24,7 @@ const STREAMS_MAX = 4096;
 
 interface UpstreamRequest extends Omit<OutgoingRequest, 'url'>, RequestLimits {
   readonly origin: string;
-  /** That of its flow (`flows.ts`). */
+  /** The slot of the request's flow (`flows.ts`). */
   readonly slot: number;
   /** Below the path of `origin`. */
   readonly path: string;

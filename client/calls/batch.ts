@@ -52,7 +52,7 @@ export class Batch implements SharedRequest {
   readonly #startMs: number;
   readonly #context: BatchContext;
   readonly #calls: BatchedCall[] = [];
-  /** Those of a pipeline, by their positions in it. */
+  /** The groups of jobs in a pipeline, by their positions in it. */
   readonly #groups = new Map<number, JobGroup>();
   /** Length of its keys and values. */
   #length = 0;

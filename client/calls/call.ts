@@ -71,7 +71,7 @@ export interface ClientContext extends BatchContext {
 /** Pending calls per client; further ones are refused. */
 export const CALLS_MAX = 250_000;
 
-/** The priority lane takes so many more. */
+/** Calls of the priority lane may exceed `CALLS_MAX` by this many. */
 export const PRIORITY_CALLS_MAX = 50_000;
 
 /**
@@ -105,11 +105,11 @@ function isQueued(state: State): boolean {
   );
 }
 
-/** More than the number of any call. */
+/** Added to the rank of a call without a sequence number, so that it follows all that have one. */
 const UNNUMBERED_RANK = 2 ** 48;
 
 export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
-  /** These three belong to the registry. */
+  /** The `CallRegistry` writes these three fields. */
   index = 0;
   number = 0;
   deadlineMs: number;
@@ -134,9 +134,9 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
    * waits for a call that has none.
    */
   #sequence: SequenceNumber | undefined;
-  /** It has been sent with its number, which now stands for that very command. */
+  /** The write has been sent with its sequence number, which now stands for that very command. */
   #isNumberUsed = false;
-  /** When it was last about to be sent with a number. */
+  /** When the latest attempt with a sequence number was about to be sent. */
   #sentMs = 0;
   #jobGroup: SharedOperation | undefined;
   /** Where its attempts so far have gone. */
@@ -144,7 +144,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
   #isCancelled = false;
   /** Resolves the promise of the current attempt. */
   #resolve: (result: AttemptResult<unknown>) => void = () => undefined;
-  /** Ends its own request, or its wait for the next attempt. */
+  /** Ends the request that the call has sent alone, or its wait for the next attempt. */
   #interrupt: (() => void) | undefined;
 
   constructor(context: ClientContext, operation: Operation<T>, limits: CallLimits, traceparent?: string) {
@@ -199,7 +199,8 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     } finally {
       this.#state = 'settled';
       calls.delete(this);
-      // The others must not repeat a job whose caller is told that it was not applied.
+      // The other calls of the group must not repeat a job whose caller is told that it was not
+      // applied.
       if (this.retryState.outcome === 'not-applied') this.#jobGroup?.dissolve();
       this.#dropNumber();
       removeListener?.();
@@ -295,7 +296,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     this.onFree();
   }
 
-  /** Called whenever it may have become the first call on its keys. */
+  /** Called whenever this call may have become the first one on its keys. */
   onFree(): void {
     if (this.#state !== 'ready' || this.#batch !== undefined || this.#place?.isFree === false) return;
     if (this.#context.throttle.holds(this) && this.#obeysPause) this.#pause();
@@ -309,11 +310,11 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
 
   unpause(): void {
     if (this.#offer()) return;
-    // When a batch would be sent, so that it can't overtake older calls that wait for one.
+    // The call leaves when a batch would, so that it can't overtake older calls that wait for one.
     this.#context.clock.afterMicrotasks(() => this.isListed && this.#proceedAlone());
   }
 
-  /** False if no batch takes it. */
+  /** Offers the call to its batcher. False if it needs a request of its own. */
   #offer(): boolean {
     this.#state = 'listed';
     return this.#lane.batchers[this.#operation.route].offer(this);
@@ -325,7 +326,10 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     if (this.#place?.isFollower === true) this.#place.leave();
   }
 
-  /** False if it does not fit into that batch, or has to wait for something else, or has failed. */
+  /**
+   * Adds the call to the batch. False if it does not fit, has to wait for something else, or has
+   * failed.
+   */
   join(batch: SharedRequest, fits: boolean): boolean {
     if (this.#context.throttle.isPaused && this.#obeysPause) {
       if (this.isListed) this.#pause();
@@ -357,14 +361,17 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     return true;
   }
 
-  /** False if a write has no number in this session (default: any). */
+  /**
+   * Gives a write its sequence number. False if it gets none, or has one of another session than
+   * `clientId`, if that is given.
+   */
   #takeNumber(clientId: number | undefined): boolean {
     if (this.retry !== 'session') return true;
     const { sessions } = this.#lane;
     this.#sentMs = this.#context.clock.nowMs();
     const sequence = (this.#sequence ??= sessions.take(clientId));
     if (sequence !== undefined) return clientId === undefined || clientId === sequence.session.clientId;
-    // Behind earlier calls on its keys, it might take the last free number, which they need.
+    // A write behind earlier calls on its keys must not take the last free number, which they need.
     if (this.#place?.isFree === false) return false;
     this.#state = 'unnumbered';
     sessions.wait(this);
@@ -454,7 +461,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     batch?.leave(isTimeout);
     const noSession =
       state === 'unnumbered' ? this.#lane.sessions.cancelWait(this, ms, isTimeout) : undefined;
-    // Behind a paused call on its key, it has waited for the limit too.
+    // A call behind a paused one on its key has waited for the limit too.
     const isLimited = state === 'paused' || (state === 'ready' && this.#context.throttle.isActive);
     // The client's own time limit runs out only once the refusals have stopped, as in an outage.
     const refusal = isLimited && !this.#limits.isDefault ? this.#context.throttle.refusal : undefined;
@@ -477,7 +484,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     // Only a time limit that was given for this call ends its wait for a limit of the cluster.
     const limitMs = isRefused && !this.#limits.isDefault ? clock.nowMs() + (failure.retryAfterMs ?? 0) : 0;
     const isInTime = nextMs !== undefined && Math.max(nextMs, limitMs) + ATTEMPT_MIN_MS < this.deadlineMs;
-    // It waits with the others, unless it has to ask for a session first.
+    // A refused call waits in the `Throttle`, unless it has to ask for a session first.
     if (isInTime && isRefused && this.#obeysPause && !this.#lacksNumber) return;
     if (isInTime) await this.#sleep(Math.max(0, nextMs - clock.nowMs()));
     if (this.#isCancelled) throw stopError(this.#limits, this.retryState.outcome);

@@ -11,7 +11,7 @@ export class JobGroup implements SharedOperation {
   readonly body: SharedOperation['body'];
   readonly sequence: SequenceNumber | undefined;
   readonly #positions: ReadonlyMap<BatchedCall, number>;
-  /** Its attempts, without those that were certainly not applied. */
+  /** The attempts to send the group, without those that were certainly not applied. */
   #attempts = 0;
 
   /**

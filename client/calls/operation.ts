@@ -58,7 +58,7 @@ export interface Operation<T> extends CallTraits {
   readonly spec: OperationSpec;
   readonly retry: Retry;
   readonly route: Route;
-  /** It takes the priority lane. */
+  /** The call takes the priority lane (`api/priority-lane.ts`). */
   isPriority: boolean;
   /** Including the query. */
   readonly path: string;

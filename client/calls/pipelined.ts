@@ -50,9 +50,9 @@ export interface JobCall {
 }
 
 /**
- * The key that gives a call its place among those of its client. Workers don't wait for its
- * enqueues, and neither renewals nor results wait for reports. One that arrives after the result of
- * its job changes nothing.
+ * The key that gives a call its place among those of its client. A worker does not wait for the
+ * client's enqueues, and neither renewals nor results wait for progress reports. A renewal or a
+ * report that arrives after the result of its job changes nothing.
  */
 function chooseOrderKey(key: string, job: object): string {
   if (!('claim' in job && 'action' in job)) return key;

@@ -20,13 +20,13 @@ export interface QueuedCall extends Claimant {
   readonly traceparent: string | undefined;
   readonly isPriority: boolean;
   readonly passesBursts: boolean;
-  /** It waits for room in a batch. */
+  /** The call waits for room in a batch. */
   readonly isListed: boolean;
-  /** It is listed, or waits behind calls on its keys, which may take it along. */
+  /** The call is listed, or waits behind calls on its keys, which may take it along. */
   readonly isUnsent: boolean;
-  /** It waits for the response to its batch. */
+  /** The call waits for the response to its batch. */
   readonly isBatched: boolean;
-  /** It has a job that may be sent in a new group. */
+  /** The call has a job that may be sent in a new group. */
   readonly mayGroup: boolean;
   readonly jobGroup: SharedOperation | undefined;
   readonly batch: SharedRequest | undefined;
@@ -50,7 +50,7 @@ export function isPipelined(claimant: Claimant): claimant is BatchedCall {
 export interface SharedRequest {
   readonly origin: string;
   readonly isSent: boolean;
-  /** The session of its writes. */
+  /** The id of the session that all writes of the batch share; undefined if it has no write. */
   readonly clientId: number | undefined;
   leave(isTimeout: boolean): void;
 }
@@ -63,7 +63,7 @@ export interface SharedOperation {
   readonly mayBeApplied: boolean;
   recordAttempt(): void;
   recordResponse(response: CallResponse): void;
-  /** Each call goes on by itself. */
+  /** Ends the group, so that each of its calls goes on by itself. */
   dissolve(): void;
   responseFor(call: BatchedCall, response: CallResponse): CallResponse;
 }

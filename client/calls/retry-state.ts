@@ -40,7 +40,9 @@ export class RetryState {
   #renewals = 0;
   /** Refusals by a limit, to which the client slows down. They don't lengthen the backoff. */
   #throttles = 0;
-  /** Those by a limit of operations or bytes, which are not counted as attempts either. */
+  /**
+   * The refusals by a limit of operations or bytes, which don't count against `attemptsMax` either.
+   */
   #uncountedThrottles = 0;
   /**
    * Not counted as attempts. They can't go on forever: the first call on each key of a batch, and
@@ -94,7 +96,9 @@ export class RetryState {
     return this.#readyTimes?.get(origin) ?? 0;
   }
 
-  /** @param hasNumber the attempt was sent with a sequence number, by a way that others control */
+  /**
+   * @param hasNumber the attempt was sent with a sequence number, and a proxy may have repeated it
+   */
   recordFailure(failure: Failure, hasNumber = false): void {
     this.#attempts += 1;
     if (failure.nodeFailed !== true) this.#lastRefusal = failure;
@@ -108,7 +112,9 @@ export class RetryState {
     else if (failure.retryable === false && !failure.code.startsWith('session-')) this.#wasRefused = false;
   }
 
-  /** For an attempt with a sequence number. A proxy may have sent it twice, whatever its answer. */
+  /**
+   * Records an attempt with a sequence number. A proxy may have sent it twice, whatever its answer.
+   */
   recordSent(sentMs: number, { code, nodeFailed, outcome }: Failure): void {
     const hadNoConnection = nodeFailed === true && outcome === 'not-applied' && code !== 'shutting-down';
     if (!hadNoConnection) this.#firstSentMs = Math.min(this.#firstSentMs, sentMs);

@@ -20,7 +20,7 @@ import { RetryState } from './retry-state.js';
 
 const OPEN_SESSION = createOperation('openSession', {}, (body) => {
   const clientId = stringField(body, 'clientId');
-  // A node of 0.7.0 does not tell it.
+  // A node of 0.7.0 does not send this field.
   const ttlMs = typeof body['ttlMsMin'] === 'number' ? body['ttlMsMin'] : CROWDED_SESSION_MS;
   if (/^\d{1,15}$/.test(clientId)) return { clientId: Number(clientId), ttlMs };
   throw new Error('the field clientId is not a number');
@@ -54,8 +54,8 @@ export class Sessions {
   readonly #waiters = new Map<Waiter, ListNode<Wait>>();
 
   /**
-   * @param lender `take` uses its free numbers, so a second session is opened only once a write
-   * would have to wait for its window. A cluster has room for only so many sessions.
+   * @param lender the sessions whose free numbers `take` uses first. So a second session is opened
+   * only once a write would have to wait for their window: a cluster has room for only so many.
    */
   constructor(channel: Channel, lender?: Sessions) {
     this.#channel = channel;
@@ -119,7 +119,7 @@ export class Sessions {
     await this.#send(operation, origin, limits);
   }
 
-  /** Over the connections that its writes use. */
+  /** Opens or closes a session over the connections of the lane whose writes use it. */
   #send<T>(operation: Operation<T>, origin: string, limits: AttemptLimits): Promise<AttemptResult<T>> {
     return attempt(this.#channel, { ...operation, isPriority: this.#lender !== undefined }, origin, limits);
   }
@@ -173,7 +173,7 @@ export class Sessions {
 /** Assigns sequence numbers to writes, in order. */
 class Session {
   readonly clientId: number;
-  /** It lasts at least this long after each write that is applied. */
+  /** The session lasts at least this long after each write that is applied. */
   readonly ttlMs: number;
   /** In any other one, the same id is that of another client. */
   readonly cluster: KnownCluster;

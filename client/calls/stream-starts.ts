@@ -14,7 +14,7 @@ type Overtaker = Promise<bigint | undefined>;
 export class StreamStarts {
   /** In the order of the calls, which the writes keep. The first is a pending start. */
   readonly #queue = new LinkedList<Promise<unknown> | (() => void)>();
-  /** By the reads of the starts. */
+  /** For the read of each pending start: the writes that have not waited for it. */
   readonly #pending = new Map<Promise<unknown>, Overtaker[]>();
 
   get isPending(): boolean {
@@ -33,8 +33,9 @@ export class StreamStarts {
   }
 
   /**
-   * The result of a read that was just added. If that is the first revision of its stream, it is
-   * moved back to the writes that overtake the read. Other results show the effects of those.
+   * Resolves with the result of a read that was just added. If the result is the first revision of
+   * a stream, it is moved back to include the writes that overtake the read. Any other result, such
+   * as a page of entries, already shows the effects of those writes.
    */
   async backdate<T>(read: Promise<T>): Promise<T> {
     const overtakers = this.#pending.get(read) ?? [];
@@ -51,7 +52,10 @@ export class StreamStarts {
     this.#queue.push(send);
   }
 
-  /** For a write that does not wait. The result must be called with its revision when it ends. */
+  /**
+   * Records a write that does not wait for the pending starts. When the write ends, the returned
+   * function must be called with its revision.
+   */
   overtake(): (revision: unknown) => void {
     let report: (revision: bigint | undefined) => void = () => undefined;
     const reported = new Promise<bigint | undefined>((resolve) => (report = resolve));

@@ -11,10 +11,13 @@ import type { Failure } from '../transport/failure.js';
 const PAUSE_MS_MAX = 1000;
 const PAUSE_MS_MIN = 100;
 
-/** The calls that ask again after a pause. */
+/** This many calls ask again after a pause. */
 const FIRST_CALLS = 16;
 
-/** If those get no answer within this time, twice as many follow. A node may hold them for 1 s. */
+/**
+ * If the calls that have asked again get no answer within this time, twice as many follow. A node
+ * may hold them for 1 s.
+ */
 const SILENCE_MS = 2000;
 
 export function calculatePauseMs({ retryAfterMs = 0 }: Failure): number {
@@ -22,20 +25,20 @@ export function calculatePauseMs({ retryAfterMs = 0 }: Failure): number {
 }
 
 export interface PausedCall {
-  /** The call with the lowest goes first. */
+  /** The call with the lowest rank goes first. */
   readonly rank: number;
   /** See `OperationSpec.passesBursts`. */
   readonly passesBursts: boolean;
-  /** False once it has timed out, or was aborted. */
+  /** False once the call has timed out, or was aborted. */
   readonly isPaused: boolean;
   unpause(): void;
 }
 
 export class Throttle {
-  /** The last one, which explains why a call has timed out while it was paused. */
+  /** The latest refusal, which explains why a call has timed out while it was paused. */
   refusal: Failure | undefined;
   readonly #clock: Clock;
-  /** The next one is last. */
+  /** The paused calls that are sorted by now. The next one to go is at the end. */
   #sorted: PausedCall[] = [];
   #unsorted: PausedCall[] = [];
   #isPaused = false;
@@ -67,7 +70,7 @@ export class Throttle {
   }
 
   recordRefusal(refusal: Failure): void {
-    // The calls that get it were not in that request.
+    // The paused calls that fail with this refusal were not part of the refused request.
     this.refusal = { ...refusal, outcome: 'not-applied', isBatchRefusal: false };
     if (this.#isPaused) return;
     this.#isPaused = true;

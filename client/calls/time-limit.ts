@@ -14,7 +14,7 @@ export class TimeLimit {
   readonly isDefault: boolean;
   readonly #clock: Clock;
   readonly #calls: CallRegistry;
-  /** By `nowMs`. */
+  /** When the limit ends, by the clock of `nowMs`. */
   #endMs: number;
 
   constructor({ clock, calls }: { clock: Clock; calls: CallRegistry }, ms: number, isDefault: boolean) {
@@ -29,7 +29,7 @@ export class TimeLimit {
     return this.isDefault ? this.#calls.unthrottledNowMs() : this.#clock.nowMs();
   }
 
-  /** The real time until it ends, unless the client is held back again. */
+  /** The real time until the limit ends, unless the client is held back again. */
   leftMs(): number {
     const leftMs = this.#endMs - this.nowMs();
     if (!this.isDefault || leftMs <= 0) return leftMs;

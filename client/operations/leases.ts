@@ -52,7 +52,7 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
   const leases = createLeases(namespace);
   let sentMs = namespace.clock.nowMs();
   const id = await leases.grant(ttlMs, { signal, timeoutMs });
-  // After a long wait, as for a limit, nothing tells how much of its time is left.
+  // After a long wait, as for a limit, nothing tells how much of the lease's time is left.
   if (namespace.clock.nowMs() - sentMs > ttlMs / 2) {
     const renewedMs = namespace.clock.nowMs();
     await ignoreKVError(leases.keepAlive(id, { signal, timeoutMs: ttlMs }).then(() => (sentMs = renewedMs)));

@@ -48,7 +48,7 @@ const NOT_MERGEABLE =
 const warnOnce = createWarnOnce();
 
 interface Json {
-  /** For the caller's value. It warns of what JSON can't hold. */
+  /** Encodes a value that the caller has given, and warns of what JSON can't hold. */
   readonly stringify: (value: unknown) => string;
   readonly stringifyQuietly: (value: unknown) => string;
   readonly parse: (bytes: Uint8Array) => unknown;

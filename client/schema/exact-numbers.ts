@@ -26,7 +26,7 @@ const TWINS_WARNING =
 const utf8 = new TextDecoder();
 const warnOnce = createWarnOnce();
 
-/** For one `update` or one run of `transact`. */
+/** Wraps a codec for one `update`, or for one run of `transact`. */
 export function keepExactNumbers<V, I>(inner: Codec<V, I>): Codec<V, I> {
   let numbers: ReadNumbers | undefined;
   const encodeWith = (writer: Codec<V, I>, value: V | I, stored?: Uint8Array) => {
@@ -56,7 +56,10 @@ function mayHaveInexactNumber(text: string): boolean {
   return false;
 }
 
-/** Undefined if it is no JSON, as with a codec that has replaced the methods of a built-in one. */
+/**
+ * Undefined if the text is no JSON, as from a codec that has replaced the methods of a built-in
+ * one.
+ */
 function parsePart(text: string): Part | undefined {
   let isInString = false;
   const quoted = text.replace(TOKEN, (token) => {
@@ -86,7 +89,10 @@ function isDistinctive(number: number): boolean {
 /** The numbers of the values that were read. */
 class ReadNumbers {
   readonly #byText = new Map<string | undefined, Part | undefined>();
-  /** So an object keeps its numbers when it moves, within a list or to another key. */
+  /**
+   * The text of each decoded object, so that the object keeps its numbers when it moves within a
+   * list, or to another key.
+   */
   readonly #byObject = new Map<unknown, Part>();
   /** The texts that were parsed as each distinctive number. Neighbouring ids share one. */
   readonly #byNumber = new Map<number, Set<string>>();
@@ -143,7 +149,7 @@ class ReadNumbers {
     return origin?.parsed === parsed ? String(origin.digits) : this.#findDigits(parsed);
   }
 
-  /** For a number that is not at its old place. */
+  /** Finds the stored digits of a number that is not at its old place. */
   #findDigits(number: number): string {
     const [first = String(number), second] = this.#byNumber.get(number) ?? [];
     return second === undefined ? first : String(number);

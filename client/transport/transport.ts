@@ -42,7 +42,7 @@ export interface Request extends RequestLimits {
   readonly body?: (() => string | Uint8Array) | undefined;
   /** The node may hold it for seconds, so other requests must not wait for its connection. */
   readonly isLongPoll?: boolean | undefined;
-  /** It must not wait for the connections of ordinary requests (`api/priority-lane.ts`). */
+  /** The request must not wait for the connections of ordinary ones (`api/priority-lane.ts`). */
   readonly isPriority?: boolean | undefined;
 }
 

@@ -13,7 +13,7 @@ export interface Assignment {
   readonly name: string;
   /** Undefined if systemd ignores the assignment. */
   readonly value: string | undefined;
-  /** As it stands in the file. */
+  /** The text of the assignment, as it stands in the file. */
   readonly source: string;
   /** Why systemd does not read it as its author may think, with the position and the remedy. */
   readonly problem: string | undefined;
@@ -31,7 +31,8 @@ const VALID_NAME = /^[A-Za-z_]\w*$/;
 
 /** @throws ConfigError if the file can't be read, or not by systemd */
 export function readSystemdFile(path: string): Assignment[] {
-  // For its checks. It decodes UTF-16 and drops a byte order mark, which systemd does not.
+  // `readTextFile` only checks the file here. It decodes UTF-16 and drops a byte order mark, which
+  // systemd does not.
   readTextFile(path, 'put the file back');
   const text = readFileSync(path, 'utf8');
   if (text.includes('\0')) throw new ConfigError([`${path}: systemd can't read UTF-16; save it as UTF-8`]);

@@ -53,7 +53,7 @@ export interface CommandDefinition<C extends NamedCommand, Result> extends Layou
   branches?(command: C, known?: KnownKeys): readonly (readonly PlannedOp[])[];
   /** It needs a batch of its own: it scans, or changes how rows are read. */
   isAlone?(command: C): boolean;
-  /** An exception to `isAlone`: it may be part of the batch that has this working set. */
+  /** An exception to `isAlone`: the command may be part of the batch that has this working set. */
   mayShare?(set: WorkingSet, command: C): boolean;
   /** What it does. If it reads more than `keys` and `rows`, it is a generator (`reading.ts`). */
   apply(set: WorkingSet, command: C): Result | Reading<Result>;

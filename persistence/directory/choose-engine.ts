@@ -19,7 +19,7 @@ export interface ChosenEngine {
   readonly engine: Engine;
   /** Why it is not the engine of the existing state; undefined if it is. */
   readonly reason: string | undefined;
-  /** Why it is not the engine that `storage.engine` asks for, with the remedy. */
+  /** Why the chosen engine is not the one that `storage.engine` asks for, with the remedy. */
   readonly warning: string | undefined;
 }
 

@@ -34,7 +34,7 @@ const ALL_PAGES = { gte: pageKey(0), lt: Buffer.of(0xff), reverse: false, limit:
 const OPEN_READ_BYTES = 256 * 1024;
 /** The engine's block cache is minimal: decrypted pages are cached instead. */
 const INNER_CACHE_BYTES = 64 * 1024;
-/** One step of a compaction on request. */
+/** A compaction on request cleans this much in each of its steps. */
 const CLEAN_BYTES = 2 * 1024 * 1024;
 /**
  * A pause of the writes ends a run. The log notes a commit only with its next entry, so a follower
@@ -124,7 +124,7 @@ function encryptedDatabase(
       pages: {
         approximateBytes: () => tables.approximateBytes(ALL_ROWS),
         async compact() {
-          // In steps, between which writes have their turn.
+          // The pages are cleaned in steps, between which writes have their turn.
           do await inTurn(() => writer.flushAndReclaim(CLEAN_BYTES));
           while (table.pagesToClean(1).length > 0);
           await tables.compact(ALL_ROWS);

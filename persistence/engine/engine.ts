@@ -65,7 +65,10 @@ export interface EngineDatabase {
   iterator(range: RowRange): RowIterator;
   /** Absent if iterations never meet a tombstone: an encrypted database has its index in memory. */
   readonly tables?: Tables;
-  /** What an encrypted database has instead. Its files are not in the order of the keys. */
+  /**
+   * An encrypted database has this in place of `tables`. Its files are not in the order of the
+   * keys.
+   */
   readonly pages?: Tables;
   /** Statistics by short names. Cheap: they are read from memory. */
   properties(): Readonly<Record<string, number>>;

@@ -74,11 +74,14 @@ export class Progress {
   /** See `thrifty.ts`. */
   readonly thrift = {
     spareFor: { entries: false, reads: false },
-    /** Its last answer to a heartbeat has said whether it has clients. */
+    /** The follower's last answer to a heartbeat has said whether it has clients. */
     reportsClients: false,
     clientsUntilTick: 0,
     lateUntilTick: 0,
-    /** What it was sent before the last tick. */
+    /**
+     * The last entry that the follower was sent before the last tick. It is late if it lacks that
+     * entry.
+     */
     dueIndex: 0,
   };
   /** Unacknowledged appends, oldest first. */

@@ -12,7 +12,10 @@ import { isChangePending } from '../log/configurations.js';
 import type { LeaderState, RaftState } from '../state.js';
 import type { Progress } from './progress.js';
 
-/** The follower with the quickest disk need not have the quickest network, so each has a choice. */
+/**
+ * Spares are chosen for each kind of traffic, since the follower with the quickest disk need not
+ * have the quickest network.
+ */
 export type Traffic = 'entries' | 'reads';
 
 /** Whether that traffic may wait for this follower's next heartbeat. */
@@ -87,7 +90,7 @@ export function tickThrift(state: RaftState, lead: LeaderState, isHeartbeatDue: 
   if (isHeartbeatDue || withholdsEntries(state, lead)) lead.releasedIndex = state.log.lastIndex;
   for (const [id, { match, next, thrift }] of lead.progress) {
     const isLate = match < thrift.dueIndex || (lead.reads.acks.get(id) ?? 0) < lead.dueRound;
-    // Until the next heartbeat has shown whether it is still late.
+    // The follower counts as late until the next heartbeat has shown whether it still is.
     if (isLate) thrift.lateUntilTick = state.now + state.options.heartbeatTicks + 1;
     thrift.dueIndex = next - 1;
   }

@@ -8,7 +8,10 @@ import path from 'node:path';
 
 const MODULES = path.join(import.meta.dirname, '../../node_modules');
 
-/** Undefined if it is missing: Yarn builds a git dependency with newer packages than were seen. */
+/**
+ * Undefined if the file is missing, as when Yarn builds a git dependency with newer packages than
+ * those that were checked.
+ */
 function read(file, encoding = 'utf8') {
   const absolute = path.resolve(MODULES, file);
   return existsSync(absolute) ? readFileSync(absolute, encoding) : undefined;

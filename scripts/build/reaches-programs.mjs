@@ -5,7 +5,7 @@ import path from 'node:path';
 const MODULE_PATH = /'(\.\.?\/[^']+\.js)'/g;
 /** The path of a launcher, a bundle or the console, or an import of the package by its name. */
 const BUILT_PATH = /('([^/'\n][^'\n]*\/)?|\}\/)(bin|dist|ui)['/]|'quorumkv\/(node|testing)'/;
-/** With these, a test can run code that no text in it names. */
+/** With these modules, a test can run code that no text in it names. */
 const RUNS_ANYTHING = /'node:(child_process|cluster|module|worker_threads)'|\bimport\((?!')/;
 
 /**

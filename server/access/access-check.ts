@@ -67,7 +67,8 @@ export function accessCheck(
     if (permit.limits.requestsPerSecond > 0) {
       const admitter = mayWrite && permit.isAllowed ? permit.admitter : undefined;
       admitter?.deferRequest(() => count(permit, request));
-      // Before a wrong token is refused, so that guessing is limited as well.
+      // The request is counted before a wrong token is refused, so that guessing is limited as
+      // well.
       const refusal = admitter === undefined ? count(permit, request) : undefined;
       if (refusal !== undefined) throw refusal;
     }
@@ -80,7 +81,7 @@ const CLIENTS_MAX = 10_000;
 
 /** The requests of each client. It may send a second's worth at once; then it has to wait. */
 export class RateLimit {
-  /** The least recently seen first. */
+  /** The client that was seen least recently comes first. */
   readonly #rates = new Map<string, Rate>();
 
   /**
@@ -90,7 +91,7 @@ export class RateLimit {
   take(client: string, nowMs: number, requestsPerSecond: number): number {
     const rate = this.#rates.get(client) ?? new Rate();
     rate.setLimit(requestsPerSecond);
-    // Below one in a second, a request only has to wait until the last one is paid for.
+    // At a limit below one in a second, a request only has to wait until the last one is paid for.
     const waitMs = rate.waitMs(nowMs, Math.min(1, requestsPerSecond));
     if (waitMs > 0) return waitMs;
     rate.charge(1, nowMs);

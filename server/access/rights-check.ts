@@ -22,15 +22,17 @@ export type Refusal = (needs: 'read' | 'write' | 'admin', where?: string) => Ser
 /** The rights of a client, which may change while its request lasts. */
 export interface ClientRights {
   /**
-   * Those that this node knows now; undefined if they allow everything. It is the same object while
-   * they stay the same. Throws if the client may no longer make its request at all.
+   * The rights that this node knows now; undefined if they allow everything. The result is the same
+   * object while they stay the same. Throws if the client may no longer make its request at all.
    */
   current(): RightsCheck | undefined;
   /** Runs `check`. If it refuses, this node catches up and runs it again, since it may lag. */
   decide<T>(check: () => T | Promise<T>): T | Promise<T>;
   /** Catches up if a leader answers, for a read that has no barrier of its own. */
   confirm(): Promise<void> | undefined;
-  /** Absent: its calls are neither limited nor counted, and wait for no turn. */
+  /**
+   * Without an admitter, the client's calls are neither limited nor counted, and wait for no turn.
+   */
   readonly admitter?: Admitter | undefined;
 }
 

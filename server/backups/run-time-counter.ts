@@ -24,7 +24,7 @@ export class RunTimeCounter {
   readonly #runTimes = new Map<string, number>();
   #isLoaded = false;
   #countedAtMs: number;
-  /** All that this leader has counted, and how much of it when it last saved. */
+  /** The time that this leader has counted, and how much that was when it last saved. */
   #ownMs = 0;
   #savedOwnMs = 0;
   #hasIntervalEnded = false;

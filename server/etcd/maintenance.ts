@@ -49,7 +49,7 @@ export function maintenanceHandlers(service: Service, metrics: Pick<EtcdMetrics,
         isLearner: isLearner(service),
       };
     },
-    // Unlike `kv reclaim`: its callers expect to lose nothing, and etcdctl waits only 5 s.
+    // This does not run `kv reclaim`: callers expect to lose nothing, and etcdctl waits only 5 s.
     'etcdserverpb.Maintenance/Defragment': () => ({}),
     async 'etcdserverpb.Maintenance/Snapshot'(_requests, send, call) {
       const { bytes, data } = await call.service.backup('linearizable');

@@ -8,7 +8,7 @@ import { addLabelledCounter } from './collected.js';
 /** A cluster may have thousands of quotas, so the series need a bound. */
 export const QUOTA_SERIES_MAX = 100;
 
-/** Its label names prefixes. */
+/** The label of this metric names prefixes, so only clients that may read every key see it. */
 export const QUOTA_USE_METRIC = 'kv_quota_used_ratio';
 
 export interface QuotaSources {

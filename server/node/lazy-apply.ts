@@ -9,9 +9,12 @@ import type { CommittedEntries, Ready } from '../../raft/ready.js';
 import type { RaftState } from '../../raft/state.js';
 import type { Clock } from '../common/ports.js';
 
-/** Less than the default election timeout, so that the next leader has nothing left to apply. */
+/**
+ * This is less than the default election timeout, so that the next leader has nothing left to
+ * apply.
+ */
 export const POSTPONED_MS_MAX = 100;
-/** More is applied without waiting, so that one batch does not block the node for long. */
+/** A larger backlog is applied at once, so that one batch does not block the node for long. */
 export const POSTPONED_BYTES_MAX = 256 * 1024;
 /** A node counts as having clients for this long after the last of them. */
 export const CLIENTS_MS = 1000;
@@ -28,7 +31,7 @@ export interface LazyApplyParts {
 interface Postponed {
   /** The core hands out no more until these are applied. */
   readonly committed: CommittedEntries;
-  /** Their size, and that of the entries that were appended since. */
+  /** The size of the postponed entries, and of those that were appended since. */
   bytes: number;
   readonly cancelTimer: () => void;
 }

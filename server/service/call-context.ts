@@ -13,12 +13,12 @@ export type Refusals = ReadonlyMap<object, ServiceError> | undefined;
  */
 export type Authorize = () => Refusals | Promise<Refusals>;
 
-/** Without one, a call is the node's own: it needs no rights, and takes no turns. */
+/** A call without a context is the node's own: it needs no rights, and takes no turns. */
 export interface CallContext {
   readonly authorize?: Authorize | undefined;
   /** Gives the call its turns. Absent: it does not wait, like the changes of an administrator. */
   readonly admitter?: Admitter | undefined;
-  /** Its writes take the priority lane. */
+  /** The writes of the call take the priority lane. */
   readonly isPriority?: boolean;
 }
 

@@ -213,7 +213,7 @@ export class SnapshotCreator {
    */
   async reclaim(): Promise<number> {
     const { store } = this.#parts;
-    // It may include what was deleted since it began.
+    // A snapshot in progress is of no use, since it may include what was deleted after it began.
     await this.#creation?.catch(snapshotErrorOf);
     const { position } = await this.take();
     await this.#compaction;

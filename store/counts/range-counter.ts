@@ -52,7 +52,10 @@ interface DatedStretch extends Stretch {
   readonly revision: Index;
 }
 
-/** So that each page of a long listing need not undo all changes since the first one. */
+/**
+ * The stretches that long listings have counted, so that each page need not undo all changes since
+ * the first one.
+ */
 export type Listings = Map<string, readonly Stretch[]>;
 
 export class RangeCounter {

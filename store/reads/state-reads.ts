@@ -105,7 +105,7 @@ export class StateReads {
     return this.#ask(range.limit, (done) =>
       this.#state.scan(visit === undefined ? hinted : { ...hinted, visit: count }, (scan) => {
         if (visit === undefined) for (const row of scan.entries) count(row);
-        // To find nothing takes a seek as well.
+        // An access that finds nothing still takes a seek, and so counts as a row.
         meter.count(Math.max(1, rows), bytes);
         done(scan);
       }),

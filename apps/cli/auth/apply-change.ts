@@ -5,11 +5,14 @@ import { printable, warn } from '../output.js';
 
 /** What a change does that its command does not spell out, or that is hard to undo. */
 export interface Effect {
-  /** Asked first on a terminal; absent if the command says clearly enough what it does. */
+  /**
+   * The question that a terminal gets first; absent if the command says clearly enough what it
+   * does.
+   */
   readonly question?: string | undefined;
   /** Printed afterwards, on standard error. */
   readonly report: string;
-  /** The commands that undo it, each as its words after `kv auth`. */
+  /** The commands that undo the change. Each is a list of the words that follow `kv auth`. */
   readonly undo?: readonly (readonly string[])[];
 }
 

@@ -57,7 +57,7 @@ export async function changeUser(context: Context, name: string, flags: UserFlag
   const before = users.find((user) => user.name === name);
   const effect = before === undefined ? describeCreation(name, change, users) : findLostRoles(before, change);
   await applyChange(context, flags, effect, async () => {
-    // After the question, whose answer comes from the same input.
+    // The password is read after the question, since both answers come from the same input.
     const password = flags.password === true && { password: await firstLine(context) };
     await client.auth.setUser(name, { ...change, ...password }, { signal });
   });

@@ -15,7 +15,7 @@ interface ReclaimFlags extends YesFlag {
   readonly keepHistory?: true;
 }
 
-/** Exits with 1 if a node could not give all of it back. */
+/** Exits with 1 if a node could not give all of the space back. */
 export async function reclaim(
   context: Context,
   named: readonly string[],
@@ -23,7 +23,7 @@ export async function reclaim(
 ): Promise<number> {
   const { client, format, signal } = context;
   const ids = named.length > 0 ? named : (await client.cluster.members({ signal })).map(({ id }) => id);
-  // Nothing is given up unless every one of them can do it.
+  // No member gives anything up unless all of them support the command.
   const sizes: string[] = [];
   for (const id of ids) sizes.push(`${printable(id)} (${describeSize((await call(context, id)).bytes)})`);
   await write(process.stderr, describeLosses(sizes, flags));
@@ -82,7 +82,7 @@ function describeStep(step: ReclaimStep, { bytes, unpurgedKeys, historyBytes }: 
   return `step ${number}, at ${describeSize(bytes)}: ${texts[step]}`;
 }
 
-/** With a body, it starts a run. */
+/** Asks a member for the state of its run. A request with a body starts a run. */
 async function call(context: Context, id: string, body?: object): Promise<ReclaimResponse> {
   const path = OPERATIONS.reclaim.path.replace('{id}', encodeURIComponent(id));
   const unsupported = "its release can't give disk space back on request; upgrade it to 0.8.0 or later";

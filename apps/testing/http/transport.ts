@@ -30,7 +30,7 @@ export function originOf({ id }: Host): string {
 
 /** A process that takes connections. */
 export interface Peer {
-  /** Its name in the network. */
+  /** The name of the process in the simulated network. */
   readonly id: string;
   /** False once this process has ended, even if another has taken its place. */
   isUp(): boolean;

@@ -24,9 +24,9 @@ export class EventReader {
   readonly #closed = new AbortController();
   /** The first event that has not been returned. */
   #next: Position | undefined;
-  /** The cluster that this revision belongs to. */
+  /** The cluster that the revision in `#next` belongs to. */
   #cluster: object;
-  /** No event is missed if the history begins after that revision. */
+  /** The cluster was replaced, so no event is missed if its history begins after `#next`. */
   #wantsAll = false;
   #start: Promise<bigint> | undefined;
   #changes: AsyncIterator<WatchEvent> | undefined;

@@ -31,7 +31,10 @@ export const decodeNumber = (text: string): number => Number(text.slice(0, DIGIT
 const escapeName = (name: string): string =>
   /[%/]/.test(name) ? name.replaceAll('%', '%25').replaceAll('/', '%2F') : name;
 
-/** BullMQ refuses a job id of this form, and a queue's name with a colon. */
+/**
+ * No real name looks like a hash: BullMQ refuses a job id of this form, and a queue's name with a
+ * colon.
+ */
 const hashName = (name: string): string =>
   `sha256:${createHash('sha256').update(name, 'utf16le').digest('hex')}`;
 

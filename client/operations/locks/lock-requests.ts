@@ -44,7 +44,7 @@ export class LockRequests {
   readonly #spec: LockSpec;
   readonly #id: string;
   #hasWaited = false;
-  /** As it was before the last `ask`. */
+  /** What `#namespace` was before the last `ask`. */
   #previous: Namespace<unknown>;
   #isOvertaken = false;
   /** The key that it holds or tries to get, and its last known revision. */
@@ -90,7 +90,10 @@ export class LockRequests {
     return { seen: revision, currentRevision, position, holdsData };
   }
 
-  /** The last `ask` was aborted, since the place from the one before has got the lock. */
+  /**
+   * Called when the last `ask` was aborted, since the lock was handed over to the place that an
+   * earlier one had taken.
+   */
   recordOvertaken(): void {
     this.#namespace = this.#previous;
     this.#isOvertaken = true;
@@ -118,7 +121,8 @@ export class LockRequests {
   /** Resolves with whether it still held the lock. */
   release(): Promise<boolean> {
     const { context, prefix } = this.#namespace;
-    // In its place, it would wait for this client's other requests for the same lock.
+    // In the order of the key, the release would wait for this client's other requests for the
+    // lock.
     const isContended =
       this.#hasWaited ||
       context.orders.current.some(
@@ -165,7 +169,7 @@ export class LockRequests {
     }
   }
 
-  /** It waits for no other call. Its condition makes it safe in any order. */
+  /** The renewal waits for no other call, since its condition makes it safe in any order. */
   async #extend(limits: CallOptions): Promise<void> {
     const strings = this.#namespace.withCodec(codecs.string);
     const { key, revision: ifRevision } = this.#held;

@@ -189,14 +189,14 @@ class Acquisition {
     return { key: handover.key.slice(this.#namespace.prefix.length), token: revision, revision };
   }
 
-  /** @param askedMs when the call was made from which the key has its deadline */
+  /** @param askedMs the start of the call that has set the key's deadline; -Infinity if unknown */
   async #hold(grant: Grant, askedMs: number): Promise<Lock | undefined> {
     const { clock, closed, context } = this.#namespace;
     const { key, ttlMs } = this.#spec;
     const requests = this.#requests;
     requests.hold(grant);
     const { cluster } = requests;
-    // After a long wait for a limit, nothing tells how much of its time is left.
+    // After a long wait for a limit, nothing tells how much of the lock's time is left.
     const isUncertain = clock.nowMs() - askedMs > ttlMs / 2 && context.calls.wasThrottledSince(askedMs);
     const sentMs = isUncertain ? await this.#renewGrant(askedMs) : askedMs;
     const renew = (limits: Parameters<LockRequests['renew']>[0]) => requests.renew(limits);
@@ -219,7 +219,7 @@ class Acquisition {
     });
   }
 
-  /** Resolves with the time from which the key has its deadline. */
+  /** Renews the lock at once. Resolves with the time from which its `ttlMs` counts. */
   async #renewGrant(askedMs: number): Promise<number> {
     const { clock, closed, settings } = this.#namespace;
     const { signal } = this.#options;

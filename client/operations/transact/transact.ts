@@ -93,8 +93,8 @@ export async function transact<V, R>(
 }
 
 /**
- * False if only `neededMs` are left first. As in a burst of calls, a default limit does not run
- * while the transactions ahead of it succeed.
+ * Resolves with false if no more than `neededMs` are left before the turn comes. As in a burst of
+ * calls, a default limit stands still while the transactions ahead of this one succeed.
  */
 async function waitForTurn(
   clock: Clock,

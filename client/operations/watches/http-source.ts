@@ -59,7 +59,9 @@ export function createWatchSource<V>(namespace: Namespace<V>, { canStartOver = f
   };
 }
 
-/** One request whose answer has no keys. It needs the right to read the whole prefix. */
+/**
+ * Takes one request, whose answer has no keys. The client needs the right to read the whole prefix.
+ */
 function summarizeInNode(
   namespace: Namespace<unknown>,
   inner: string,

@@ -13,7 +13,7 @@ import type { WatchSource } from './watch-source.js';
 
 /** What a mirror shows. It gets a new one whenever it applies a revision or a load. */
 export interface MirrorState {
-  /** Pinned to the cluster that the revision belongs to. */
+  /** The source is pinned to the cluster that the revision belongs to. */
   readonly source: WatchSource<unknown>;
   readonly revision: bigint;
   /** The number of keys, including those whose values can't be decoded. */

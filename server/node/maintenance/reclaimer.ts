@@ -46,7 +46,7 @@ export class Reclaimer {
 
   /** @param start begins a run in the background, unless one is in progress */
   async report(start?: ReclaimRequest): Promise<ReclaimResponse> {
-    // First, so that the size is not older than the step.
+    // The run is read first, so that the reported size is not older than the reported step.
     const run = this.#run;
     const { store } = this.#parts.node;
     const [bytes, history] = await Promise.all([this.#measure(), store.history.extent()]);
@@ -92,7 +92,7 @@ export class Reclaimer {
     space.isReclaiming = !keepHistory;
     node.wakeTasks();
     try {
-      // First, since these keys move into the history.
+      // The purge comes first, since it moves these keys into the history.
       await this.#waitForZero('the keys of a large delete', () => store.stats().unpurgedKeys);
       await store.history.whenPruned(STALL_MS, () => snapshots.progress(undefined)?.bytes);
       await this.#waitForZero('the old changes of the history', async () => {

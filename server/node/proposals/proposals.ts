@@ -56,9 +56,9 @@ export class Proposals {
   #firstCount = 0;
   /** Turns for which they have waited although the disk was free. */
   #turns = 0;
-  /** The commands of one request are added in one go. Whether that of the first is not over yet. */
+  /** True while the first request in the queue adds its commands, which it does in one go. */
   #isFirstRequest = false;
-  /** How many of the queued commands that request has brought. */
+  /** How many of the queued commands the first request has brought. */
   #firstRequestCount = 0;
   #isAbandoned = false;
 

@@ -124,7 +124,10 @@ export class QuotaGuard {
     if (!this.#isRecounting) void this.#recountAll();
   }
 
-  /** For metrics and alarms. Empty on other nodes, so that only one reports each quota. */
+  /**
+   * Reads the quotas for metrics and alarms. Other nodes than the leader return none, so that only
+   * one node reports each quota.
+   */
   async readAsLeader(): Promise<readonly Quota[]> {
     const { node } = this.#options;
     return this.#leads() && !node.isStopped ? node.store.quotas.all() : [];
@@ -295,7 +298,7 @@ export class QuotaGuard {
   }
 }
 
-/** Undefined if the command fits by the count alone. */
+/** Why the command has no room; undefined if it fits by the count alone. */
 function findCause({ command, disk }: WaitingCommand, counted: QuotaLedger, count: Count) {
   return fitsDisk(disk, command, count) ? counted.findExceeded(command, count) : 'disk';
 }

@@ -14,7 +14,7 @@ export type RefusalCause = QuotaLimit | 'disk';
 
 export interface FullQuotas {
   readonly count: number;
-  /** One of them. */
+  /** The prefix of one of the full quotas. */
   readonly prefix: string;
 }
 
@@ -22,8 +22,8 @@ export interface FullQuotas {
 export const FULL_AFTER_REFUSAL_MS = 3 * 60_000;
 
 /**
- * For the client, who may write a key with that prefix, and so knows it. The usage is left out,
- * since it may include the keys of others.
+ * The message for the client. It may name the prefix, since the client may write a key with it. The
+ * usage is left out, since it may include the keys of others.
  *
  * @param cause undefined from a leader of 0.7.0
  */
@@ -46,10 +46,12 @@ interface Refusal {
 }
 
 export class SpaceRefusals {
-  /** Since the start. As in `SpaceStatus`, `quota` is `limits.dataBytes`. */
+  /**
+   * The refusals since the node has started. As in `SpaceStatus`, `quota` is `limits.dataBytes`.
+   */
   readonly counts = { disk: 0, quota: 0, prefix: 0 };
   readonly #nowMs: () => number;
-  /** The latest one of each prefix, the oldest first. */
+  /** The latest refusal for each prefix, the oldest first. */
   readonly #recent = new Map<string, Refusal>();
 
   constructor(nowMs: () => number) {
@@ -70,7 +72,7 @@ export class SpaceRefusals {
   }
 
   /**
-   * Those that have reached a limit, and those that have lately refused a write: a quota of bytes
+   * Finds the quotas that have reached a limit, or have lately refused a write: a quota of bytes
    * does so before its last byte is used. Undefined if there is none.
    */
   findFull(quotas: readonly Quota[]): FullQuotas | undefined {

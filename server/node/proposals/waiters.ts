@@ -12,7 +12,7 @@ export type ProposalOutcome =
   | { readonly status: 'applied'; readonly index: Index; readonly result: CommandResult }
   /** Never appended. */
   | { readonly status: 'refused'; readonly why: Refusal | 'stopping' | 'beyond-limits' }
-  /** Never appended either. A leader of 0.7.0 names no cause. */
+  /** The command was never appended. A leader of 0.7.0 names no cause. */
   | { readonly status: 'refused'; readonly why: 'disk-full'; readonly cause?: RefusalCause | undefined }
   /** Another leader's entry was committed at its index: it was not and never will be applied. */
   | { readonly status: 'overwritten' }

@@ -67,7 +67,7 @@ export class InboundCalls {
   );
   /** Connections that have passed `raft.hello`; the port limits their number. */
   readonly #channels = new Map<Channel, Envelope>();
-  /** Those whose peer has the feature `thrifty`. */
+  /** The connections whose peer has the feature `thrifty`. */
   readonly #thriftyChannels = new WeakSet<Channel>();
   #lastCall = 0;
   #isClosed = false;

@@ -367,7 +367,9 @@ export class Claim {
     await this.#send(this.#settlement);
   }
 
-  /** The claim is not renewed any more, so this takes only a part of what is left of it. */
+  /**
+   * The claim is not renewed any more, so the wait takes only a part of the time that it has left.
+   */
   #waitBriefly(work: Promise<unknown>): Promise<unknown> {
     const waitMs = Math.max(0, Math.min(PROGRESS_WAIT_MS, (this.settleByMs - this.ageMs) / 2));
     return new Promise((resolve) => {

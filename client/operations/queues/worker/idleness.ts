@@ -24,7 +24,7 @@ export interface IdlenessHost {
   graceEndMs: number;
   /** The time of the clock from which no step begins. Infinite until a close with a time limit. */
   stepsEndMs: number;
-  /** The time of the clock from which no stopped run keeps what it has deferred. */
+  /** From this time of the clock, a stopped run no longer delays the functions of `defer`. */
   keepEndMs: number;
 }
 
@@ -102,7 +102,10 @@ export class Idleness {
     return Math.min(this.findEnd(Math.min(doubtMs, DOUBT_MS)), this.graceEndMs);
   }
 
-  /** The age until which a stopped run keeps what it has deferred, for plain work that uses it. */
+  /**
+   * Until this age of its claim, a stopped run delays the functions of `defer`, since work outside
+   * of steps may still use what they release.
+   */
   findLeaveEnd(doubtMs: number): number {
     const { idleMs = doubtMs, keepEndMs } = this.#host;
     return this.#run.hasCleanups() ? Math.min(this.findEnd(idleMs), this.#claim.toAge(keepEndMs)) : 0;

@@ -51,7 +51,7 @@ export class Steps {
   #hasHiddenBranch = false;
   /** The handler is stopped at the commit that would have completed the job. */
   #isAtCommit = false;
-  /** The run was ended around its handler, which has done nothing since. */
+  /** The run was ended without waiting for its handler, which has done nothing since. */
   #isLeft = false;
   #isScheduled = false;
   #cancelTimer: (() => void) | undefined;

@@ -126,7 +126,7 @@ export class QueueWorker implements Worker {
     this.#host.graceEndMs = Math.min(this.#host.graceEndMs, clock.nowMs() + graceMs);
     if (timeoutMs !== undefined)
       this.#host.stepsEndMs = Math.min(this.#host.stepsEndMs, clock.nowMs() + graceMs);
-    // The functions of `defer` have the last quarter.
+    // The last quarter of the time limit is left for the functions of `defer`.
     this.#host.keepEndMs = Math.min(this.#host.keepEndMs, clock.nowMs() + 1.5 * graceMs);
     for (const { claim } of this.#running) claim.onChange?.();
     const resultMs = Math.min(Math.max(timeoutMs ?? 0, settings.timeoutMs), TIMER_MS_MAX);
