@@ -246,7 +246,11 @@ export class Admitter {
     };
     const cost = calculateWriteCost(commands);
     const reserve = commands.some(isRangeTxn) ? () => this.#estimateScanOfTxn() : undefined;
-    return this.#run(queue, { cost, reserve, giveUp, start, refuse: () => refuse(!isLate) });
+    const begin = (): Promise<T> => {
+      contention.recordWrite(this.#tenant.name);
+      return start();
+    };
+    return this.#run(queue, { cost, reserve, giveUp, start: begin, refuse: () => refuse(!isLate) });
   }
 
   /**

@@ -76,9 +76,13 @@ export class Contention {
     return this.#unfinished.size > 1 || this.#options.clock.nowMs() < this.#sharedUntilMs;
   }
 
-  /** A leader that is too busy to answer must not pass for idle, so its last answer holds. */
+  /**
+   * A leader that is too busy to answer, or to finish our writes, must not pass for idle. So its
+   * last answer holds while the next one is due, and while writes wait.
+   */
   get #leader(): Load | undefined {
-    return this.#options.clock.nowMs() < this.#answeredMs + SHARED_FOR_MS ? this.#answer : undefined;
+    const { clock, areWritesWaiting } = this.#options;
+    return areWritesWaiting() || clock.nowMs() < this.#answeredMs + SHARED_FOR_MS ? this.#answer : undefined;
   }
 
   /** For what can't be taken back when another tenant comes: leases, and entries in the log. */
@@ -114,6 +118,7 @@ export class Contention {
     if (isOtherHere || isOtherNamed) this.#sharedUntilMs = nowMs + SHARED_FOR_MS;
   }
 
+  /** For a write that arrives, and again when it starts, since a backlog may last long. */
   recordWrite(tenant: string): void {
     const { clock, askLeader } = this.#options;
     this.#recordWriter(tenant);
