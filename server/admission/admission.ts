@@ -6,7 +6,6 @@
 import { BYTES_PER_WRITE, type NodeTenants, compareByLoad } from '../../api/inspection/tenants.js';
 import type { SessionTag } from '../../kv/layout/session-rows.js';
 import type { Clock } from '../common/ports.js';
-import { AcceptPause } from './accept-pause.js';
 import { Admitter, type AdmitterParts, type RequestSource } from './admitter.js';
 import { Contention, type ContentionOptions } from './contention.js';
 import { PAGE_ROWS, calculateScanCost } from './cost.js';
@@ -31,7 +30,7 @@ const PRESENT_MS = 60_000;
 const SWEEP_EVERY_MS = 1000;
 
 export interface AdmissionOptions extends Pick<ContentionOptions, 'askLeader'> {
-  readonly clock: Pick<Clock, 'nowMs' | 'after' | 'soon' | 'busyMs'>;
+  readonly clock: Pick<Clock, 'nowMs' | 'after' | 'busyMs'>;
   /** `limits.pendingRequests`. The windows of all members together stay within it. */
   readonly proposalsMax: number;
   readonly memberCount: () => number;
@@ -48,7 +47,6 @@ export class Admission implements AdmitterParts {
   readonly scans: FairQueue;
   /** One step at a time. Those that wait are bounded by the memory of their open connections. */
   readonly payloads: FairQueue;
-  readonly acceptPause: AcceptPause;
   readonly contention: Contention;
   readonly repeats: Repeats;
   readonly #tenants = new Map<string, Tenant>();
@@ -66,17 +64,12 @@ export class Admission implements AdmitterParts {
       writesMax: () => proposalsMax / 2 / Math.max(1, memberCount()),
       areWritesWaiting: () => this.writes.hasWaiters || this.lane.hasWaiters,
     });
-    this.acceptPause = new AcceptPause(clock, () => {
-      for (const queue of [this.writes, this.scans, this.payloads]) queue.startNext();
-    });
-    const isPaused = (): boolean => this.acceptPause.isPaused;
-    this.payloads = new FairQueue({ isPaused, window: () => 1, smallCost: 0, waitingMax: Infinity });
+    this.payloads = new FairQueue({ window: () => 1, smallCost: 0, waitingMax: Infinity });
     const waitingMax = WAITING_BYTES_MAX / BYTES_PER_WRITE;
     const window = (): number => this.contention.window;
-    this.writes = new FairQueue({ isPaused, window, smallCost: SMALL_WRITES_MAX, waitingMax });
+    this.writes = new FairQueue({ window, smallCost: SMALL_WRITES_MAX, waitingMax });
     this.lane = new FairQueue({ window: () => window() / 2, smallCost: 0, waitingMax });
     this.scans = new FairQueue({
-      isPaused,
       // A lone tenant keeps the four threads of the storage engine busy.
       window: () => (this.contention.isShared ? 1 : 4) * PAGE_COST,
       smallCost: calculateScanCost(TURN_ROWS_MIN + 1),

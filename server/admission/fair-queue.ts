@@ -20,8 +20,6 @@ export interface FairQueueOptions {
   readonly smallCost: number;
   /** While this much is waiting, a flow with more than its equal share is refused. */
   readonly waitingMax: number;
-  /** Meanwhile nothing starts that has had to wait. `startNext` must be called afterwards. */
-  readonly isPaused?: () => boolean;
 }
 
 export interface Work<T> {
@@ -145,7 +143,7 @@ export class FairQueue {
     } finally {
       flow.runningCost -= taken;
       this.#runningCost -= taken;
-      this.startNext();
+      this.#startNext();
     }
   }
 
@@ -190,8 +188,7 @@ export class FairQueue {
     });
   }
 
-  startNext(): void {
-    if (this.#options.isPaused?.() === true) return;
+  #startNext(): void {
     while (this.hasWaiters && this.#runningCost < this.#options.window())
       this.#backlogged.minKey()?.next?.start();
   }

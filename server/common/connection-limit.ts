@@ -6,8 +6,11 @@
 
 import { type Account, chooseVictim } from './memory-budget.js';
 
-/** So many further connections may arrive before a new one has to show who it is. */
-export const NEWEST_MAX = 64;
+/**
+ * So many further connections may arrive before a new one has to show who it is. A flood takes 64
+ * turns of the event loop for that.
+ */
+export const NEWEST_MAX = 1024;
 
 export class ConnectionLimit {
   readonly #max: number;
@@ -36,19 +39,30 @@ export class ConnectionLimit {
   /** It looks at all connections, so it chooses for the next ones too where that is safe. */
   #chooseVictims(): Account[] {
     const newest = Math.max(1, Math.min(NEWEST_MAX, Math.floor(this.#max / 4)));
-    const older = [...this.#accounts].slice(0, -newest).filter(({ isPeer }) => !isPeer);
+    const all = [...this.#accounts];
+    const older = all.slice(0, -newest).filter(({ isPeer }) => !isPeer);
     const stranger = chooseVictim(older.filter(({ isAnonymous }) => isAnonymous));
-    return stranger === undefined ? findNewestOfLargest(older, this.#max / 100) : [stranger];
+    return stranger === undefined
+      ? findNewestOfLargest(older, all.slice(-newest), this.#max / 100)
+      : [stranger];
   }
 }
 
 /**
  * The newest, so that a client with too many connections keeps those that it has long had. They are
  * so few that it has the most until the last of them is closed.
+ *
+ * @param safe connections that are not closed, but count for their owners
  */
-function findNewestOfLargest(accounts: readonly Account[], countMax: number): Account[] {
+function findNewestOfLargest(
+  accounts: readonly Account[],
+  safe: readonly Account[],
+  countMax: number,
+): Account[] {
   const counts = new Map<Account['owner'], number>();
   for (const { owner } of accounts) counts.set(owner, (counts.get(owner) ?? 0) + 1);
+  for (const { owner, isPeer } of safe)
+    if (!isPeer && counts.has(owner)) counts.set(owner, (counts.get(owner) ?? 0) + 1);
   const [most = 0, second = 0] = [...counts.values()].sort((one, other) => other - one);
   const count = Math.max(1, Math.floor(Math.min(countMax, (most - second) / 2)));
   return accounts.filter(({ owner }) => counts.get(owner) === most).slice(-count);

@@ -199,7 +199,7 @@ async function run(cluster: Cluster, signal: AbortSignal): Promise<boolean> {
     );
     console.log(`Without the rogues, it was ${calm.p50.toFixed(1)} ms and ${calm.p99.toFixed(1)} ms.`);
     if (!rogues.isRunning) console.log(`The rogues have ended early:\n${rogues.lastLines()}`);
-    for (const failure of failed.slice(0, 5)) console.log(failure);
+    for (const failure of [...new Set(failed)].slice(0, 5)) console.log(failure);
     return failed.length + lost + elections === 0 && rogues.isRunning;
   } finally {
     await rogues.kill();

@@ -1,10 +1,15 @@
-/** What a node does about its event loop: the window of writes, large payloads, new connections. */
+/** What a node does about its event loop: the window of writes, and large payloads. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import { PAUSED_TURNS_MAX } from '../../../server/admission/accept-pause.js';
 import { Admission } from '../../../server/admission/admission.js';
-import { Contention, type Load, SHARED_WRITES_MIN } from '../../../server/admission/contention.js';
+import {
+  Contention,
+  type Load,
+  SHARED_FOR_MS,
+  SHARED_WRITES_MIN,
+} from '../../../server/admission/contention.js';
+import { deadlineAfter } from '../../../server/common/deadline.js';
 
 const WRITES_MAX = 2000;
 
@@ -59,12 +64,39 @@ test('the last answer of a leader holds while it is too busy to give another one
   for (let seconds = 0; seconds < 4; seconds += 2) t.is(await onFollower(0, 'ann'), SHARED_WRITES_MIN);
 });
 
+test('a follower keeps its small window while a backlog of writes lasts, and goes on asking', async (t) => {
+  let [nowMs, questions] = [0, 0];
+  const clock = { nowMs: () => nowMs, after: () => () => undefined };
+  const admission = new Admission({
+    clock,
+    proposalsMax: 10 * WRITES_MAX,
+    memberCount: () => 1,
+    askLeader: () => ((questions += 1), Promise.resolve({ isShared: true, isBusy: true })),
+    mayBeApplied: () => Promise.resolve(false),
+  });
+  const limits = () => ({ requestsPerSecond: 0, operationsPerSecond: 0, bytesPerSecond: 0 });
+  const admitter = admission.admitterFor({ user: 'ann', connection: {}, limits, isGone: () => false });
+  const commands = Array(SHARED_WRITES_MIN).fill({ op: 'set', key: 'key', value: Buffer.of() });
+  const running: (() => void)[] = [];
+  const start = () => new Promise<void>((end) => running.push(end));
+  const deadline = deadlineAfter(clock, 60_000);
+  const write = () => admitter.write({ commands, isPriority: false, deadline, start, refuse: start });
+  void write();
+  await nextTurn();
+  for (let count = 0; count < 20; count += 1) void write();
+  for (let round = 1; round <= 5; round += 1) {
+    nowMs += 2 * SHARED_FOR_MS;
+    running.shift()?.();
+    await nextTurn();
+    t.deepEqual([running.length, questions], [1, 1 + round]);
+  }
+});
+
 /** Each step takes 5 ms, and a turn of the event loop. */
 function startPayloads() {
   let nowMs = 0;
   const clock = {
     nowMs: () => nowMs,
-    soon: (task: () => void) => void setImmediate(task),
     after: () => () => undefined,
   };
   const admission = new Admission({
@@ -84,23 +116,11 @@ function startPayloads() {
     };
     return admitter.compute(step, (work) => nextTurn().then(work));
   };
-  return { admission, steps, compute };
+  return { steps, compute };
 }
 
 test('the large body of one user does not wait behind a hundred of another', async (t) => {
   const { steps, compute } = startPayloads();
   await Promise.all([...Array.from({ length: 100 }, () => compute('bulk')), compute('quiet')]);
   t.is(steps.indexOf('quiet'), 1);
-});
-
-test('waiting work pauses while connections arrive, but a flood of them does not stop it', async (t) => {
-  const { admission, steps, compute } = startPayloads();
-  const all = Array.from({ length: 100 }, () => compute('bulk'));
-  for (let turn = 0; turn < 10 * PAUSED_TURNS_MAX; turn += 1) {
-    admission.acceptPause.recordConnection();
-    await nextTurn();
-  }
-  t.true(steps.length >= 10 && steps.length <= 20, `${steps.length} steps`);
-  await Promise.all(all);
-  t.is(steps.length, 100);
 });

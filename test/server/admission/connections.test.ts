@@ -48,6 +48,18 @@ test('under a high limit too, only the user that has the most loses connections'
   t.deepEqual(users.map(countOpen), [350, 350, 300]);
 });
 
+test('the newest connections are safe, but count for their user', (t) => {
+  const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
+  const users = [450, 600].map((count, at) =>
+    Array.from({ length: count }, () => {
+      const account = open(memory, `user${at}`);
+      limit.add(account);
+      return account;
+    }),
+  );
+  t.deepEqual(users.map(countOpen), [450, 550]);
+});
+
 test('a user that once had the most connections loses none when another has more', (t) => {
   const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
   const connect = (count: number, user: string): Account[] =>
@@ -57,7 +69,7 @@ test('a user that once had the most connections loses none when another has more
       return account;
     });
   const ann = connect(1001, 'ann');
-  for (const account of ann.slice(0, 900)) account.disconnect();
+  for (const account of ann.filter(({ isClosed }) => !isClosed).slice(0, 900)) account.disconnect();
   const bob = connect(950, 'bob');
   t.deepEqual([ann, bob].map(countOpen), [100, 900]);
 });
