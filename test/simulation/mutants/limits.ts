@@ -25,6 +25,14 @@ const MUTANTS: readonly Mutant[] = [
     features: ['holder', 'watcher', 'burst', 'operations-limit'],
   },
   {
+    name: 'renewals-share-batches',
+    breaks: 'the renewal of a claim shares no batch with the calls that a limit holds up',
+    original: 'operation.isPriority ? context.lanes.priority : context.lanes.ordinary',
+    replacement: 'context.lanes.ordinary',
+    // Not `holder`: a lock or a lease is renewed by a request of its own in either lane.
+    features: ['children', 'bulk', 'operations-limit'],
+  },
+  {
     name: 'renewals-count-as-requests',
     breaks: 'a script that uses up the requests of its user costs that user no lock',
     original: 'mayWrite && permit.isAllowed ? permit.admitter : undefined',

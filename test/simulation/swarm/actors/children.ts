@@ -59,10 +59,17 @@ export const children: Actor = {
 async function makePart(context: ActorContext, job: Job<string, string, string>): Promise<string> {
   await job.step('make', async ({ atomic }) => {
     void job.progress('begun');
+    if (context.isActive && context.swarm.plan.has('bulk')) await writeRows(context);
     if (context.isActive) await context.sleep(context.random.pick([0, 0, 2000, 5000]));
     atomic.increment(`parts/${job.value}`);
   });
   return `part of ${job.value}`;
+}
+
+/** One by one, so that a limit holds up several batches at the time of a renewal. */
+async function writeRows(context: ActorContext): Promise<void> {
+  const write = (row: number) => context.sleep(row * 20).then(() => context.set(`rows/${row}`));
+  await Promise.all(Array.from({ length: 50 }, (_, row) => write(row)));
 }
 
 function checkLoss(context: ActorContext, error: unknown, ttlMs: number): void {
