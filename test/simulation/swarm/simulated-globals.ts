@@ -3,10 +3,12 @@
  * clients are given theirs, but the HTTP routes, the adapters and BullMQ use those of Node.js.
  */
 
+import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
 import type { Random } from '../../../apps/testing/random.js';
 import type { World } from '../../../apps/testing/world.js';
+import { onAbort } from '../../../client/transport/signals.js';
 
 type Task = (...values: unknown[]) => void;
 
@@ -47,10 +49,18 @@ export async function withSimulatedGlobals<T>(
     immediates.add(fire);
     world.after(0.01, fire);
   };
+  const sleep = (ms: number, value: unknown, { signal }: { readonly signal?: AbortSignal } = {}) =>
+    new Promise((resolve, reject) => {
+      world.after(Math.max(1, ms), () => resolve(value));
+      if (signal !== undefined) onAbort(signal, () => reject(new Error('the sleep is aborted')));
+    });
+  const randomUUID = (): string =>
+    'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replaceAll('x', () => random.integer(0, 15).toString(16));
   const restores = [
     replace(globalThis, { setTimeout: start(false), setInterval: start(true), setImmediate: soon }),
     replace(globalThis, { clearTimeout: clear, clearInterval: clear }),
-    replace(timers, { setImmediate: () => new Promise<void>(soon) }),
+    replace(timers, { setImmediate: () => new Promise<void>(soon), setTimeout: sleep }),
+    replace(crypto, { randomUUID }),
     replace(Date, { now: () => Math.floor(world.wallMs) }),
     replace(performance, { now: () => world.nowMs }),
     replace(Math, { random: () => random.next() }),

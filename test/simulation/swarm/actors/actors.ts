@@ -6,18 +6,24 @@ import { burst } from './burst.js';
 import { children } from './children.js';
 import { contenders } from './contenders.js';
 import { etcd } from './etcd.js';
+import { etcdWatcher } from './etcd-watcher.js';
 import { guest } from './guest.js';
 import { holder } from './holder.js';
+import { keyv } from './keyv.js';
 import { lister } from './lister.js';
 import { mirror } from './mirror.js';
 import { neighbour } from './neighbour.js';
 import { operator } from './operator.js';
 import { orders } from './orders.js';
+import { partitioned } from './partitioned.js';
 import { plainHttp } from './plain-http.js';
 import { poller } from './poller.js';
 import { publisher } from './publisher.js';
 import { quota } from './quota.js';
 import { refusedConnections } from './refused-connections.js';
+import { results } from './results.js';
+import { schedules } from './schedules.js';
+import { socketIo } from './socket-io.js';
 import { tickets } from './tickets.js';
 import { transfers } from './transfers.js';
 import { watcher } from './watcher.js';
@@ -37,8 +43,14 @@ export const ACTORS: readonly Actor[] = [
   mirror,
   publisher,
   webSessions,
+  keyv,
+  socketIo,
+  partitioned,
   etcd,
+  etcdWatcher,
   poller,
+  schedules,
+  results,
   children,
   bullmq,
   contenders,
