@@ -24,7 +24,7 @@ import {
   sendChunk,
   type ChunkResult,
 } from './replication/snapshots.js';
-import { noteClients, tickThrift, withholdsRound } from './replication/thrifty.js';
+import { noteClients, tickThrift } from './replication/thrifty.js';
 import type { RaftOptions, RaftInitialState, RaftState } from './state.js';
 import { becomeFollower, leaderOf, newState } from './state.js';
 import { step } from './step.js';
@@ -94,7 +94,7 @@ export class Raft {
       retryAppends(state, current);
     }
     tickThrift(state, current, due);
-    if (due || hasUnsentCommit(current) || withholdsRound(current)) sendHeartbeats(state, current);
+    if (due || hasUnsentCommit(current)) sendHeartbeats(state, current);
     current.commitAtTick = state.log.commit;
   }
 

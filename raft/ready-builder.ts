@@ -3,11 +3,11 @@
 import { invariant } from './invariant.js';
 import type { HardState, Position, Snapshot } from './entry.js';
 import type { Append, CommittedEntries, Fetch, Ready } from './ready.js';
-import { sendHeartbeatsForReads } from './replication/heartbeats.js';
+import { sendHeartbeats, sendHeartbeatsForReads } from './replication/heartbeats.js';
 import type { Message } from './messages.js';
 import { sendAppends } from './replication/replication.js';
 import { nextSnapshotTransfers } from './replication/snapshots.js';
-import { chooseSpares } from './replication/thrifty.js';
+import { awaitMajority, chooseSpares, isMajorityLate, withholdsRound } from './replication/thrifty.js';
 import type { RaftState } from './state.js';
 import { isTraced, ownAck, traceResponses, traceReady, traceSent } from './trace.js';
 
@@ -26,8 +26,13 @@ export function takeReady(state: RaftState): Ready {
   const append = nextAppend(state);
   if (lead !== undefined) {
     chooseSpares(state, lead);
+    if (isMajorityLate(state, lead)) {
+      lead.releasedIndex = state.log.lastIndex;
+      if (withholdsRound(lead)) sendHeartbeats(state, lead);
+    }
     sendAppends(state, lead, fetches);
     sendHeartbeatsForReads(state, lead);
+    awaitMajority(state, lead);
   }
   const messages = nextMessages(state);
   return {

@@ -76,6 +76,8 @@ export interface LeaderState {
   /** The last entry and the last round that are meant for spares too (`replication/thrifty.ts`). */
   releasedIndex: Index;
   releasedRound: number;
+  /** The last entry and the round that only the majority has, or 0, and when the spares get them. */
+  majorityWait: { readonly index: Index; readonly round: number; readonly untilMs: number } | undefined;
   /** The round of the last regular heartbeat. */
   dueRound: number;
   /**
@@ -356,6 +358,7 @@ export function becomeLeader(state: RaftState): void {
     commitAtTick: 0,
     releasedIndex: 0,
     releasedRound: 0,
+    majorityWait: undefined,
     dueRound: 0,
     timeoutNowSent: false,
     transfer: undefined,

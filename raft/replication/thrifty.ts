@@ -13,6 +13,13 @@ import type { LeaderState, RaftState } from '../state.js';
 import type { Progress } from './progress.js';
 
 /**
+ * The spares get what the majority has not answered within this time. With the delay of a timer, a
+ * follower that stalls then costs a tick at most. It is not counted in ticks, since nearly every
+ * tick of a busy leader finds a call that has only just been sent.
+ */
+export const MAJORITY_WAIT_MS = 8;
+
+/**
  * Spares are chosen for each kind of traffic, since the follower with the quickest disk need not
  * have the quickest network.
  */
@@ -72,7 +79,7 @@ export function noteClients({ now, options }: RaftState, { thrift }: Progress): 
 }
 
 /** Whether an entry waits for its commit, and the spares don't get it yet. */
-export function withholdsEntries({ log }: Readonly<RaftState>, lead: LeaderState): boolean {
+function withholdsEntries({ log }: RaftState, lead: LeaderState): boolean {
   return Math.max(log.commit, lead.releasedIndex) < log.lastIndex && hasSpares(lead, 'entries');
 }
 
@@ -82,12 +89,32 @@ export function withholdsRound(lead: LeaderState): boolean {
 }
 
 /**
- * To be called in each tick, before its heartbeats. What the majority has not answered by now goes
- * to everybody, so a follower that stalls costs a tick at most.
+ * To be called after everything is sent. Begins to wait for the majority's answer to what the
+ * spares lack, unless an earlier wait goes on.
  */
+export function awaitMajority(state: RaftState, lead: LeaderState): void {
+  if (isMajorityAwaited(state, lead)) return;
+  const index = withholdsEntries(state, lead) ? state.log.lastIndex : 0;
+  const round = withholdsRound(lead) ? lead.reads.lastRound : 0;
+  lead.majorityWait =
+    index > 0 || round > 0 ? { index, round, untilMs: state.clockMs + MAJORITY_WAIT_MS } : undefined;
+}
+
+function isMajorityAwaited({ log }: RaftState, lead: LeaderState): boolean {
+  const { index = 0, round = 0 } = lead.majorityWait ?? {};
+  const isRoundAwaited = round === lead.reads.lastRound && withholdsRound(lead);
+  return isRoundAwaited || index > Math.max(log.commit, lead.releasedIndex);
+}
+
+/** Whether the majority has taken too long, so that everything must go to the spares too. */
+export function isMajorityLate(state: RaftState, lead: LeaderState): boolean {
+  return state.clockMs >= (lead.majorityWait?.untilMs ?? Infinity) && isMajorityAwaited(state, lead);
+}
+
+/** To be called in each tick, before its heartbeats. */
 export function tickThrift(state: RaftState, lead: LeaderState, isHeartbeatDue: boolean): void {
   if (state.options.thrifty !== true) return;
-  if (isHeartbeatDue || withholdsEntries(state, lead)) lead.releasedIndex = state.log.lastIndex;
+  if (isHeartbeatDue) lead.releasedIndex = state.log.lastIndex;
   for (const [id, { match, next, thrift }] of lead.progress) {
     const isLate = match < thrift.dueIndex || (lead.reads.acks.get(id) ?? 0) < lead.dueRound;
     // The follower counts as late until the next heartbeat has shown whether it still is.

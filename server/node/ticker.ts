@@ -3,7 +3,7 @@
  * are counted when the next input arrives, or together with the next tick that matters:
  *
  * - A leader wakes for its heartbeats, and for the two ticks after a commit (`hasUnsentCommit`).
- *   It also wakes while a write or a read waits for which it has not asked its spares.
+ *   While it waits for a majority, it wakes for each tick, and when it has to ask its spares.
  * - A follower is woken by the heartbeats. If one is overdue, it wakes for every tick, like a
  *   node without a leader. So no election starts later than it would otherwise.
  * - The only member of a cluster rests while nothing in its state can expire: it has no ticks, and
@@ -13,7 +13,6 @@
 import type { Index } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';
 import { hasUnsentCommit } from '../../raft/replication/heartbeats.js';
-import { withholdsEntries, withholdsRound } from '../../raft/replication/thrifty.js';
 import { leaderOf, type RaftState } from '../../raft/state.js';
 import type { Clock } from '../common/ports.js';
 import type { NodeSnapshots } from '../snapshots/snapshot-host.js';
@@ -130,10 +129,11 @@ export class Ticker {
   }
 
   #sleepFor(ticks: number, nowMs: number): void {
-    const { now } = this.#parts.core.state;
+    const { now, current } = this.#parts.core.state;
+    const sparesDueMs = (current.role === 'leader' ? current.majorityWait?.untilMs : undefined) ?? Infinity;
     this.#phase = 'sleeping';
     this.#sleep = { sinceMs: nowMs, fromTick: now, untilTick: now + ticks };
-    this.#setTimer(this.#lastTickMs + ticks * this.#tickMs);
+    this.#setTimer(Math.min(this.#lastTickMs + ticks * this.#tickMs, sparesDueMs));
   }
 
   #setTimer(atMs: number): void {
@@ -201,7 +201,7 @@ function countTicksToSleep(state: Readonly<RaftState>, ticksMax: number): number
   }
   if (current.transfer !== undefined || current.commitAtTick < log.commit || hasUnsentCommit(current))
     return 1;
-  if (withholdsEntries(state, current) || withholdsRound(current)) return 1;
+  if (current.majorityWait !== undefined) return 1;
   let ticks = Math.min(ticksMax, state.heartbeatTick - now);
   for (const { contactTick } of current.progress.values()) {
     const ticksToInactive = contactTick + options.electionTicks[1] + 1 - now;

@@ -14,6 +14,7 @@ import type { ProposeResult } from '../../raft/raft.js';
 import type { ReadSender } from '../../raft/reads.js';
 import { Raft } from '../../raft/raft.js';
 import type { CommittedEntries, Ready } from '../../raft/ready.js';
+import { TICK_MS } from '../../server/node/raft-options.js';
 import { OPTIONS, bytes, entriesOf, prng, runsOf } from './tools.js';
 import type { Node, Read, Setup } from './toy-node.js';
 import {
@@ -140,6 +141,7 @@ export class Cluster {
   tick(id: NodeId, count = 1): void {
     const node = this.node(id);
     for (let i = 0; i < count && node.up; i += 1) {
+      node.raft.clock((node.raft.state.now + 1) * TICK_MS);
       node.raft.tick();
       this.pump(node);
     }

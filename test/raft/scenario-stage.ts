@@ -12,7 +12,6 @@ import { changesText, messageText, viewOf, readText } from './scenario-text.js';
 
 /** A "random" number that makes election timeouts longer than any scenario. */
 const NO_TIMEOUT = 100;
-const TICK_MS = 10;
 const DELIVERIES_MAX = 1000;
 
 /** The initial state of a scenario. */
@@ -110,11 +109,7 @@ export class Stage {
   }
 
   tick(id: NodeId): void {
-    this.do((cluster) => {
-      const { raft, up } = cluster.node(id);
-      if (up) raft.clock((raft.state.now + 1) * TICK_MS);
-      cluster.tick(id);
-    });
+    this.do((cluster) => cluster.tick(id));
   }
 
   /**

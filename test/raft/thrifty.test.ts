@@ -3,6 +3,7 @@
 import test from 'ava';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Message } from '../../raft/messages.js';
+import { MAJORITY_WAIT_MS } from '../../raft/replication/thrifty.js';
 import { Cluster } from './cluster.js';
 import type { Setup } from './toy-node.js';
 
@@ -82,6 +83,27 @@ test('if a follower of the majority stalls, the next tick asks the spare, which 
     t.true(isDone(cluster));
     t.regex(ask(cluster), /c/);
     t.true(isDone(cluster));
+  }
+});
+
+test('a tick that finds a call which has only just been sent does not ask the spares', (t) => {
+  for (const ask of [write, read]) {
+    const cluster = begin();
+    const { raft } = cluster.node('a');
+    const passTo = (nowMs: number, action = () => {}): number => {
+      const { length } = cluster.sent;
+      cluster.turn(() => (raft.clock(nowMs), action()));
+      cluster.settle();
+      return cluster.sent.slice(length).filter(({ to }) => to === 'c').length;
+    };
+    const startMs = raft.state.clockMs;
+    cluster.hold = ({ to }) => to === 'b';
+    ask(cluster);
+    t.is(
+      passTo(startMs + MAJORITY_WAIT_MS - 1, () => raft.tick()),
+      0,
+    );
+    t.true(passTo(startMs + MAJORITY_WAIT_MS) > 0);
   }
 });
 
