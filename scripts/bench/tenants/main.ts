@@ -114,6 +114,7 @@ async function measure(
 ) {
   const cpuMs: number[] = [];
   const failures: string[] = [];
+  const failedProbes: string[] = [];
   const pending: Promise<unknown>[] = [];
   const endMs = performance.now() + 1000 * seconds;
   for (let count = 0; performance.now() < endMs; count += 1) {
@@ -127,13 +128,13 @@ async function measure(
       ),
     );
     if (count % CALLS_PER_SECOND === 0)
-      pending.push(probe(leader).catch((error: unknown) => failures.push(`/livez: ${messageOf(error)}`)));
+      pending.push(probe(leader).catch((error: unknown) => failedProbes.push(`/livez: ${messageOf(error)}`)));
     await delay((stretch * 1000) / CALLS_PER_SECOND, undefined, { signal });
   }
   await Promise.all(pending);
   cpuMs.sort((one, other) => one - other);
   const quantile = (share: number): number => cpuMs[Math.floor(share * (cpuMs.length - 1))] ?? NaN;
-  return { calls: cpuMs.length, failures, p50: quantile(0.5), p99: quantile(0.99) };
+  return { calls: cpuMs.length, failures, failedProbes, p50: quantile(0.5), p99: quantile(0.99) };
 }
 
 async function printBusiest(leader: ClusterNode): Promise<void> {
@@ -186,21 +187,22 @@ async function run(cluster: Cluster, signal: AbortSignal): Promise<boolean> {
   try {
     await rogues.waitUntil('the rogues had started', () => isStarted, 60_000 * MINUTES_MAX, signal);
     const warmUp = await measure(users, leader, 5, signal);
-    const { calls, failures, p50, p99 } = await measure(users, leader, options.seconds, signal);
+    const { calls, failures, failedProbes, p50, p99 } = await measure(users, leader, options.seconds, signal);
     await printBusiest(leader);
     const failed = [...warmUp.failures, ...failures];
+    const probes = [...warmUp.failedProbes, ...failedProbes];
     const lost = locks.filter((lock) => !lock.isHeld()).length;
     const elections = (await readStatus(leader)).term - term;
     console.log(
-      `\n${integer(users.length)} quiet users made ${integer(calls)} calls. Failed calls: ${failed.length}. Lost locks: ${lost}. Elections: ${elections}.`,
+      `\n${integer(users.length)} quiet users made ${integer(calls)} calls. Failed calls: ${failed.length}. Failed probes: ${probes.length}. Lost locks: ${lost}. Elections: ${elections}.`,
     );
     console.log(
       `During a call the leader used ${p50.toFixed(1)} ms of CPU time in the median, and ${p99.toFixed(1)} ms at p99.`,
     );
     console.log(`Without the rogues, it was ${calm.p50.toFixed(1)} ms and ${calm.p99.toFixed(1)} ms.`);
     if (!rogues.isRunning) console.log(`The rogues have ended early:\n${rogues.lastLines()}`);
-    for (const failure of [...new Set(failed)].slice(0, 5)) console.log(failure);
-    return failed.length + lost + elections === 0 && rogues.isRunning;
+    for (const failure of [...new Set([...failed, ...probes])].slice(0, 5)) console.log(failure);
+    return failed.length + probes.length + lost + elections === 0 && rogues.isRunning;
   } finally {
     await rogues.kill();
   }
