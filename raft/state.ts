@@ -76,7 +76,7 @@ export interface LeaderState {
   /** The last entry and the last round that are meant for spares too (`replication/thrifty.ts`). */
   releasedIndex: Index;
   releasedRound: number;
-  /** The last entry and the round that only the majority has, or 0, and when the spares get them. */
+  /** The last entry and the round that the spares lack, or 0, and when they get them. */
   majorityWait: { readonly index: Index; readonly round: number; readonly untilMs: number } | undefined;
   /** The round of the last regular heartbeat. */
   dueRound: number;
