@@ -166,8 +166,9 @@ export class ActorContext {
     this.pending.add(call);
     const result = await send(options).then(
       (value): CallResult<T> => ({ outcome: 'applied', value }),
-      (error: unknown): CallResult<T> => {
-        if (!(error instanceof KVError)) throw error;
+      (thrown: unknown): CallResult<T> => {
+        const error = findCause(thrown);
+        if (error === undefined) throw thrown;
         return { outcome: error.outcome, error };
       },
     );
@@ -276,6 +277,12 @@ export class ActorContext {
     this.swarm.cluster.world.after(limitMs, () => abort.abort());
     return { options: { signal: abort.signal }, limitMs };
   }
+}
+
+/** BullMQ's backend reports the error of a call as the cause of one that BullMQ knows. */
+export function findCause(error: unknown): KVError | undefined {
+  const cause = error instanceof Error && error.name === 'ConnectionClosedError' ? error.cause : error;
+  return cause instanceof KVError ? cause : undefined;
 }
 
 const NO_LIMIT: { readonly options: CallOptions; readonly limitMs: number } = {

@@ -2,9 +2,8 @@
 
 import { Queue, Worker } from 'bullmq';
 import { bullmqBackend } from '../../../../client/adapters/bullmq.js';
-import { KVError } from '../../../../client/errors.js';
 import { invariant } from '../../../../raft/invariant.js';
-import type { Actor } from '../actor.js';
+import { type Actor, findCause } from '../actor.js';
 
 const PATIENT = { isPatient: true };
 
@@ -36,7 +35,7 @@ export const bullmq: Actor = {
     );
     // BullMQ reports a failed call in this way, and goes on.
     const onError = (error: Error): void => {
-      if (!(error instanceof KVError) && swarm.outages.measure(context.nowMs) === 0)
+      if (findCause(error) === undefined && swarm.outages.measure(context.nowMs) === 0)
         swarm.cluster.fail(new Error(`BullMQ reports an error: ${error.message}`));
     };
     queue.on('error', onError);
