@@ -10,7 +10,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot only replaces a log that ends before it (§7)',
     original: 'return snapshot.index > log.commit && !log.holds(snapshot);',
     replacement: 'return true;',
-    faults: ['flaky-network', 'crash'],
+    faults: ['slow-network'],
   },
   {
     name: 'log-not-reset-after-install',
@@ -23,7 +23,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'entries replaced by a snapshot are removed from the disk (§7)',
     original: 'disk.entries.length = 0;',
     replacement: '',
-    faults: ['old-leader-returns'],
+    faults: ['partition', 'crash-all'],
   },
   {
     name: 'install-answered-before-durable',
