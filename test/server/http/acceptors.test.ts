@@ -3,8 +3,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { ACCEPTS_PER_TURN, Acceptors } from '../../../server/http/acceptors.js';
-
-const onLinux = process.platform === 'linux' ? test : test.skip;
+import { onLinux } from '../../needs.js';
 
 async function listen(t: ExecutionContext) {
   const server = createServer().listen(0, '127.0.0.1');
