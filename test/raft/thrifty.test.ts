@@ -92,7 +92,8 @@ test('a tick that finds a call which has only just been sent does not ask the sp
     const { raft } = cluster.node('a');
     const passTo = (nowMs: number, action = () => {}): number => {
       const { length } = cluster.sent;
-      cluster.turn(() => (raft.clock(nowMs), action()));
+      raft.clock(nowMs);
+      cluster.turn(action);
       cluster.settle();
       return cluster.sent.slice(length).filter(({ to }) => to === 'c').length;
     };
