@@ -76,7 +76,10 @@ export interface LeaderState {
   /** The last entry and the last round that are meant for spares too (`replication/thrifty.ts`). */
   releasedIndex: Index;
   releasedRound: number;
-  /** The last entry and the round that the spares lack, or 0, and when they get them. */
+  /**
+   * What was sent only to the majority: the last such entry and the round, or 0 for none. The
+   * spares get both at `untilMs`, unless the majority has answered by then.
+   */
   majorityWait: { readonly index: Index; readonly round: number; readonly untilMs: number } | undefined;
   /** The round of the last regular heartbeat. */
   dueRound: number;
