@@ -47,9 +47,13 @@ export interface Introduction {
   readonly recordedAt?: Index | undefined;
 }
 
-/** The newest format of the state (`kv/state-format.ts`) that these features stand for. */
+/**
+ * The newest format of the state (`kv/state-format.ts`) that these features stand for. It may be
+ * newer than this release's, since a leader also reports the formats of upgraded members.
+ */
 export function formatKnownBy({ features }: Pick<Introduction, 'features'>): number {
-  return FORMATS.findLast((format) => features.includes(`state-${format}`)) ?? FIRST_FORMAT.base;
+  const formats = features.map((feature) => Number(/^state-(\d{1,4})$/.exec(feature)?.[1] ?? 0));
+  return formats.reduce((newest, format) => Math.max(newest, format), FIRST_FORMAT.base);
 }
 
 /** Why a node can't share a cluster whose state has this format; undefined if it can. */

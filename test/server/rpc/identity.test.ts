@@ -1,6 +1,7 @@
 import test from 'ava';
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import { FEATURES, formatKnownBy } from '../../../server/members/address-book.js';
+import { pendingMembers } from '../../../server/service/upgrade-error.js';
 import { PROTOCOL_VERSION } from '../../../server/rpc/connection/upgrade.js';
 import { HELLO_METHOD } from '../../../server/rpc/methods/hello.js';
 import { RAFT_METHODS } from '../../../server/rpc/methods/raft-wire.js';
@@ -138,4 +139,14 @@ test('a node announces the newest state format, and the older ones for earlier r
   for (const feature of ['state-2', 'state-3', 'state-4'] as const) t.true(FEATURES.includes(feature));
   t.is(formatKnownBy({ features: ['state-2', 'state-3'] }), 3);
   t.is(formatKnownBy({ features: [] }), 1);
+});
+
+test('a member of a later release is not named as one that needs an upgrade', (t) => {
+  const next = STATE_FORMAT + 1;
+  const members = [FEATURES, [...FEATURES, `state-${next}`]].map((features, at) => ({
+    id: `n${at + 1}`,
+    reachable: true,
+    stateFormat: formatKnownBy({ features }),
+  }));
+  t.deepEqual(pendingMembers(next, members), ['n1: upgrade to this release']);
 });
