@@ -11,8 +11,10 @@ export interface TenantCounts {
   readonly bytes: number;
   /** How long its calls have waited for their turn or for a limit, added up. */
   readonly waitedMs: number;
-  /** Calls that were refused by a limit of operations or bytes, or got no turn in time. */
+  /** Calls that were refused by a limit, or got no turn in time. */
   readonly refused: number;
+  /** Requests for keys, leases and jobs, also refused ones. Absent before 0.8.0. */
+  readonly requests?: number | undefined;
 }
 
 /** What a tenant may use on each node; absent: there is no such limit. */
@@ -70,6 +72,7 @@ export function sumOverNodes(nodes: readonly NodeTenants[]): TenantRow[] {
     bytes: one.bytes + (other?.bytes ?? 0),
     waitedMs: one.waitedMs + (other?.waitedMs ?? 0),
     refused: one.refused + (other?.refused ?? 0),
+    ...(one.requests !== undefined && { requests: one.requests + (other?.requests ?? 0) }),
   });
   const rows = new Map<string, TenantRow>();
   for (const { id, tenants } of nodes)
@@ -98,7 +101,7 @@ export interface LimitUse {
   readonly max: number;
   /**
    * What the tenant uses on its busiest node, since each node applies the limit by itself.
-   * Undefined for requests, and if no node has reported.
+   * Undefined if no node has reported, or if one of them does not count that unit.
    */
   readonly used: number | undefined;
 }
@@ -117,8 +120,9 @@ export function listLimitUses(nodes: readonly NodeTenants[], name: string, user?
   );
   return LIMIT_UNITS.flatMap((unit) => {
     const max = limits[`${unit}PerSecond`];
-    const isKnown = unit !== 'requests' && nodes.length > 0;
-    const used = isKnown ? Math.max(0, ...usages.map(({ perSecond }) => perSecond[unit])) : undefined;
+    const rates = usages.map(({ perSecond }) => perSecond[unit]);
+    const isKnown = nodes.length > 0 && rates.every((rate) => rate !== undefined);
+    const used = isKnown ? Math.max(0, ...rates) : undefined;
     return max === undefined ? [] : { unit, max, used };
   });
 }

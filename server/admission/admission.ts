@@ -88,6 +88,7 @@ export class Admission implements AdmitterParts {
     const nowMs = this.clock.nowMs();
     const tenant = this.#findTenant(source.user ?? `(${source.connection.remoteAddress ?? 'local'})`);
     tenant.recordCall(nowMs);
+    tenant.totals.requests += 1;
     this.#present.add(tenant);
     return new Admitter(this, tenant, source);
   }

@@ -8,7 +8,7 @@ import { Holdings } from './holdings.js';
 import { LaneBudget } from './lane-budget.js';
 import { Throttle } from './throttle.js';
 
-export type Totals = { -readonly [Name in keyof TenantUsage['total']]: number };
+export type Totals = Record<keyof TenantUsage['total'], number>;
 
 /** Rates are means over the last five to ten seconds. */
 const PERIOD_MS = 5000;
@@ -26,7 +26,7 @@ export class Tenant {
   readonly name: string;
   readonly throttle: Throttle;
   readonly laneBudget = new LaneBudget();
-  readonly totals: Totals = { operations: 0, bytes: 0, waitedMs: 0, refused: 0 };
+  readonly totals: Totals = { operations: 0, bytes: 0, waitedMs: 0, refused: 0, requests: 0 };
   /** Its reads that have begun to take turns. */
   readonly reads = new FairQueue({ window: () => READS_MAX, smallCost: 0, waitingMax: READS_WAITING_MAX });
   readonly sessions: Holdings<number>;
@@ -73,6 +73,7 @@ export class Tenant {
         bytes: rate('bytes'),
         waitedMs: rate('waitedMs'),
         refused: rate('refused'),
+        requests: rate('requests'),
       },
       total: { ...this.totals, waitedMs: Math.round(this.totals.waitedMs) },
     };

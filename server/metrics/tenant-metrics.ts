@@ -21,7 +21,7 @@ const COUNTERS: readonly (readonly [name: string, help: string, pick: (total: Te
   ],
   [
     'kv_tenant_refused_total',
-    'Calls of a tenant that were refused by a limit of operations or bytes, or got no turn in time',
+    'Calls of a tenant that were refused by a limit, or got no turn in time',
     ({ refused }) => refused,
   ],
 ];

@@ -40,7 +40,7 @@ export async function listTenants(context: Context, { limit = TENANTS_LIMIT }: {
 /** Only tables have this column, since scripts rely on the columns of plain text. */
 export const LIMITS_HEAD = 'limits per node and second';
 
-/** `120 of 5000 ops, 2 KiB of 10 MiB, 100 requests`. */
+/** `120 of 5000 ops, 2 KiB of 10 MiB, 12 of 100 requests`. */
 export function describeLimitUses(uses: readonly LimitUse[]): string | undefined {
   const texts = uses.map(({ unit, max, used }) => {
     const format = (rate: number): string => (unit === 'bytes' ? describeSize(rate) : String(rate));

@@ -31,7 +31,7 @@ test('long names leave the buttons of a narrow window in view, and hex dumps do 
 test('limits stand beside what their user uses on its busiest node', async (t) => {
   const limits = { operationsPerSecond: 100, requestsPerSecond: 5 };
   const nodes = [30, 50].map((operations) => {
-    const counts = { operations, bytes: 0, waitedMs: 0, refused: 0 };
+    const counts = { operations, bytes: 0, waitedMs: 0, refused: 0, requests: operations / 10 - 1 };
     return {
       id: `n${operations}`,
       count: 1,
@@ -50,7 +50,7 @@ test('limits stand beside what their user uses on its busiest node', async (t) =
     await page.getByRole('link', { name }).click();
     await page.getByRole('heading', { name }).waitFor();
     await page.getByText('50 of 100 operations').waitFor();
-    t.regex(await page.locator('.limits').innerText(), /^50 of 100 operations\s+5 requests$/);
+    t.regex(await page.locator('.limits').innerText(), /^50 of 100 operations\s+4\.0 of 5 requests$/);
   }
 });
 

@@ -5,7 +5,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
-import { type TenantsResponse, sumOverNodes } from '../../../api/inspection/tenants.js';
+import { type TenantsResponse, listLimitUses, sumOverNodes } from '../../../api/inspection/tenants.js';
 import { encode } from '../../../api/etcd/codec.js';
 import { frame } from '../../../server/etcd/protocol/frames.js';
 import type { MessageName } from '../../../api/etcd/messages.js';
@@ -243,6 +243,16 @@ test('the limit of a user holds for the etcd API too, and its calls are reported
   const { nodes } = JSON.parse((await ask(ROOT, 'GET /cluster/tenants')).text) as TenantsResponse;
   t.like(
     sumOverNodes(nodes).find((tenant) => tenant.name === 'alice'),
-    { total: { operations: 1, refused: 2 } },
+    { total: { operations: 1, refused: 2, requests: 3 } },
   );
+});
+
+test('the usage of requests is unknown while a node of 0.7.0 lists the tenant', (t) => {
+  const createNode = (requests?: number) => {
+    const counts = { operations: 0, bytes: 0, waitedMs: 0, refused: 0, requests };
+    return { id: `n${requests}`, count: 1, tenants: [{ name: 'ann', perSecond: counts, total: counts }] };
+  };
+  const findUsed = (...requests: (number | undefined)[]) =>
+    listLimitUses(requests.map(createNode), 'ann', { requestsPerSecond: 10 })[0]?.used;
+  t.deepEqual([findUsed(3, 7), findUsed(3, undefined)], [7, undefined]);
 });

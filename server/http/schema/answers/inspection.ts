@@ -76,9 +76,8 @@ const tenantCounts = z.strictObject({
   operations: z.number().describe('Keys and jobs that were read or written; 100 scanned keys count as one'),
   bytes: z.number().describe('The size of their names and values'),
   waitedMs: z.number().describe('How long calls have waited for their turn or for a limit, added up'),
-  refused: z
-    .number()
-    .describe('Calls that a limit of operations or bytes refused, or that got no turn in time'),
+  refused: z.number().describe('Calls that a limit refused, or that got no turn in time'),
+  requests: z.number().describe('Requests for keys, leases and jobs, also refused ones').optional(),
 });
 
 const tenantLimits = z.strictObject({

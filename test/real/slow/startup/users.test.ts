@@ -194,6 +194,6 @@ test('kv top and kv auth users show the limits of a user and of the settings', a
   await client.auth.setUser('shop', { bytesPerSecond: 1024 * 1024, requestsPerSecond: 50 });
   await client.set('k', 'v');
   const { stdout } = await runKv(t, node.address, ['--output', 'table'], 'auth users\ntop');
-  t.regex(stdout.toString(), /│ shop .*│ 0 of 900 ops, 0 B of 1 MiB, 50 requests/);
+  t.regex(stdout.toString(), /│ shop .*│ 0 of 900 ops, 0 B of 1 MiB, 0 of 50 requests/);
   t.regex(stdout.toString(), /│ \(127\.0\.0\.1\) .*│ \d+ of 900 ops /);
 });
