@@ -1,7 +1,6 @@
 /** The index from each row to where its latest version is. It exists in memory only. */
 
-// A CommonJS module, so its default export is a property.
-import btree from 'sorted-btree';
+import { BTree } from '../btree.js';
 import type { PageRows, RowName } from './pages.js';
 
 export interface Page {
@@ -18,7 +17,7 @@ export type Location = Page | Buffer;
 
 /** A consistent view of the rows, in the order of their names. */
 export interface TableView {
-  readonly rows: Pick<btree.default<RowName, Location>, 'entries' | 'entriesReversed'>;
+  readonly rows: Pick<BTree<RowName, Location>, 'entries' | 'entriesReversed'>;
   /** The pages that the view refers to are kept until it is closed. */
   close(): void;
 }
@@ -27,7 +26,7 @@ export interface TableView {
 const GARBAGE_BYTES_MIN = 1024 * 1024;
 
 export class PageTable {
-  readonly #index = new btree.default<RowName, Location>(undefined, (a, b) => (a < b ? -1 : a > b ? 1 : 0));
+  readonly #index = new BTree<RowName, Location>(undefined, (a, b) => (a < b ? -1 : a > b ? 1 : 0));
   /** Oldest first, without the retired ones. */
   readonly #pages = new Set<Page>();
   #bytes = 0;

@@ -10,8 +10,7 @@
  * bob's start for each of ann's. Eve's single write is small, and starts at once.
  */
 
-// A CommonJS module, so its default export is a property.
-import btree from 'sorted-btree';
+import { BTree } from '../../persistence/btree.js';
 
 export interface FairQueueOptions {
   /** Work starts while less than this is in progress. It may change at any time. */
@@ -69,7 +68,7 @@ export class FairQueue {
   readonly #options: FairQueueOptions;
   readonly #flows = new WeakMap<object, Flow>();
   /** The flows that wait, the next one first. Only `#change` may alter one of them. */
-  readonly #backlogged = new btree.default<Flow, undefined>(undefined, compareFlows);
+  readonly #backlogged = new BTree<Flow, undefined>(undefined, compareFlows);
   #arrivals = 0;
   /** The tag at which the latest turn has begun. */
   #virtualTime = 0;

@@ -145,6 +145,17 @@ for (const [name, declare, findRuntime] of [
     }
   });
 
+  declare.serial(`${name} opens an encrypted directory again`, async (t) => {
+    const keyFile = path.join(temporaryFolder(t), 'key');
+    writeFileSync(keyFile, 'ab'.repeat(32), { mode: 0o600 });
+    const config = {
+      raft: { nodeID: 'a', dataDir: temporaryFolder(t) },
+      storage: { encryption: { keyFile } },
+    };
+    for (const starts of [1, 2])
+      t.deepEqual(await runProgram(await findRuntime(), 'single.mjs', config), { starts });
+  });
+
   declare.serial(`${name} converts a directory of RocksDB only when asked to`, async (t) => {
     const [runtime, node] = [await findRuntime(), [process.execPath]];
     const raft = { nodeID: 'a', dataDir: temporaryFolder(t) };

@@ -1,0 +1,11 @@
+/** The sorted map of `sorted-btree`, in every runtime. */
+
+import imported from 'sorted-btree';
+
+type BTreeClass = typeof imported.default;
+
+/** It is a CommonJS module. Node.js and Deno import its exports, but Bun the class itself. */
+const loaded = imported as typeof imported | BTreeClass;
+
+export const BTree: BTreeClass = typeof loaded === 'function' ? loaded : loaded.default;
+export type BTree<Key, Value> = imported.default<Key, Value>;
