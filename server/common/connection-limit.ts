@@ -7,10 +7,12 @@
 import { type Account, chooseVictim } from './memory-budget.js';
 
 /**
- * So many further connections may arrive before a new one has to show who it is. A flood takes 64
- * turns of the event loop for that.
+ * So many further connections may arrive before a new one has to show who it is, or counts as a
+ * stranger. A flood takes 64 turns of the event loop for that.
  */
-export const NEWEST_MAX = 1024;
+const UNIDENTIFIED_MAX = 1024;
+/** The newest connections are never closed. If they were many, others would pay for a newcomer. */
+const SAFE_MAX = 64;
 
 export class ConnectionLimit {
   readonly #max: number;
@@ -38,12 +40,13 @@ export class ConnectionLimit {
 
   /** It looks at all connections, so it chooses for the next ones too where that is safe. */
   #chooseVictims(): Account[] {
-    const newest = Math.max(1, Math.min(NEWEST_MAX, Math.floor(this.#max / 4)));
+    const quarter = Math.max(1, Math.floor(this.#max / 4));
+    const [unidentified, safe] = [Math.min(UNIDENTIFIED_MAX, quarter), Math.min(SAFE_MAX, quarter)];
     const all = [...this.#accounts];
-    const older = all.slice(0, -newest).filter(({ isPeer }) => !isPeer);
-    const stranger = chooseVictim(older.filter(({ isAnonymous }) => isAnonymous));
+    const listOlder = (newest: number): Account[] => all.slice(0, -newest).filter(({ isPeer }) => !isPeer);
+    const stranger = chooseVictim(listOlder(unidentified).filter(({ isAnonymous }) => isAnonymous));
     return stranger === undefined
-      ? findNewestOfLargest(older, all.slice(-newest), this.#max / 100)
+      ? findNewestOfLargest(listOlder(safe), all.slice(-safe), this.#max / 100)
       : [stranger];
   }
 }

@@ -60,6 +60,22 @@ test('the newest connections are safe, but count for their user', (t) => {
   t.deepEqual(users.map(countOpen), [450, 550]);
 });
 
+for (const [who, newcomer] of [
+  ['a user', 'greedy'],
+  ['a stranger', undefined],
+])
+  test(`${who} that comes to a nearly full node pays for its own connections`, (t) => {
+    const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
+    const connect = (user: string | undefined): Account => {
+      const account = open(memory, user);
+      limit.add(account);
+      return account;
+    };
+    const quiet = Array.from({ length: 900 }, (_, at) => connect(`user${at % 180}`));
+    const flood = Array.from({ length: 250 }, () => connect(newcomer));
+    t.deepEqual([quiet, flood].map(countOpen), [900, 100]);
+  });
+
 test('a user that once had the most connections loses none when another has more', (t) => {
   const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
   const connect = (count: number, user: string): Account[] =>
