@@ -38,7 +38,10 @@ export interface ContentionOptions {
   /** The writes that a lone tenant may have in progress. */
   readonly writesMax: () => number;
   readonly areWritesWaiting: () => boolean;
-  /** Calls `answerFollower` there. Undefined if no other node leads, or that one does not tell. */
+  /**
+   * Calls `answerFollower` there, and resolves with undefined if that fails. Returns undefined if
+   * no other node leads.
+   */
   readonly askLeader: (tenant: string | undefined) => Promise<Load | undefined> | undefined;
 }
 
@@ -120,7 +123,7 @@ export class Contention {
 
   /** For a write that arrives, and again when it starts, since a backlog may last long. */
   recordWrite(tenant: string): void {
-    const { clock, askLeader } = this.#options;
+    const { clock, askLeader, areWritesWaiting } = this.#options;
     this.#recordWriter(tenant);
     if (clock.nowMs() < this.#answeredMs + STEP_MS) return;
     const answer = askLeader(this.#isSharedHere ? undefined : tenant);
@@ -129,7 +132,7 @@ export class Contention {
     };
     if (answer === undefined) learn(undefined);
     else [this.#answer, this.#answeredMs] = [this.#leader, Infinity];
-    void answer?.then(learn);
+    void answer?.then((load) => learn(load ?? (areWritesWaiting() ? this.#answer : undefined)));
   }
 
   #recordWriter(tenant: string | undefined): void {

@@ -13,7 +13,7 @@ import { deadlineAfter } from '../../../server/common/deadline.js';
 
 const WRITES_MAX = 2000;
 
-function startContention(answer?: () => Load | Promise<Load>) {
+function startContention(answer?: () => Load | undefined | Promise<Load>) {
   const time = { nowMs: 0, busyMs: 0 };
   const contention = new Contention({
     clock: { nowMs: () => time.nowMs, busyMs: () => time.busyMs },
@@ -62,6 +62,11 @@ test('the last answer of a leader holds while it is too busy to give another one
   const answers = [{ isShared: true, isBusy: true }];
   const onFollower = startContention(() => answers.pop() ?? new Promise<Load>(() => undefined));
   for (let seconds = 0; seconds < 4; seconds += 2) t.is(await onFollower(0, 'ann'), SHARED_WRITES_MIN);
+});
+
+test('the last answer of a leader also holds when later questions fail', async (t) => {
+  const answers = [{ isShared: true, isBusy: true }];
+  t.is(await startContention(() => answers.pop())(0, 'ann'), SHARED_WRITES_MIN);
 });
 
 test('a follower keeps its small window while a backlog of writes lasts, and goes on asking', async (t) => {
