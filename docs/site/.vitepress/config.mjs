@@ -128,7 +128,7 @@ const searchOptions = {
     if (/\/(docs\/(internals|reference)|test|bench)\/|REFERENCE|CHANGELOG|CONTRIBUTING/.test(id)) return 0.3;
     // The top of a page comes before sections, and the most read pages before others.
     if (titles.length === 0) return 2;
-    return /\/(client\/(README|STORES)|applications\/(queues|steps))\./.test(id) ? 1.5 : 1;
+    return /\/(client\/(README|STORES)|applications\/queues)\./.test(id) ? 1.3 : 1;
   },
 };
 
