@@ -14,7 +14,8 @@ import type { Progress } from './progress.js';
 
 /**
  * The spares get what the majority has not answered within this time. With the delay of a timer, a
- * follower that stalls then costs a tick at most. It is not counted in ticks, since nearly every
+ * follower that stalls then costs a lone call a tick at most. One wait runs at a time, so a call
+ * that is sent during another's wait may lose two. It is not counted in ticks, since nearly every
  * tick of a busy leader finds a call that has only just been sent.
  */
 export const MAJORITY_WAIT_MS = 8;
