@@ -7,8 +7,8 @@
 import { type Account, chooseVictim } from './memory-budget.js';
 
 /**
- * So many further connections may arrive before a new one has to show who it is, or counts as a
- * stranger. A flood takes 64 turns of the event loop for that.
+ * A connection that has shown no credentials when so many further ones have arrived is a
+ * stranger's, and is closed first. A flood takes 64 turns of the event loop for that.
  */
 const UNIDENTIFIED_MAX = 1024;
 /** The newest connections are never closed. If they were many, others would pay for a newcomer. */
@@ -33,7 +33,8 @@ export class ConnectionLimit {
       this.#victims.shift();
       return;
     }
-    while (this.#victims.at(-1)?.isClosed === true) this.#victims.pop();
+    // A connection may have shown who it is since it was chosen.
+    this.#victims = this.#victims.filter(({ isClosed, isPeer }) => !isClosed && !isPeer);
     if (this.#victims.length === 0) this.#victims = this.#chooseVictims();
     this.#victims.pop()?.disconnect();
   }
@@ -46,18 +47,19 @@ export class ConnectionLimit {
     const listOlder = (newest: number): Account[] => all.slice(0, -newest).filter(({ isPeer }) => !isPeer);
     const stranger = chooseVictim(listOlder(unidentified).filter(({ isAnonymous }) => isAnonymous));
     return stranger === undefined
-      ? findNewestOfLargest(listOlder(safe), all.slice(-safe), this.#max / 100)
+      ? chooseOfLargest(listOlder(safe), all.slice(-safe), this.#max / 100)
       : [stranger];
   }
 }
 
 /**
- * The newest, so that a client with too many connections keeps those that it has long had. They are
- * so few that it has the most until the last of them is closed.
+ * A client with too many connections keeps those that it has long had, and loses the newest. They
+ * are so few that it has the most until the last of them is closed. An address without credentials
+ * loses its oldest, since a new one may still show some.
  *
  * @param safe connections that are not closed, but count for their owners
  */
-function findNewestOfLargest(
+function chooseOfLargest(
   accounts: readonly Account[],
   safe: readonly Account[],
   countMax: number,
@@ -68,5 +70,7 @@ function findNewestOfLargest(
     if (!isPeer && counts.has(owner)) counts.set(owner, (counts.get(owner) ?? 0) + 1);
   const [most = 0, second = 0] = [...counts.values()].sort((one, other) => other - one);
   const count = Math.max(1, Math.floor(Math.min(countMax, (most - second) / 2)));
-  return accounts.filter(({ owner }) => counts.get(owner) === most).slice(-count);
+  const largest = accounts.filter(({ owner }) => counts.get(owner) === most);
+  const anonymous = chooseVictim(largest.filter(({ isAnonymous }) => isAnonymous));
+  return anonymous === undefined ? largest.slice(-count) : [anonymous];
 }

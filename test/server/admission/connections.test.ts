@@ -17,14 +17,19 @@ function open(memory: MemoryBudget, user?: string): Account {
 const countOpen = (accounts: readonly Account[]): number =>
   accounts.filter(({ isClosed }) => !isClosed).length;
 
-test('a lone user gets all connections, and gives them up to other users and nodes', (t) => {
-  const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(100)];
-  const connect = (count: number, user?: string): Account[] =>
-    Array.from({ length: count }, () => {
-      const account = open(memory, user);
+/** The function opens so many connections, of one user or of the one that it names for each. */
+function limitTo(max: number) {
+  const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(max)];
+  return (count: number, user?: string | ((at: number) => string)): Account[] =>
+    Array.from({ length: count }, (_, at) => {
+      const account = open(memory, typeof user === 'function' ? user(at) : user);
       limit.add(account);
       return account;
     });
+}
+
+test('a lone user gets all connections, and gives them up to other users and nodes', (t) => {
+  const connect = limitTo(100);
   const greedy = connect(300, 'greedy');
   t.is(countOpen(greedy), 100);
   const [peers, quiet] = [connect(4), connect(10, 'quiet')];
@@ -37,26 +42,14 @@ test('a lone user gets all connections, and gives them up to other users and nod
 });
 
 test('under a high limit too, only the user that has the most loses connections', (t) => {
-  const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
-  const users = [600, 400, 300].map((count, at) =>
-    Array.from({ length: count }, () => {
-      const account = open(memory, `user${at}`);
-      limit.add(account);
-      return account;
-    }),
-  );
+  const connect = limitTo(1000);
+  const users = [600, 400, 300].map((count, at) => connect(count, `user${at}`));
   t.deepEqual(users.map(countOpen), [350, 350, 300]);
 });
 
 test('the newest connections are safe, but count for their user', (t) => {
-  const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
-  const users = [450, 600].map((count, at) =>
-    Array.from({ length: count }, () => {
-      const account = open(memory, `user${at}`);
-      limit.add(account);
-      return account;
-    }),
-  );
+  const connect = limitTo(1000);
+  const users = [450, 600].map((count, at) => connect(count, `user${at}`));
   t.deepEqual(users.map(countOpen), [450, 550]);
 });
 
@@ -65,25 +58,38 @@ for (const [who, newcomer] of [
   ['a stranger', undefined],
 ])
   test(`${who} that comes to a nearly full node pays for its own connections`, (t) => {
-    const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
-    const connect = (user: string | undefined): Account => {
-      const account = open(memory, user);
-      limit.add(account);
-      return account;
-    };
-    const quiet = Array.from({ length: 900 }, (_, at) => connect(`user${at % 180}`));
-    const flood = Array.from({ length: 250 }, () => connect(newcomer));
+    const connect = limitTo(1000);
+    const quiet = connect(900, (at) => `user${at % 180}`);
+    const flood = connect(250, newcomer);
     t.deepEqual([quiet, flood].map(countOpen), [900, 100]);
   });
 
-test('a user that once had the most connections loses none when another has more', (t) => {
+test('a probe outlasts the older connections of a flood from its own address', (t) => {
+  const connect = limitTo(1000);
+  const quiet = connect(800, (at) => `user${at % 160}`);
+  connect(200);
+  const probe = connect(1);
+  connect(150);
+  t.deepEqual([quiet, probe].map(countOpen), [800, 1]);
+});
+
+test('a connection that was chosen to make room stays if it turns out to be a node', (t) => {
   const [memory, limit] = [new MemoryBudget(), new ConnectionLimit(1000)];
-  const connect = (count: number, user: string): Account[] =>
-    Array.from({ length: count }, () => {
-      const account = open(memory, user);
-      limit.add(account);
-      return account;
-    });
+  // No client needs credentials here.
+  const connect = (): Account => {
+    const account = memory.open(new PassThrough(), () => true);
+    limit.add(account);
+    return account;
+  };
+  const accounts = Array.from({ length: 1001 }, connect);
+  const next = accounts[accounts.findIndex(({ isClosed }) => isClosed) - 1]!;
+  next.identifyAs('peer');
+  accounts.push(connect());
+  t.deepEqual([next.isClosed, countOpen(accounts)], [false, 1000]);
+});
+
+test('a user that once had the most connections loses none when another has more', (t) => {
+  const connect = limitTo(1000);
   const ann = connect(1001, 'ann');
   for (const account of ann.filter(({ isClosed }) => !isClosed).slice(0, 900)) account.disconnect();
   const bob = connect(950, 'bob');
