@@ -87,9 +87,12 @@ function followSystemd(path: string | undefined, env: NodeJS.ProcessEnv): Variab
   const atStart = tryRead(readSystemdFile, path);
   const values = collectValues(atStart);
   const copied = Object.keys(values).filter((name) => env[name] === values[name]);
-  const isAsSystemdReads = atStart.every(
-    ({ name }) => Object.hasOwn(values, name) === Object.hasOwn(env, name),
-  );
+  const isAsSystemdReads = atStart.every(({ name, source }) => {
+    const value = env[name];
+    if (Object.hasOwn(values, name)) return value !== undefined;
+    // A variable such as `PATH` is set whether its line has taken effect or not.
+    return value === undefined || !source.includes(value);
+  });
   if (copied.length === 0 || !isAsSystemdReads) return undefined;
   const rest = omit(env, copied);
   return {

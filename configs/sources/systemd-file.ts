@@ -8,8 +8,9 @@ import { readFileSync } from 'node:fs';
 import { ConfigError } from '../problem.js';
 import { readTextFile } from '../system/text.js';
 
-/** A line with a `=`, and the lines that continue it. */
+/** A line that is no comment, and the lines that continue it. */
 export interface Assignment {
+  /** Empty if the line has no `=`, since its text may be a part of a secret. */
   readonly name: string;
   /** Undefined if systemd ignores the assignment. */
   readonly value: string | undefined;
@@ -28,6 +29,8 @@ const STATEMENT = new RegExp(`${COMMENT}|${KEY}(?:=${VALUE})?`, 'g');
 const QUOTED_PART = new RegExp(IN_QUOTES, 'g');
 const CLOSED_PART = /^(?:'[^']*'|"(?:[^"\\]|\\[^])*")$/;
 const VALID_NAME = /^[A-Za-z_]\w*$/;
+/** Such a line has no effect, as its author means it to. */
+const MARKED_COMMENT = /^\ufeff\s*(?:[#;]|$)/;
 
 /** @throws ConfigError if the file can't be read, or not by systemd */
 export function readSystemdFile(path: string): Assignment[] {
@@ -48,7 +51,12 @@ export function parseSystemdFile(text: string, path: string): Assignment[] {
     const { comment, key = '', quoted, bare = '' } = groups;
     if (comment?.endsWith('\\') === true && !text.startsWith('\r\n', index + source.length))
       continuedLine = line + 1;
-    if (quoted === undefined) continue;
+    if (comment !== undefined || (quoted === undefined && MARKED_COMMENT.test(key))) continue;
+    if (quoted === undefined) {
+      const problem = `${path}:${line}: systemd ignores a line without =; write NAME=value`;
+      assignments.push({ name: '', value: undefined, source, problem });
+      continue;
+    }
     const written = key.replace(/[ \t]+$/, '');
     const name = /\w+$/.exec(written)?.[0] ?? written;
     const parts = quoted.match(QUOTED_PART) ?? [];
@@ -75,7 +83,7 @@ function unescapeBare(bare: string): string {
 
 function findNameProblem(written: string): string | undefined {
   if (VALID_NAME.test(written)) return undefined;
-  if (/^\ufeff\s*[#;]/.test(written)) return undefined;
+  if (MARKED_COMMENT.test(written)) return undefined;
   if (written.startsWith('\ufeff'))
     return 'systemd ignores a line that begins with a byte order mark; save the file as UTF-8 without one';
   if (/^export\s/.test(written)) return 'systemd ignores a line with "export"; remove that word';

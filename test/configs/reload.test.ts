@@ -51,6 +51,7 @@ test('under systemd, a reload reads the values that a restart would get', (t) =>
   const cases = [
     [`SECRET=${NEW}\nexport KV_LOG_LEVEL=warn\n`, NEW],
     [`\ufeff# a=b\r\n; SECRET=no\r\n  SECRET = ${NEW} \r\n`, NEW],
+    [`\ufeff# a comment\nSECRET=${NEW}`, NEW],
     [`SECRET=${NEW}\\\n1\\2`, `${NEW}12`],
     [`SECRET="${NEW}\\\n1" '2'3`, `${NEW}123`],
     [`SECRET=${NEW}\nNOTE=a#1\\\nKV_LOG_LEVEL=debug\n`, NEW],
@@ -65,6 +66,8 @@ test('under systemd, a reload refuses a new line that a restart would drop or mi
   const cases = [
     [`export SECRET=${NEW}\n`, /node\.env:1: SECRET: systemd ignores a line with "export"/],
     [`SECRET=${NEW}\r\n\r\nset KV_LOG_LEVEL=warn`, /:3: KV_LOG_LEVEL: systemd ignores this line/],
+    [`SECRET=${NEW}\nKV_LOG_LEVEL debug`, /:2: systemd ignores a line without =/],
+    [`SECRET=${OLD}\n${NEW}\n`, /:2: systemd ignores a line without =/],
     [`\ufeffSECRET=${NEW}\n`, /:1: SECRET: .* byte order mark/],
     [Buffer.from(`\ufeffSECRET=${NEW}\n`, 'utf16le'), /can't read UTF-16/],
     [`SECRET=${NEW} # new\n`, /:1: SECRET: systemd takes the comment for a part of the value/],
@@ -76,6 +79,13 @@ test('under systemd, a reload refuses a new line that a restart would drop or mi
     const error = t.throws(() => reload(text), { instanceOf: ConfigError, message });
     t.false(error.message.includes(NEW));
   }
+});
+
+test('an ignored line for a variable that is set anyway does not pass for the work of a shell', (t) => {
+  const reload = start(t, `SECRET=${OLD}\nexport PATH=/opt/bin\n`, { ...SERVICE, PATH: '/usr/bin' });
+  t.throws(() => reload(`export SECRET=${NEW}\n`), {
+    message: /SECRET: systemd ignores a line with "export"/,
+  });
 });
 
 test('a reload accepts "export" if a restart reads it too', (t) => {
