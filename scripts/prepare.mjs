@@ -17,7 +17,9 @@ const LOCK_POLL_MS = 200;
 export const INSTALLED = path.join(ROOT, 'node_modules/.package-lock.json');
 
 /** Folders with compiled files; each mirrors the repository. */
-export const OUTPUTS = [path.join(ROOT, 'dist'), path.join(ROOT, 'client/dist/types')];
+export const OUTPUTS = ['dist', ...['types', 'esm', 'cjs', 'web'].map((name) => `client/dist/${name}`)].map(
+  (folder) => path.join(ROOT, folder),
+);
 
 /** A failed check; the reason has already been printed. */
 export class PrepareError extends Error {}
@@ -160,6 +162,8 @@ export function removeOrphans(outputs) {
       existsSync(path.join(ROOT, folder, `${stem}.ts`))
     )
       continue;
+    // Otherwise the compiler would take the file for built if its source came back.
+    rmSync(path.join(outputs, '.tsbuildinfo'), { force: true });
     rmSync(path.join(entry.parentPath, entry.name));
     found = true;
   }

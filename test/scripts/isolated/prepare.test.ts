@@ -18,7 +18,7 @@ test('only compiled files without a source are removed, so that a complete build
   const outputs = mkdtempSync(path.join(tmpdir(), 'quorumkv-outputs-'));
   t.teardown(() => rmSync(outputs, { recursive: true }));
   const kept = ['bundle/kv.js', 'kv/apply.js', 'ui/assets/index-D4.js'];
-  for (const file of [...kept, 'kv/deleted.js']) {
+  for (const file of [...kept, 'kv/deleted.js', '.tsbuildinfo']) {
     mkdirSync(path.join(outputs, path.dirname(file)), { recursive: true });
     writeFileSync(path.join(outputs, file), '');
   }
@@ -26,6 +26,7 @@ test('only compiled files without a source are removed, so that a complete build
   t.false(removeOrphans(outputs));
   const left = readdirSync(outputs, { recursive: true }).filter((file) => String(file).endsWith('.js'));
   t.deepEqual(left.sort(), kept);
+  t.false(readdirSync(outputs).includes('.tsbuildinfo'));
 });
 
 test.serial('packages come from the cache of npm, which asks the registry only if that fails', async (t) => {
