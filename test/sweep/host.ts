@@ -5,6 +5,7 @@
  */
 
 import { Writable } from 'node:stream';
+import { inspect } from 'node:util';
 import { pino } from 'pino';
 import { loadConfig } from '../../configs/load.js';
 import { StorageError } from '../../persistence/errors.js';
@@ -30,8 +31,8 @@ const lines = new Writable({
 });
 
 function eventOf(is: 'refused' | 'ended', error: unknown): HostEvent {
-  const fault = error instanceof StorageError ? error.fault : 'bug';
-  return { is, fault, message: error instanceof Error ? error.message : String(error) };
+  if (error instanceof StorageError) return { is, fault: error.fault, message: error.message };
+  return { is, fault: 'bug', message: inspect(error) };
 }
 
 function end(error: unknown): void {

@@ -130,7 +130,9 @@ class Run {
 
   async #fault(kind: FaultKind, byKind: boolean): Promise<{ damage: Damage; outcome: SweepOutcome }> {
     await this.#writeSome(5);
-    await this.#stop();
+    await this.#stop().catch((error: unknown) => {
+      throw this.#explain('at a stop', error);
+    });
     await this.#writeSome(5);
     const damage = damageOne(this.#dataDir, kind, byKind, this.#random);
     try {
@@ -145,14 +147,17 @@ class Run {
       }
       return { damage, outcome };
     } catch (error) {
-      const what = error instanceof Error ? error.message : String(error);
-      const lines = this.#node.lines.slice(-10).join('');
-      const { ending } = this.#node;
-      const reported = ending === undefined ? '' : ` (${ending.is}, ${ending.fault}: ${ending.message})`;
-      throw new Error(`${damage.file} ${kind} at ${damage.at}: ${what}${reported}\n${lines}`, {
-        cause: error,
-      });
+      throw this.#explain(`${damage.file} ${kind} at ${damage.at}`, error);
     }
+  }
+
+  /** Adds how the node has ended, and its last lines. */
+  #explain(when: string, error: unknown): Error {
+    const what = error instanceof Error ? error.message : String(error);
+    const lines = this.#node.lines.slice(-10).join('');
+    const { ending } = this.#node;
+    const reported = ending === undefined ? '' : ` (${ending.is}, ${ending.fault}: ${ending.message})`;
+    return new Error(`${when}: ${what}${reported}\n${lines}`, { cause: error });
   }
 
   /**
