@@ -321,7 +321,7 @@ export class SnapshotCreator {
 
   /** Keeps the log after `index`; undefined releases it. */
   retainLog(index: Index | undefined): void {
-    if (this.#stopped || index === this.#retainedIndex) return;
+    if (index === this.#retainedIndex) return;
     this.#retainedIndex = index;
     void this.#compact();
   }
@@ -391,7 +391,7 @@ export class SnapshotCreator {
   async #compactDurably(): Promise<void> {
     const durable = await this.#parts.content.persist();
     const index = this.#compactionIndex(durable.index);
-    if (index !== undefined && !this.#stopped) {
+    if (index !== undefined) {
       await new Promise<void>((resolve) => this.#host.compact(index, resolve));
       this.#sizes.removeBefore(this.#host.state.log.base.index);
       this.#removeSurplus();
@@ -400,6 +400,8 @@ export class SnapshotCreator {
 
   /** The index to compact the log to; undefined if nothing can be removed. */
   #compactionIndex(durableIndex: Index): Index | undefined {
+    // A snapshot, a restore or a transfer may end after the stop, when the stores are closed.
+    if (this.#stopped) return undefined;
     const { trailingLogBytes } = this.#parts.creator;
     const { log, pendingSnapshot } = this.#host.state;
     const snapshotIndex = this.newest()?.position.index;

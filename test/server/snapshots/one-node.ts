@@ -39,6 +39,8 @@ export interface OneNode {
   /** Makes a member known, which has the log up to `match`. */
   follow(id: string, match: number, isResponsive?: boolean, isSpare?: boolean): void;
   answer(answer: Pick<InstallSnapshotResponse, 'from' | 'snapshotId' | 'index'> & { offset?: number }): void;
+  /** Stops, and closes the state, as a node does. */
+  stop(): Promise<void>;
   /** Resolves when it is answered. */
   receive(chunk: Pick<InstallSnapshot, 'snapshot' | 'chunk'>): Promise<void>;
 }
@@ -140,6 +142,10 @@ export async function oneNode(
         ...none,
         chunkResponses: [{ type: 'installSnapshotResponse', ...CALL, offset: 0, ...answer }],
       }),
+    stop() {
+      snapshots.stop();
+      return stateStore.close();
+    },
     receive: (chunk) =>
       new Promise((resolve) => {
         taken = resolve;

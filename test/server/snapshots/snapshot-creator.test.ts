@@ -4,7 +4,7 @@ import test from 'ava';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 import { startCluster } from '../cluster.js';
 import { write } from '../requests.js';
-import { SnapshotError } from '../../../snapshot/errors.js';
+import { SnapshotError, snapshotErrorOf } from '../../../snapshot/errors.js';
 import { defer, rowsOf } from '../../snapshot/samples.js';
 import { oneNode } from './one-node.js';
 
@@ -14,6 +14,24 @@ test('stopping ends the pause between two blocks, and leaves no file', async (t)
   stop = () => node.snapshots.stop();
   await t.throwsAsync(node.take(2), { instanceOf: SnapshotError, message: /cancelled/ });
   t.is(node.disk.files.size, 0);
+});
+
+test('a stop at any step of a snapshot leaves the closed state alone', async (t) => {
+  const outcomes = new Set<string>();
+  for (let turns = 0; !outcomes.has('compacted'); turns += 1) {
+    const node = await oneNode();
+    await node.apply(2);
+    // An unhandled rejection, which would end a node, fails the test as well.
+    const taken = node.snapshots.take().catch(snapshotErrorOf);
+    for (let turn = 0; turn < turns; turn += 1) await new Promise<void>(defer);
+    await node.stop();
+    const result = await taken;
+    await settled();
+    t.deepEqual(node.failures, []);
+    if (result instanceof SnapshotError) outcomes.add(result.fault);
+    else outcomes.add(node.compacted.length > 0 ? 'compacted' : 'created');
+  }
+  t.deepEqual([...outcomes], ['cancelled', 'created', 'compacted']);
 });
 
 test('a snapshot pauses between its blocks only while clients use the state', async (t) => {
