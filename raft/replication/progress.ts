@@ -40,7 +40,7 @@ export class Progress {
   #matchRefusals = 0;
   /** The next entry to send. Invariant: next <= the leader's last index + 1. */
   next: Index;
-  /** Probing: a message was sent, and its response or that of the next heartbeat is awaited. */
+  /** Probing: an append was sent. Only empty ones follow until there is a response. */
   probeSent = false;
   /** Entries from here on are being read from the leader's disk. Nothing else is sent meanwhile. */
   fetchIndex: Index | undefined = undefined;

@@ -89,15 +89,15 @@ export function onFetched(state: RaftState, fetch: Fetch, entries: readonly Entr
 
 /**
  * An append without a response within a heartbeat interval may have been lost, which the follower
- * can't know. An empty append finds out, since its refusal shows where to continue (§5.3).
+ * can't know. An empty append finds out, since its response shows where to continue (§5.3). Sending
+ * the entries again would bury a slow follower in copies.
  */
 export function retryAppends(state: RaftState, lead: LeaderState): void {
   for (const [to, progress] of lead.progress) {
     if (progress.mode === 'probe') {
-      progress.probeSent = false;
-      // The follower had the whole log when it became unreachable, and may return without the end
-      // of it. Without new entries, nothing else would detect that.
-      if (progress.next > state.log.lastIndex) sendAppend(state, to, progress, []);
+      // A follower that had the whole log when it became unreachable may return without the end of
+      // it. Without new entries, nothing else would detect that.
+      if (progress.probeSent || progress.next > state.log.lastIndex) sendAppend(state, to, progress, []);
     } else if (progress.inflightAppends > 0 && !progress.recentlyAcked) sendAppend(state, to, progress, []);
     progress.recentlyAcked = false;
   }

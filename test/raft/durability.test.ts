@@ -297,6 +297,20 @@ test('while a follower is probed, one append is pending', (t) => {
   t.is(cluster.state('b').log.commit, 3);
 });
 
+test('a follower that is slow to answer a probe gets its entries only once', (t) => {
+  const cluster = new Cluster();
+  cluster.lose = (m) => m.type === 'appendEntriesResponse' && m.from === 'b';
+  cluster.elect('a');
+  cluster.run(10 * OPTIONS.heartbeatTicks);
+  const appends = cluster.sent.filter((m) => m.type === 'appendEntries').filter(({ to }) => to === 'b');
+  t.true(appends.length > 10);
+  t.is(appends.filter(({ entries }) => entries.length > 0).length, 1);
+  cluster.lose = () => false;
+  cluster.propose('a', 'x');
+  cluster.run(3 * OPTIONS.heartbeatTicks);
+  t.is(cluster.state('b').log.commit, cluster.state('a').log.lastIndex);
+});
+
 test('a lost append is detected by the missing answer, and sent again', (t) => {
   const cluster = led();
   cluster.lose = (m) => m.type === 'appendEntries';
