@@ -134,6 +134,8 @@ export function recover({ disk, applied }: Pick<Node, 'disk' | 'applied'>): void
       invariant(latest !== undefined, 'the members are known');
       const { configuration, index: configurationIndex } = latest;
       Object.assign(disk, { base: { index, term, configuration, configurationIndex }, entries: [] });
+      // As in `matchLogToState`: the snapshot was durable before the term in which it was received.
+      if (disk.hardState.term < term) disk.hardState = { term, vote: undefined, commit: index };
     }
   }
 }
