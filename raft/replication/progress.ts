@@ -40,7 +40,10 @@ export class Progress {
   #matchRefusals = 0;
   /** The next entry to send. Invariant: next <= the leader's last index + 1. */
   next: Index;
-  /** Probing: an append was sent. Only empty ones follow until there is a response. */
+  /**
+   * Whether the leader has sent an append in the mode `probe`. Until the follower responds, further
+   * appends carry no entries.
+   */
   probeSent = false;
   /** Entries from here on are being read from the leader's disk. Nothing else is sent meanwhile. */
   fetchIndex: Index | undefined = undefined;

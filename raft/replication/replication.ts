@@ -89,14 +89,14 @@ export function onFetched(state: RaftState, fetch: Fetch, entries: readonly Entr
 
 /**
  * An append without a response within a heartbeat interval may have been lost, which the follower
- * can't know. An empty append finds out, since its response shows where to continue (§5.3). Sending
- * the entries again would bury a slow follower in copies.
+ * can't know. The response to an empty append shows where to continue (§5.3). If the leader sent
+ * the entries again, a slow follower would get copies faster than it can read them.
  */
 export function retryAppends(state: RaftState, lead: LeaderState): void {
   for (const [to, progress] of lead.progress) {
     if (progress.mode === 'probe') {
-      // A follower that had the whole log when it became unreachable may return without the end of
-      // it. Without new entries, nothing else would detect that.
+      // A follower that had the whole log when it became unreachable may have lost the last
+      // entries since. Unless there are new entries, only an empty append detects such a loss.
       if (progress.probeSent || progress.next > state.log.lastIndex) sendAppend(state, to, progress, []);
     } else if (progress.inflightAppends > 0 && !progress.recentlyAcked) sendAppend(state, to, progress, []);
     progress.recentlyAcked = false;

@@ -151,7 +151,7 @@ class Run {
     }
   }
 
-  /** Adds how the node has ended, and its last lines. */
+  /** Adds to the error how the node has ended, and the last lines of the node's log. */
   #explain(when: string, error: unknown): Error {
     const what = error instanceof Error ? error.message : String(error);
     const lines = this.#node.lines.slice(-10).join('');
