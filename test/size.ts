@@ -1,0 +1,20 @@
+/**
+ * `npm test` runs generators, tables and simulations at a short size. `npm run test:long` runs each
+ * test file that imports this module again, at the long size. So import it in the test file itself,
+ * and pass the sizes on to helpers.
+ */
+
+import test from 'ava';
+import type { Test } from './needs.js';
+
+const isLong = process.env['TEST_SIZE'] === 'long';
+
+/** Chooses by the size of this run, as in `const seeds = bySize({ short: 3, long: 30 })`. */
+export function bySize<T>(choices: { readonly short: T; readonly long: T }): T {
+  return isLong ? choices.long : choices.short;
+}
+
+const leaveOut = (): void => undefined;
+
+/** Declares a test that has no short form, since its size is what it tests. */
+export const longTest: Test = isLong ? test : Object.assign(() => undefined, { serial: leaveOut });
