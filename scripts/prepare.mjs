@@ -99,7 +99,8 @@ export function installReason() {
   const wanted = readPackages(path.join(ROOT, 'package-lock.json'));
   const installed = readPackages(INSTALLED);
   for (const [name, entry] of Object.entries(wanted)) {
-    if (name === '') continue;
+    // The project's own packages are linked, so their versions need no installation.
+    if (!name.includes('node_modules/')) continue;
     const found = installed[name];
     // The lock file also lists packages for other platforms, which are not installed.
     if (found === undefined && (entry.optional === true || entry.devOptional === true)) continue;
