@@ -19,9 +19,10 @@ export const RELEASES = {
   '0.5.0': '3d948e4',
   '0.6.0': '4f2a7f2',
   '0.7.0': 'a6c98a9',
+  '0.8.0': '9f0ead6',
 } as const;
 /** The one that must be able to share a cluster with this release. */
-export const PREVIOUS_RELEASE = RELEASES['0.7.0'];
+export const PREVIOUS_RELEASE = RELEASES['0.8.0'];
 
 const UPGRADE_MS_MAX = 120_000;
 

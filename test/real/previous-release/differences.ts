@@ -45,6 +45,7 @@ const OTHER_FAULTS = {
 
 /** By version and title, where `*` is any text: the wrong result that the test has expected. */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  '0.8.0': {},
   '0.7.0': {
     ...SHARED_RESULTS,
     ...OTHER_FAULTS,
