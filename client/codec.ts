@@ -1,7 +1,7 @@
 /** The built-in codecs, which convert values to bytes and back. */
 
 import { invalidArgument } from './errors.js';
-import { type OnLoss, stringifyChecked } from './json.js';
+import { type FoundObjects, type OnLoss, stringifyChecked } from './json.js';
 import { createSchemaCodec, type SchemaInput, type StandardSchema } from './schema/codec.js';
 import { keepExactNumbers } from './schema/exact-numbers.js';
 import type { Codec } from './codec-types.js';
@@ -98,11 +98,11 @@ export const reportLoss: OnLoss = (message, isCollection) => {
 };
 
 function stringifyQuietly(value: unknown): string {
-  return stringify(value, refuseCollection);
+  return stringify(value, undefined, refuseCollection);
 }
 
-function stringify(value: unknown, onLoss = reportLoss): string {
-  const text = stringifyChecked(value, onLoss);
+function stringify(value: unknown, found?: FoundObjects, onLoss = reportLoss): string {
+  const text = stringifyChecked(value, onLoss, found);
   if (text !== undefined) return text;
   throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
 }

@@ -11,7 +11,7 @@ import { keepExactNumbers } from './exact-numbers.js';
 import { fingerprint } from './fingerprint.js';
 import { keepKnownFields } from './known-fields.js';
 import { Origins } from './origins.js';
-import { isRecord } from '../json.js';
+import { type FoundObjects, isRecord } from '../json.js';
 
 /** The part of Standard Schema 1 that the client uses. zod and valibot implement it. */
 export interface StandardSchema<V> {
@@ -49,7 +49,7 @@ const warnOnce = createWarnOnce();
 
 interface Json {
   /** Encodes a value that the caller has given, and warns of what JSON can't hold. */
-  readonly stringify: (value: unknown) => string;
+  readonly stringify: (value: unknown, found?: FoundObjects) => string;
   readonly stringifyQuietly: (value: unknown) => string;
   readonly parse: (bytes: Uint8Array) => unknown;
 }
@@ -92,12 +92,16 @@ export function createSchemaCodec<V>(
     const origins = new Origins(keepKnown);
     let canWriteBack = true;
     const encodeOver = (value: unknown, before: Uint8Array | undefined): string => {
-      const output = canWriteBack ? { value: read(stringifyGiven(value)) } : undefined;
-      const text = output && encodeOutput(output.value);
-      if (output === undefined || text === undefined) throw new Error(NOT_REVERSIBLE);
+      if (!canWriteBack) throw new Error(NOT_REVERSIBLE);
+      const found: FoundObjects = new Map();
+      const givenText = stringifyGiven(value, found);
+      const output = read(givenText);
+      const text = encodeOutput(output);
+      if (text === undefined) throw new Error(NOT_REVERSIBLE);
+      const given = { value, json: JSON.parse(givenText) as unknown, found };
       const replaced = before && stringify(parse(before));
-      for (const { merged, losses } of origins.merge(value, JSON.parse(text), replaced)) {
-        const stored = ifReadAs(output.value, () => stringify(merged));
+      for (const { merged, losses } of origins.merge(given, JSON.parse(text), replaced)) {
+        const stored = ifReadAs(output, () => stringify(merged));
         if (stored === undefined) continue;
         for (const loss of losses) warnOnce(loss);
         return stored;

@@ -4,7 +4,7 @@
  */
 
 import type { Codec } from '../codec-types.js';
-import { isRecord, readField } from '../json.js';
+import { isRecord, peekField, readField } from '../json.js';
 import { createWarnOnce } from '../warn-once.js';
 import { fingerprint } from './fingerprint.js';
 import { matchItems } from './match-items.js';
@@ -134,7 +134,7 @@ class ReadNumbers {
     if (Array.isArray(parsed)) return `[${this.#writeItems(value, next, origin).join(',')}]`;
     if (isRecord(parsed)) {
       const write = (name: string) =>
-        this.#write(readField(value, name), descend(next, name), origin && descend(origin, name));
+        this.#write(peekField(value, name), descend(next, name), origin && descend(origin, name));
       return `{${Object.keys(parsed)
         .map((name) => `${JSON.stringify(name)}:${write(name)}`)
         .join(',')}}`;
@@ -157,13 +157,13 @@ class ReadNumbers {
 
   #writeItems(value: unknown, list: Part, origin: Part | undefined): string[] {
     const [before, after] = [listItems(origin), listItems(list)];
-    const same = after.map((_, index) => this.#byObject.get(readField(value, index)));
+    const same = after.map((_, index) => this.#byObject.get(peekField(value, index)));
     const taken = new Set(same.map((item) => item?.parsed));
     const old = before.filter(({ parsed }) => !taken.has(parsed));
     const open = after.filter((_, index) => same[index] === undefined);
     const origins = pairItems(old, open).values();
     return after.map((item, index) =>
-      this.#write(readField(value, index), item, same[index] ?? origins.next().value),
+      this.#write(peekField(value, index), item, same[index] ?? origins.next().value),
     );
   }
 }

@@ -5,7 +5,7 @@
  */
 
 import { fingerprint } from './fingerprint.js';
-import { isRecord, readField } from '../json.js';
+import { type FoundObjects, isRecord, peekField, readField } from '../json.js';
 import { matchItems } from './match-items.js';
 
 /** Where a value that was read, or a part of it, has come from. All three are JSON. */
@@ -14,6 +14,13 @@ interface Origin {
   readonly shown: unknown;
   /** The part of `stored` that makes a difference to the schema. */
   readonly known: () => unknown;
+}
+
+/** The caller's value, or a part of it. It has been encoded, so its getters must not run again. */
+interface Given {
+  readonly value: unknown;
+  readonly json: unknown;
+  readonly found: FoundObjects;
 }
 
 /** One way to merge, and the warnings about what it loses. */
@@ -53,20 +60,20 @@ export class Origins {
   }
 
   /**
-   * What to store in place of `text` for the caller's `value`, whose validated JSON is `next`. The
+   * What to store in place of `text` for the caller's value, whose validated JSON is `next`. The
    * first choice keeps all that was not shown. The second is for a schema that converts old fields:
    * it keeps only those that the schema ignores.
    */
-  *merge(value: unknown, next: unknown, text: string | undefined) {
+  *merge(given: Given, next: unknown, text: string | undefined) {
     for (const keepsAll of [true, false]) {
       const choice: Choice = { keepsAll, losses: [] };
-      yield { merged: this.#merge(value, next, this.#byText.get(text), choice), losses: choice.losses };
+      yield { merged: this.#merge(given, next, this.#byText.get(text), choice), losses: choice.losses };
     }
   }
 
-  #merge(value: unknown, next: unknown, atPlace: Origin | undefined, choice: Choice): unknown {
+  #merge(given: Given | undefined, next: unknown, atPlace: Origin | undefined, choice: Choice): unknown {
     const { keepsAll } = choice;
-    const origin = this.#byObject.get(value) ?? atPlace;
+    const origin = this.#byObject.get(given?.value) ?? atPlace;
     if (
       keepsAll &&
       origin !== undefined &&
@@ -74,11 +81,11 @@ export class Origins {
       fingerprint(origin.shown) === fingerprint(next)
     )
       return origin.stored;
-    if (Array.isArray(next)) return this.#mergeList(value, next, origin, choice);
+    if (Array.isArray(next)) return this.#mergeList(given, next, origin, choice);
     if (!isRecord(next)) return next;
     const fields = Object.entries(next).map(([name, field]) => [
       name,
-      this.#merge(readField(value, name), field, origin && descend(origin, name), choice),
+      this.#merge(given && enter(given, name), field, origin && descend(origin, name), choice),
     ]);
     const hidden = Object.entries(isRecord(origin?.stored) ? origin.stored : {}).filter(([name]) =>
       [next, origin?.shown, keepsAll || origin?.known()].every((one) => readField(one, name) === undefined),
@@ -87,10 +94,16 @@ export class Origins {
   }
 
   /** An item is the object that was read, or a copy of it. Items that were not shown come last. */
-  #mergeList(value: unknown, next: readonly unknown[], list: Origin | undefined, choice: Choice): unknown[] {
-    const given = isAligned({ stored: value, shown: next }) ? value : undefined;
+  #mergeList(
+    given: Given | undefined,
+    next: readonly unknown[],
+    list: Origin | undefined,
+    choice: Choice,
+  ): unknown[] {
+    const aligned = isAligned({ stored: given?.json, shown: next }) ? given : undefined;
+    const givenItems = next.map((_, index) => aligned && enter(aligned, index));
     const { items, unshown } = splitList(list);
-    const same = next.map((_, index) => this.#byObject.get(readField(given, index)));
+    const same = givenItems.map((item) => this.#byObject.get(item?.value));
     const taken = new Set(same.map((item) => item?.shown));
     const matches = matchItems(
       items.map((item) => (item === undefined || taken.has(item.shown) ? undefined : item.shown)),
@@ -101,9 +114,7 @@ export class Origins {
       },
     );
     const origins = same.map((item, index) => item ?? items[matches[index] ?? -1]);
-    const merged = next.map((item, index) =>
-      this.#merge(readField(given, index), item, origins[index], choice),
-    );
+    const merged = next.map((item, index) => this.#merge(givenItems[index], item, origins[index], choice));
     // An item that is gone while another is new may have been copied beyond recognition.
     const kept = new Set(origins.map((item) => item?.stored));
     const gone = origins.includes(undefined) ? items.filter((item) => !kept.has(item?.stored)) : [];
@@ -133,6 +144,11 @@ function describeLostField(name: string): string {
     `an update has replaced an item of a list, with its stored field ${JSON.stringify(name)}, which the schema does not know; ` +
     'to keep that, add it to the schema, give the items an id, or change them in place'
   );
+}
+
+function enter({ value, json, found }: Given, name: string | number): Given {
+  const field = peekField(value, name) ?? found.get(value)?.get(String(name));
+  return { value: field, json: readField(json, name), found };
 }
 
 function descend(origin: Origin, name: string | number): Origin | undefined {

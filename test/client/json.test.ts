@@ -190,3 +190,66 @@ test.serial("what JSON can't hold is stored with a warning that names its field"
     ],
   );
 });
+
+/** A value with a getter and a `toJSON` at each depth, which note their calls. */
+function createSpy(rest: object) {
+  const calls: string[] = [];
+  const note = <T>(name: string, value: T): T => (calls.push(name), value);
+  const item = {
+    get n() {
+      return note('n', 1);
+    },
+    at: { toJSON: () => note('at', 'noon') },
+  };
+  const value = {
+    get items() {
+      return note('items', [item, { toJSON: () => note('item', { n: 2, at: 'night' }) }]);
+    },
+    ...rest,
+  };
+  return { value, takeCalls: () => calls.splice(0) };
+}
+
+const spied = z.looseObject({ items: z.array(z.object({ n: z.number(), at: z.string() })) });
+
+for (const [name, codec] of Object.entries<Codec<unknown>>({
+  json: codecs.json(),
+  schema: codecs.schema<unknown>(spied),
+}))
+  test(`codecs.${name} calls each getter and each toJSON once, also in an update`, (t) => {
+    for (const rest of [{}, { none: null }, { empty: {} }]) {
+      const { value, takeCalls } = createSpy(rest);
+      const text = JSON.stringify(value);
+      const once = takeCalls();
+      t.is(codec.encode(value), text);
+      t.deepEqual(takeCalls(), once);
+      for (const stored of ['{"items":[]}', `{"items":[{"n":${A},"at":""}]}`]) {
+        t.is(
+          update(stored, () => value, codec),
+          text,
+        );
+        t.deepEqual(takeCalls(), once, stored);
+      }
+    }
+  });
+
+test('a Set is refused also if a getter or a toJSON returns it', (t) => {
+  const behindGetter = Object.defineProperty({}, 'tags', { get: () => new Set(), enumerable: true });
+  for (const value of [behindGetter, { tags: { toJSON: () => new Set() } }])
+    t.throws(() => codecs.json().encode(value), { message: /the Set in "tags"/ });
+});
+
+test.serial('a Map with fields of its own is stored by those, with a warning', async (t) => {
+  const warnings = collectWarnings(t, /without its items/);
+  t.is(codecs.json().encode({ cache: Object.assign(new Map(), { max: 3 }) }), '{"cache":{"max":3}}');
+  t.is((await warnings()).length, 1);
+});
+
+test('an object that a getter has moved keeps its hidden fields and its digits', (t) => {
+  const user = z.object({ id: z.number() });
+  const swap = ({ a, b }: { a: unknown; b: unknown }) =>
+    Object.defineProperty({ a: b }, 'b', { get: () => a, enumerable: true });
+  const [first, second] = [`{"id":${A},"banned":true}`, '{"id":2}'];
+  for (const codec of [codecs.json<never>(), codecs.schema(z.object({ a: user, b: user }))])
+    t.is(update(`{"a":${first},"b":${second}}`, swap, codec), `{"a":${second},"b":${first}}`);
+});
