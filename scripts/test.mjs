@@ -1,74 +1,46 @@
 /**
- * `npm test` installs and builds what is outdated, then runs every check and the tests outside of
- * `test/real/`. The last line on stdout is `N passed, N failed, N skipped`, counting each check as
- * one; the exit code is 0 if none failed.
- * `npm test -- <files and options of ava>` builds what those need, and runs them without checks.
- * `npm run test:real [-- NAME]` runs `test/real/`.
+ * `node scripts/test.mjs short|long|release|real|check [arguments]` is behind `npm test`,
+ * `npm run test:long`, `test:release`, `test:real` and `check`. It first installs and builds what is
+ * outdated. The last line on stdout is `N passed, N failed, N skipped`, counting each check as one;
+ * the exit code is 0 if none failed. docs/internals/testing.md describes the arguments.
  */
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT, run } from './prepare.mjs';
+import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT } from './prepare.mjs';
+import { Checkpoint } from './tests/checkpoint.mjs';
+import { capture, TRACKED } from './tests/commands.mjs';
+import { chooseEnvironment, chooseSizes, planRuns } from './tests/plan.mjs';
+import { formatDuration, Report } from './tests/report.mjs';
+import { COMPILE_CACHE, runAva } from './tests/run-ava.mjs';
+import { toCompiled, writeSuite } from './tests/suites.mjs';
 
-const KILL_AFTER_MS = 5_000;
-/**
- * Longer than any test may take. Ava's own `timeout` no longer works after a test has set its own
- * one, and then a hanging test process would block the run forever. The tests `jobs` allow
- * themselves 30 ms for each job, and 100 ms for each order.
- */
-const STALL_TIMEOUT_MS =
-  360_000 + 30 * (Number(process.env.JOBS) || 0) + 100 * (Number(process.env.ORDERS) || 0);
+/** More than a small machine has CPUs, since tests of clusters often wait. */
+const RUNS_AT_ONCE = { short: 4, long: 3, release: 3, real: 3 };
 
-/**
- * These spend most of their time waiting for leases and timers, and need little CPU time. In a run
- * of all of `test/real/`, they take turns in a fourth process, so that they keep no CPU idle.
- */
-const WAITING = [
-  ...['patroni', 'slow/backups', 'jobs/handlers', 'jobs/transfers', 'jobs/orders', 'clocks'],
-  ...['sweeps/total-losses', 'etcdctl', 'vault'],
-];
+const bin = (name) => path.join(ROOT, 'node_modules/.bin', name);
 
-/** A run of all of `test/real/` leaves these out under `MATRIX=reduced`, to save CPU time. */
-const FULL_MATRIX_ONLY = ['node-releases', 'runtimes', 'systems/windows', 'bench', 'sweeps/mutants'];
+const CHECKS = {
+  'lint and types': [bin('oxlint'), '--type-aware', '--type-check', '--deny-warnings'],
+  'module boundaries': npmCommand(['run', '--silent', 'modules']),
+  format: [bin('oxfmt'), '--check', '.'],
+  'width of comments': [process.execPath, 'scripts/checks/check-width.mjs'],
+};
 
-let passed = 0;
-let failed = 0;
-let skipped = 0;
-/** Running commands; each leads a process group, so that its child processes end with it. */
-const running = new Set();
+const total = { passed: 0, failed: 0, skipped: 0 };
 
-const options = { detached: true, onSpawn: track };
-
-function track(child) {
-  running.add(child);
-  // Its remaining child processes must not delay the run.
-  child.once('exit', () => {
-    killGroup(child, 'SIGKILL');
-    running.delete(child);
-  });
+function count({ passed = 0, failed = 0, skipped = 0 }) {
+  total.passed += passed;
+  total.failed += failed;
+  total.skipped += skipped;
 }
 
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, interrupt);
-
-function interrupt(signal) {
-  console.log(`Interrupted by ${signal}.`);
-  const children = [...running];
-  for (const child of children) killGroup(child, 'SIGTERM');
-  setTimeout(() => children.forEach((child) => killGroup(child, 'SIGKILL')), KILL_AFTER_MS).unref();
-  void Promise.all(children.map((child) => new Promise((resolve) => child.once('close', resolve)))).then(() =>
-    process.exit(130),
-  );
+function refuse(message) {
+  console.error(message);
+  process.exit(2);
 }
 
-function killGroup(child, signal) {
-  try {
-    if (child.pid !== undefined) process.kill(-child.pid, signal);
-  } catch (error) {
-    if (error.code !== 'ESRCH') throw error;
-  }
-}
-
+/** `action` resolves with the reason of a failure, or with nothing. */
 async function check(name, action) {
   const startMs = performance.now();
   let failure;
@@ -78,129 +50,117 @@ async function check(name, action) {
     if (!(error instanceof PrepareError)) console.log(error.stack);
     failure = error.message;
   }
-  const tookSeconds = ((performance.now() - startMs) / 1000).toFixed(1);
-  if (failure === undefined) passed += 1;
-  else failed += 1;
-  console.log(failure === undefined ? `ok ${name} (${tookSeconds} s)` : `FAILED ${name}: ${failure}`);
+  const took = formatDuration(performance.now() - startMs);
+  count(failure === undefined ? { passed: 1 } : { failed: 1 });
+  console.log(failure === undefined ? `ok ${name} (${took})` : `FAILED ${name}: ${failure}`);
   return failure === undefined;
 }
 
-/** Buffers the output of the command, so that it doesn't interleave with that of the tests. */
-async function tool(command) {
-  let output = '';
-  const onSpawn = (child) => {
-    track(child);
-    for (const stream of [child.stdout, child.stderr])
-      stream.setEncoding('utf8').on('data', (text) => (output += text));
+async function prepare(testFiles = []) {
+  rmSync(COMPILE_CACHE, { recursive: true, force: true });
+  return (
+    (await check('install', () => ensureInstalled(TRACKED))) &&
+    (await check('build', () => ensureBuilt(TRACKED, testFiles)))
+  );
+}
+
+async function runChecks() {
+  const runCheck = async (command) => {
+    const { code, output } = await capture(command);
+    return code === 0 ? undefined : `exit code ${code}\n${output}`;
   };
-  const code = await run(command, { detached: true, stdio: ['ignore', 'pipe', 'pipe'], onSpawn });
-  process.stdout.write(output);
-  return code === 0 ? undefined : `exit code ${code}`;
+  await Promise.all(Object.entries(CHECKS).map(([name, command]) => check(name, () => runCheck(command))));
 }
 
-const bin = (name) => path.join(ROOT, 'node_modules/.bin', name);
-const script = (...args) => tool([process.execPath, ...args]);
-
-async function checkAndTest() {
-  // Formatting needs no build; the other checks run in parallel with the tests.
-  const formatted = check('format', () => tool([bin('oxfmt'), '--check', '.']));
-  const built = await check('build', () => ensureBuilt(options));
-  await formatted;
-  // The checks run one after the other alongside the tests, so that no CPU is idle at the end.
-  const checked = (async () => {
-    await check('lint', () => tool([bin('oxlint'), '--type-aware', '--deny-warnings']));
-    await check('module boundaries', () => tool(npmCommand(['run', '--silent', 'modules'])));
-    await check('width of comments', () => script('scripts/checks/check-width.mjs'));
-  })();
-  if (built) await runTests([], { SUITES: 'true' });
-  else console.log('\nThe tests are not run, because the build failed.');
-  await checked;
-}
-
-async function runTests(args, env) {
-  // Source files are mapped to their compiled ones.
-  const filters = args.map((arg) => arg.replace(/^(?:\.\/)?(test\/.*)\.ts$/, 'dist/$1.js'));
-  // Hundreds of processes load the same files: Node.js 22 and later keep what V8 compiled.
-  const compileCache = path.join(ROOT, 'dist/compile-cache');
-  rmSync(compileCache, { recursive: true, force: true });
-  // If this is set, each start of Node.js 20 takes 70 ms longer. Only downloads need it.
-  const { NODE_EXTRA_CA_CERTS, ...inherited } = process.env;
-  let counts = { passed: 0, failed: 0, skipped: 0, unfinished: [] };
-  const code = await run([bin('ava'), ...filters], {
-    env: { ...inherited, TEST_EXTRA_CA_CERTS: NODE_EXTRA_CA_CERTS, NODE_COMPILE_CACHE: compileCache, ...env },
-    stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
-    detached: true,
-    onSpawn(child) {
-      track(child);
-      const watchdog = setTimeout(() => {
-        console.log(`No test has ended for ${STALL_TIMEOUT_MS / 1000} s. What still runs:`);
-        for (const file of counts.unfinished) console.log(`  ${path.relative(ROOT, file)}`);
-        const { stdout } = spawnSync('ps', ['-A', '-o', 'pgid=,args='], { encoding: 'utf8' });
-        for (const line of (stdout ?? '').split('\n'))
-          if (Number.parseInt(line, 10) === child.pid) console.log(`  ${line}`);
-        killGroup(child, 'SIGKILL');
-      }, STALL_TIMEOUT_MS);
-      child.once('exit', () => clearTimeout(watchdog));
-      child.stdout.pipe(process.stdout);
-      // From `sendCounts` in ava.config.js.
-      child.on('message', (latest) => {
-        counts = latest;
-        watchdog.refresh();
-      });
-    },
-  });
-  passed += counts.passed;
-  skipped += counts.skipped;
-  // Crashes and errors outside of tests only show in the exit code.
-  failed += code === 0 ? 0 : Math.max(counts.failed, 1);
-}
-
-/** Each of `runs` has the arguments of an ava, and all run at the same time. */
-async function buildAndTest(runs, env, testFiles = []) {
-  if (await check('build', () => ensureBuilt(options, testFiles)))
-    await Promise.all(runs.map((args) => runTests(args, { SUITES: 'false', ...env })));
-}
-
-/** Empty unless these arguments of ava name every file to run, and none in `test/real/`. */
-function listTestFiles(args) {
-  const names = args.filter((arg, at) => !arg.startsWith('-') && !/^(-m|--match)$/.test(args[at - 1]));
-  return names.every((name) => /^(\.\/)?test\/(?!real\/).*\.test\.ts$/.test(name)) ? names : [];
-}
-
-/** A name is that of a file, or of a folder. The files of `slow/` lie deeper, and run as suites. */
-function listRealPatterns(names) {
-  return names.flatMap((name) => [
-    `dist/suites/test/real/${name}{,/**/*}.js`,
-    name.includes('/') ? `dist/test/real/${name}.test.js` : `dist/test/real/${name}{,/*}.test.js`,
-  ]);
-}
-
-function planRealRuns(names) {
-  if (names.length > 0) return [listRealPatterns(names)];
-  const waiting = listRealPatterns(WAITING);
-  const leftOut = process.env.MATRIX === 'reduced' ? FULL_MATRIX_ONLY : [];
-  if (leftOut.length > 0) console.log(`MATRIX=reduced leaves out ${leftOut.join(', ')}.`);
-  const excluded = [...waiting, ...listRealPatterns(leftOut)].map((pattern) => `!${pattern}`);
-  const others = [...listRealPatterns(['*']), ...excluded];
-  return [others, ['--concurrency=1', ...waiting]];
-}
-
-async function testReal(names) {
-  const runs = planRealRuns(names).map((args) => ['--timeout=6m', ...args]);
+/** For `cachedFolder` in test/real/programs.ts. */
+function createCache() {
   const cache = mkdtempSync(path.join(tmpdir(), 'quorumkv-cache-'));
   process.once('exit', () => rmSync(cache, { recursive: true, force: true }));
-  await buildAndTest(runs, {
-    SUITES: 'real',
-    WITH_ROCKSDB: 'true',
-    TEST_CACHE: cache,
-  });
+  return cache;
 }
 
-const given = process.argv.slice(2);
-if (await check('install', () => ensureInstalled(options))) {
-  if (given.length === 0) await checkAndTest();
-  else if (given[0] === '--real') await testReal(given.slice(1));
-  else await buildAndTest([given], {}, listTestFiles(given));
+/** Gives files and options to ava as they are, and shows all its output. */
+async function runFiles(list, args) {
+  const names = args
+    .filter((arg, at) => !arg.startsWith('-') && !/^(-m|--match)$/.test(args[at - 1]))
+    .map((name) => name.replace(/^(\.\/)?(dist\/)?/, ''));
+  // Only for these can the build tell which of its steps they need.
+  const areSources = names.every((name) => /^test\/(?!real\/).*\.test\.ts$/.test(name));
+  if (!(await prepare(areSources ? names : []))) return;
+  const env = Object.assign(
+    { TEST_CACHE: createCache() },
+    ...names.map((name) => chooseEnvironment(list, name)),
+  );
+  count(await runAva(args.map(toCompiled), env, { showsOutput: true }));
 }
-console.log(`\n${passed} passed, ${failed} failed, ${skipped} skipped`);
-process.exit(failed === 0 ? 0 : 1);
+
+/** Starts no run after `endMs`. Resolves with the number of runs that were not started. */
+async function runList(list, runs, { checkpoint, endMs = Infinity }) {
+  const report = new Report(list === 'short' ? 'npm test' : `npm run test:${list}`, runs.length);
+  const cache = createCache();
+  const [waiting, busy] = [runs.filter((run) => run.isWaiting), runs.filter((run) => !run.isWaiting)];
+  const work = async (...queues) => {
+    for (const queue of queues)
+      while (queue.length > 0 && performance.now() < endMs) {
+        const [run, startMs] = [queue.shift(), performance.now()];
+        report.start(run);
+        const suite = writeSuite(ROOT, `${list}/${run.name}`, run.files);
+        const result = await runAva(
+          [suite],
+          { TEST_CACHE: cache, ...run.env },
+          { onPass: () => report.countPass() },
+        );
+        report.end(run, result, performance.now() - startMs);
+        count(result);
+        if (result.failed === 0) checkpoint?.add(run.name, result);
+      }
+  };
+  await Promise.all([
+    work(waiting),
+    ...Array.from({ length: RUNS_AT_ONCE[list] }, () => work(busy, waiting)),
+  ]);
+  report.close();
+  return waiting.length + busy.length;
+}
+
+async function runRelease(minutes) {
+  const checkpoint = new Checkpoint(ROOT, JSON.stringify([process.version, chooseSizes('release')]));
+  const earlier = Object.values(checkpoint.passed);
+  for (const counts of earlier) count(counts);
+  if (earlier.length > 0) console.log(`${earlier.length} runs have already passed with this source.`);
+  const runs = planRuns(ROOT, 'release').filter(({ name }) => !(name in checkpoint.passed));
+  const left = await runList('release', runs, { checkpoint, endMs: minutes * 60_000 });
+  if (left > 0) {
+    console.log(`\nFAILED to finish: ${left} runs are left. Run this command again to go on.`);
+    count({ failed: 1 });
+  } else if (total.failed === 0) checkpoint.remove();
+}
+
+function selectRuns(list, args) {
+  const isOnly = args[0] === '--only';
+  const all = planRuns(ROOT, list, isOnly ? [] : args);
+  const runs = isOnly ? all.filter(({ name }) => args.includes(name)) : all;
+  if (runs.length > 0) return runs;
+  const known = planRuns(ROOT, list).map(({ name }) => (isOnly ? name : name.replace('real/', '')));
+  return refuse(
+    `No tests are named ${args.slice(isOnly ? 1 : 0).join(' or ')}. Choose from: ${known.join(', ')}`,
+  );
+}
+
+async function main(list, args) {
+  const namesRuns = args[0] === '--only' || (list === 'real' && !args.some((arg) => arg.endsWith('.ts')));
+  if (list === 'check') {
+    if (await prepare()) await runChecks();
+  } else if (list === 'release' && (args.length === 0 || args[0] === '--minutes')) {
+    const minutes = args.length === 0 ? Infinity : Number(args[1]);
+    if (!(minutes > 0)) refuse('--minutes needs a number above 0, such as 15.');
+    if (await prepare()) await runRelease(minutes);
+  } else if (args.length === 0 || namesRuns) {
+    const runs = selectRuns(list, args);
+    if (await prepare()) await runList(list, runs, {});
+  } else await runFiles(list, args);
+}
+
+await main(process.argv[2], process.argv.slice(3));
+console.log(`\n${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
+process.exit(total.failed === 0 ? 0 : 1);

@@ -20,7 +20,8 @@ jobs:
         node: [20, 22, 24, 26]
         script: [test]
         include:
-          - { node: 24, script: 'test:real' }
+          - { node: 24, script: check }
+          - { node: 24, script: 'test:long' }
     steps:
       - uses: actions/checkout@v5
         with:
@@ -31,12 +32,12 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - uses: mamba-org/setup-micromamba@v2
-        if: matrix.script == 'test:real'
+        if: matrix.script == 'test:long'
       - name: Take etcd 3.5 from Debian
-        if: matrix.script == 'test:real'
+        if: matrix.script == 'test:long'
         run: docker run --rm -v "$PWD/.ci:/ci:ro" -v "$RUNNER_TEMP/etcd:/out" debian:12 bash /ci/install-etcd /out
       # As root, since the tests of full disks mount file systems.
-      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" MATRIX=full bash .ci/run ${{ matrix.script }}
+      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" bash .ci/run ${{ matrix.script }}
 
   image:
     name: The image, in a cluster of containers

@@ -12,8 +12,27 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  test-release:
+    name: npm run test:release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The tests of upgrades build earlier releases.
+          fetch-depth: 0
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - uses: mamba-org/setup-micromamba@v2
+      - name: Take etcd 3.5 from Debian
+        run: docker run --rm -v "$PWD/.ci:/ci:ro" -v "$RUNNER_TEMP/etcd:/out" debian:12 bash /ci/install-etcd /out
+      # As root, since the tests of the chart create network namespaces.
+      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" bash .ci/run test:release
+
   publish:
-    needs: test
+    needs: [test, test-release]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -19,7 +19,7 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - npm test
+          - TEST_SIZE=long npm test
           - npm run fuzz
           - npm run fuzz:machine -- --minutes 30
           - npm run fuzz:handlers -- --from "${SEED}000"
@@ -45,9 +45,13 @@ jobs:
           SEED: ${{ github.run_number }}
 
   full-sizes:
-    name: npm run test:real, at full sizes
+    name: npm run ${{ matrix.script }}, at full sizes
     runs-on: ubuntu-24.04
     timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        script: ['test:long', 'test:release']
     steps:
       - uses: actions/checkout@v5
         with:
@@ -61,4 +65,4 @@ jobs:
       - name: Take etcd 3.5 from Debian
         run: docker run --rm -v "$PWD/.ci:/ci:ro" -v "$RUNNER_TEMP/etcd:/out" debian:12 bash /ci/install-etcd /out
       # As root, since the tests of full disks mount file systems.
-      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" FULL_SIZES=true bash .ci/run test:real
+      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" FULL_SIZES=true bash .ci/run ${{ matrix.script }}

@@ -6,7 +6,7 @@ import { EngineUnavailableError } from '../../persistence/errors.js';
 import { loadEngine } from '../../persistence/engine/load-engine.js';
 import { needs, onlyOn, type Test } from '../needs.js';
 
-/** npm does not install the package `rocksdb`, so only `npm run test:real` asks for it. */
+/** npm does not install the package `rocksdb`, so only the tests of `test/real/` ask for it. */
 export const TESTED_ENGINES = ENGINE_NAMES.filter(
   (name) => name !== 'rocksdb' || process.env['WITH_ROCKSDB'] === 'true',
 );

@@ -9,7 +9,6 @@ import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { shared } from '../integration/shared-fixture.js';
-import { isFullMatrix } from './matrix.js';
 import { installNode, NPM_INSTALL, pack, run, temporaryFolder } from './programs.js';
 
 const IMPORTS = {
@@ -80,9 +79,9 @@ function launch(t: ExecutionContext, [node = '', ...args]: readonly string[], cw
 const VARIANTS = [
   { version: '20', file: 'require.cjs' },
   { version: '24', file: 'import.mjs' },
+  { version: '20', file: 'import.mjs' },
+  { version: '24', file: 'require.cjs' },
 ];
-if (isFullMatrix)
-  VARIANTS.push({ version: '20', file: 'import.mjs' }, { version: '24', file: 'require.cjs' });
 
 for (const { version, file } of VARIANTS)
   test.serial(

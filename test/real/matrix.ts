@@ -1,6 +1,7 @@
 /**
  * Some tests are repeated for each of several variants, such as package managers or releases of
- * Node.js. `MATRIX=reduced` declares them only for a few, which docs/internals/testing.md lists.
+ * Node.js. `npm run test:long` sets `MATRIX=reduced`, and declares them only for a few.
+ * `npm run test:release` runs each test file that imports this module again, with all variants.
  */
 
 const matrix = process.env['MATRIX'] ?? 'full';

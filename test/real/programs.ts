@@ -38,7 +38,7 @@ export function temporaryFolder(t: Scope): string {
 
 /**
  * A folder that the first test to ask for it fills, and that no test changes afterwards.
- * `npm run test:real` keeps these in TEST_CACHE until it ends.
+ * `scripts/test.mjs` keeps these in TEST_CACHE until it ends.
  */
 export async function cachedFolder(
   t: Scope,

@@ -20,28 +20,30 @@ test('a workflow builds the image', (t) => {
   t.regex(readFileSync(path.join(ROOT, '.github/workflows/ci.yml'), 'utf8'), /^ +- run: docker build /m);
 });
 
-/** The variables with which a copy of `.ci/run` starts the real tests. It installs nothing. */
-async function readTestEnvironment(t: ExecutionContext, variables: readonly string[]): Promise<string[]> {
+/** The scripts that a copy of `.ci/run` starts with these arguments. It installs nothing. */
+async function listScripts(t: ExecutionContext, args: readonly string[]): Promise<string[]> {
   const folder = temporaryFolder(t);
   cpSync(path.join(ROOT, '.ci/run'), path.join(folder, '.ci/run'));
-  const programs = { 'apt-get': '', micromamba: '', etcdutl: '', npm: '[ "$1" != run ] || env' };
+  const programs = { 'apt-get': '', micromamba: '', etcdutl: '', npm: 'echo "npm $*"' };
   for (const [name, script] of Object.entries(programs))
     writeFileSync(path.join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-  const env = ['env', '-i', `PATH=${folder}:/usr/bin:/bin`, `ETCD_DIR=${folder}`, ...variables];
-  const lines = (await run(folder, [...env, 'bash', '.ci/run', 'test:real'])).split('\n');
-  return lines.filter((line) => !/^(PATH|ETCD_DIR|CI|PWD|OLDPWD|SHLVL|_)=/.test(line)).toSorted();
+  const env = ['env', '-i', `PATH=${folder}:/usr/bin:/bin`, `ETCD_DIR=${folder}`];
+  const lines = (await run(folder, [...env, 'bash', '.ci/run', ...args])).split('\n');
+  return lines.filter((line) => /^npm (test|run)/.test(line));
 }
 
-test('.ci/run reduces what the manual says, and the nightly workflow reduces nothing', async (t) => {
-  const manual = readFileSync(path.join(ROOT, 'docs/internals/testing.md'), 'utf8');
-  const rows = manual.matchAll(/^\| `([A-Z_]+)` +\|.*\| `?([\w.,]+)`? +\|$/gm);
-  const reduced = [...rows].map(([, name, value = '']) => `${name}=${value.replaceAll(',', '')}`);
-  t.deepEqual(await readTestEnvironment(t, []), reduced.toSorted());
+test('.ci/run runs the short tests, the checks and the long tests, or the script that it is given', async (t) => {
+  t.deepEqual(await listScripts(t, []), ['npm test', 'npm run check', 'npm run test:long']);
+  t.deepEqual(await listScripts(t, ['test:release', '--minutes', '15']), [
+    'npm run test:release -- --minutes 15',
+  ]);
+});
 
-  const workflow = readFileSync(path.join(ROOT, '.github/workflows/search.yml'), 'utf8');
-  const [, nightly = ''] = /((?: \w+=\w+)+) bash \.ci\/run test:real$/m.exec(workflow) ?? [];
-  const variables = nightly.trim().split(' ');
-  t.deepEqual(await readTestEnvironment(t, variables), variables.toSorted());
+test('a release waits for every list, and the nightly workflow reduces nothing', (t) => {
+  const read = (name: string) => readFileSync(path.join(ROOT, `.github/workflows/${name}.yml`), 'utf8');
+  for (const script of ['[test]', 'check', "'test:long'"]) t.true(read('ci').includes(`script: ${script}`));
+  t.regex(read('release'), /ci\.yml.*\.ci\/run test:release.*needs: \[test, test-release\]/s);
+  t.regex(read('search'), /script: \['test:long', 'test:release'\].*FULL_SIZES=true bash \.ci\/run/s);
 });
 
 test('the release publishes by the script that the tests run, and in no other way', (t) => {

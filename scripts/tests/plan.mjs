@@ -1,0 +1,88 @@
+/**
+ * Turns the lists into runs. A run is one process of ava: `{ name, files, env, isWaiting }`. Its
+ * files are paths from the root of the repository, and share that process.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { LONG, REDUCED_SIZES, RELEASE, SUITES, WAITING } from './lists.mjs';
+
+const REAL = 'test/real/';
+
+const toName = (file) => file.replace(/^test\/(real\/)?/, '').replace(/\.test\.ts$/, '');
+const isReal = (file) => file.startsWith(REAL);
+
+export function findTestFiles(root) {
+  return readdirSync(path.join(root, 'test'), { recursive: true })
+    .map((name) => `test/${name.replaceAll(path.sep, '/')}`)
+    .filter((file) => file.endsWith('.test.ts'))
+    .sort();
+}
+
+/** The files of these names. Where a file and a folder have the same name, it means the file. */
+export function selectFiles(files, names) {
+  return names.flatMap((name) => {
+    const exact = files.filter((file) => toName(file) === name);
+    return exact.length > 0 ? exact : files.filter((file) => toName(file).startsWith(`${name}/`));
+  });
+}
+
+/** The variables that set the sizes of a list's tests. Those of the caller take precedence. */
+export function chooseSizes(list) {
+  const reduced = process.env.FULL_SIZES === 'true' ? {} : REDUCED_SIZES;
+  const sizes = {
+    short: {},
+    long: { ...reduced, MATRIX: 'reduced' },
+    release: reduced,
+    real: {},
+  }[list];
+  return Object.fromEntries(Object.entries(sizes).map(([name, size]) => [name, process.env[name] ?? size]));
+}
+
+/** The environment of one file's tests, if they run as a part of this list. */
+export function chooseEnvironment(list, file) {
+  if (isReal(file)) return { ...chooseSizes(list), WITH_ROCKSDB: 'true' };
+  return list === 'long' ? { TEST_SIZE: 'long' } : {};
+}
+
+function nameRun(file, suiteByFile) {
+  const folder = path.posix.dirname(file);
+  if (folder.endsWith('/isolated')) return toName(file);
+  if (!isReal(file)) return suiteByFile.get(file);
+  return folder.startsWith(`${REAL}slow/`) ? toName(folder) : toName(file);
+}
+
+function groupIntoRuns(list, files, suiteByFile) {
+  const runs = new Map();
+  for (const file of new Set(files)) {
+    const name = nameRun(file, suiteByFile);
+    const key = isReal(file) ? `real/${name}` : name;
+    const isWaiting = isReal(file) && WAITING.includes(name);
+    if (!runs.has(key))
+      runs.set(key, { name: key, files: [], env: chooseEnvironment(list, file), isWaiting });
+    runs.get(key).files.push(file);
+  }
+  return [...runs.values()];
+}
+
+/**
+ * The runs of `short`, `long` or `release`. Those of `real` are the files and folders of
+ * `test/real/` that `names` has, or all of them.
+ */
+export function planRuns(root, list, names = []) {
+  const all = findTestFiles(root);
+  const [real, others] = [all.filter(isReal), all.filter((file) => !isReal(file))];
+  const suiteByFile = new Map();
+  for (const [suite, members] of Object.entries(SUITES))
+    for (const file of selectFiles(others, members)) if (!suiteByFile.has(file)) suiteByFile.set(file, suite);
+  const short = [...suiteByFile.keys()];
+  const importing = (files, module) =>
+    files.filter((file) => readFileSync(path.join(root, file), 'utf8').includes(`./${module}.js';`));
+  const isNamed = (file) => names.some((name) => `${toName(file)}/`.startsWith(`${name}/`));
+  const choose = {
+    short: () => short,
+    long: () => [...importing(short, 'size'), ...selectFiles(real, LONG)],
+    release: () => [...importing(real, 'matrix'), ...selectFiles(real, RELEASE)],
+    real: () => (names.length === 0 ? real : real.filter(isNamed)),
+  };
+  return groupIntoRuns(list, choose[list](), suiteByFile);
+}

@@ -1,0 +1,91 @@
+/** `scripts/test.mjs` with the real ava, in a small project that needs no build. */
+
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { ROOT } from '../../../../scripts/launcher/cluster.js';
+import { temporaryFolder } from '../../programs.js';
+
+const PREPARE = `
+  export { PrepareError, ROOT, npmCommand, run } from './real-prepare.mjs';
+  export const ensureInstalled = () => {};
+  export const ensureBuilt = (_, files) => console.log('built for', files.join() || 'all');`;
+const LISTS = `
+  export const SUITES = { both: ['one', 'two'] };
+  export const [LONG, RELEASE, WAITING, REDUCED_SIZES] = [[], ['first', 'second'], [], {}];`;
+const TESTS = {
+  'one/a': "test('quiet', (t) => t.true((console.error('a warning'), true)));",
+  'two/b': `test("it's mended", (t) => t.true(existsSync('dist/mended')));`,
+  'real/first': "test('first', (t) => t.true(existsSync('dist')));",
+  'real/second': "test('second', (t) => t.true(existsSync('dist/mended')));",
+};
+
+function createProject(t: ExecutionContext) {
+  const cwd = temporaryFolder(t);
+  const write = (file: string, text = ''): void => {
+    mkdirSync(path.dirname(path.join(cwd, file)), { recursive: true });
+    writeFileSync(path.join(cwd, file), text);
+  };
+  for (const file of [
+    'ava.config.js',
+    'bin',
+    'scripts/test.mjs',
+    'scripts/tests',
+    'dist/test/one-at-a-time.js',
+  ])
+    cpSync(path.join(ROOT, file), path.join(cwd, file), { recursive: true });
+  cpSync(path.join(ROOT, 'scripts/prepare.mjs'), path.join(cwd, 'scripts/real-prepare.mjs'));
+  cpSync(path.join(ROOT, 'package.json'), path.join(cwd, 'package.json'));
+  symlinkSync(path.join(ROOT, 'node_modules'), path.join(cwd, 'node_modules'));
+  write('.gitignore', 'dist\nnode_modules\n');
+  write('scripts/prepare.mjs', PREPARE);
+  write('scripts/tests/lists.mjs', LISTS);
+  for (const file of ['seed', 'persistence/engines']) write(`dist/test/${file}.js`);
+  for (const [name, code] of Object.entries(TESTS)) {
+    write(`test/${name}.test.ts`);
+    write(
+      `dist/test/${name}.test.js`,
+      `import { existsSync } from 'node:fs'; import test from 'ava'; ${code}`,
+    );
+  }
+  const shell = (command: string) => spawnSync('sh', ['-c', command], { cwd, encoding: 'utf8' });
+  return { cwd, write, shell };
+}
+
+test('a failure names its file and a command that repeats it, and a success prints no details', (t) => {
+  const { write, shell } = createProject(t);
+  const failed = shell('npm test');
+  t.is(failed.status, 1);
+  t.regex(failed.stdout, /^3 passed, 1 failed, 0 skipped$/m);
+  t.notRegex(failed.stdout, /quiet|todo/);
+  const [, repeat = ''] = /^ +(npm test -- test\/two\/b\.test\.ts .*)$/m.exec(failed.stdout) ?? [];
+  t.regex(shell(repeat).stdout, /^built for test\/two\/b\.test\.ts$.*it's mended.*^2 passed, 1 failed/ms);
+
+  write('dist/mended');
+  const passed = shell('npm test');
+  t.is(passed.status, 0);
+  t.regex(passed.stdout, /^ok \[1\/1\] both \(2 tests, /m);
+  t.notRegex(passed.stdout + passed.stderr, /a warning/);
+});
+
+test('the release tests go on where they stopped, and start again after a change', (t) => {
+  const { cwd, write, shell } = createProject(t);
+  t.is(
+    shell('git init -q && git add . && git -c user.name=t -c user.email=t@example.com commit -qm t').status,
+    0,
+  );
+  const release = (options = '') => {
+    const { stdout, status } = shell(`node scripts/test.mjs release ${options}`);
+    return [status, ...(stdout.match(/(?<=\] real\/)\w+/g) ?? []).toSorted()];
+  };
+  t.deepEqual(release('--minutes 0.000001'), [1]);
+  t.deepEqual(release(), [1, 'first', 'second']);
+  t.deepEqual(release(), [1, 'second']);
+  write('test/new-helper.ts');
+  t.deepEqual(release(), [1, 'first', 'second']);
+  write('dist/mended');
+  t.deepEqual(release(), [0, 'second']);
+  rmSync(path.join(cwd, 'dist/mended'));
+  t.deepEqual(release(), [1, 'first', 'second']);
+});

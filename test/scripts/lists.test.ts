@@ -1,0 +1,69 @@
+/** No test file is lost between the lists of `scripts/tests/lists.mjs`. */
+
+import { readdirSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import test from 'ava';
+import { ROOT } from '../../scripts/launcher/cluster.js';
+
+interface Plan {
+  findTestFiles(root: string): string[];
+  selectFiles(files: readonly string[], names: readonly string[]): string[];
+  planRuns(root: string, list: string): { name: string; files: string[] }[];
+}
+type Lists = Record<'LONG' | 'RELEASE' | 'WAITING', string[]> & { SUITES: Record<string, string[]> };
+
+async function load() {
+  const url = (name: string): string => pathToFileURL(path.join(ROOT, `scripts/tests/${name}.mjs`)).href;
+  const [plan, lists] = [(await import(url('plan'))) as Plan, (await import(url('lists'))) as Lists];
+  const all = plan.findTestFiles(ROOT);
+  const real = all.filter((file) => file.startsWith('test/real/'));
+  return { plan, lists, real, others: all.filter((file) => !real.includes(file)) };
+}
+
+test('npm test runs each file outside of test/real/ once', async (t) => {
+  const { plan, others } = await load();
+  t.true(others.includes('test/scripts/lists.test.ts'));
+  const planned = plan.planRuns(ROOT, 'short').flatMap(({ files }) => files);
+  t.deepEqual(planned.toSorted(), others, 'name the new folder in SUITES');
+});
+
+test('each file of test/real/ is either a long test or a release test', async (t) => {
+  const { plan, lists, real } = await load();
+  const listed = plan.selectFiles(real, [...lists.LONG, ...lists.RELEASE]);
+  t.deepEqual(listed.toSorted(), real, 'name the new file in LONG or in RELEASE');
+  const planned = ['long', 'release']
+    .flatMap((list) => plan.planRuns(ROOT, list))
+    .flatMap(({ files }) => files);
+  t.deepEqual(
+    real.filter((file) => !planned.includes(file)),
+    [],
+  );
+});
+
+test('each name in a list has tests', async (t) => {
+  const { plan, lists, real, others } = await load();
+  const findUnused = (files: string[], names: string[]) =>
+    names.filter((name) => plan.selectFiles(files, [name]).length === 0);
+  t.deepEqual(findUnused(others, Object.values(lists.SUITES).flat()), []);
+  t.deepEqual(findUnused(real, [...lists.LONG, ...lists.RELEASE, ...lists.WAITING]), []);
+});
+
+test('whatever has a longer size or more variants runs again in the next list', async (t) => {
+  const { plan } = await load();
+  const sources = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => `test/${name.replaceAll(path.sep, '/')}`);
+  for (const [list, name] of [
+    ['long', /^import .*\b(bySize|longTest)\b/m],
+    ['release', /^import .*\bisFullMatrix\b/m],
+  ] as const) {
+    const users = sources.filter((file) => name.test(readFileSync(path.join(ROOT, file), 'utf8')));
+    const planned = plan.planRuns(ROOT, list).flatMap(({ files }) => files);
+    t.deepEqual(
+      users.filter((file) => !planned.includes(file) || (list === 'long' && file.startsWith('test/real/'))),
+      [],
+      'only test files may choose a size, and those of test/real/ use scaled()',
+    );
+  }
+});
