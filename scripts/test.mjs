@@ -1,8 +1,8 @@
 /**
  * `node scripts/test.mjs short|long|release|real|check [arguments]` is behind `npm test`,
- * `npm run test:long`, `test:release`, `test:real` and `check`. It first installs and builds what is
- * outdated. The last line on stdout is `N passed, N failed, N skipped`, counting each check as one;
- * the exit code is 0 if none failed. docs/internals/testing.md describes the arguments.
+ * `npm run test:long`, `test:release`, `test:real` and `check`. It first installs and builds what
+ * is outdated. The last line on stdout is `N passed, N failed, N skipped`, counting each check as
+ * one; the exit code is 0 if none failed. docs/internals/testing.md describes the arguments.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

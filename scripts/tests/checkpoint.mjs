@@ -1,4 +1,4 @@
-/** Remembers which runs of `npm run test:release` have passed, as long as the source is the same. */
+/** Remembers which runs of `npm run test:release` have passed, until the source changes. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import path from 'node:path';
 
 const OUTPUT_BYTES_MAX = 2 ** 30;
 
-/** It covers the committed files, all changes to them, new files, and `variant`. */
+/** The hash covers the committed files, all changes to them, new files, and `variant`. */
 function fingerprintSource(root, variant) {
   const git = (...args) =>
     execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: OUTPUT_BYTES_MAX });

@@ -9,7 +9,8 @@ export const COMPILE_CACHE = path.join(ROOT, 'dist/compile-cache');
 
 /**
  * For how long no test of a run may end. The longest tests of `test/real/` run other suites, or
- * install from git. The tests `jobs` allow themselves 30 ms for each job, and 100 ms for each order.
+ * install from git. The tests `jobs` allow themselves 30 ms for each job, and 100 ms for each
+ * order.
  */
 function calculateStallMs(args) {
   if (!args.some((arg) => arg.includes('/real/'))) return 360_000;

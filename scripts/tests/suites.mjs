@@ -7,8 +7,8 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 /**
- * A suite imports this before each file, with the file's name as the query. Ava reports tests in the
- * order of their declaration, so the runner learns which file each of the next tests is from.
+ * A suite imports this before each file, with the file's name as the query. Ava reports tests in
+ * the order of their declaration, so the runner learns which file each of the next tests is from.
  */
 const MARKER = `import test from 'ava';
 test.todo(new URL(import.meta.url).search.slice(1));
