@@ -6,7 +6,6 @@
 
 import type { Clock } from '../clock.js';
 import { createError, invalidArgument, KVError, type KVErrorCode } from '../errors.js';
-import type { CallOptions } from '../options.js';
 import type { LeaseOptions } from '../options.js';
 import { checkDuration } from '../settings.js';
 import type { KnownCluster } from '../transport/known-cluster.js';
@@ -22,8 +21,13 @@ export const TTL_MS_MIN = 100;
  */
 const SAFE_FRACTION = 0.9;
 /** Renewing starts after this fraction of the time to live, leaving time for two more attempts. */
-const RENEWAL_FRACTION = 1 / 3;
+export const RENEWAL_FRACTION = 1 / 3;
 const RETRY_MS = 50;
+
+export interface RenewalLimits {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
 
 export interface Renewable {
   /** For messages, such as `the lease 7`. */
@@ -41,7 +45,7 @@ export interface Renewable {
    * Renews it. Resolves with false if that may have failed, and with a reason if it is lost. Never
    * rejects.
    */
-  renew(limits: () => CallOptions): Promise<boolean | string>;
+  renew(limits: () => RenewalLimits): Promise<boolean | string>;
 }
 
 /**

@@ -8,6 +8,7 @@ import { sleep } from '../../../transport/signals.js';
 import type { QueueContext } from '../context.js';
 import { RUN_STATES, invariant, type RunEvent, type RunRight, type RunState } from './run-state.js';
 import { describeStack, describeThrown } from './failure.js';
+import type { Term } from './term.js';
 import type { JobAttempt } from './types.js';
 
 /** How often a step that has found no room is sent again. */
@@ -23,15 +24,6 @@ export interface ClaimHost {
   limits: CallOptions;
 }
 
-/** What the jobs of one claim request share. */
-interface Term {
-  readonly sentMs: number;
-  readonly receivedMs: number;
-  readonly ttlMs: number;
-  /** Whether the claims can't have run out. If they may have, `onExpired` is called. */
-  isRenewed(): boolean;
-}
-
 export class Claim {
   readonly queue: QueueContext<unknown, unknown>;
   readonly job: ClaimedJob;
@@ -39,6 +31,8 @@ export class Claim {
   onChange: (() => void) | undefined;
   /** The age from which `runTimeoutMs` counts. It begins anew after a wait for room. */
   timedFromMs = 0;
+  /** True from the call of its handler until its run has ended. */
+  isRunning = false;
   #state: RunState = 'running';
   #settlement: Settlement | undefined;
   readonly #host: ClaimHost;
@@ -54,6 +48,10 @@ export class Claim {
   #isJobOver = false;
   /** Transactions that are under way. Only their answers tell whether the claim has held. */
   #commits = 0;
+  /** The requests under way that end the run: its settlement, or commits that complete its job. */
+  #endings = 0;
+  /** The age at which the latest of those was made. */
+  #endedMs = Infinity;
   #deferredLoss: { readonly error: KVError; isQuiet: boolean } | undefined;
   #progress: string | undefined;
   /** Resolves when the last report has ended; undefined before the first. */
@@ -65,6 +63,7 @@ export class Claim {
     this.#host = host;
     this.#term = term;
     this.#extendedMs = term.sentMs - term.receivedMs;
+    term.add(this);
   }
 
   get state(): RunState {
@@ -99,6 +98,10 @@ export class Claim {
 
   get isCommitting(): boolean {
     return this.#commits > 0;
+  }
+
+  get isEnding(): boolean {
+    return this.#endings > 0;
   }
 
   get reason(): Error | undefined {
@@ -287,7 +290,7 @@ export class Claim {
   async track<T>(commit: Promise<T>, completes?: (result: T) => boolean): Promise<T> {
     this.#commits += 1;
     try {
-      const result = await commit;
+      const result = await (completes === undefined ? commit : this.#renewDuring(() => commit));
       if (completes?.(result) === true) this.move('complete');
       if (this.#deferredLoss !== undefined) this.#deferredLoss.isQuiet = true;
       return result;
@@ -301,7 +304,21 @@ export class Claim {
     }
   }
 
-  onExpired(): void {
+  /** Keeps the claim until the cluster has acknowledged the end of the run. */
+  async #renewDuring<T>(end: () => Promise<T>): Promise<T> {
+    this.#endings += 1;
+    this.#endedMs = this.ageMs;
+    try {
+      return await end();
+    } finally {
+      this.#endings -= 1;
+    }
+  }
+
+  /** @param closed the error of the client, if that was closed */
+  onExpired(closed?: Error): void {
+    if (!this.isRunning) return;
+    if (closed !== undefined) return this.abort(closed);
     const message = this.queue.namespace.cluster.isReplaced()
       ? 'the job is lost: its cluster was replaced by another one'
       : 'the job is lost: its claim could not be renewed in time; if this worker was only busy, raise its ttlMs';
@@ -330,10 +347,15 @@ export class Claim {
   /** Rejects if the claim may not have been extended. */
   async extend(): Promise<void> {
     const [{ ageMs }, { ttlMs }] = [this, this.#term];
-    // An extension that arrives after the timeout ends the claim at once. So a claim that outlasts
-    // the timeout by half of its time to live gets no more.
-    if (!this.may('renew') || this.#extendedMs + ttlMs / 2 >= this.timeoutAtMs) return;
     const { id, claim } = this.job;
+    if (!this.may('renew') && !this.isEnding) return;
+    // An extension that arrives after the timeout ends the claim at once. So a claim that outlasts
+    // the timeout by half of its time to live gets no more, unless its run has ended in time.
+    if (this.#extendedMs + ttlMs / 2 >= this.timeoutAtMs) {
+      if (!this.isEnding || this.#endedMs >= this.timeoutAtMs || ageMs < this.#extendedMs + ttlMs / 2) return;
+      // The cluster times out no job that waits for room.
+      await this.queue.settle({ action: 'await-room', id, claim });
+    }
     if ((await this.queue.settle({ action: 'extend', id, claim, ttlMs })) === 'lost') this.onEnded();
     else this.#extendedMs = Math.max(this.#extendedMs, ageMs);
   }
@@ -362,18 +384,17 @@ export class Claim {
   async end(): Promise<void> {
     invariant(!this.may('commit'), 'a run ends without a settlement');
     const reports = this.#progressSent && Promise.all([this.#progressSent, this.#sendProgress()]);
-    if (!this.move('settle') || this.#settlement === undefined) return;
-    if (reports !== undefined) await this.#waitBriefly(reports);
-    await this.#send(this.#settlement);
+    const settlement = this.#settlement;
+    if (!this.move('settle') || settlement === undefined) return;
+    await this.#renewDuring(async () => {
+      if (reports !== undefined) await this.#waitBriefly(reports);
+      await this.#send(settlement);
+    });
   }
 
-  /**
-   * The claim is not renewed any more, so the wait takes only a part of the time that it has left.
-   */
   #waitBriefly(work: Promise<unknown>): Promise<unknown> {
-    const waitMs = Math.max(0, Math.min(PROGRESS_WAIT_MS, (this.settleByMs - this.ageMs) / 2));
     return new Promise((resolve) => {
-      const cancel = this.queue.namespace.clock.after(waitMs, () => resolve(undefined));
+      const cancel = this.queue.namespace.clock.after(PROGRESS_WAIT_MS, () => resolve(undefined));
       void work.then(cancel).then(resolve);
     });
   }

@@ -64,6 +64,7 @@ export class JobRun {
     const { claim } = this;
     const { id, claim: token } = claim.job;
     claim.timedFromMs = claim.ageMs;
+    claim.isRunning = true;
     this.#startTimer();
     try {
       if ((claim.job.steps ?? 0) > 0) await this.#openSteps().journal.load();
@@ -128,6 +129,7 @@ export class JobRun {
     const resolve = this.#resolve;
     if (resolve === undefined) return;
     this.#resolve = undefined;
+    this.claim.isRunning = false;
     this.#cancelTimeout?.();
     resolve(this.claim.end());
     this.#host.onEnd(this);

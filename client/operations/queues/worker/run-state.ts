@@ -1,6 +1,7 @@
 /**
  * The states of one run of a handler. Each row says whether a step may begin, whether a result may
  * be committed, whether the claim is renewed, and where the events lead. Others change nothing.
+ * In any state, a claim is also renewed while the end of its run is on its way (`Claim.isEnding`).
  */
 
 export type RunEvent = 'throw' | 'drain' | 'lose' | 'decide' | 'suspend' | 'complete' | 'settle';

@@ -5,14 +5,12 @@
 
 import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { CLAIM_TTL_MS, JOB_LABEL_LENGTH_MAX } from '../../../../api/queues.js';
-import { stopError } from '../../../calls/call.js';
 import type { Clock } from '../../../clock.js';
 import { createError, invalidArgument, KVError } from '../../../errors.js';
-import type { CallOptions } from '../../../options.js';
 import { captureContext, type Platform, warn } from '../../../platform.js';
 import { checkCount, checkFunction, checkOptions } from '../../../settings.js';
-import { linkedController, onAbort, sleep, withTimeout } from '../../../transport/signals.js';
-import { Renewer, ttlMsOf } from '../../renewer.js';
+import { linkedController, onAbort, sleep } from '../../../transport/signals.js';
+import { ttlMsOf } from '../../renewer.js';
 import { checkDelay, checkLabel } from '../encoding.js';
 import type { QueueContext } from '../context.js';
 import { Claim, type ClaimHost } from './claim.js';
@@ -20,6 +18,7 @@ import { describeThrown } from './failure.js';
 import { JobRun, type RunHost } from './job-run.js';
 import { type Claimed, JobSource, PAUSE_MS } from './job-source.js';
 import { Slots } from './slots.js';
+import { Term } from './term.js';
 import type { JobAttempt, Worker, WorkerCloseOptions, WorkOptions } from './types.js';
 
 /** The pause after a refusal that will last, such as for missing rights. */
@@ -210,12 +209,10 @@ export class QueueWorker implements Worker {
   /** Resolves when each job is started or given back. */
   async #startBatch({ queue, jobs }: Claimed, sentMs: number): Promise<void> {
     const clock = this.#clock;
-    const receivedMs = clock.nowMs();
-    const term = { sentMs, receivedMs, ttlMs: this.#ttlMs, isRenewed: () => renewer.isHeld() };
-    const claims = jobs.map((job) => new Claim(this.#host, queue, job, term));
-    const runs = claims.map((claim) => new JobRun(this.#host, claim));
-    const renewer: Renewer = this.#keepRenewed(queue, runs, sentMs);
-    this.#lateClaims = renewer.isHeld() ? 0 : this.#lateClaims + 1;
+    const term = new Term(queue, sentMs, this.#ttlMs);
+    const { receivedMs } = term;
+    const runs = jobs.map((job) => new JobRun(this.#host, new Claim(this.#host, queue, job, term)));
+    this.#lateClaims = term.isRenewed() ? 0 : this.#lateClaims + 1;
     if (this.#lateClaims > 1) {
       const message = `jobs arrive too late to be started: a claim took ${Math.round(receivedMs - sentMs)} ms; raise the worker's ttlMs`;
       this.#host.onError(createError({ code: 'timeout', message, retryable: true }));
@@ -224,7 +221,7 @@ export class QueueWorker implements Worker {
     // If it crashes the process, the results of earlier jobs must have left.
     if (isSuspect && this.#running.size === 0) await Promise.all(this.#batches);
     const batch: Promise<void> = Promise.all(runs.map(({ ended }) => ended)).then(() => {
-      void renewer.stop();
+      term.stop();
       this.#batches.delete(batch);
     });
     this.#batches.add(batch);
@@ -239,36 +236,16 @@ export class QueueWorker implements Worker {
       // Handlers that compute would otherwise keep all results and renewals from being sent.
       if (clock.nowMs() - turnMs >= this.#ttlMs * TURN_FRACTION) {
         await new Promise<void>((resolve) => clock.soon(resolve));
-        await renewer.catchUp();
+        await term.catchUp();
         turnMs = clock.nowMs();
       }
-      if (hasSlot() && renewer.isHeld() && run.claim.isHeld && !this.#isStopped) {
+      if (hasSlot() && term.isRenewed() && run.claim.isHeld && !this.#isStopped) {
         if (isSuspect) this.#suspect = run;
         this.#running.add(run);
         this.#slots.take(run.claim);
         void run.start();
       } else run.release();
     }
-  }
-
-  /** Jobs that were claimed together are renewed together. */
-  #keepRenewed(queue: Claimed['queue'], runs: readonly JobRun[], sentMs: number): Renewer {
-    const { clock, closed, cluster } = queue.namespace;
-    const ttlMs = this.#ttlMs;
-    // An extension that takes too long is not aborted, since it shares its request with others.
-    const renew = async (limits: () => CallOptions): Promise<boolean> => {
-      const { timeoutMs, signal = this.#stop.signal } = limits();
-      const extensions = Promise.allSettled(runs.map(({ claim }) => claim.extend()));
-      const result = await withTimeout(clock, extensions, Number(timeoutMs), signal);
-      return result.settled && result.value.every(({ status }) => status === 'fulfilled');
-    };
-    const renewer = new Renewer(clock, { name: 'the claim', ttlMs, sentMs, closed, cluster, renew });
-    onAbort(renewer.lost, () => {
-      for (const { claim } of runs.filter((run) => this.#running.has(run)))
-        if (closed.some(({ aborted }) => aborted)) claim.abort(stopError({ closed }));
-        else claim.onExpired();
-    });
-    return renewer;
   }
 }
 
