@@ -1,5 +1,6 @@
 /** Checks the options of the client and of its calls, and adds the defaults. */
 
+import { HIDDEN, hideSecrets } from '../api/secrets.js';
 import { RUN_OPTION_NAMES } from '../api/job-options.js';
 import { TIMER_MS_MAX } from '../api/limits.js';
 import { CONSISTENCIES, type Consistency } from '../api/types.js';
@@ -243,6 +244,9 @@ function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
     const [given, missing] = tls.cert === undefined ? ['tls.key', 'tls.cert'] : ['tls.cert', 'tls.key'];
     throw invalidArgument(given, `${given} needs ${missing}; give both, or none`);
   }
+  // The error of Node.js would quote it.
+  if (tls.key !== undefined && typeof (tls.passphrase ?? '') !== 'string')
+    throw invalidArgument('tls.passphrase', 'tls.passphrase must be a string');
   return { ...tls };
 }
 
@@ -258,11 +262,23 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
     const origin = typeof endpoint === 'string' ? originOf(endpoint, scheme) : undefined;
     if (origin !== undefined) return origin;
     const form = 'http://host:port, https://host:port or host:port, with an optional path';
-    throw invalid(`be strings of the form ${form}, not ${JSON.stringify(endpoint)}`);
+    // All of them, since a password may contain a comma.
+    const hidden = hideSecrets(endpoints.map(describeEndpoint).join(','));
+    if (hidden.includes(HIDDEN))
+      throw invalid(`have no credentials or query, unlike "${hidden}"; give a token as auth.token`);
+    const shown = typeof endpoint === 'string' ? JSON.stringify(endpoint) : describeEndpoint(endpoint);
+    throw invalid(`be strings of the form ${form}, not ${shown}`);
   });
   if (new Set(origins.map((origin) => origin.split(':', 1)[0])).size > 1)
     throw invalid('be all http or all https: otherwise credentials would be sent unencrypted');
   return [...new Set(origins)];
+}
+
+/** Leaves out the fields of an object, such as a password. */
+function describeEndpoint(endpoint: unknown): string {
+  return typeof endpoint === 'object' && endpoint !== null && !(endpoint instanceof URL)
+    ? 'an object'
+    : String(endpoint);
 }
 
 export function checkCodec(codec: { readonly encode: unknown; readonly decode: unknown } | null): void {

@@ -1,6 +1,7 @@
 /** Writes the effective configuration as a file that can be loaded, for `kv-server --check`. */
 
 import { stringify } from 'yaml';
+import { HIDDEN, hideQuery, hideSecrets } from '../api/secrets.js';
 import type { Config } from './config.js';
 import { escapeReferences } from './sources/interpolate.js';
 import { KNOWN_KEYS } from './schema.js';
@@ -12,8 +13,9 @@ const SECRET = /(?:^|[-_.])(?:token|password|secret|key)s?$|(?:Token|Password|Se
 
 /** Masks secrets, and escapes text that would be mistaken for a `${NAME}` reference. */
 export function maskSecret(name: string, value: unknown): unknown {
-  if (SECRET.test(name) && value !== '') return '********';
-  return typeof value === 'string' ? escapeReferences(value) : value;
+  if (SECRET.test(name) && value !== '') return HIDDEN;
+  if (typeof value !== 'string') return value;
+  return escapeReferences(name === 'keyCommand' ? hideSecrets(value) : hideQuery(value));
 }
 
 /** The settings of a section, with the keys and the order of the file. */

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { basename, resolve as resolvePath } from 'node:path';
+import { hideSecrets } from '../api/secrets.js';
 import type { Config } from './config.js';
 import { readDocument, type ConfigDocument } from './sources/document.js';
 import { findNodeEnv, withEnvFile } from './sources/env-file.js';
@@ -48,7 +49,8 @@ function render(problems: readonly Problem[], { name, isFile, document, override
     const override = overrides.findLast((one) => isWithin(path, one.path));
     // An error in the text of the file is reported there, even if the setting is overridden.
     const from = problem.from ?? (problem.offset === undefined ? override?.from : undefined);
-    const what = path.length === 0 ? message : `${formatPath(path)}: ${message}`;
+    // An unknown key may hold a value, as `token:abc` does without a space.
+    const what = path.length === 0 ? message : `${hideSecrets(formatPath(path))}: ${message}`;
     const isInFile = from === undefined && isFile;
     const offset = isInFile ? (problem.offset ?? document.offsetAt(path)) : Number.MAX_SAFE_INTEGER;
     const text = `${from ?? (isInFile ? `${name}:${document.positionAt(offset)}` : name)}: ${what}`;

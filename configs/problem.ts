@@ -1,5 +1,7 @@
 /** Problems in the configuration. */
 
+import { hideSecrets } from '../api/secrets.js';
+
 /** The keys and list indexes that lead to a setting. */
 export type Path = readonly (string | number)[];
 
@@ -54,6 +56,11 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Our programs take the SDK's `auth.token` from a variable, so their messages name that. */
+export function withTokenVariable(error: unknown): ConfigError {
+  return new ConfigError([messageOf(error).replace('auth.token', 'KV_TOKEN')]);
+}
+
 /** The lines to print when a program can't start. */
 export function errorLines(error: unknown): readonly string[] {
   return error instanceof ConfigError ? error.problems : [messageOf(error)];
@@ -74,12 +81,12 @@ export function bad(problem: string): { readonly ok: false; readonly problem: st
 
 const SHOWN_LENGTH_MAX = 60;
 
-/** Shows a value in a message: on one line, and shortened. */
+/** Shows a value in a message: on one line, shortened, and without its secrets. */
 export function show(value: unknown): string {
   if (Array.isArray(value)) return 'a list';
   if (typeof value === 'object' && value !== null) return 'a mapping';
   if (typeof value === 'number') return String(value);
-  const text = JSON.stringify(value) as string | undefined;
+  const text = JSON.stringify(typeof value === 'string' ? hideSecrets(value) : value) as string | undefined;
   if (text === undefined) return String(value);
   return text.length <= SHOWN_LENGTH_MAX ? text : `${text.slice(0, SHOWN_LENGTH_MAX)}…`;
 }

@@ -2,7 +2,6 @@
 
 import { z } from 'zod';
 import * as field from './checks/fields.js';
-import { show } from './problem.js';
 
 const RETENTION_MS_MAX = 365 * 24 * 3_600_000;
 const MIB = 1024 * 1024;
@@ -16,9 +15,8 @@ function strict<Shape extends z.ZodRawShape>(name: string, shape: Shape) {
   sections.set(name, Object.keys(shape));
   return z.strictObject(shape, {
     error: (issue) =>
-      issue.code === 'invalid_type'
-        ? `${show(issue.input)} is not a mapping; write its keys, indented, one to a line`
-        : undefined,
+      // The value is not shown, since it may be a token in the place of a client.
+      issue.code === 'invalid_type' ? 'is not a mapping; write its keys, indented, one to a line' : undefined,
   });
 }
 

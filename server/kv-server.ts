@@ -11,6 +11,7 @@ import { createReloader, findSystemdProblems, type ReloadedConfig } from '../con
 import { findWarnings } from '../configs/checks/warnings.js';
 import { withLongOptions } from '../configs/sources/long-options.js';
 import { parsePath } from '../configs/sources/path-option.js';
+import { USAGE_OUTPUT } from '../configs/sources/usage-error.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
 import { EngineUnavailableError } from '../persistence/errors.js';
 import { isNamedBy, type EngineSetting } from '../persistence/directory/choose-engine.js';
@@ -102,6 +103,7 @@ function parseArguments(version: string): Options {
       'create an administrator, print its token, and exit; the node may be running, or be started later',
     )
     .allowExcessArguments(false)
+    .configureOutput(USAGE_OUTPUT)
     .showHelpAfterError('(kv-server --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride();

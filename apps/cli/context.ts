@@ -3,8 +3,8 @@
 import { createInterface } from 'node:readline';
 import { addAbortSignal } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { ConflictError, KVClient, type Consistency } from 'quorumkv-client';
-import { messageOf } from '../../configs/problem.js';
+import { ConflictError, KVClient, type Consistency, type KVClientOptions } from 'quorumkv-client';
+import { messageOf, withTokenVariable } from '../../configs/problem.js';
 import { readCaCertificates, readPem } from '../../configs/system/certificates.js';
 import { decodeText } from '../../configs/system/text.js';
 import { printable, remedyOf, write, type Format } from './output.js';
@@ -69,7 +69,7 @@ export async function withContext(
 ): Promise<number> {
   const { endpoints, discovery, followReplacement = false, timeout: timeoutMs = timeoutMsDefault } = options;
   const access = accessOf(options);
-  const client = new KVClient<Value>({
+  const client = createClient({
     ...access,
     endpoints,
     discovery,
@@ -82,6 +82,14 @@ export async function withContext(
     return await command({ client, endpoints, access, ...presentation, timeoutMs, signal, isPrompt: false });
   } finally {
     await client.close();
+  }
+}
+
+function createClient(options: KVClientOptions<Value>): KVClient<Value> {
+  try {
+    return new KVClient(options);
+  } catch (error) {
+    throw withTokenVariable(error);
   }
 }
 

@@ -1,6 +1,7 @@
 /** Parsers for arguments and options. Every command loads this file, so keep its imports light. */
 
 import { InvalidArgumentError } from 'commander';
+import { hideSecretsInUsage } from '../../configs/sources/usage-error.js';
 import { TIMER_MS_MAX, TTL_MS_MAX } from '../../api/limits.js';
 import { splitList } from '../../configs/sources/peers.js';
 import { explainSeparator, readDurationMs, readSizeBytes, type Amount } from '../../api/units.js';
@@ -83,9 +84,9 @@ export function refuseFlags(flags: object, names: readonly string[], reason: str
   if (name !== undefined) throw new Error(`--${name.replace(/[A-Z]/g, '-$&').toLowerCase()} ${reason}`);
 }
 
-/** Adds a likely remedy to a message of commander. */
+/** Adds a likely remedy to a message of commander, and hides the secrets in it. */
 export function withRemedy(message: string): string {
-  return message
+  return hideSecretsInUsage(message)
     .replace(/^(error: too many arguments for 'set'\.) .*/, '$1 A value with spaces goes in quotes.')
     .replace(
       /^error: unknown option '(?!--\w)[^]*'/,

@@ -6,6 +6,7 @@ import { Command } from 'commander';
 import { pino } from 'pino';
 import { withLongOptions } from '../../configs/sources/long-options.js';
 import { parsePath } from '../../configs/sources/path-option.js';
+import { USAGE_OUTPUT } from '../../configs/sources/usage-error.js';
 import { watchFiles } from '../../configs/system/certificates.js';
 import { formatAddress } from '../../configs/address.js';
 import { packageVersion } from '../../configs/version.js';
@@ -47,6 +48,7 @@ function parseArguments(): GatewayOptions {
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https', parsePath)
     .option('--cert <file>', 'certificate for this address, in PEM; enables https', parsePath)
     .option('--key <file>', 'private key of --cert, in PEM', parsePath)
+    .configureOutput(USAGE_OUTPUT)
     .showHelpAfterError('(kv-gateway --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride();

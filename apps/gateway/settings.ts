@@ -7,8 +7,9 @@ import { findDotEnv, withEnvFile } from '../../configs/sources/env-file.js';
 import { findVariable } from '../../configs/sources/environment.js';
 import { loadConfig } from '../../configs/load.js';
 import { splitList } from '../../configs/sources/peers.js';
-import { ConfigError, messageOf } from '../../configs/problem.js';
+import { ConfigError, messageOf, withTokenVariable } from '../../configs/problem.js';
 import { batchBodyBytesMax } from '../../api/limits.js';
+import type { KVClientOptions } from '../../client/options.js';
 import { DEFAULTS, settingsOf, type Settings } from '../../client/settings.js';
 
 export interface GatewayOptions {
@@ -44,6 +45,14 @@ function readPemOption(path: string | undefined, option: string): Buffer | undef
   } catch (error) {
     const reason = messageOf(error);
     throw new ConfigError([`${option}: ${path} can't be read: ${reason}; give the path of a PEM file`]);
+  }
+}
+
+function checkClientOptions(options: KVClientOptions<unknown>): Settings<unknown> {
+  try {
+    return settingsOf(options);
+  } catch (error) {
+    throw withTokenVariable(error);
   }
 }
 
@@ -83,7 +92,7 @@ export function gatewaySettings(
     ]);
   const token = findVariable(variables, 'KV_TOKEN')?.text;
   const isTls = ca !== undefined || config.tls.certFile !== '';
-  const client = settingsOf({
+  const client = checkClientOptions({
     endpoints: isTls ? addresses.map((endpoint) => endpoint.replace(/^(?!\w+:\/\/)/, 'https://')) : addresses,
     discovery: options.discovery,
     ...(token !== undefined && { auth: { token } }),

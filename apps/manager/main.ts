@@ -7,6 +7,7 @@ import { Command } from 'commander';
 import { pino } from 'pino';
 import { withLongOptions } from '../../configs/sources/long-options.js';
 import { parsePath } from '../../configs/sources/path-option.js';
+import { USAGE_OUTPUT } from '../../configs/sources/usage-error.js';
 import { formatAddress, isWildcardHost } from '../../configs/address.js';
 import { packageVersion } from '../../configs/version.js';
 import { loadConfig } from '../../configs/load.js';
@@ -58,6 +59,7 @@ function parseArguments(): Options {
     )
     .option('--no-discovery', 'connect only to the given nodes, as behind a tunnel or a proxy')
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https', parsePath)
+    .configureOutput(USAGE_OUTPUT)
     .showHelpAfterError('(kv-manager --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride();

@@ -9,7 +9,7 @@ import { ArchiveError } from '../errors.js';
 import type { FullBackup } from '../names.js';
 import type { Target } from '../targets/target.js';
 import type { KeyRing } from '../../persistence/encryption/key-ring.js';
-import { parseKeys } from '../../persistence/encryption/key-file.js';
+import { describeReadError, parseKeys } from '../../persistence/encryption/key-file.js';
 import { decryptedBackup } from '../../snapshot/encryption/encrypted-backup.js';
 import { SnapshotError } from '../../snapshot/errors.js';
 import { DIGEST_BYTES, type SnapshotHeader } from '../../snapshot/format.js';
@@ -28,7 +28,10 @@ export interface ArchiveAccess {
 
 /** Reads a file like that of `storage.encryption.keyFile`. */
 export async function readKeyFile(file: string): Promise<KeyRing> {
-  return parseKeys(await readFile(file), (why) => new Error(`${file}: ${why}`));
+  const bytes = await readFile(file).catch((error: unknown) => {
+    throw new Error(describeReadError(error));
+  });
+  return parseKeys(bytes, (why) => new Error(`${file}: ${why}`));
 }
 
 /** The catalog of a target, which must have a full backup. */

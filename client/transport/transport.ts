@@ -156,5 +156,14 @@ const TOKEN = /^[A-Za-z0-9._~+/-]{1,4096}=*$/;
 export function checkToken(token: unknown): string {
   const trimmed = typeof token === 'string' ? token.trim() : '';
   if (TOKEN.test(trimmed)) return trimmed;
-  throw invalidArgument('auth.token', 'auth.token may only contain letters, digits and ._~+/- (RFC 6750)');
+  throw invalidArgument('auth.token', `auth.token ${describeBadToken(token)}`);
+}
+
+/** Never quotes the token. */
+function describeBadToken(token: unknown): string {
+  const remedy = 'is its variable set? For a cluster that requires no token, give none';
+  if (token === undefined || token === null) return `is not set; ${remedy}`;
+  if (typeof token !== 'string') return 'must be a string, or a function that returns one';
+  if (token.trim() === '') return `is empty; ${remedy}`;
+  return 'may only contain letters, digits and ._~+/- (RFC 6750), and at most 4096 of them';
 }

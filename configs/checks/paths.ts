@@ -13,6 +13,7 @@ const ABSOLUTE = 'write the whole path';
 
 /** What a path seems to mean, and the remedy. The first that matches applies. */
 const OTHER_MEANINGS: readonly (readonly [pattern: RegExp, meaning: string, remedy: string])[] = [
+  [/-----BEGIN /, 'the content of a PEM file', 'give the path of that file'],
   [/^~/, 'a home directory', ABSOLUTE],
   [
     /(?:^|\/)\$[a-z]|\$[A-Z_{(]|%[A-Za-z_]\w{2,}%|^%[A-Za-z]\/|\{\{.*\}\}/,

@@ -123,8 +123,12 @@ function excessiveDepthAt(tokens: readonly CST.Token[]): number | undefined {
   return undefined;
 }
 
-function oneLine(text: string): string {
-  return text.replace(/\s+/g, ' ').trim();
+/** After a colon, a message of the parser quotes the file, and so perhaps a secret. */
+function withoutQuotation(message: string): string {
+  return message
+    .replace(/(?<=\S): [^]*/, '')
+    .replace(/\s+/g, ' ')
+    .trim();
 }
 
 /** One mistake can cause many errors at the same position: only the first is reported. */
@@ -132,7 +136,7 @@ function syntaxProblems(errors: readonly YAMLError[]): Problem[] {
   const first = new Map(errors.toReversed().map((error) => [error.pos[0], error]));
   return [...first].map(([offset, { message }]) => ({
     path: [],
-    message: `not valid YAML: ${oneLine(message)}; correct it here, or put the text in quotes`,
+    message: `not valid YAML: ${withoutQuotation(message)}; correct it here, or put the text in quotes`,
     offset,
   }));
 }
@@ -169,7 +173,7 @@ function parse(text: string, lines: LineCounter, walk: Walk): Pick<ConfigDocumen
     return { tree, problems: [...duplicates, ...invalid] };
   } catch (error) {
     // Aliases without an anchor, or too many of them.
-    const reason = oneLine(messageOf(error));
+    const reason = withoutQuotation(messageOf(error));
     const alias = { path: [], message: `can't be read: ${reason}; write it without aliases` };
     return { tree: undefined, problems: [...duplicates, alias] };
   }

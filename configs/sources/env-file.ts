@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { findVariable } from './environment.js';
 import { namesOf, VARIABLES } from './variables.js';
-import { ConfigError, show } from '../problem.js';
+import { ConfigError } from '../problem.js';
 import { quoteProblem } from './normalize.js';
 import { decodeText, readTextFile } from '../system/text.js';
 
@@ -28,7 +28,7 @@ function lineProblem(name: string, text: string | undefined): string | undefined
   if (text === undefined) return `write ${name}=value`;
   const problem = quoteProblem(text);
   if (problem !== undefined) return problem;
-  return /^["'`]/.test(text) ? `${show(text)} has no closing quote; add it on this line` : undefined;
+  return /^["'`]/.test(text) ? 'the value has no closing quote; add it on this line' : undefined;
 }
 
 export interface FileVariable {

@@ -15,7 +15,9 @@ export function interpolate(text: string, env: NodeJS.ProcessEnv): ParseResult<s
     if (inside === undefined) return '${';
     const match = reference.endsWith('}') ? INSIDE.exec(inside) : null;
     if (match === null) {
-      problem ??= `${JSON.stringify(reference)} is not a reference; write \${NAME} or \${NAME:-default}, or $\${ for a plain \${`;
+      // The text is not shown, since a default may be a secret.
+      problem ??=
+        'has a ${ that begins no reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${';
       return '';
     }
     const [, name = '', withDefault, fallback = ''] = match;

@@ -38,9 +38,9 @@ export function findSyntaxCause(text: string): Problem | undefined {
 
 const TYPOGRAPHIC_QUOTE = /[\u2018-\u201f\u00ab\u00bb]/;
 
-/** The problem with a value in typographic quotes; undefined if it has none. */
+/** The problem with a value in typographic quotes, if any. It does not show a possible secret. */
 export function quoteProblem(text: string): string | undefined {
   return TYPOGRAPHIC_QUOTE.test(text.charAt(0)) || TYPOGRAPHIC_QUOTE.test(text.slice(-1))
-    ? `has typographic quotes (${text.slice(0, 60)}); write plain ones, or none`
+    ? 'has typographic quotes; write plain ones, or none'
     : undefined;
 }

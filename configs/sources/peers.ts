@@ -8,6 +8,7 @@
  */
 
 import { hostname } from 'node:os';
+import { hasCommaInCredentials } from '../../api/secrets.js';
 import {
   formatAddress,
   isWildcardHost,
@@ -32,6 +33,8 @@ export interface PeerList {
 
 /** Splits a comma-separated list, without blank items. */
 export function splitList(text: string): string[] {
+  // No address has credentials. In one piece, their refusal can hide all of them.
+  if (hasCommaInCredentials(text)) return [text.trim()];
   return text
     .split(',')
     .map((item) => item.trim())
@@ -55,7 +58,7 @@ function singlePortPeer(id: string, address: string): Peer {
 
 function readPeer(item: string): ParseResult<Peer> {
   const usage = 'write id=host:port, or id=raft|rpc|http with three addresses';
-  const [, id = '', addresses] = /^([^=]+)=(.*)$/s.exec(item) ?? [];
+  const [, id = '', addresses] = /^([^=?]+)=(.*)$/s.exec(item) ?? [];
   if (addresses === undefined) return bad(`${show(item)} is not a peer; ${usage}`);
   const [raft = '', rpc, http, ...rest] = addresses.split('|').map((address) => address.trim());
   if (rpc === undefined) return good(singlePortPeer(id.trim(), raft));

@@ -28,9 +28,14 @@ export async function readEncryptionKeys({
   try {
     bytes = keyFile === '' ? await runCommand(keyCommand) : await readFile(keyFile);
   } catch (error) {
-    throw refuse(messageOf(error));
+    throw refuse(describeReadError(error));
   }
   return parseKeys(bytes, refuse);
+}
+
+/** Hides a key that was given in the place of the path or of the command. */
+export function describeReadError(error: unknown): string {
+  return messageOf(error).replace(/(?<![\w/\\.-])[0-9a-f]{64}(?![\w/\\.-])/gi, '********');
 }
 
 /** Parses the content of a key file. */

@@ -4,6 +4,7 @@
  * the archive still lacks, since any node may lead next, or be the last one to stop.
  */
 
+import { hideQuery } from '../../api/secrets.js';
 import type { BackupsResponse } from '../../api/backups.js';
 import { describeArchive } from '../../backup/describe.js';
 import type { ReplacedError } from '../../backup/ownership.js';
@@ -47,7 +48,7 @@ export function initialStatus(node: string, settings: Config['backups']): Backup
   const { to, everyMs, keep, backlogBytes } = settings;
   return {
     state: to === '' ? 'off' : 'starting',
-    target: to === '' ? null : to,
+    target: to === '' ? null : hideQuery(to),
     node,
     error: null,
     everyMs,
@@ -282,11 +283,13 @@ export class Backups {
     if (leader === undefined || leader === node.state.id) return undefined;
     const report = await ask(leader, withArchive).catch(() => undefined);
     if (report === undefined || this.#leading !== undefined) return undefined;
-    if (report?.status.target !== settings.to) {
+    // A leader of 0.8.0 hides nothing.
+    const [theirs, own] = [hideQuery(report?.status.target ?? ''), hideQuery(settings.to)];
+    if (report === null || theirs !== own) {
       const error =
         report === null
           ? `the leader ${leader} makes no backups, since it has no backups.to or runs an earlier release`
-          : `backups.to of the leader ${leader} is ${report.status.target}, but ${settings.to} on ${node.state.id}`;
+          : `backups.to of the leader ${leader} is ${theirs}, but ${own} on ${node.state.id}`;
       this.#known = { ...this.#known, status: { ...this.#known.status, state: 'failing', error } };
       return undefined;
     }

@@ -68,6 +68,11 @@ test('a token may come from a file, with its line end', async (t) => {
     await clientOf(t, node.address, { auth: { token } }).get('k');
     t.is(node.seen.at(-1)!.headers.authorization, 'Bearer abc');
   }
-  for (const token of ['\n', 'abc\ndef'])
-    t.throws(() => clientOf(t, node.address, { auth: { token } }), { message: /auth\.token may only/ });
+  for (const [token, message] of [
+    [undefined, /^auth\.token is not set/],
+    ['\n', /^auth\.token is empty/],
+    [7, /^auth\.token must be a string/],
+    ['abc\ndef', /^auth\.token may only/],
+  ] as const)
+    t.throws(() => clientOf(t, node.address, { auth: { token: token as string } }), { message });
 });

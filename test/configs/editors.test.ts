@@ -49,7 +49,7 @@ test('errors that only the author can fix are refused with the cause', (t) => {
     'F:1:1: this is a Markdown fence; remove the line',
   ]);
   t.deepEqual(refused(t, 'raft:\n  nodeID: n1\n  dataDir: “data”\n'), [
-    'F:3:3: raft.dataDir: has typographic quotes (“data”); write plain ones, or none',
+    'F:3:3: raft.dataDir: has typographic quotes; write plain ones, or none',
   ]);
   t.deepEqual(refused(t, Buffer.from('# ok\n# für\n', 'latin1')), [
     "F: can't be read: it is not UTF-8 text (line 2); save it as UTF-8",

@@ -114,8 +114,8 @@ test('an invalid line is reported', (t) => {
     'F:1: NODE_ID: write NODE_ID=value',
     'F:3: NODE_ADDR: write NODE_ADDR=value',
     'F:4: HTTP_PORT: write HTTP_PORT=value',
-    'F:5: WAL_DIR: has typographic quotes (“data”); write plain ones, or none',
-    'F:6: KV_PEERS: "\\"h:1" has no closing quote; add it on this line',
+    'F:5: WAL_DIR: has typographic quotes; write plain ones, or none',
+    'F:6: KV_PEERS: the value has no closing quote; add it on this line',
   ]);
   t.deepEqual(problems(t, 'NODE_ID=1\nHTTP_PORT=web\n'), [
     'F:2: HTTP_PORT: httpAddr: "web" is not a port number; give one from 0 to 65535',

@@ -72,7 +72,7 @@ cluster:
     'F:7:3: raft.heartbeatInterval: "5 parsecs" is not a duration; write a number and a unit, such as "150ms", "1h30m" or "7 days"',
     'F:8:3: raft.logLevel: "INFOS" is not known; give one of trace, debug, info, warn, error, silent; the nearest is info',
     'F:9:3: raft.dataDir: has no value; give it one, or remove the key',
-    'F:10:1: http: 5 is not a mapping; write its keys, indented, one to a line',
+    'F:10:1: http: is not a mapping; write its keys, indented, one to a line',
     'F:12:3: cluster.join: takes a list of rpc addresses; write ["host:port"]',
   ]);
 });
@@ -108,14 +108,14 @@ test('the text itself: syntax, documents, aliases, tags, nesting, structure', (t
   ]);
   t.deepEqual(refused(t, 'a: 1\n---\nb: 2\n'), ['F:2:1: a second document begins here; keep one to a file']);
   t.deepEqual(refused(t, 'a: *b\n'), [
-    "F:1:1: can't be read: Unresolved alias (the anchor must be set before the alias): b; write it without aliases",
+    "F:1:1: can't be read: Unresolved alias (the anchor must be set before the alias); write it without aliases",
   ]);
   t.deepEqual(refused(t, 'raft: { nodeID: !js x }\n'), [
-    'F:1:17: not valid YAML: Unresolved tag: !js; correct it here, or put the text in quotes',
+    'F:1:17: not valid YAML: Unresolved tag; correct it here, or put the text in quotes',
   ]);
   const structure = 'is not a mapping; write its keys, indented, one to a line';
-  t.deepEqual(refused(t, '- 1\n'), [`F:1:1: a list ${structure}`]);
-  t.deepEqual(refused(t, 'text'), [`F:1:1: "text" ${structure}`]);
+  t.deepEqual(refused(t, '- 1\n'), [`F:1:1: ${structure}`]);
+  t.deepEqual(refused(t, 'text'), [`F:1:1: ${structure}`]);
   t.deepEqual(refused(t, ''), [
     'F:1:1: raft.nodeID: is missing; give this node one that no other node of its cluster has, such as nodeID: node1',
   ]);
@@ -146,8 +146,8 @@ test('a file that cannot be read', (t) => {
 test('references', (t) => {
   t.deepEqual(refused(t, 'raft:\n  nodeID: ${NOT_SET}\n  dataDir: "a${1x}"\nrpcAddr: "${OPEN"\n'), [
     'F:2:3: raft.nodeID: the environment variable NOT_SET is not set; set it, or give a default: ${NOT_SET:-default}',
-    'F:3:3: raft.dataDir: "${1x}" is not a reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${',
-    'F:4:1: rpcAddr: "${OPEN" is not a reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${',
+    'F:3:3: raft.dataDir: has a ${ that begins no reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${',
+    'F:4:1: rpcAddr: has a ${ that begins no reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${',
   ]);
 });
 

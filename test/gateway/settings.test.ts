@@ -42,5 +42,5 @@ test('invalid settings are refused with the remedy', (t) => {
   t.regex(refusal(t, { endpoints: 'localhost:80', listen: ':80' }), /is the address of a node/);
   t.regex(refusal(t, { endpoints: 'a:1', cert: '/none.pem' }), /^--cert: .* can't be read/);
   t.regex(refusal(t, { endpoints: 'a:1', ca: fileWith(t, 'no PEM') }), /^--ca: .* holds no certificate/);
-  t.throws(() => of({ endpoints: 'ftp://a' }), { name: 'InvalidArgumentError' });
+  t.throws(() => of({ endpoints: 'ftp://a' }), { message: /^endpoints must be/ });
 });

@@ -2,6 +2,7 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { hideSecrets, hideSecretsIn } from '../../../api/secrets.js';
 import { messageOf } from '../../../configs/problem.js';
 import { DEBUG_PATHS, PATHS } from '../../../api/paths.js';
 import { splitList } from '../../../configs/sources/peers.js';
@@ -50,7 +51,7 @@ export async function debugBundle(
       NODE_PARTS,
     ),
     profiles: await collect(
-      splitList(profile).map((address) => [address, address]),
+      splitList(profile).map((address) => [hideSecrets(address), address]),
       PROFILE_PARTS,
     ),
   };
@@ -77,11 +78,13 @@ async function fetchParts(
       return [name, body ?? text];
     } catch (error) {
       context.signal.throwIfAborted();
-      recordMissing(name, messageOf(error));
-      return [name, { missing: messageOf(error) }];
+      const reason = hideSecretsIn(messageOf(error), [endpoint]);
+      recordMissing(name, reason);
+      return [name, { missing: reason }];
     }
   });
   const parts = Object.fromEntries(await Promise.all(entries)) as object;
-  for (const [reason, names] of missing) warn(`skipped ${names.join(', ')} of ${endpoint}: ${reason}`);
+  for (const [reason, names] of missing)
+    warn(`skipped ${names.join(', ')} of ${hideSecrets(endpoint)}: ${reason}`);
   return parts;
 }

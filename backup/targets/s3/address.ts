@@ -1,5 +1,6 @@
 /** Where an S3 target is, from the settings and from the variables that the tools of AWS use. */
 
+import { hideQuery } from '../../../api/secrets.js';
 import { ArchiveError } from '../../errors.js';
 
 /** An empty string is a missing setting. */
@@ -21,7 +22,7 @@ export interface S3Settings extends S3Key {
 }
 
 export interface S3Address {
-  /** `s3://bucket/prefix`. */
+  /** `s3://bucket/prefix`, for messages. */
   readonly location: string;
   readonly bucket: string;
   /** Empty, or with a slash at its end. */
@@ -49,7 +50,7 @@ export function resolveAddress(
 ): S3Address {
   const [bucket = '', ...folders] = to.slice('s3://'.length).split('/');
   const prefix = folders.flatMap((folder) => (folder === '' ? [] : `${folder}/`)).join('');
-  const location = `s3://${bucket}/${prefix}`.slice(0, -1);
+  const location = hideQuery(`s3://${bucket}/${prefix}`.slice(0, -1));
   const region = firstGiven(settings.region, env['AWS_REGION'], env['AWS_DEFAULT_REGION']) ?? 'us-east-1';
   const given = firstGiven(settings.endpoint, env['AWS_ENDPOINT_URL_S3'], env['AWS_ENDPOINT_URL']);
   const url = given ?? `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;

@@ -3,6 +3,7 @@
  * that all have, so this follows the lines that it logs.
  */
 
+import { hideSecretsIn } from '../../../api/secrets.js';
 import { firstGiven } from './address.js';
 
 const STEP = / - (?:\w+::)?(from\w+)/;
@@ -18,9 +19,14 @@ export class ChainTrace {
   /** For messages, by the name of the provider in the SDK. */
   readonly #names: Readonly<Record<string, string>>;
   readonly #failures = new Map<string, string>();
+  /** The addresses of providers, which their errors may quote. */
+  readonly #urls: readonly (string | undefined)[];
   #current: string | undefined;
 
   constructor(env: NodeJS.ProcessEnv) {
+    this.#urls = ['AWS_CONTAINER_CREDENTIALS_FULL_URI', 'AWS_EC2_METADATA_SERVICE_ENDPOINT'].map(
+      (name) => env[name],
+    );
     const profile = `the profile ${firstGiven(env['AWS_PROFILE']) ?? 'default'}`;
     this.#names = {
       fromIni: profile,
@@ -48,7 +54,7 @@ export class ChainTrace {
   /** Keeps the first failure of a provider, since later ones are those of its fallbacks. */
   #record(provider: string, message: string): void {
     if (NOT_A_CAUSE.test(message) || this.#failures.has(provider)) return;
-    const why = message
+    const why = hideSecretsIn(message, this.#urls)
       // The arguments of a command may be secrets.
       .replace(/^Command failed: .*/, 'the command has failed.')
       // The SDK does not log a refusal, but falls back on a client that knows fewer hosts.

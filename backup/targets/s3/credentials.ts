@@ -86,7 +86,8 @@ export class CredentialChain implements CredentialSource {
     } catch (error) {
       if (this.#provider === provider) this.#provider = undefined;
       const message = `AWS's credential chain has no credentials for ${location}: ${provider.trace.explain(error)}`;
-      throw new ArchiveError('unavailable', message, error);
+      // Without the cause, which may quote a command or a URL with their secrets.
+      throw new ArchiveError('unavailable', message);
     } finally {
       clearTimeout(timer);
     }

@@ -1,6 +1,7 @@
 /** `kv import --from-etcd` and `kv export --to-etcd`. */
 
 import { existsSync } from 'node:fs';
+import { hideSecrets } from '../../../../api/secrets.js';
 import { numericId } from '../../../../api/etcd/numeric-id.js';
 import { PATHS } from '../../../../api/paths.js';
 import { pemOf, type Context } from '../../context.js';
@@ -177,9 +178,7 @@ async function checkEmpty(target: Target, { replace }: MoveFlags): Promise<void>
 async function openSource(context: Context, from: string, flags: MoveFlags): Promise<Source> {
   if (/^https?:/i.test(from)) return new EtcdSource('etcd', connectToEtcd(context, from, flags));
   if (!existsSync(from))
-    throw new Error(
-      `${withoutPassword(from)} is neither a file nor an etcd URL; use the form http://host:2379`,
-    );
+    throw new Error(`${hideSecrets(from)} is neither a file nor an etcd URL; use the form http://host:2379`);
   if (flags.follow === true) throw new Error('--follow needs the URL of a running etcd, not a file');
   return openSnapshot(from, context.signal);
 }
@@ -187,7 +186,7 @@ async function openSource(context: Context, from: string, flags: MoveFlags): Pro
 function connectToEtcd({ timeoutMs, signal }: Context, address: string, flags: MoveFlags): Connection {
   const url = URL.canParse(address) ? new URL(address) : undefined;
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:')
-    throw new Error(`${withoutPassword(address)} is not an etcd URL; use the form http://host:2379`);
+    throw new Error(`${hideSecrets(address)} is not an etcd URL; use the form http://host:2379`);
   const { etcdCa, etcdCert, etcdKey } = flags;
   if ((etcdCert === undefined) !== (etcdKey === undefined))
     throw new Error('give both --etcd-cert and --etcd-key');
@@ -204,8 +203,6 @@ function connectToEtcd({ timeoutMs, signal }: Context, address: string, flags: M
       : 'give the client URL of an etcd member, and check --etcd-ca, --etcd-cert and --etcd-key';
   return new Connection({ url, tls, timeoutMs, signal, remedy });
 }
-
-const withoutPassword = (address: string): string => address.replace(/[^/]*@/, '');
 
 async function connectToCluster(context: Context): Promise<Connection> {
   const { client, access, endpoints, timeoutMs, signal } = context;
