@@ -12,7 +12,7 @@ build: ## installs and compiles
 run: ## three nodes in the background, on ports 8080, 8090 and 8100
 	@mkdir -p data
 	@if [ -f $(PID) ] && kill -0 $$(cat $(PID)) 2>/dev/null; then echo 'The cluster runs already: make stop'; exit 1; fi
-	@nohup npm start > $(LOG) 2>&1 < /dev/null & echo $$! > $(PID)
+	@nohup npm start -- --logs > $(LOG) 2>&1 < /dev/null & echo $$! > $(PID)
 	@echo 'Starting; its log is $(LOG).'
 	@until curl -sf localhost:8080/readyz > /dev/null; do \
 	  kill -0 $$(cat $(PID)) 2>/dev/null || { tail -n 20 $(LOG); rm -f $(PID); exit 1; }; sleep 1; done

@@ -18,6 +18,7 @@ import { messageOf } from '../configs/problem.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
 import { claimDirectory } from '../persistence/directory/claim.js';
 import { ROOT } from './launcher/cluster.js';
+import { NodeLog } from './launcher/node-log.js';
 import { checkPortsFree, findFreePorts } from './launcher/ports.js';
 import { Subprocess } from './launcher/subprocess.js';
 import { printLog } from './print-log.js';
@@ -48,6 +49,7 @@ interface RunningNode {
   /** Its addresses, if they are not those of its file. */
   readonly variables: Variables;
   readonly child: Subprocess;
+  readonly log: NodeLog;
 }
 
 let stopping = false;
@@ -62,8 +64,9 @@ async function main(): Promise<void> {
       parsePath,
     )
     .option('--fresh', 'remove the data of earlier runs first')
+    .option('--logs', "print the nodes' logs, instead of writing each to <its data directory>.log")
     .parse();
-  const { data, fresh } = program.opts<{ data?: string; fresh?: boolean }>();
+  const { data, fresh, logs = false } = program.opts<{ data?: string; fresh?: boolean; logs?: boolean }>();
   const files = program.args.length === 0 ? FILES : program.args;
   if (program.args.length === 0 && configuresNode(process.env, process.cwd())) {
     if (data !== undefined || fresh === true)
@@ -87,9 +90,10 @@ async function main(): Promise<void> {
   if (moved !== undefined) console.log(styleText('yellow', moved.note));
   if (fresh === true) for (const { raft } of configs) rmSync(raft.dataDir, { recursive: true, force: true });
 
+  console.log(`Starting ${configs.map(({ raft }) => raft.nodeID).join(', ')} ...`);
   const nodes = files.map((file, at) => {
     const variables = moved?.variables[at] ?? {};
-    return start(load(file, variables), variables, at);
+    return start(load(file, variables), variables, at, logs);
   });
   stopOnSignals(nodes);
   const allExited = Promise.all(nodes.map(watchExit));
@@ -113,6 +117,12 @@ function localAddress(address: string): string {
   return formatAddress({ host: isWildcardHost(host) ? 'localhost' : host, port });
 }
 
+/** Relative to the working directory, if the file lies below it. */
+function shorten(file: string): string {
+  const relative = path.relative('', file);
+  return relative.startsWith('..') ? file : relative;
+}
+
 /** Other ports don't help if nodes still run on this data, and `--fresh` must not delete it. */
 async function checkDataUnused(configs: readonly Config[]): Promise<void> {
   for (const { raft, storage } of configs.filter((config) => existsSync(config.raft.dataDir))) {
@@ -125,25 +135,27 @@ async function checkDataUnused(configs: readonly Config[]): Promise<void> {
   }
 }
 
-function start(config: Config, variables: Variables, position: number): RunningNode {
+function start(config: Config, variables: Variables, position: number, printsLog: boolean): RunningNode {
   const id = config.raft.nodeID;
   const prefix = styleText(COLOURS[position % COLOURS.length] ?? 'cyan', `${id} |`);
+  const log = new NodeLog(`${prefix} `, printsLog ? undefined : `${path.resolve(config.raft.dataDir)}.log`);
   const child = new Subprocess([process.execPath, SERVER, '--config', config.source], {
-    onLine: (line) => printLog(line, `${prefix} `),
+    onLine: (line) => log.write(line),
     env: { ...SHARED_ENV, ...variables, KV_DATA_DIR: config.raft.dataDir },
     // In its own process group, so that only the launcher gets the terminal's Ctrl-C, and can stop
     // the nodes one after the other.
     detached: true,
   });
-  return { id, config, variables, child };
+  return { id, config, variables, child, log };
 }
 
-async function watchExit({ id, config, variables, child }: RunningNode): Promise<void> {
+async function watchExit({ id, config, variables, child, log }: RunningNode): Promise<void> {
   await child.ended;
   const how = child.state;
   if (stopping) console.log(`${id} stopped (${how})`);
   else {
     console.log(styleText('red', `${id} ended unexpectedly: ${how}; the others continue`));
+    if (log.file !== undefined) console.log(`Its log is ${shorten(log.file)}.`);
     const prefix = Object.entries(variables).map(([name, value]) => `${name}='${value}' `);
     console.log(
       `To start it again: ${prefix.join('')}npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`,
@@ -217,8 +229,9 @@ async function printOverview(nodes: readonly RunningNode[]): Promise<void> {
   // By default, kv connects to the nodes of the shipped files.
   const isDefault = FILES.includes(source) && Object.keys(first.variables).length === 0;
   const kv = isDefault ? 'npx kv' : `npx kv --endpoints ${address}`;
-  const lines = alive.map(({ id, config: { httpAddr: http, rpcAddr, raft }, child }) => {
-    return `  ${id}: http://${localAddress(http)}   raft ${raft.bindAddr}   rpc ${rpcAddr}   data ${raft.dataDir}   pid ${child.pid}`;
+  const lines = alive.map(({ id, config: { httpAddr: http, raft }, child, log }) => {
+    const logFile = log.file === undefined ? '' : `  log ${shorten(log.file)}`;
+    return `  ${id}: http://${localAddress(http)}  data ${raft.dataDir}${logFile}  pid ${child.pid}`;
   });
   const head =
     alive.length === nodes.length ? 'The cluster is up' : `${alive.length} of ${nodes.length} are up`;
@@ -227,12 +240,10 @@ async function printOverview(nodes: readonly RunningNode[]): Promise<void> {
 ${styleText('green', head)}; ${leader ? `${leader} leads` : 'no leader is known yet'}.
 ${lines.join('\n')}
 
-See it in a browser: http://${address}/ui/
+The console: http://${address}/ui/
 
 Try, in another terminal, in ${ROOT}:
   curl http://${address}/set -d '{"key": "colour", "value": "blue"}'
-  curl 'http://${address}/get?key=colour'
-  ${kv} set colour green
   ${kv} get colour
   ${kv} status
 

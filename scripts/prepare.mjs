@@ -135,8 +135,21 @@ export async function install(command, options = {}) {
   // Hides npm's report; errors are still printed. Install scripts are not needed: packages with
   // binaries include them.
   const full = npmCommand([...command, '--ignore-scripts', '--loglevel=error']);
-  const code = await run([...full, '--prefer-offline'], { ...options, stdio: 'ignore' });
+  const code = await showSeconds(run([...full, '--prefer-offline'], { ...options, stdio: 'ignore' }));
   return code === 0 ? code : run(full, options);
+}
+
+/** On a terminal, counts the seconds of a task that prints nothing, as a sign of life. */
+async function showSeconds(task) {
+  if (!process.stdout.isTTY) return task;
+  let seconds = 0;
+  const timer = setInterval(() => process.stdout.write(`\r  ${(seconds += 1)} s`), 1000);
+  try {
+    return await task;
+  } finally {
+    clearInterval(timer);
+    process.stdout.write('\r\x1b[K');
+  }
 }
 
 /**

@@ -17,25 +17,44 @@ const OUTSIDE_TESTS = /^(?!test\/)/;
  */
 const STEPS = {
   sdk: {
+    title: 'the SDK',
     isBasic: true,
     reads: /^(api|client)\//,
     output: 'client/dist/index.mjs',
     commands: [['client/build.mjs']],
   },
-  compile: { isBasic: true, reads: /^/, output: 'dist/.tsbuildinfo', commands: [[TSC, '-p', '.']] },
+  compile: {
+    title: 'the server and the tests',
+    isBasic: true,
+    reads: /^/,
+    output: 'dist/.tsbuildinfo',
+    commands: [[TSC, '-p', '.']],
+  },
   vendor: {
+    title: 'the native packages',
     isBasic: true,
     reads: /^scripts\/vendor/,
     output: 'dist/vendor',
     commands: [['scripts/vendor.mjs']],
   },
-  bundle: { reads: OUTSIDE_TESTS, output: 'dist/bundle', commands: [['scripts/bundle.mjs']] },
+  bundle: {
+    title: 'the programs',
+    reads: OUTSIDE_TESTS,
+    output: 'dist/bundle',
+    commands: [['scripts/bundle.mjs']],
+  },
   console: {
+    title: 'the console',
     reads: /^(api\/|apps\/console\/|scripts\/(audit|console))/,
     output: 'dist/ui/index.html',
     commands: [[TSC, '-p', 'apps/console'], ['scripts/console.mjs']],
   },
-  audit: { reads: OUTSIDE_TESTS, output: 'dist/sbom.cdx.json', commands: [['scripts/audit/main.mjs']] },
+  audit: {
+    title: 'the bill of materials',
+    reads: OUTSIDE_TESTS,
+    output: 'dist/sbom.cdx.json',
+    commands: [['scripts/audit/main.mjs']],
+  },
 };
 const EVERY_STEP_READS = /^([^/]+$|node_modules\/|scripts\/build\/)/;
 
@@ -65,13 +84,14 @@ const isForced = flag !== '--outdated';
 // Taken first, so that a file which is edited during a step leaves that step outdated.
 const inputs = describeInputs();
 
-async function runIfOutdated(name, { reads, output, commands }) {
+async function runIfOutdated(name, { title, reads, output, commands }) {
   const stamp = path.join(ROOT, 'dist/built', `${name}.stamp`);
   const read = inputs.filter((line) => reads.test(line) || EVERY_STEP_READS.test(line));
   const digest = createHash('sha256').update(read.join('\n')).digest('hex');
   const isBuilt = existsSync(path.join(ROOT, output)) && existsSync(stamp);
   if (!isForced && isBuilt && readFileSync(stamp, 'utf8') === digest) return;
-  if (!isForced) console.log(`Building (${name}) ...`);
+  const names = Object.keys(STEPS);
+  if (!isForced) console.log(`Building ${title} (step ${names.indexOf(name) + 1} of ${names.length}) ...`);
   rmSync(stamp, { force: true });
   for (const command of commands) if ((await run([process.execPath, ...command])) !== 0) process.exit(1);
   mkdirSync(path.dirname(stamp), { recursive: true });

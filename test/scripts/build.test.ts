@@ -16,6 +16,8 @@ const PREPARE = `
   export const removeOrphans = () => false;
   export const run = () => Number(existsSync('fails'));`;
 
+const STEPS = ['sdk', 'compile', 'vendor', 'bundle', 'console', 'audit'];
+
 const OUTPUTS = [
   'client/dist/index.mjs',
   'dist/.tsbuildinfo',
@@ -40,7 +42,8 @@ function createProject(t: ExecutionContext) {
   const build = (...testFiles: string[]): string => {
     const args = ['scripts/build/main.mjs', '--outdated', ...testFiles];
     const { stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
-    return (stdout.match(/(?<=^Building \()\w+/gm) ?? []).join(' ');
+    const numbers = stdout.match(/(?<=^Building .* \(step )\d(?= of 6\))/gm) ?? [];
+    return numbers.map((number) => STEPS[Number(number) - 1]).join(' ');
   };
   t.is(build(), 'sdk compile vendor bundle console audit');
   return { write, build, remove: (file: string) => rmSync(path.join(cwd, file)) };

@@ -2,7 +2,7 @@
 
 import { spawn, spawnSync, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -32,7 +32,7 @@ async function sendSignals(
   return { code, output };
 }
 
-test('a node that exits: the command to start it again', async (t) => {
+test('a node that exits: its cause, and the command to start it again', async (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-launcher-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const [address = ''] = await freeAddresses(1);
@@ -45,6 +45,18 @@ test('a node that exits: the command to start it again', async (t) => {
   t.is(status, 1);
   const command = `npx kv-server --config ${file} --data-dir ${path.join(file, 'n1')}`;
   t.true(stdout.includes(`To start it again: ${command}\n`), stdout);
+  t.regex(stdout, /^n1 \| the log is printed here, since its file can't be written/m);
+
+  const data = path.join(folder, 'data');
+  mkdirSync(data);
+  writeFileSync(path.join(data, 'n1'), '');
+  const logged = spawnSync(process.execPath, args.with(-1, data), { encoding: 'utf8', timeout: 60_000 });
+  t.is(logged.status, 1);
+  t.regex(
+    logged.stdout,
+    /^n1 \| kv-server: .*data.n1.*\nn1 ended unexpectedly: exit code 2.*\nIts log is \S+n1\.log/m,
+  );
+  t.notRegex(logged.stdout, /INFO|FATAL/);
 });
 
 test('custom files: the suggested commands reach their nodes; SIGHUP reloads, Ctrl-C ends with 0', async (t) => {
@@ -54,12 +66,13 @@ test('custom files: the suggested commands reach their nodes; SIGHUP reloads, Ct
   const file = path.join(folder, 'n1.json');
   const raft = { nodeID: 'n1', bindAddr: address, dataDir: path.join(folder, 'n1') };
   writeFileSync(file, JSON.stringify({ httpAddr: address, rpcAddr: address, raft }));
-  const launcher = spawn(process.execPath, ['dist/scripts/cluster.js', file], { stdio: 'pipe' });
+  const launcher = spawn(process.execPath, ['dist/scripts/cluster.js', file, '--logs'], { stdio: 'pipe' });
   t.teardown(() => launcher.kill('SIGTERM'));
   const { code, output } = await sendSignals(launcher, ['Ctrl-C stops', 'SIGHUP'], ['is reloaded', 'SIGINT']);
   t.is(code, 0, output);
   t.true(output.includes(`  npx kv --endpoints ${address} status\n`), output);
   t.regex(output, /^ {2}n1: .* pid \d+$/m);
+  t.regex(output, /^n1 \| .*INFO.*: ready/m);
 });
 
 test('a single node configured by the environment; Ctrl-C ends it', async (t) => {
@@ -98,6 +111,8 @@ test('if a port of the shipped files is taken, the nodes take others; a second s
   });
   await launcher.waitUntil('the cluster is up', () => output.includes('Ctrl-C stops'), WAIT_MS);
   t.true(output.includes(`${addresses[0]} is taken`), output);
+  t.regex(output, /^Starting node1, node2, node3 \.\.\.\n\nThe cluster is up/m);
+  t.regex(readFileSync(path.join(cwd, 'data/node1.log'), 'utf8'), /"level":30/);
   const [, endpoints = ''] = /npx kv --endpoints (\S+) status/.exec(output) ?? [];
   t.not(endpoints, addresses[0]);
   t.is((await fetch(`http://${endpoints}/readyz`)).status, 200);
