@@ -20,6 +20,9 @@ export interface Step {
   readonly shown: readonly string[];
 }
 
+/** What a shell prints after a command that has ended by SIGKILL. */
+export const KILLED = 'Killed';
+
 export const readPage = (page: string): string => readFileSync(path.join(ROOT, page), 'utf8');
 
 export function blocksOf(markdown: string): readonly Block[] {

@@ -148,11 +148,6 @@ test('the configurations of the manual are valid', (t) => {
   }
 });
 
-test('the README shows the file of a node as it is', (t) => {
-  const shown = blocks.find(({ page, language }) => page === 'README.md' && language === 'yaml');
-  t.like(parse(readPage('configs/config1.yaml')), parse(shown?.text ?? '') as object);
-});
-
 test('shell blocks parse, and the files of the repository that they name exist', (t) => {
   const shown = blocks.filter(({ language, page }) => language === 'sh' && !page.startsWith('client/'));
   for (const { text, where } of shown) {

@@ -18,7 +18,7 @@
  * | `running`     | the last command keeps running, and prints these lines among others          |
  * | `eventually`  | a command is repeated until it prints what is shown                          |
  * | `varies`      | all numbers in the output may differ                                         |
- * | `fails`       | the last command fails                                                       |
+ * | `fails`       | the last command fails; so does any whose output ends with `Killed`          |
  * | `skip`        | it can't run in a test; `pages.test.ts` checks what can be checked           |
  */
 
@@ -30,7 +30,7 @@ import { ROOT } from '../../scripts/launcher/cluster.js';
 import type { Scope } from '../integration/shared-fixture.js';
 import { messageOf } from '../integration/wait-for.js';
 import { Addresses } from './addresses.js';
-import { blocksOf, readPage, stepsOf, type Block, type Step } from './blocks.js';
+import { blocksOf, KILLED, readPage, stepsOf, type Block, type Step } from './blocks.js';
 import { COMPUTER, Machines, SERVERS } from './machines.js';
 import { matchesAll, matchesSome } from './output.js';
 import { COMMAND_MS_MAX, KEYS, Terminal } from './terminal.js';
@@ -137,11 +137,12 @@ export class Reader {
       const isShown = (): boolean =>
         shown.length === 0 || matches(shown, this.screen(name), attributes.has('varies'));
       const endMs = performance.now() + (attributes.has('eventually') ? COMMAND_MS_MAX : 0);
+      const shouldFail = lastHas('fails') || shown.at(-1) === KILLED;
       let hasGoneWrong: boolean;
       for (;;) {
         const terminal = await this.#type(name, command);
         await terminal.waitUntil(command, () => lastHas('running') && isShown());
-        hasGoneWrong = lastHas('running') ? terminal.isIdle : terminal.hasFailed !== lastHas('fails');
+        hasGoneWrong = lastHas('running') ? terminal.isIdle : terminal.hasFailed !== shouldFail;
         if ((!hasGoneWrong && isShown()) || performance.now() > endMs) break;
         await delay(REPEAT_MS);
       }
