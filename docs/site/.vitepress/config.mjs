@@ -165,10 +165,12 @@ function adaptMarkdown(markdown) {
       if (token.type === 'code_inline') token.attrSet('v-pre', '');
     }
   });
-  // The site has no renderer for diagrams, so the text beside one must say the same.
+  // `theme/index.mjs` draws the diagrams.
   const { fence } = markdown.renderer.rules;
   markdown.renderer.rules.fence = (tokens, index, ...rest) =>
-    tokens[index].info === 'mermaid' ? '' : fence(tokens, index, ...rest);
+    tokens[index].info === 'mermaid'
+      ? `<MermaidDiagram source="${encodeURIComponent(tokens[index].content)}" />`
+      : fence(tokens, index, ...rest);
 }
 
 /**
