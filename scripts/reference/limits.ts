@@ -149,7 +149,7 @@ const HISTORY: readonly Limit[] = [
   },
   {
     ...WATCHES,
-    text: `A node serves \`watch.max\` watches (${count(watch.max)} by default), and \`watch.maxPerClient\` (${count(watch.maxPerClient)}) for one user or token. It answers further ones with \`overloaded\`, and so it does for one of several users that holds ${api.HELD_PER_FREE} times as many as are free. Over HTTP, up to ${count(STREAM_WATCHES_MAX)} watches share one of the \`http.connectionsMax\` connections (${count(http.connectionsMax)}).`,
+    text: `A node serves \`watch.max\` watches (${count(watch.max)} by default), and \`watch.maxPerClient\` (${count(watch.maxPerClient)}) for one user or token. It refuses further watches with \`overloaded\`. While other users have watches on the node, a user is also refused once it holds ${api.HELD_PER_FREE} watches for each one that the node still has free. Over HTTP, up to ${count(STREAM_WATCHES_MAX)} watches share one of the \`http.connectionsMax\` connections (${count(http.connectionsMax)}).`,
   },
   {
     ...WATCHES,
@@ -193,7 +193,7 @@ const LEASES: readonly Limit[] = [
   {
     calls: ['kv.lease', 'kv.leases.grant'],
     routes: ['POST /leases'],
-    text: `A cluster has at most ${count(api.LEASES_MAX)} leases; a further one fails with \`overloaded\`. While tenants share a node, one of them gets at most nine tenths. A lease may have any number of keys.`,
+    text: `A cluster has at most ${count(api.LEASES_MAX)} leases; a further one fails with \`overloaded\`. While tenants share a node, no tenant gets more than nine tenths of the leases. A lease may have any number of keys.`,
   },
   {
     calls: ['kv.lease', 'kv.lock', 'Election.campaign'],
@@ -224,7 +224,7 @@ const LEASES: readonly Limit[] = [
   },
   {
     routes: ['POST /sessions'],
-    text: `A cluster has at most \`sessions.max\` client sessions (${count(sessions.max)} by default); a further one fails with \`overloaded\`. So does one of a client that holds ${api.HELD_PER_FREE} times as many as are free. A session expires after \`sessions.ttl\` without a write (${minutes(sessions.ttlMs)}).`,
+    text: `A cluster has at most \`sessions.max\` client sessions (${count(sessions.max)} by default); a further one fails with \`overloaded\`. A tenant is also refused once it holds ${api.HELD_PER_FREE} sessions for each one that is still free. A session expires after \`sessions.ttl\` without a write (${minutes(sessions.ttlMs)}).`,
   },
   {
     routes: ['POST /sessions'],
