@@ -67,7 +67,7 @@ test('a folder of the source has at most thirty files of code', (t) => {
   const counts = new Map<string, number>();
   for (const top of FOLDERS.filter((name) => name !== 'test')) {
     for (const file of readdirSync(path.join(ROOT, top), { recursive: true, encoding: 'utf8' })) {
-      if (!/\.(tsx?|m?js)$/.test(file) || /^(dist|node_modules)\b/.test(file)) continue;
+      if (!/\.(tsx?|m?js)$/.test(file) || /(^|\/)(dist|node_modules)\b/.test(file)) continue;
       const folder = path.join(top, path.dirname(file));
       counts.set(folder, (counts.get(folder) ?? 0) + 1);
     }
