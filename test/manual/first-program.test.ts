@@ -24,7 +24,7 @@ test("the README's first program is killed, starts again, and charges once", asy
     t.is(program, 'node');
     const lines: string[] = [];
     const run = new Subprocess([process.execPath, ...args], { cwd, onLine: (line) => lines.push(line) });
-    t.teardown(async () => void (await run.kill()));
+    t.teardown(() => run.signal('SIGKILL'));
     const { code, signal } = await run.ended;
     if (code !== 0) lines.push(signal === 'SIGKILL' ? KILLED : run.state);
     t.deepEqual(lines, shown);
