@@ -74,6 +74,7 @@ const defaults = {
     headersTimeoutMs: 10_000,
     keepAliveTimeoutMs: 60_000,
     fastPath: true,
+    acceptors: true,
   },
   limits: {
     valueBytes: MIB,

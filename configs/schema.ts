@@ -99,6 +99,7 @@ export const FILE_SCHEMA = strict('', {
     headersTimeout: field.durationMs(),
     keepAliveTimeout: field.durationMs(),
     fastPath: field.boolean(),
+    acceptors: field.boolean(),
   }),
   limits: section('limits', {
     valueBytes: field.sizeBytes(1, 64 * MIB),

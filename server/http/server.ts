@@ -19,7 +19,6 @@ import type { NodeTls } from '../common/credentials.js';
 import { type Account, type ClientCheck, MemoryBudget } from '../common/memory-budget.js';
 import type { RpcHost } from '../rpc/connection/host.js';
 import type { Service } from '../service/service.js';
-import { Acceptors } from './acceptors.js';
 import { BUSY_FACTOR, limitArrival } from './arrival.js';
 import { hasBody } from './body.js';
 import { divertHttp2 } from './divert-http2.js';
@@ -133,8 +132,6 @@ export function createHttpServer(options: HttpServerOptions) {
   if (http2 !== undefined)
     divertHttp2(server, connected, headersTimeoutMs, (socket) => http2(socket, accounts.get(socket)));
   accounts.attach(server, limits.connectionsMax, options.allPorts);
-  const acceptors = new Acceptors(server);
-  server.on('listening', () => void acceptors.open());
   return {
     server,
     /**
@@ -144,7 +141,6 @@ export function createHttpServer(options: HttpServerOptions) {
      */
     stop: (graceMs: number) => {
       isStopping = true;
-      acceptors.close();
       return stop(server, connections, open, graceMs);
     },
   };

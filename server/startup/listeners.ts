@@ -6,6 +6,7 @@ import { Server as TlsServer } from 'node:tls';
 import { formatAddress, parseAddress } from '../../configs/address.js';
 import { type Config, DEFAULTS } from '../../configs/config.js';
 import { describeConfig } from '../../configs/describe.js';
+import { messageOf } from '../../configs/problem.js';
 import { ConnectionLimit } from '../common/connection-limit.js';
 import type { Credentials, NodeTls } from '../common/credentials.js';
 import { type ClientCheck, MemoryBudget } from '../common/memory-budget.js';
@@ -17,6 +18,7 @@ import {
   type HttpAppOptions,
   type RpcRouteOptions,
 } from '../http/app.js';
+import { openAcceptors, supportsAcceptors } from '../http/fast/acceptors.js';
 import { createHttpServer, secureContext, type HttpServer } from '../http/server.js';
 import type { EtcdMetrics } from '../metrics/etcd-metrics.js';
 import type { Methods } from '../rpc/connection/rpc-server.js';
@@ -95,7 +97,7 @@ export async function openListeners(given: ListenersOptions): Promise<Listeners>
     for (const [address, names] of keys) {
       const listener = createListener(address, options);
       await listenOn(listener.server, address, names, options.config.source);
-      opened.push(listener);
+      opened.push(await withAcceptors(listener, options));
       const { host, port } = parseAddress(address);
       const bound = listener.server.address();
       if (port !== 0 || bound === null || typeof bound === 'string') continue;
@@ -106,7 +108,7 @@ export async function openListeners(given: ListenersOptions): Promise<Listeners>
     if (etcd.addr !== '') {
       const listener = await createEtcdListener(options);
       await listenOn(listener.server, etcd.addr, ['etcd.addr'], options.config.source);
-      opened.push(listener);
+      opened.push(await withAcceptors(listener, options));
     }
     if (options.embedding !== undefined) opened.push(openLocalListener(options.embedding, options));
   } catch (error) {
@@ -163,6 +165,28 @@ function createListener(address: string, options: ServerOptions): Listener {
       renewCertificate(server, tls());
     },
   };
+}
+
+/** An embedded node has none, since they need a call of the C library, which a thread can't make. */
+async function withAcceptors(listener: Listener, options: ServerOptions): Promise<Listener> {
+  const { config, embedding, logger } = options;
+  if (!config.http.acceptors || embedding !== undefined || !supportsAcceptors()) return listener;
+  try {
+    const closeAcceptors = await openAcceptors(listener.server);
+    return {
+      ...listener,
+      stop(graceMs) {
+        closeAcceptors();
+        return listener.stop(graceMs);
+      },
+    };
+  } catch (error) {
+    logger.warn(
+      `a port will accept connections slowly while the node is busy: ${messageOf(error)}; ` +
+        'with http.acceptors: false, the node does without this warning',
+    );
+    return listener;
+  }
 }
 
 /** Serves the application of an embedded node, whose connections are streams and not sockets. */

@@ -100,6 +100,7 @@ http:
   headersTimeout: 7
   keepAliveTimeout: 8
   fastPath: false
+  acceptors: false
 limits: { valueBytes: "2MiB", pendingRequests: 9, dataBytes: "1GiB", freeBytes: "3B", cacheBytes: "5B", requestsPerSecond: 12, operationsPerSecond: 13, bytesPerSecond: "1KiB" }
 auth:
   peerSecret: 0123456789abcdef
@@ -191,6 +192,7 @@ storage: { engine: classic-level }
     headersTimeoutMs: 7,
     keepAliveTimeoutMs: 8,
     fastPath: false,
+    acceptors: false,
   });
 });
 

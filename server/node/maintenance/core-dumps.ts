@@ -1,6 +1,7 @@
 /** Keeps the memory of this process out of core dumps. */
 
 import { readFileSync } from 'node:fs';
+import { loadLibcFunction } from '../../common/libc.js';
 
 /** See prctl(2). Unlike `ulimit -c`, it also applies when the kernel pipes dumps to a program. */
 const PR_SET_DUMPABLE = 4;
@@ -10,13 +11,8 @@ const PR_SET_DUMPABLE = 4;
  * part of `koffi`, or because the process was started with `ulimit -c 0`.
  */
 export async function disableCoreDumps(): Promise<boolean> {
-  try {
-    const { default: koffi } = await import('#koffi');
-    const prctl = koffi.load(null).func('int prctl(int option, unsigned long isDumpable)');
-    return prctl(PR_SET_DUMPABLE, 0) === 0;
-  } catch {
-    return hasCoreLimit();
-  }
+  const prctl = await loadLibcFunction('int prctl(int option, unsigned long isDumpable)');
+  return prctl === undefined ? hasCoreLimit() : prctl(PR_SET_DUMPABLE, 0) === 0;
 }
 
 /** Whether the process was started with `ulimit -c 0`. */

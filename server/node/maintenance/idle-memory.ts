@@ -9,6 +9,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { RowCounter } from '../../../persistence/state/cache/buffered-state-store.js';
+import { loadLibcFunction, type LibcFunction } from '../../common/libc.js';
 import type { Clock } from '../../common/ports.js';
 import type { Node } from '../node.js';
 import { NEXT_INTERVAL } from '../scheduler.js';
@@ -105,10 +106,8 @@ export function collectGarbage(): void {
  */
 const RESIDENT_BYTES_MAX = 512 * 1024 * 1024;
 
-type Trim = () => Promise<void>;
-
 /** Loaded once. */
-let trimLoader: Promise<Trim> | undefined;
+let trimLoader: Promise<LibcFunction | undefined> | undefined;
 
 /**
  * Returns freed memory of the C library to the system, in another thread. Does nothing without
@@ -117,18 +116,6 @@ let trimLoader: Promise<Trim> | undefined;
  */
 export async function trimMalloc(): Promise<void> {
   if (process.memoryUsage.rss() > RESIDENT_BYTES_MAX) return;
-  trimLoader ??= loadTrim();
-  const trim = await trimLoader;
-  await trim();
-}
-
-async function loadTrim(): Promise<Trim> {
-  try {
-    const { default: koffi } = await import('#koffi');
-    const trim = koffi.load(null).func('int malloc_trim(size_t pad)');
-    return () => new Promise((resolve) => void trim.async(0, () => resolve()));
-  } catch {
-    // Not installed, or another C library.
-    return () => Promise.resolve();
-  }
+  const trim = await (trimLoader ??= loadLibcFunction('int malloc_trim(size_t pad)'));
+  if (trim !== undefined) await new Promise((resolve) => void trim.async(0, resolve));
 }

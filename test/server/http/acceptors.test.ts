@@ -1,15 +1,15 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import test, { type ExecutionContext } from 'ava';
-import { ACCEPTS_PER_TURN, Acceptors } from '../../../server/http/acceptors.js';
+import type { ExecutionContext } from 'ava';
+import { ACCEPTS_PER_TURN, openAcceptors } from '../../../server/http/fast/acceptors.js';
 import { onLinux } from '../../needs.js';
 
 async function listen(t: ExecutionContext) {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const acceptors = new Acceptors(server);
-  await acceptors.open();
+  const closeAcceptors = await openAcceptors(server);
+  t.teardown(closeAcceptors);
   t.teardown(() => void server.close());
   const dial = () => {
     const socket = connect(port, '127.0.0.1');
@@ -17,7 +17,7 @@ async function listen(t: ExecutionContext) {
     return socket;
   };
   const { port } = server.address() as AddressInfo;
-  return { server, acceptors, dial };
+  return { server, closeAcceptors, dial };
 }
 
 onLinux('a port accepts many connections in one turn of the event loop', async (t) => {
@@ -32,7 +32,7 @@ onLinux('a port accepts many connections in one turn of the event loop', async (
   t.true(mostInTurn >= ACCEPTS_PER_TURN, `${mostInTurn} in a turn`);
 });
 
-test('the connections of the acceptors count against the maximum of their server', async (t) => {
+onLinux('the connections of the acceptors count against the maximum of their server', async (t) => {
   const { server, dial } = await listen(t);
   server.maxConnections = 3;
   let [accepted, dropped] = [0, 0];
@@ -42,9 +42,13 @@ test('the connections of the acceptors count against the maximum of their server
   t.is(accepted, 3);
 });
 
-test('a port refuses connections once its server and its acceptors are closed', async (t) => {
-  const { server, acceptors, dial } = await listen(t);
-  acceptors.close();
+onLinux('a port refuses connections once its server and its acceptors are closed', async (t) => {
+  const { server, closeAcceptors, dial } = await listen(t);
+  closeAcceptors();
   server.close();
   await t.throwsAsync(once(dial(), 'connect'), { code: 'ECONNREFUSED' });
+});
+
+onLinux('a release of Node.js that hides its listening sockets is named', async (t) => {
+  await t.throwsAsync(openAcceptors(createServer()), { message: /does not expose its listening sockets/ });
 });
