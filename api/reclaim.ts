@@ -10,6 +10,18 @@ export interface ReclaimRequest {
   readonly keepHistory?: boolean | undefined;
 }
 
+/** The parts of a data directory. */
+export const DATA_PARTS = ['state', 'snapshots', 'log', 'set-aside', 'other'] as const;
+
+export type DataPart = (typeof DATA_PARTS)[number];
+
+export interface KeptPart {
+  readonly part: DataPart;
+  readonly bytes: number;
+  /** What the part holds, and so why it stays. */
+  readonly reason: string;
+}
+
 export interface ReclaimRun {
   readonly step: ReclaimStep | 'done';
   readonly keepHistory: boolean;
@@ -17,6 +29,8 @@ export interface ReclaimRun {
   readonly bytesBefore: number;
   /** A sentence for each part of the space that the run could not give back. */
   readonly problems: readonly string[];
+  /** What the directory holds after the run. Absent until it is done, and from a node of 0.8.0. */
+  readonly kept?: readonly KeptPart[] | undefined;
 }
 
 export interface ReclaimResponse {

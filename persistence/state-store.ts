@@ -8,6 +8,7 @@
 
 import type { Configuration } from '../membership/configuration.js';
 import type { Index, Position } from '../raft/entry.js';
+import type { Leftover } from './engine/engine.js';
 
 /**
  * A row's key: any bytes, as a latin1 string, so that keys are looked up and compared without
@@ -168,10 +169,10 @@ export interface StateStore {
   persist(done: (applied: Position) => void): void;
 
   /**
-   * Gives back the disk space of deleted rows, beside any other operation. `done` gets false if the
-   * disk has no room to rewrite the tables. Only the layer that has the files offers it.
+   * Gives back the disk space of deleted rows, beside any other operation. `done` gets what had to
+   * stay. Only the layer that has the files offers it.
    */
-  compact?(done: (hadRoom: boolean) => void): void;
+  compact?(done: (leftovers: readonly Leftover[]) => void): void;
 
   /**
    * Starts to replace the whole content. Until `finish` or `abandon` is done, reads, scans and

@@ -10,7 +10,7 @@ import { supports } from '../kv/state-format.js';
 import { checkLog, latestHardState, type LogCheck } from './log/check-log.js';
 import type { DirectoryClaim } from './directory/claim.js';
 import { StorageError, type Fatal, type StoragePart } from './errors.js';
-import { ENGINE_NAMES, type Engine, type EngineName } from './engine/engine.js';
+import { ENGINE_NAMES, type Engine, type EngineName, type Leftover } from './engine/engine.js';
 import { openIdentity, recordStateFormat, stateFormatOf, type Identity } from './directory/identity.js';
 import { withProperties, type EngineProperties } from './engine/engine-properties.js';
 import { openLogFiles, type LogSize } from './log/files/log-files.js';
@@ -58,7 +58,7 @@ export interface Storage {
   /** Counts the rows of `state` that are read and written. */
   readonly rows: RowCounter;
   /** See `StateStore.compact`. */
-  readonly compactState: () => Promise<boolean>;
+  readonly compactState: () => Promise<readonly Leftover[]>;
   /** The damage for which the state was set aside; undefined if it is intact. */
   readonly stateDamage: string | undefined;
   /**
@@ -205,7 +205,7 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
     async compactState() {
       // Deletes may still be in the buffer.
       await new Promise((resolve) => shared.persist(resolve));
-      return new Promise((resolve) => (state.compact === undefined ? resolve(true) : state.compact(resolve)));
+      return new Promise((resolve) => (state.compact === undefined ? resolve([]) : state.compact(resolve)));
     },
     stateDamage: removed,
     engineWarning: isRebuilt

@@ -19,7 +19,14 @@
  * one. So damaged, swapped, missing and outdated pages are detected at the start.
  */
 
-import { ALL_ROWS, type Engine, type EngineDatabase } from '../engine/engine.js';
+import {
+  ALL_ROWS,
+  hasRoomToCopy,
+  type Engine,
+  type EngineDatabase,
+  type Leftover,
+  type Tables,
+} from '../engine/engine.js';
 import { damaged } from '../errors.js';
 import { TAG_BYTES, tagOf, type Aead } from './aead.js';
 import { PageReader, numberOf, pageKey } from './page-reader.js';
@@ -50,7 +57,8 @@ export function encryptedEngine(engine: Engine, aead: Aead): Engine {
       try {
         const { table, end } = await readPages(inner, aead);
         const reader = new PageReader(inner, aead, options.cacheBytes);
-        return encryptedDatabase(inner, new PageWriter({ inner, aead, reader, table }, end), reader, table);
+        const writer = new PageWriter({ inner, aead, reader, table }, end);
+        return encryptedDatabase(inner, writer, reader, table, options.directory);
       } catch (error) {
         await inner.close();
         throw error;
@@ -90,6 +98,7 @@ function encryptedDatabase(
   writer: PageWriter,
   reader: PageReader,
   table: PageTable,
+  directory: string,
 ): EngineDatabase {
   /** The last write; each waits for the one before, and none follows a failure. */
   let writing: Promise<void> = Promise.resolve();
@@ -97,6 +106,22 @@ function encryptedDatabase(
   // The next batch or sync reports a failure. Without one, it is like a crash: nothing was synced.
   const flush = (): Promise<void> => inTurn(() => writer.flushAndClean()).catch(() => undefined);
   const { tables } = inner;
+  /** The pages are cleaned in steps, between which writes have their turn. */
+  const compact = async (files: Tables): Promise<readonly Leftover[]> => {
+    await inTurn(() => writer.flushAndClean());
+    // Cleaning all pages copies the live rows, and the compaction of the files does so once more.
+    const hasRoom = await hasRoomToCopy(directory, 2 * table.liveBytes);
+    const last = hasRoom ? writer.lastNumber : 0;
+    while (table.oldestPages(1, last).length > 0) await inTurn(() => writer.flushAndCleanUpTo(last));
+    do await inTurn(() => writer.flushAndReclaim(CLEAN_BYTES));
+    while (table.pagesToClean(1).length > 0);
+    const leftovers: readonly Leftover[] = [
+      { cause: 'values', bytes: hasRoom ? 0 : Math.round(table.garbageBytes) },
+      { cause: 'read', bytes: table.retiredBytes },
+    ];
+    await files.compact(ALL_ROWS);
+    return leftovers;
+  };
   const pause = setTimeout(() => void flush(), PAUSE_MS).unref();
   return {
     batch(operations) {
@@ -123,12 +148,7 @@ function encryptedDatabase(
     ...(tables && {
       pages: {
         approximateBytes: () => tables.approximateBytes(ALL_ROWS),
-        async compact() {
-          // The pages are cleaned in steps, between which writes have their turn.
-          do await inTurn(() => writer.flushAndReclaim(CLEAN_BYTES));
-          while (table.pagesToClean(1).length > 0);
-          await tables.compact(ALL_ROWS);
-        },
+        compact: () => compact(tables),
       },
     }),
     properties: () => inner.properties(),

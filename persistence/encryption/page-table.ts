@@ -33,7 +33,7 @@ export class PageTable {
   /** An estimate, as if all rows of a page had the same length. */
   #liveBytes = 0;
   /** Without current rows, but not removed yet; oldest first. `since`: see `#retirements`. */
-  readonly #retired: { readonly number: number; readonly since: number }[] = [];
+  readonly #retired: { readonly number: number; readonly bytes: number; readonly since: number }[] = [];
   #retirements = 0;
   readonly #views = new Set<{ readonly since: number }>();
 
@@ -45,6 +45,14 @@ export class PageTable {
 
   get liveBytes(): number {
     return this.#liveBytes;
+  }
+
+  get garbageBytes(): number {
+    return this.#bytes - this.#liveBytes;
+  }
+
+  get retiredBytes(): number {
+    return this.#retired.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   get hasRetired(): boolean {
@@ -88,11 +96,16 @@ export class PageTable {
    * that was written, so that outdated rows never take more space than current ones.
    */
   pagesToClean(writtenBytes: number): readonly Page[] {
+    const isDue = this.garbageBytes >= Math.max(this.#liveBytes, GARBAGE_BYTES_MIN);
+    return isDue ? this.oldestPages(2 * writtenBytes) : [];
+  }
+
+  /** As many as add up to this size, but none after the page with the number `last`. */
+  oldestPages(wantedBytes: number, last = Infinity): readonly Page[] {
     const pages: Page[] = [];
-    if (this.#bytes - this.#liveBytes < Math.max(this.#liveBytes, GARBAGE_BYTES_MIN)) return pages;
     let bytes = 0;
     for (const page of this.#pages) {
-      if (bytes >= 2 * writtenBytes) break;
+      if (bytes >= wantedBytes || page.number > last) break;
       pages.push(page);
       bytes += page.bytes;
     }
@@ -103,7 +116,7 @@ export class PageTable {
   retire(pages: readonly Page[]): void {
     this.#retirements += 1;
     for (const page of pages) {
-      this.#retired.push({ number: page.number, since: this.#retirements });
+      this.#retired.push({ number: page.number, bytes: page.bytes, since: this.#retirements });
       this.#bytes -= page.bytes;
       this.#pages.delete(page);
     }

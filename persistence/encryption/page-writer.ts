@@ -105,9 +105,24 @@ export class PageWriter {
     for (let left = writtenBytes; left > 0; left -= CLEAN_STEP_BYTES) {
       const pages = table.pagesToClean(Math.min(left, CLEAN_STEP_BYTES));
       if (pages.length === 0) return;
-      await this.#writeRun([NO_ROW, ...(await this.#readLiveRows(pages))]);
-      table.retire(pages);
+      await this.#rewrite(pages);
     }
+  }
+
+  get lastNumber(): number {
+    return this.#end.number;
+  }
+
+  /** One step of cleaning the pages up to the number `last`, however few rows are outdated. */
+  async flushAndCleanUpTo(last: number): Promise<void> {
+    await this.#flush();
+    const pages = this.#parts.table.oldestPages(2 * CLEAN_STEP_BYTES, last);
+    if (pages.length > 0) await this.#rewrite(pages);
+  }
+
+  async #rewrite(oldest: readonly Page[]): Promise<void> {
+    await this.#writeRun([NO_ROW, ...(await this.#readLiveRows(oldest))]);
+    this.#parts.table.retire(oldest);
   }
 
   async #readLiveRows(pages: readonly Page[]): Promise<PageRow[]> {

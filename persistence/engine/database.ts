@@ -7,8 +7,16 @@
  */
 
 import { readdir } from 'node:fs/promises';
-import type { Engine, EngineDatabase, EngineName, EngineOptions, RowIterator, RowRange } from './engine.js';
-import { ALL_ROWS, LOW_DISK_BYTES, readFreeBytes } from './engine.js';
+import type {
+  Engine,
+  EngineDatabase,
+  EngineName,
+  EngineOptions,
+  Leftover,
+  RowIterator,
+  RowRange,
+} from './engine.js';
+import { ALL_ROWS, hasRoomToCopy } from './engine.js';
 import { damaged, oneLine, openError, StorageError, writeError, orWriteError } from '../errors.js';
 import type { Fatal } from '../errors.js';
 import { makeDirectory } from '../files.js';
@@ -19,8 +27,8 @@ export interface Database extends Pick<EngineDatabase, 'getMany' | 'sync'> {
   write: EngineDatabase['batch'];
   /** Iterates over the database as of the call. */
   rows(range: RowRange): RowIterator;
-  /** Drops all deleted and outdated rows; false if the disk has no room for that. */
-  compact(): Promise<boolean>;
+  /** Drops all deleted and outdated rows, and resolves with what it had to leave. */
+  compact(): Promise<readonly Leftover[]>;
   /**
    * Must be called after all other operations are done. `removed`: the files are deleted next, so
    * nothing more is written to the directory; default: they are kept.
@@ -76,16 +84,15 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
   }
 }
 
-/** A compaction that runs out of space ends the node, so a copy of all tables must fit. */
-async function compactAll(engine: EngineDatabase, directory: string): Promise<boolean> {
-  const tables = engine.tables ?? engine.pages;
-  if (tables === undefined) return true;
-  const tableBytes = await tables.approximateBytes(ALL_ROWS);
-  // Writes go on meanwhile, and need more room the longer it takes.
-  if ((await readFreeBytes(directory)) < tableBytes + Math.min(tableBytes, LOW_DISK_BYTES)) return false;
-  await tables.compact(ALL_ROWS);
+async function compactAll(engine: EngineDatabase, directory: string): Promise<readonly Leftover[]> {
+  const { tables, pages } = engine;
+  const bytes = await (tables ?? pages)?.approximateBytes(ALL_ROWS);
+  if (bytes === undefined) return [];
+  if (!(await hasRoomToCopy(directory, bytes))) return [{ cause: 'tables', bytes }];
+  await tables?.compact(ALL_ROWS);
+  const leftovers = (await pages?.compact()) ?? [];
   await engine.sync();
-  return true;
+  return leftovers;
 }
 
 /**

@@ -51,6 +51,24 @@ export interface Tables {
   compact(range: KeyBounds): Promise<void>;
 }
 
+/** The pages of an encrypted database, which are not in the order of the keys. */
+export interface Pages {
+  approximateBytes(): Promise<number>;
+  /** Drops the outdated rows. The disk must have room for a copy of the tables. */
+  compact(): Promise<readonly Leftover[]>;
+}
+
+/** Disk space that a compaction had to leave. */
+export interface Leftover {
+  /**
+   * `tables`: the disk has no room for a copy of the tables, which have this size. `values`: it has
+   * no room to copy the live values that share their files with this much garbage. `read`: a read
+   * in progress keeps replaced files of this size.
+   */
+  readonly cause: 'tables' | 'values' | 'read';
+  readonly bytes: number;
+}
+
 /** An open database. */
 export interface EngineDatabase {
   /**
@@ -65,11 +83,8 @@ export interface EngineDatabase {
   iterator(range: RowRange): RowIterator;
   /** Absent if iterations never meet a tombstone: an encrypted database has its index in memory. */
   readonly tables?: Tables;
-  /**
-   * An encrypted database has this in place of `tables`. Its files are not in the order of the
-   * keys.
-   */
-  readonly pages?: Tables;
+  /** An encrypted database has this in place of `tables`. */
+  readonly pages?: Pages;
   /** Statistics by short names. Cheap: they are read from memory. */
   properties(): Readonly<Record<string, number>>;
   /** Must be called after all other operations are done. */
@@ -161,4 +176,10 @@ export async function isCompactionDue(
 export async function readFreeBytes(directory: string): Promise<number> {
   const disk = await statfs(directory).catch(() => undefined);
   return disk === undefined ? Infinity : disk.bavail * disk.bsize;
+}
+
+/** A compaction that runs out of space ends the node, so it asks this first. */
+export async function hasRoomToCopy(directory: string, bytes: number): Promise<boolean> {
+  // Writes go on meanwhile, and need more room the longer it takes.
+  return (await readFreeBytes(directory)) >= bytes + Math.min(bytes, LOW_DISK_BYTES);
 }

@@ -244,7 +244,7 @@ class DiskStateStore implements StateStore {
     );
   };
 
-  readonly compact = (done: (hadRoom: boolean) => void): void =>
+  readonly compact: NonNullable<StateStore['compact']> = (done) =>
     this.#read((database) => database.compact(), done);
 
   readonly beginRestore: StateStore['beginRestore'] = (done) => {

@@ -4,6 +4,7 @@ import type { Alarm, VitalsSample } from '../../api/observability.js';
 import type { MemberStatus } from '../../api/types.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { BackupsReport } from '../backups/report.js';
+import { formatSize } from '../common/format-size.js';
 import type { FullQuotas } from '../node/proposals/space-refusals.js';
 import { JUMPS } from '../node/time-of-day/steady-clock.js';
 import type { BlockedSchedules } from '../service/queues/schedule-runner.js';
@@ -251,12 +252,6 @@ function formatDuration(durationMs: number): string {
   if (minutes < 2) return `${Math.round(durationMs / 1000)} s`;
   if (minutes < 120) return `${Math.round(minutes)} min`;
   return minutes < 48 * 60 ? `${Math.round(minutes / 60)} h` : `${Math.round(minutes / 60 / 24)} days`;
-}
-
-/** Chooses a unit that keeps at least two digits, so that a small limit does not become "0 MiB". */
-function formatSize(bytes: number): string {
-  if (bytes < 10 * 1024) return `${bytes} B`;
-  return bytes < 10 * 1024 ** 2 ? `${Math.round(bytes / 1024)} KiB` : `${Math.round(bytes / 1024 ** 2)} MiB`;
 }
 
 /** Remembers when each alarm was raised. */

@@ -1,7 +1,6 @@
 /** Connects the events, vitals and alarms of a node to their sources. */
 
-import { readdir, stat, statfs } from 'node:fs/promises';
-import path from 'node:path';
+import { statfs } from 'node:fs/promises';
 import { mergeLimits } from '../../api/inspection/tenants.js';
 import { OPERATION_LIST } from '../../api/operations/table.js';
 import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
@@ -12,6 +11,7 @@ import { isLearner } from '../etcd/cluster.js';
 import { reportedRevision } from '../etcd/kv/entries.js';
 import { EtcdMetrics } from '../metrics/etcd-metrics.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
+import { measureData, sumSizes } from '../node/maintenance/data-sizes.js';
 import { ClusterObserver, type ObserverOptions } from '../observability/cluster-observer.js';
 import { Vitals } from '../observability/vitals.js';
 import { askObserver } from '../rpc/methods/observe-methods.js';
@@ -167,20 +167,5 @@ function createEtcdMetrics(
 
 async function diskUsage(dataDir: string): Promise<DiskUsage> {
   const { bavail, bsize } = await statfs(dataDir);
-  return { freeBytes: bavail * bsize, dataBytes: await directoryBytes(dataDir) };
-}
-
-/** Size of all files in a directory tree. Ignores files that disappear meanwhile. */
-export async function directoryBytes(directory: string): Promise<number> {
-  const entries = await readdir(directory, { recursive: true, withFileTypes: true });
-  const files = entries.filter((entry) => entry.isFile());
-  const sizes = await Promise.all(
-    files.map(({ parentPath, name }) =>
-      stat(path.join(parentPath, name)).then(
-        ({ size }) => size,
-        () => 0,
-      ),
-    ),
-  );
-  return sizes.reduce((sum, size) => sum + size, 0);
+  return { freeBytes: bavail * bsize, dataBytes: sumSizes(await measureData(dataDir)) };
 }

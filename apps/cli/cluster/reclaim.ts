@@ -2,7 +2,12 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { OPERATIONS } from '../../../api/operations/table.js';
-import { RECLAIM_STEPS, type ReclaimResponse, type ReclaimStep } from '../../../api/reclaim.js';
+import {
+  RECLAIM_STEPS,
+  type DataPart,
+  type ReclaimResponse,
+  type ReclaimStep,
+} from '../../../api/reclaim.js';
 import { EXIT, confirm, type Context, type YesFlag } from '../context.js';
 import { callAny } from '../http.js';
 import { describeSize, print, printable, warn, write } from '../output.js';
@@ -10,6 +15,14 @@ import { describeSize, print, printable, warn, write } from '../output.js';
 const POLL_MS = 250;
 /** A long step is printed again after this time. */
 const REPEAT_MS = 5_000;
+
+const PART_NAMES: Readonly<Record<DataPart, string>> = {
+  state: 'its state',
+  snapshots: 'snapshots',
+  log: 'its log',
+  'set-aside': 'the folders set-aside-*',
+  other: 'other files',
+};
 
 interface ReclaimFlags extends YesFlag {
   readonly keepHistory?: true;
@@ -56,10 +69,12 @@ async function reclaimOn(context: Context, id: string, { keepHistory }: ReclaimF
   let shown: { readonly step: ReclaimStep; readonly atMs: number } | undefined;
   for (let status = await call(context, id, { keepHistory }); ; status = await call(context, id)) {
     if (status.run === null) throw new Error(`${id} has restarted meanwhile; run the command again`);
-    const { step, bytesBefore, problems } = status.run;
+    const { step, bytesBefore, problems, kept = [] } = status.run;
     if (step === 'done') {
+      for (const { part, bytes, reason } of kept)
+        warn(`${id} keeps ${describeSize(bytes)} in ${PART_NAMES[part]}: ${reason}`);
       for (const problem of problems) warn(`${id}: ${problem}`);
-      return { id, bytesBefore, bytes: status.bytes, problems };
+      return { id, bytesBefore, bytes: status.bytes, problems, kept };
     }
     if (step !== shown?.step || performance.now() - shown.atMs >= REPEAT_MS) {
       warn(`${id}: ${describeStep(step, status)}`);

@@ -11,8 +11,10 @@
  */
 
 import path from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Database } from '../../engine/database.js';
-import type { EngineRow, Operation, RowIterator, RowRange } from '../../engine/engine.js';
+import type { EngineRow, Leftover, Operation, RowIterator, RowRange } from '../../engine/engine.js';
+import { hasRoomToCopy } from '../../engine/engine.js';
 import { verifyChecksum } from '../../records.js';
 import { BLOB_FILE_BYTES_MIN, isValueKey, type RowOperation } from '../state-rows.js';
 import { BlobFiles, decodeReference, encodeReference, type BlobLocation } from './blob-files.js';
@@ -23,6 +25,8 @@ const SPARSE_FILES_MAX = 2;
 /** With this many obsolete files, or bytes, the database is synced so that they can be removed. */
 const OBSOLETE_FILES_MAX = 16;
 const OBSOLETE_BYTES_MAX = 32 * 1024 * 1024;
+/** Only `compact` collects a file with less garbage than this. */
+const GARBAGE_SHARE_MIN = 1 / 2;
 const FOLDER = 'values';
 
 type Put = RowOperation & { readonly type: 'put' };
@@ -49,10 +53,10 @@ export async function openBlobDatabase(
   fail: (error: unknown) => void,
 ): Promise<Database> {
   const { files, numbers } = await BlobFiles.open(path.join(directory, FOLDER));
-  return new BlobDatabase(database, files, numbers, options, fail);
+  return new BlobDatabase(database, directory, files, numbers, options, fail);
 }
 
-/** A file that is mostly garbage, and its live rows. */
+/** A file that is being collected, and its live rows. */
 interface GarbageFile {
   readonly file: number;
   readonly bytes: number;
@@ -61,6 +65,7 @@ interface GarbageFile {
 
 class BlobDatabase implements Database {
   readonly #database: Database;
+  readonly #directory: string;
   readonly #files: BlobFiles;
   readonly #options: Required<BlobOptions>;
   readonly #fail: (error: unknown) => void;
@@ -71,20 +76,28 @@ class BlobDatabase implements Database {
   /** Reads in progress; the files that they may need are kept until they are done. */
   readonly #reads = new Set<Promise<unknown>>();
   /** Files that no row refers to any more; they are removed after the next sync. */
-  #obsolete: { readonly file: number; readonly reads: readonly Promise<unknown>[] }[] = [];
+  #obsolete: {
+    readonly file: number;
+    readonly bytes: number;
+    readonly reads: readonly Promise<unknown>[];
+  }[] = [];
   #obsoleteBytes = 0;
+  /** The size of the obsolete files that only wait for their reads. */
+  #pinnedBytes = 0;
   /** Background work, one task at a time. */
   #background: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   constructor(
     database: Database,
+    directory: string,
     files: BlobFiles,
     numbers: number[],
     options: BlobOptions,
     fail: (error: unknown) => void,
   ) {
     this.#database = database;
+    this.#directory = directory;
     this.#files = files;
     const defaults = { isValue: isValueKey, bytesMin: BLOB_FILE_BYTES_MIN, sparseFilesMax: SPARSE_FILES_MAX };
     this.#options = { ...defaults, ...options };
@@ -106,13 +119,25 @@ class BlobDatabase implements Database {
   }
 
   write(operations: readonly RowOperation[]): Promise<void> {
+    return this.#inTurn(async () => {
+      const file = this.#garbage.take();
+      const garbage =
+        file === undefined ? undefined : await this.#checkFile(file, operations, GARBAGE_SHARE_MIN);
+      await this.#write(operations, garbage);
+    });
+  }
+
+  #inTurn(write: () => Promise<void>): Promise<void> {
     this.#writes += 1;
-    this.#writing = this.#writing.then(() => this.#write(operations));
+    this.#writing = this.#writing.then(async () => {
+      await write();
+      this.#writes -= 1;
+      this.#collectWhenIdle();
+    });
     return this.#writing;
   }
 
-  async #write(operations: readonly RowOperation[]): Promise<void> {
-    const garbage = this.#garbage.isDue ? await this.#checkNextFile(operations) : undefined;
+  async #write(operations: readonly RowOperation[], garbage: GarbageFile | undefined): Promise<void> {
     const replaced = await this.#blobsReplacedBy(operations);
     const all = [...(garbage?.rows ?? []), ...operations];
     const blobs = all.filter((operation) => this.#isBlob(operation));
@@ -131,8 +156,6 @@ class BlobDatabase implements Database {
     if (location !== undefined) this.#garbage.add(location.file, bytesOf(locations));
     for (const blob of replaced) this.#garbage.release(blob);
     if (garbage !== undefined) this.#markObsolete(garbage);
-    this.#writes -= 1;
-    this.#collectWhenIdle();
   }
 
   /** Continues in the background, so that deletions free space even if nothing else is written. */
@@ -156,10 +179,12 @@ class BlobDatabase implements Database {
     return isValue(operation.key) && operation.value.length >= bytesMin && isEnabled();
   }
 
-  /** Checks the next file for garbage; undefined if more than half of it is live. */
-  async #checkNextFile(operations: readonly Operation[]): Promise<GarbageFile | undefined> {
-    const file = this.#garbage.take();
-    if (file === undefined) return undefined;
+  /** Reads the live rows of a file; undefined if less than `shareMin` of it is garbage. */
+  async #checkFile(
+    file: number,
+    operations: readonly Operation[],
+    shareMin: number,
+  ): Promise<GarbageFile | undefined> {
     const written = new Set(operations.map(({ key }) => key.toString('latin1')));
     const all = await this.#files.index(file);
     const records = await this.#database.getMany(all.map(({ key }) => key));
@@ -169,7 +194,7 @@ class BlobDatabase implements Database {
     });
     const bytes = bytesOf(all.map(({ location }) => location));
     const liveBytes = bytesOf(referenced.map(({ location }) => location));
-    if (2 * liveBytes > bytes) {
+    if (bytes - liveBytes < shareMin * bytes) {
       this.#garbage.add(file, bytes, bytes - liveBytes);
       return undefined;
     }
@@ -184,7 +209,7 @@ class BlobDatabase implements Database {
   }
 
   #markObsolete({ file, bytes }: GarbageFile): void {
-    this.#obsolete.push({ file, reads: [...this.#reads] });
+    this.#obsolete.push({ file, bytes, reads: [...this.#reads] });
     this.#obsoleteBytes += bytes;
     if (this.#isRemovalDue())
       this.#runInBackground(() => (this.#isRemovalDue() ? this.#removeObsolete() : Promise.resolve()));
@@ -201,15 +226,51 @@ class BlobDatabase implements Database {
     return this.#removeObsolete();
   }
 
-  async compact(): Promise<boolean> {
+  async compact(): Promise<readonly Leftover[]> {
     this.#garbage.expedite();
-    // Each write collects one file.
+    // Each write collects one file. Afterwards, the garbage of every other file is known.
     do await this.write([]);
     while (this.#garbage.isDue);
-    await this.#removeObsolete();
-    const hadRoom = await this.#database.compact();
+    const garbageBytes = await this.#collectAll();
+    await this.#removeObsoleteAndWait();
+    const leftovers = await this.#database.compact();
     await this.#background;
-    return hadRoom;
+    return [
+      ...leftovers,
+      { cause: 'values', bytes: garbageBytes },
+      { cause: 'read', bytes: this.#pinnedBytes },
+    ];
+  }
+
+  /** Also collects the files that are mostly live. Resolves with the garbage that had to stay. */
+  async #collectAll(): Promise<number> {
+    let leftBytes = 0;
+    for (const { file, bytes, garbageBytes } of this.#garbage.list()) {
+      if (!(await this.#makeRoom(bytes - garbageBytes))) leftBytes += garbageBytes;
+      else
+        await this.#inTurn(async () => {
+          if (this.#garbage.forget(file)) await this.#write([], await this.#checkFile(file, [], 0));
+        });
+    }
+    return leftBytes;
+  }
+
+  /** Resolves with whether the disk has room for a copy of this size. */
+  async #makeRoom(bytes: number): Promise<boolean> {
+    // The copies must not run ahead of the removal of the files that they replace.
+    await this.#background;
+    // Earlier copies count until their files are gone, so that they never fill the disk together.
+    const hasRoom = () => hasRoomToCopy(this.#directory, bytes + this.#obsoleteBytes + this.#pinnedBytes);
+    if (await hasRoom()) return true;
+    await this.#removeObsoleteAndWait();
+    return hasRoom();
+  }
+
+  async #removeObsoleteAndWait(): Promise<void> {
+    if (this.#obsolete.length > 0) await this.#removeObsolete();
+    // By the next turn, each removal that waits for no read is in the background queue.
+    await nextTurn();
+    await this.#background;
   }
 
   async #removeObsolete(): Promise<void> {
@@ -218,8 +279,13 @@ class BlobDatabase implements Database {
     this.#obsoleteBytes = 0;
     await this.#database.sync();
     // Files that are left at shutdown are collected again after the next start.
-    for (const { file, reads } of obsolete)
-      void Promise.allSettled(reads).then(() => this.#runInBackground(() => this.#files.remove(file)));
+    for (const { file, bytes, reads } of obsolete) {
+      this.#pinnedBytes += bytes;
+      void Promise.allSettled(reads).then(() => {
+        this.#pinnedBytes -= bytes;
+        this.#runInBackground(() => this.#files.remove(file));
+      });
+    }
   }
 
   getMany(keys: readonly Buffer[]): Promise<ReadonlyArray<Buffer | undefined>> {

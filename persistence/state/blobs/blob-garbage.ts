@@ -5,8 +5,13 @@
 
 import type { BlobLocation } from './blob-files.js';
 
+interface Counts {
+  readonly bytes: number;
+  garbageBytes: number;
+}
+
 export class BlobGarbage {
-  readonly #files = new Map<number, { readonly bytes: number; garbageBytes: number }>();
+  readonly #files = new Map<number, Counts>();
   /** Files without live blobs, and those from before the start, whose garbage is unknown. */
   readonly #due: Set<number>;
   /** Files that are at least half garbage, in the order in which they became so. */
@@ -56,7 +61,21 @@ export class BlobGarbage {
   take(): number | undefined {
     const [file] = this.#due.size > 0 ? this.#due : this.#sparse;
     if (file === undefined || !this.isDue) return undefined;
-    for (const files of [this.#due, this.#sparse, this.#files]) files.delete(file);
+    this.forget(file);
     return file;
+  }
+
+  /** Returns false if the file is unknown, since it was collected. */
+  forget(file: number): boolean {
+    const wasKnown = [this.#due, this.#sparse, this.#files].map((files) => files.delete(file));
+    return wasKnown.includes(true);
+  }
+
+  /** The files with any garbage, however little. Those with the most come first. */
+  list(): readonly (Counts & { readonly file: number })[] {
+    return [...this.#files]
+      .map(([file, counts]) => ({ file, ...counts }))
+      .filter(({ garbageBytes }) => garbageBytes > 0)
+      .sort((a, b) => b.garbageBytes - a.garbageBytes);
   }
 }

@@ -3,27 +3,45 @@
  * short of space (`docs/internals/storage.md`, "On a small disk"), and concerns this node alone.
  */
 
-import type { ReclaimRequest, ReclaimResponse, ReclaimRun, ReclaimStep } from '../../../api/reclaim.js';
-import { RECLAIM_STEPS } from '../../../api/reclaim.js';
+import type {
+  DataPart,
+  KeptPart,
+  ReclaimRequest,
+  ReclaimResponse,
+  ReclaimRun,
+  ReclaimStep,
+} from '../../../api/reclaim.js';
+import { DATA_PARTS, RECLAIM_STEPS } from '../../../api/reclaim.js';
 import { messageOf } from '../../../configs/problem.js';
+import type { Leftover } from '../../../persistence/engine/engine.js';
+import { formatSize } from '../../common/format-size.js';
 import type { Clock } from '../../common/ports.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 import type { HistoryBound } from '../history/bound.js';
 import type { Node } from '../node.js';
+import { sumSizes, type DataSizes } from './data-sizes.js';
 import type { SpaceGuard } from './space-guard.js';
 
 const POLL_MS = 100;
 /** A wait ends after this long without progress, as while a slow backup holds the history. */
 const STALL_MS = 60_000;
-/** Followers of a busy leader always lag a little, so less than this is not worth a remark. */
-const KEPT_LOG_BYTES_MIN = 8 * 1024 * 1024;
+/** On a busy node, followers and reads always hold a little, so less than this is no problem. */
+const HELD_BYTES_MIN = 8 * 1024 * 1024;
+
+const LEFTOVERS: Readonly<Record<Leftover['cause'], (size: string) => string>> = {
+  tables: (size) => `${size} of the state's tables are not compacted, since the disk has no room for a copy`,
+  values: (size) =>
+    `${size} of deleted values are kept, since the disk has no room to copy the values that share their files`,
+  read: (size) =>
+    `${size} of replaced files are kept, since a read such as a backup still uses them; try again after it`,
+};
 
 /** The files of a node; in memory, there are none. */
 export interface DataFiles {
-  /** The size of the data directory. */
-  readonly measure: () => Promise<number>;
-  /** Drops the deleted rows of the state; resolves with false if the disk has no room for that. */
-  readonly compactState: () => Promise<boolean>;
+  /** The size of each part of the data directory. */
+  readonly measure: () => Promise<DataSizes>;
+  /** Drops the deleted rows of the state, and resolves with what had to stay. */
+  readonly compactState: () => Promise<readonly Leftover[]>;
 }
 
 export interface ReclaimerParts {
@@ -31,7 +49,7 @@ export interface ReclaimerParts {
   readonly clock: Pick<Clock, 'nowMs' | 'after'>;
   readonly space: Pick<SpaceGuard, 'isReclaiming'>;
   readonly historyBound: HistoryBound;
-  readonly snapshots: Pick<Snapshots, 'reclaim' | 'progress'>;
+  readonly snapshots: Pick<Snapshots, 'reclaim' | 'progress' | 'list'>;
   readonly files: DataFiles | undefined;
   readonly onDone: (run: ReclaimRun, bytes: number) => void;
 }
@@ -64,10 +82,10 @@ export class Reclaimer {
     return { ...sizes, run: this.#run };
   }
 
-  /** A step that fails leaves the later ones something to do. */
+  /** Each step resolves with its problems. One that fails leaves the later ones something to do. */
   async #runSteps(run: ReclaimRun): Promise<void> {
-    const steps: Readonly<Record<ReclaimStep, () => Promise<void>>> = {
-      history: () => this.#shortenHistory(run.keepHistory),
+    const steps: Readonly<Record<ReclaimStep, () => Promise<readonly string[]>>> = {
+      history: () => this.#shortenHistory(run.keepHistory).then(() => []),
       snapshot: () => this.#replaceSnapshots(),
       state: () => this.#compactState(),
     };
@@ -75,15 +93,32 @@ export class Reclaimer {
     for (const step of RECLAIM_STEPS) {
       if (this.#parts.node.isStopped) return;
       this.#run = { ...run, step, problems: [...problems] };
-      await steps[step]().catch((error: unknown) => problems.push(messageOf(error)));
+      problems.push(...(await steps[step]().catch((error: unknown) => [messageOf(error)])));
     }
-    const bytes = await this.#measure().catch(() => run.bytesBefore);
-    this.#run = { ...run, step: 'done', problems };
-    this.#parts.onDone(this.#run, bytes);
+    if (this.#parts.node.isStopped) return;
+    const kept = await this.#describeKept(run).catch(() => undefined);
+    this.#run = { ...run, step: 'done', problems, ...(kept && { kept }) };
+    this.#parts.onDone(this.#run, kept?.reduce((sum, { bytes }) => sum + bytes, 0) ?? run.bytesBefore);
   }
 
   async #measure(): Promise<number> {
-    return (await this.#parts.files?.measure()) ?? 0;
+    return (await this.#parts.files?.measure().then(sumSizes)) ?? 0;
+  }
+
+  async #describeKept({ keepHistory }: ReclaimRun): Promise<readonly KeptPart[]> {
+    const { files, node } = this.#parts;
+    if (files === undefined) return [];
+    const [sizes, history] = await Promise.all([files.measure(), node.store.history.extent()]);
+    const which = keepHistory ? 'history, as requested' : 'the newest history, which only kv compact drops';
+    const reasons: Readonly<Record<DataPart, string>> = {
+      state: `the present data, and ${formatSize(history.bytes)} of ${which}`,
+      snapshots: 'a copy of the state, for repairs and for other members',
+      log: 'the newest entries, and the older ones that share a file with them',
+      'set-aside': 'data from before a rejoin, which only you may delete',
+      other: 'the events and the identity of the node',
+    };
+    const parts = DATA_PARTS.map((part) => ({ part, bytes: sizes[part], reason: reasons[part] }));
+    return parts.filter(({ bytes }) => bytes > 0);
   }
 
   async #shortenHistory(keepHistory: boolean): Promise<void> {
@@ -93,18 +128,27 @@ export class Reclaimer {
     node.wakeTasks();
     try {
       // The purge comes first, since it moves these keys into the history.
-      await this.#waitForZero('the keys of a large delete', () => store.stats().unpurgedKeys);
+      await this.#waitForZero(
+        (keys) => `${keys} keys of a large delete`,
+        () => store.stats().unpurgedKeys,
+      );
       await store.history.whenPruned(STALL_MS, () => snapshots.progress(undefined)?.bytes);
-      await this.#waitForZero('the old changes of the history', async () => {
-        const { bytes } = await store.history.extent();
-        return bytes - historyBound.bytes(bytes);
-      });
+      await this.#waitForZero(
+        (bytes) => `${formatSize(bytes)} of old history`,
+        async () => {
+          const { bytes } = await store.history.extent();
+          return bytes - historyBound.bytes(bytes);
+        },
+      );
     } finally {
       space.isReclaiming = false;
     }
   }
 
-  async #waitForZero(what: string, countLeft: () => number | Promise<number>): Promise<void> {
+  async #waitForZero(
+    describe: (left: number) => string,
+    countLeft: () => number | Promise<number>,
+  ): Promise<void> {
     const { node, clock } = this.#parts;
     let least = { left: Infinity, atMs: 0 };
     while (!node.isStopped) {
@@ -112,21 +156,35 @@ export class Reclaimer {
       if (left <= 0) return;
       if (left < least.left) least = { left, atMs: clock.nowMs() };
       if (clock.nowMs() - least.atMs >= STALL_MS)
-        throw new Error(`${what} are not removed yet; that goes on by itself, so try again later`);
+        throw new Error(`${describe(left)} are not removed yet; that goes on by itself, so try again later`);
       await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve));
     }
   }
 
-  async #replaceSnapshots(): Promise<void> {
-    const keptBytes = await this.#parts.snapshots.reclaim().catch((error: unknown) => {
-      throw new Error(`no snapshot could be made, so the log is kept: ${messageOf(error)}`);
+  async #replaceSnapshots(): Promise<readonly string[]> {
+    const { snapshots, files } = this.#parts;
+    const logBytes = await snapshots.reclaim().catch(async (error: unknown) => {
+      const size = formatSize((await files?.measure())?.log ?? 0);
+      throw new Error(`no snapshot could be made, so ${size} of the log are kept: ${messageOf(error)}`);
     });
-    if (keptBytes >= KEPT_LOG_BYTES_MIN)
-      throw new Error('a part of the log is kept, since the backups or another member still need it');
+    const older = snapshots.list().slice(0, -1);
+    const olderBytes = older.reduce((sum, { bytes }) => sum + bytes, 0);
+    const problems: string[] = [];
+    if (logBytes >= HELD_BYTES_MIN)
+      problems.push(
+        `${formatSize(logBytes)} of the log are kept, since the backups or another member still need it`,
+      );
+    if (olderBytes > 0)
+      problems.push(
+        `${formatSize(olderBytes)} of older snapshots are kept, since a member or a backup is reading them`,
+      );
+    return problems;
   }
 
-  async #compactState(): Promise<void> {
-    if ((await this.#parts.files?.compactState()) === false)
-      throw new Error('the state is not compacted, since the disk has no room for a copy of its tables');
+  async #compactState(): Promise<readonly string[]> {
+    const leftovers = (await this.#parts.files?.compactState()) ?? [];
+    return leftovers
+      .filter(({ cause, bytes }) => bytes > (cause === 'read' ? HELD_BYTES_MIN : 0))
+      .map(({ cause, bytes }) => LEFTOVERS[cause](formatSize(bytes)));
   }
 }

@@ -5,6 +5,7 @@ import { withSkips } from '../../../persistence/log/skipped-entries.js';
 import { writeStateMarker } from '../../../persistence/state/state-marker.js';
 import { openContent } from '../../../store/snapshots.js';
 import type { DiskParts, ExitEvents, NodeParts } from '../../assembly/parts.js';
+import { measureData } from '../../node/maintenance/data-sizes.js';
 import { unusableState } from '../../node/maintenance/verification.js';
 import type { Recovered } from '../../node/options.js';
 import { raftOptions } from '../../node/raft-options.js';
@@ -16,7 +17,6 @@ import type { NodeContext } from '../context.js';
 import { currentKeys } from '../data/claim-data.js';
 import { flagSuspectState } from '../data/suspect-state.js';
 import { recordEndedTerms } from '../failed-entry/skip-failed-entry.js';
-import { directoryBytes } from '../monitoring.js';
 import { nodeEvents } from '../status-log.js';
 
 type OpenedDisk = Pick<DiskParts, 'logTime'>;
@@ -99,7 +99,7 @@ function createDiskParts(
       const { bavail, bsize } = await statfs(config.raft.dataDir);
       return bavail * bsize;
     },
-    files: { measure: () => directoryBytes(config.raft.dataDir), compactState: storage.compactState },
+    files: { measure: () => measureData(config.raft.dataDir), compactState: storage.compactState },
     engine: claim.engine.name,
     keys: () => currentKeys(claim),
   };

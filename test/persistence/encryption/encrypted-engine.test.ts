@@ -225,3 +225,34 @@ test('property: a crash at any write leaves the rows of a whole batch since the 
   });
   await fc.assert(property, { numRuns: 10 });
 });
+
+test('a compaction drops a minority of outdated rows, and a crash after any batch loses none', async (t) => {
+  const disk: Disk = new Map();
+  const crashes: Disk[] = [];
+  const inner = await openOn(memoryEngine(disk), '');
+  const recording: EngineDatabase = {
+    ...inner,
+    batch: (operations) => inner.batch(operations).then(() => void crashes.push(new Map(disk))),
+    tables: { approximateBytes: () => Promise.resolve(0), compact: () => Promise.resolve() },
+  };
+  const engine: Engine = { name: 'classic-level', open: () => Promise.resolve(recording) };
+  const database = await openOn(encryptedEngine(engine, aead), '.');
+  const keys = Array.from({ length: 400 }, (_, at) => `key${at}`);
+  await database.batch(keys.map((key) => put(key, key.padEnd(8000))));
+  await database.sync();
+  await database.batch(keys.filter((_, at) => at % 4 === 0).map((key) => del(key)));
+  await database.sync();
+  const expected = await valuesIn(database, keys);
+  crashes.length = 0;
+
+  t.true((await database.pages!.compact()).every(({ bytes }) => bytes === 0));
+  await database.close();
+  const bytes = [...disk.values()].reduce((sum, { length }) => sum + length, 0);
+  t.true(bytes < 310 * 8000, `${bytes} bytes`);
+  t.true(crashes.length > 2);
+  for (const crashed of crashes) {
+    const reopened = await open(crashed);
+    t.deepEqual(await valuesIn(reopened, keys), expected);
+    await reopened.close();
+  }
+});

@@ -1,7 +1,7 @@
 /** The answers about the status of nodes and the members; see `api/types/cluster.ts`. */
 
 import { z } from 'zod';
-import { RECLAIM_STEPS } from '../../../../api/reclaim.js';
+import { DATA_PARTS, RECLAIM_STEPS } from '../../../../api/reclaim.js';
 import { leaderHint, success, text, uint } from './common.js';
 
 const role = z
@@ -148,6 +148,10 @@ export const clusterAnswers = {
         keepHistory: z.boolean().describe('As in the request that has started it'),
         bytesBefore: uint.describe('The size of the data directory when it began'),
         problems: z.array(text).describe('A sentence for each part of the space that was not given back'),
+        kept: z
+          .array(z.strictObject({ part: z.enum(DATA_PARTS), bytes: uint, reason: text }))
+          .optional()
+          .describe('Once it is done: the parts of the data directory, and why each stays'),
       })
       .nullable()
       .describe('The run in progress, or else the last one since the member has started; null if none'),

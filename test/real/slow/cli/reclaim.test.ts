@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
+import { measureData } from '../../../../server/node/maintenance/data-sizes.js';
 import { directory, kv } from '../../../cli/kv.js';
 import { clientOf } from '../../../client/helpers.js';
 import { problem, scripted } from '../../../client/scripted-server.js';
@@ -45,6 +46,38 @@ test('every member gives back the space of small and large values, encrypted or 
   for (const node of nodes) await node.restart(peersOf(nodes));
   t.is(await client.get('kept'), 'w');
 });
+
+for (const isEncrypted of [false, true])
+  test(`values that were deleted in between others give their space back (encrypted: ${isEncrypted})`, async (t) => {
+    const node = (await testNodes(t, 1))[0]!;
+    const keyFile = path.join(await directory(t), 'key');
+    await writeFile(keyFile, randomBytes(32).toString('hex'), { mode: 0o600 });
+    if (isEncrypted) node.settings = { storage: { encryption: { keyFile } } };
+    node.start();
+    await node.waitUntilReady();
+    const client = clientOf(t, node.address, { timeoutMs: 60_000 });
+    const values = Array.from({ length: 400 }, () => randomBytes(75_000).toString('base64'));
+    const isDeleted = (at: number): boolean => at % 20 < 18 && at % 2 === 0;
+    for (let first = 0; first < values.length; first += 20)
+      await Promise.all(
+        values.slice(first, first + 20).map((value, at) => client.set(`${first + at}`, value)),
+      );
+    // This also writes all values to their files, so that no delete finds its value in a buffer.
+    await kv(t, node.address, ['reclaim', '--yes', '--timeout', '1m']);
+    for (const at of values.keys()) if (isDeleted(at)) await client.delete(`${at}`);
+    await client.compact((await client.set('last', 'v')).revision);
+
+    const { code, stdout, stderr } = await kv(t, node.address, ['reclaim', '--yes', '--timeout', '1m']);
+    t.is(code, 0, stderr);
+    const { state: stateBytes } = await measureData(node.dataDir);
+    t.true(stateBytes < 1.1 * 220 * 100_000, `the state has ${stateBytes} bytes: ${stdout.toString()}`);
+    t.regex(stderr, /n1 keeps 2\d MiB in its state: .*\n.*n1 keeps \d+ MiB in snapshots: /);
+
+    await node.restart();
+    await node.waitUntilReady();
+    for (const [at, value] of values.entries())
+      t.true((await client.get(`${at}`)) === (isDeleted(at) ? undefined : value), `value ${at}`);
+  });
 
 test('a node of an earlier release gets nothing but a question', async (t) => {
   const { address, seen } = await scripted(t, problem('no-such-route'));
