@@ -6,7 +6,8 @@
 
 import type { Channel } from '../../client/calls/attempt.js';
 import type { FailedAttempt } from '../../client/calls/operation.js';
-import { type SequenceNumber, Sessions, type Waiter } from '../../client/calls/session.js';
+import type { SequenceNumber } from '../../client/calls/sequence-number.js';
+import { Sessions, type Waiter } from '../../client/calls/session.js';
 import { sleep, withTimeout } from '../../client/transport/signals.js';
 import type { RequestKind } from './request-kind.js';
 

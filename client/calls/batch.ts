@@ -127,8 +127,8 @@ export class Batch implements SharedRequest {
 
   /** Sends the batch and settles its calls. Never rejects. */
   async send(): Promise<void> {
-    // In the order in which they were made, whichever has taken the others along.
-    const [first] = this.#calls.sort((a, b) => a.number - b.number);
+    // Each stage in the order in which its calls were made, whichever has taken the others along.
+    const [first] = this.#calls.sort((a, b) => a.stage - b.stage || a.number - b.number);
     if (first === undefined) return;
     if (this.size === 1 && first.jobGroup === undefined) await first.sendAlone(this.origin);
     else {
@@ -196,7 +196,7 @@ export class Batch implements SharedRequest {
       headers: traceparent === undefined ? headers : { ...headers, [TRACEPARENT]: traceparent },
       body,
       signal,
-      isPriority: this.#calls[0]?.isPriority,
+      isPriority: this.#calls.every(({ isPriority }) => isPriority),
       // Each call has a deadline of its own.
       remainingMs: TIMER_MS_MAX,
       phaseMs: retry.attemptTimeoutMs,

@@ -158,7 +158,7 @@ export class Batcher {
     for (const call of successors) {
       if (this.#isFull(batch)) break;
       if (!isPipelined(call) || !call.isUnsent || (batch.isPipeline && !this.#fitsPipelines(call))) continue;
-      if (call.isPriority !== first.isPriority) continue;
+      if (call.batcher !== this) continue;
       if (call.place?.mayJoin(batch.has) === true && batch.add(call))
         call.place.collectSuccessors(successors);
     }

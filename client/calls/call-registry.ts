@@ -15,8 +15,8 @@ export interface RegisteredCall {
   deadlineMs: number;
   /** It has no time limit of its own, and waits in the client's queue. */
   readonly isExtensible: boolean;
-  /** It waits only for room in a batch, so every answered call was ahead of it. */
-  readonly isListed?: boolean;
+  /** It may wait for later calls too, so every answered call counts as ahead of it. */
+  readonly isBehindAll?: boolean;
   expire(): void;
   cancelIfClosed(): void;
 }
@@ -122,7 +122,7 @@ export class CallRegistry {
   #extend(): void {
     if (this.#firstAnswered === Infinity) return;
     for (const call of this.#calls)
-      if (call.isExtensible && (call.number > this.#firstAnswered || call.isListed === true))
+      if (call.isExtensible && (call.number > this.#firstAnswered || call.isBehindAll === true))
         call.deadlineMs = Math.max(call.deadlineMs, this.#answeredMs + this.timeoutMs);
     this.#firstAnswered = Infinity;
     this.#extendedMs = this.#answeredMs;

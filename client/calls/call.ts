@@ -6,7 +6,7 @@ import { createError, KVError } from '../errors.js';
 import type { AbortSignalLike } from '../options.js';
 import { attempt, resultOf } from './attempt.js';
 import type { StreamPool } from './streams/stream-pool.js';
-import { type Failure, isThrottle } from '../transport/failure.js';
+import { createTimeout, type Failure, isThrottle } from '../transport/failure.js';
 import { type ClusterPin, type KnownCluster, replacedFailure } from '../transport/known-cluster.js';
 import type { MemberDiscovery } from './member-discovery.js';
 import type { NodeRequest, Route } from '../transport/nodes.js';
@@ -27,7 +27,8 @@ import type { KeyClaim } from './ordering/key-claims.js';
 import type { QueuedCall, SharedOperation, SharedRequest } from './queued-call.js';
 import { Place } from './ordering/call-order.js';
 import { outcomeNote, RetryState } from './retry-state.js';
-import type { SequenceNumber, Sessions, Waiter } from './session.js';
+import type { SequenceNumber } from './sequence-number.js';
+import type { Sessions, Waiter } from './session.js';
 import type { Orders } from './ordering/orders.js';
 import { attemptWithHedges } from './hedge.js';
 import type { StreamStarts } from './stream-starts.js';
@@ -55,6 +56,8 @@ export interface Lane {
 export interface ClientContext extends BatchContext {
   readonly members: MemberDiscovery;
   readonly lanes: Readonly<Record<'ordinary' | 'priority', Lane>>;
+  /** For the results of jobs under a limit. Large ones may wait, so renewals have other batches. */
+  readonly resultBatcher: Batcher;
   readonly throttle: Throttle;
   readonly orders: Orders;
   /** Whether calls that are sent alone keep their place among the others. */
@@ -158,6 +161,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     this.#operation = operation;
     this.#limits = limits;
     this.#cluster = context.identity.cluster;
+    this.#sequence = operation.undoes?.reuse();
   }
 
   /** Resolves with the result of the call. Rejects with a `KVError`. */
@@ -202,6 +206,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
       // The other calls of the group must not repeat a job whose caller is told that it was not
       // applied.
       if (this.retryState.outcome === 'not-applied') this.#jobGroup?.dissolve();
+      else if (this.#sequence !== undefined) this.#operation.onUnknownOutcome?.(this.#sequence);
       this.#dropNumber();
       removeListener?.();
       reportRevision?.(undefined);
@@ -215,6 +220,18 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
 
   get isPriority(): boolean {
     return this.#operation.isPriority;
+  }
+
+  /** A result needs the lane only under a limit. Until then, it shares a request with the next claim. */
+  get batcher(): Batcher {
+    const { lanes, calls, resultBatcher } = this.#context;
+    if (this.#operation.isResult !== true) return this.#lane.batchers[this.#operation.route];
+    return calls.throttledForMs() > 0 ? resultBatcher : lanes.ordinary.batchers.leader;
+  }
+
+  /** Results become one operation, which must follow all their reports, and precede the claims. */
+  get stage(): number {
+    return this.#operation.name === 'claim' ? 2 : Number(this.#operation.isResult === true);
   }
 
   get claims(): readonly KeyClaim[] {
@@ -251,6 +268,10 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
 
   get isListed(): boolean {
     return this.#state === 'listed';
+  }
+
+  get isBehindAll(): boolean {
+    return this.isListed || (this.#state === 'ready' && this.#operation.name === 'claim');
   }
 
   get isUnsent(): boolean {
@@ -303,6 +324,10 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     else if (!this.#offer()) this.#proceedAlone();
   }
 
+  onHeld(): void {
+    if (this.isListed || this.isPaused) this.#state = 'ready';
+  }
+
   #pause(): void {
     this.#state = 'paused';
     this.#context.throttle.add(this);
@@ -317,7 +342,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
   /** Offers the call to its batcher. False if it needs a request of its own. */
   #offer(): boolean {
     this.#state = 'listed';
-    return this.#lane.batchers[this.#operation.route].offer(this);
+    return this.batcher.offer(this);
   }
 
   #proceedAlone(): void {
@@ -369,6 +394,9 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     if (this.retry !== 'session') return true;
     const { sessions } = this.#lane;
     this.#sentMs = this.#context.clock.nowMs();
+    // A result can share a batch only in the session of the ordinary calls.
+    if (this.#operation.isResult === true)
+      this.#sequence ??= this.#context.lanes.ordinary.sessions.take(clientId);
     const sequence = (this.#sequence ??= sessions.take(clientId));
     if (sequence !== undefined) return clientId === undefined || clientId === sequence.session.clientId;
     // A write behind earlier calls on its keys must not take the last free number, which they need.
@@ -516,25 +544,16 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     const { code } = failed.failure;
     if (code !== 'session-expired' && code !== 'session-conflict')
       return this.retryState.nextAttemptMs(failed);
+    if (this.#sequence?.isReused === true) {
+      this.#dropNumber();
+      return this.#context.clock.nowMs();
+    }
     const session = this.#sequence?.session;
     session?.end();
     const nextMs = this.retryState.nextSessionMs(failed.failure, session?.ttlMs ?? 0);
     if (nextMs !== undefined) this.#dropNumber();
     return nextMs;
   }
-}
-
-/** @param origin the node that has got the request, if it was sent */
-function createTimeout(origin: string | undefined, ms: number, isHeld: boolean): Failure {
-  const what = origin === undefined ? 'it could not be sent' : `no response from ${origin}`;
-  const cause = isHeld ? ', since it follows a watch whose start no node has confirmed' : '';
-  const message = `${what} within ${Math.round(ms)} ms${cause}`;
-  return {
-    code: 'timeout',
-    message,
-    retryable: true,
-    outcome: origin === undefined ? 'not-applied' : 'unknown',
-  };
 }
 
 /** Throws the error of a call that must not even start. */

@@ -4,7 +4,7 @@
  */
 
 import { asBatchRefusal, badResponse, type CallResponse } from '../transport/response.js';
-import type { SequenceNumber } from './session.js';
+import type { SequenceNumber } from './sequence-number.js';
 import type { BatchedCall, SharedOperation } from './queued-call.js';
 
 export class JobGroup implements SharedOperation {
@@ -65,7 +65,8 @@ export class JobGroup implements SharedOperation {
 /** Whether the job of a call may be sent in one operation with that of the call before it. */
 export function mayShareOperation(earlier: BatchedCall, call: BatchedCall): boolean {
   if (earlier.jobGroup !== undefined) return call.jobGroup === earlier.jobGroup;
-  return earlier.mayGroup && call.mayGroup && earlier.pipelined.name === call.pipelined.name;
+  if (!earlier.mayGroup || !call.mayGroup) return false;
+  return earlier.pipelined.name === call.pipelined.name && earlier.claims[0]?.key === call.claims[0]?.key;
 }
 
 /** The calls of a batch, by the operations that they are sent in. */

@@ -17,6 +17,7 @@ import type { Failure } from '../transport/failure.js';
 import type { ResponseBody } from '../transport/response.js';
 import type { RequestLimits } from '../transport/transport.js';
 import type { KeyClaim } from './ordering/key-claims.js';
+import type { SequenceNumber } from './sequence-number.js';
 
 /** The same request as an operation of `POST /pipeline` (`api/pipeline-codec.ts`). */
 export interface PipelineOperation {
@@ -60,6 +61,12 @@ export interface Operation<T> extends CallTraits {
   readonly route: Route;
   /** The call takes the priority lane (`api/priority-lane.ts`). */
   isPriority: boolean;
+  /** It is the result of a job, which shares the batches of ordinary calls until a limit is met. */
+  readonly isResult?: boolean;
+  /** Gets the sequence number of a write that has failed, but may still arrive. */
+  onUnknownOutcome?: (sequence: SequenceNumber) => void;
+  /** The number of such a write, which this one undoes. This one must be sent alone. */
+  undoes?: SequenceNumber | undefined;
   /** Including the query. */
   readonly path: string;
   readonly body?: unknown;

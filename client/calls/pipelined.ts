@@ -50,13 +50,22 @@ export interface JobCall {
 }
 
 /**
- * The key that gives a call its place among those of its client. A worker does not wait for the
- * client's enqueues, and neither renewals nor results wait for progress reports. A renewal or a
- * report that arrives after the result of its job changes nothing.
+ * The keys that give a call its place among those of its client. The first also decides which jobs
+ * share an operation.
+ *
+ * A worker does not wait for the client's enqueues. The result of a job waits for the reports of
+ * its progress, and a claim for the results. A renewal waits for neither, since it changes nothing
+ * if it arrives after the result.
  */
-function chooseOrderKey(key: string, job: object): string {
-  if (!('claim' in job && 'action' in job)) return key;
-  return `${key}${job.action === 'extend' || job.action === 'progress' ? job.action : 'results'}/`;
+function chooseOrderKeys(key: string, job: object): readonly string[] {
+  if (!('claim' in job && 'action' in job && 'id' in job)) return [key];
+  if (job.action === 'extend' || job.action === 'await-room') return [`${key}extend/`];
+  const first = job.action === 'progress' ? `${key}progress/` : resultsKey(key);
+  return [first, `${key}claims/${String(job.claim)}/${String(job.id)}`];
+}
+
+function resultsKey(queue: string): string {
+  return `${queue}results/`;
 }
 
 /** A call with one job. Its result is that of the job. */
@@ -70,17 +79,23 @@ export function jobOperation({ name, key, job }: JobCall): Operation<ResponseBod
     JSON.stringify({ op: name, session, jobs });
   const pipelined = { name, kind: OP_KINDS.json, key, value: '', length, job, json };
   const isPriority = isPriorityCall(name, body);
+  const keys = chooseOrderKeys(key, job);
+  const isResult = keys[0] === resultsKey(key);
   // A call on a range may wait for a limit or a burst, and the job's claim would run out behind it.
-  const claims = [{ access: 'write', key: chooseOrderKey(key, job), passesPrefixes: isPriority }] as const;
-  return { name, spec, retry, route, isPriority, path, body, claims, pipelined, read: readJob };
+  const claims = keys.map((one) => ({ access: 'write', key: one, passesPrefixes: isPriority }) as const);
+  return { name, spec, retry, route, isPriority, isResult, path, body, claims, pipelined, read: readJob };
 }
 
-/** Its body is read only when it is sent. */
+/**
+ * Its body is read only when it is sent. It follows the results whose slots it fills: they decide
+ * which jobs are next, and must be stored before one of those can crash the process.
+ */
 export function claimOperation<T>(body: ClaimRequest, read: ResponseReader<T>): Operation<T> {
   const { key } = body;
   const json = (session: string | undefined) =>
     JSON.stringify({ op: 'claim', session, ...body, key: undefined });
-  const operation = createOperation('claim', { body }, read);
+  const claims = [{ access: 'trail', key: resultsKey(key), passesPrefixes: true }] as const;
+  const operation = createOperation('claim', { body, claims }, read);
   operation.pipelined = { name: 'claim', kind: OP_KINDS.json, key, value: '', length: key.length, json };
   return operation;
 }

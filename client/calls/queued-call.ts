@@ -7,7 +7,7 @@ import type { PipelineOperation } from './operation.js';
 import type { Claimant, Place } from './ordering/call-order.js';
 import type { KeyClaim } from './ordering/key-claims.js';
 import type { RetryState } from './retry-state.js';
-import type { SequenceNumber } from './session.js';
+import type { SequenceNumber } from './sequence-number.js';
 
 export interface QueuedCall extends Claimant {
   /** Calls are numbered in the order in which they were made. */
@@ -19,6 +19,10 @@ export interface QueuedCall extends Claimant {
   readonly place: Place | undefined;
   readonly traceparent: string | undefined;
   readonly isPriority: boolean;
+  /** The batcher that would take the call now. Calls of different batchers share no batch. */
+  readonly batcher: object;
+  /** In a batch, the calls of a later stage follow those of an earlier one. */
+  readonly stage: number;
   readonly passesBursts: boolean;
   /** The call waits for room in a batch. */
   readonly isListed: boolean;

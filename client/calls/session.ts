@@ -6,7 +6,6 @@
 import { CROWDED_SESSION_MS, SESSION_WINDOW } from '../../api/limits.js';
 import { stringField } from '../transport/response.js';
 import { attempt, type Channel } from './attempt.js';
-import type { KnownCluster } from '../transport/known-cluster.js';
 import type { NodeRequest } from '../transport/nodes.js';
 import { LinkedList, type ListNode } from './linked-list.js';
 import {
@@ -17,6 +16,7 @@ import {
   type Operation,
 } from './operation.js';
 import { RetryState } from './retry-state.js';
+import { type SequenceNumber, Session } from './sequence-number.js';
 
 const OPEN_SESSION = createOperation('openSession', {}, (body) => {
   const clientId = stringField(body, 'clientId');
@@ -167,86 +167,5 @@ export class Sessions {
     const waiters = [...this.#waiters.keys()];
     for (const waiter of waiters) this.#remove(waiter);
     for (const waiter of waiters) waiter.resume(failed);
-  }
-}
-
-/** Assigns sequence numbers to writes, in order. */
-class Session {
-  readonly clientId: number;
-  /** The session lasts at least this long after each write that is applied. */
-  readonly ttlMs: number;
-  /** In any other one, the same id is that of another client. */
-  readonly cluster: KnownCluster;
-  #hasEnded = false;
-  /** The lowest pending number; the next one if there is none. Never decreases. */
-  lowest = 0;
-  /** Invariant: at most `lowest + SESSION_WINDOW`. */
-  #next = 0;
-  readonly #pending = new Set<number>();
-  /** Called when a number may be free, or the session has ended. */
-  readonly #onChange: () => void;
-
-  constructor(
-    cluster: KnownCluster,
-    { clientId, ttlMs }: Pick<Session, 'clientId' | 'ttlMs'>,
-    onChange: () => void,
-  ) {
-    this.cluster = cluster;
-    this.clientId = clientId;
-    this.ttlMs = ttlMs;
-    this.#onChange = onChange;
-  }
-
-  get hasEnded(): boolean {
-    return this.#hasEnded || this.cluster.isReplaced();
-  }
-
-  /** Returns undefined if no number is free. */
-  next(): SequenceNumber | undefined {
-    if (this.hasEnded || this.#next === this.lowest + SESSION_WINDOW) return undefined;
-    const number = this.#next;
-    this.#next += 1;
-    this.#pending.add(number);
-    return new SequenceNumber(this, number);
-  }
-
-  release(number: number): void {
-    this.#pending.delete(number);
-    while (this.lowest < this.#next && !this.#pending.has(this.lowest)) this.lowest += 1;
-    this.#onChange();
-  }
-
-  /** Called when the session has expired or is closed: later writes use another one. */
-  end(): void {
-    this.#hasEnded = true;
-    this.#onChange();
-  }
-}
-
-/** The sequence number of a write in its session. */
-export class SequenceNumber {
-  readonly session: Session;
-  readonly number: number;
-  #holders = 1;
-
-  constructor(session: Session, number: number) {
-    this.session = session;
-    this.number = number;
-  }
-
-  /** The value of `KV-Session` for an attempt that is sent now. */
-  header(): string {
-    return `${this.session.clientId}/${this.number}/${this.session.lowest}`;
-  }
-
-  /** One more `release` is needed, by another call that is part of the same write. */
-  retain(): void {
-    this.#holders += 1;
-  }
-
-  /** The write has settled: the server may forget its result. */
-  release(): void {
-    this.#holders -= 1;
-    if (this.#holders === 0) this.session.release(this.number);
   }
 }

@@ -5,7 +5,7 @@ import type { OperationSpec, Retry } from '../../api/operations/operation.js';
 import { type Body, type NameWith, OPERATIONS } from '../../api/operations/table.js';
 import { isPriorityCall } from '../../api/priority-lane.js';
 import type { Consistency, IncrementResponse } from '../../api/types.js';
-import type { KeyClaim } from '../calls/ordering/key-claims.js';
+import { claimLease, type KeyClaim } from '../calls/ordering/key-claims.js';
 import {
   encodeQuery,
   type Operation,
@@ -223,13 +223,16 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
     this.read = read;
     this.#sending = sending;
     this.#fields = fields;
-    // Until the cluster has dates, its caller can give a time to live.
   }
 
   get claims(): readonly KeyClaim[] {
     if (this.#sending === 'at-once' || this.#sending === 'in-turn') return [];
     const access = this.retry === 'read' ? 'read' : 'write';
-    return [{ access: this.#sending === 'follow' ? 'follow' : access, key: this.key }];
+    const own: KeyClaim = { access: this.#sending === 'follow' ? 'follow' : access, key: this.key };
+    const fields = this.#fields;
+    return fields !== undefined && 'lease' in fields
+      ? [own, claimLease('append', String(fields.lease))]
+      : [own];
   }
 
   get length(): number {

@@ -1,6 +1,7 @@
 /** Leases: keys that are deleted together unless their client keeps the lease alive. */
 
 import type { DeletePrefixResponse, LeaseResponse } from '../../api/types.js';
+import { claimLease } from '../calls/ordering/key-claims.js';
 import { invalidArgument, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { LeaseOptions } from '../options.js';
@@ -15,18 +16,23 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
     grant: async (ttlMs, { id, ...options } = {}) =>
       namespace.request(
         'grantLease',
-        { body: { ttlMs: toMs('ttlMs', ttlMs), id } },
+        {
+          body: { ttlMs: toMs('ttlMs', ttlMs), id },
+          claims: id === undefined ? [] : [claimLease('write', id)],
+        },
         fieldOf<LeaseResponse, 'id'>('id'),
         options,
       ),
     keepAlive: async (id, { ttlLeftMs, ...options } = {}) => {
       const read = fieldOf<LeaseResponse, 'ttlMs'>('ttlMs');
       const query = { ttlLeftMs: checkTtl('ttlLeftMs', ttlLeftMs)?.toString() };
-      return namespace.request('keepAlive', { params: paramsOf(id), query }, read, options);
+      const claims = [claimLease('follow', id)];
+      return namespace.request('keepAlive', { params: paramsOf(id), query, claims }, read, options);
     },
     revoke: async (id, options) => {
       const read = fieldOf<DeletePrefixResponse, 'deleted'>('deleted');
-      return namespace.request('revokeLease', { params: paramsOf(id) }, read, options);
+      const claims = [claimLease('write', id)];
+      return namespace.request('revokeLease', { params: paramsOf(id), claims }, read, options);
     },
     list: async (options) => {
       const read = fieldOf<{ leases: readonly LeaseResponse[] }, 'leases'>('leases');

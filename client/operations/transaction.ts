@@ -1,6 +1,6 @@
 /** Transactions: `atomic()` with checks and writes, and `transaction()` with compares. */
 
-import { type Access, claimRange, type KeyClaim } from '../calls/ordering/key-claims.js';
+import { type Access, claimLease, claimRange, type KeyClaim } from '../calls/ordering/key-claims.js';
 import { stopError } from '../calls/call.js';
 import { codecs } from '../codec.js';
 import { createError, invalidArgument, KVError, messageOf } from '../errors.js';
@@ -41,6 +41,7 @@ function claimsOf(conditions: readonly Part[], ops: readonly Part[]): KeyClaim[]
   return [
     ...conditions.map((part) => claim('read', part)),
     ...ordered.map((part) => claim(findAccess(part), part)),
+    ...ops.flatMap(({ lease }) => (typeof lease === 'string' ? [claimLease('append', lease)] : [])),
   ];
 }
 

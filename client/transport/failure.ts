@@ -23,3 +23,20 @@ export interface Failure extends ErrorDetails {
 export function isThrottle({ code, field, message }: Failure): boolean {
   return code === 'rate-limited' && (field ?? message).includes('limits.');
 }
+
+/**
+ * The failure of a call whose time limit has ended while it waited.
+ *
+ * @param origin the node that has got the request, if it was sent
+ */
+export function createTimeout(origin: string | undefined, ms: number, isHeld: boolean): Failure {
+  const what = origin === undefined ? 'it could not be sent' : `no response from ${origin}`;
+  const cause = isHeld ? ', since it follows a watch whose start no node has confirmed' : '';
+  const message = `${what} within ${Math.round(ms)} ms${cause}`;
+  return {
+    code: 'timeout',
+    message,
+    retryable: true,
+    outcome: origin === undefined ? 'not-applied' : 'unknown',
+  };
+}

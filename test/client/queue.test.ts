@@ -45,7 +45,7 @@ test('queue: concurrent enqueues, claims and completions share requests, and kee
   await waitFor('all jobs have run', () => ran.length === NUMBERS.length);
   await worker.close();
   t.deepEqual(ran, NUMBERS);
-  t.deepEqual([/claim/, /settle/, /pipeline/].map(countRequests), [11, 10, 0]);
+  t.is(countRequests(/claim|settle|pipeline/), 11);
   t.like(await queue.stats(), { waiting: 0, active: 0, oldestAgeMs: null });
 });
 
@@ -131,15 +131,11 @@ test('queue: the workers of 1,000 queues share a few connections', async (t) => 
   t.true(hasFewConnections(), `${sockets.size} connections`);
 });
 
-for (const [ending, end, requests] of [
-  ['returns, its result has a request of its own', () => undefined, 41],
-  [
-    'commits, its result and the next claim share a request',
-    (job: Job) => job.atomic().increment('done').commit(),
-    21,
-  ],
-] as const)
-  test(`queue: when a handler ${ending}`, async (t) => {
+for (const [ending, end] of Object.entries({
+  returns: () => undefined,
+  commits: (job: Job) => job.atomic().increment('done').commit(),
+}))
+  test(`queue: when a handler ${ending}, its result and the next claim share a request`, async (t) => {
     const { kv, countRequests } = await setUp(t);
     const queue = kv.queue('mail');
     await Promise.all(NUMBERS.slice(0, 20).map(() => queue.enqueue('')));
@@ -147,7 +143,7 @@ for (const [ending, end, requests] of [
     const worker = queue.work((job) => ((count += 1), end(job)));
     await waitFor('all jobs have run', () => count === 20);
     await worker.close();
-    t.is(countRequests(/claim|settle|txn|pipeline/), requests);
+    t.is(countRequests(/claim|settle|txn|pipeline/), 21);
   });
 
 test('queue: each job begins in the asynchronous context in which its worker was started', async (t) => {

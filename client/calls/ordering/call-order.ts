@@ -7,12 +7,14 @@
  * call, and every call once with each earlier one that has a prefix.
  */
 
-import { type KeyClaim, mustWait } from './key-claims.js';
+import { type Access, type KeyClaim, mustWait } from './key-claims.js';
 import { LinkedList, type ListNode } from '../linked-list.js';
 
 export interface Claimant {
   /** Called when the last earlier call that it has had to wait for is gone. */
   onFree(): void;
+  /** Called when it trails a key, and has to wait for one more write. */
+  onHeld?(): void;
 }
 
 /** The request of a place for one key. */
@@ -21,7 +23,7 @@ interface KeyRequest {
   readonly key: string;
   readonly queue: LinkedList<KeyRequest>;
   isWrite: boolean;
-  readonly isAppend: boolean;
+  readonly access: Access;
   isGranted: boolean;
 }
 
@@ -108,7 +110,7 @@ export class Place {
       if (previous.value.isWrite || !value.isWrite) return isInBatch(previous.value.place.claimant);
       let node: ListNode<KeyRequest> | undefined = previous;
       for (; node !== undefined && !node.value.isWrite; node = node.previous)
-        if (!node.value.isAppend || !isInBatch(node.value.place.claimant)) return false;
+        if (node.value.access !== 'append' || !isInBatch(node.value.place.claimant)) return false;
       return true;
     });
   }
@@ -150,11 +152,26 @@ export class Place {
     let queue = queues.get(key);
     if (queue === undefined) queues.set(key, (queue = new LinkedList()));
     // A transaction may name a key several times.
-    if (queue.last?.value.place === this) queue.last.value.isWrite ||= isWrite;
-    else
-      this.#requests.push(
-        queue.push({ place: this, key, queue, isWrite, isAppend: access === 'append', isGranted: false }),
-      );
+    if (queue.last?.value.place === this) {
+      queue.last.value.isWrite ||= isWrite;
+      return;
+    }
+    const request = { place: this, key, queue, isWrite, access, isGranted: false };
+    const trailer = isWrite ? Place.#holdTrailers(queue) : undefined;
+    this.#requests.push(trailer === undefined ? queue.push(request) : queue.insertBefore(trailer, request));
+  }
+
+  /** Makes the requests that trail the queue wait again, and returns the first of them. */
+  static #holdTrailers(queue: LinkedList<KeyRequest>): ListNode<KeyRequest> | undefined {
+    let first: ListNode<KeyRequest> | undefined;
+    for (let node = queue.last; node?.value.access === 'trail'; node = node.previous) {
+      const { value } = (first = node);
+      if (!value.isGranted) continue;
+      value.isGranted = false;
+      value.place.#keyWaits += 1;
+      value.place.claimant.onHeld?.();
+    }
+    return first;
   }
 
   /** False if the request has to wait, or was granted before. */

@@ -7,8 +7,10 @@
  *   other. Unlike a read, it may share a request with a later write.
  * - `follow` waits for earlier writes, but nothing waits for it. It is for calls that may take
  *   long, such as the count of a range, and for those that compete anyway, as for a lock.
+ * - `trail` is like `follow`, but each of its attempts also waits for writes that were made later.
+ *   It is for the claim of jobs, which counts the slots that are free when it is sent.
  */
-export type Access = 'write' | 'read' | 'append' | 'follow';
+export type Access = 'write' | 'read' | 'append' | 'follow' | 'trail';
 
 export interface KeyClaim {
   readonly access: Access;
@@ -29,12 +31,18 @@ export function claimRange(
   return { access, key: shared > prefix.length ? start.slice(0, shared) : prefix, isPrefix: true };
 }
 
+/** Orders the calls on one lease, whatever their keys. A key of the same name would only wait. */
+export function claimLease(access: Access, id: string): KeyClaim {
+  return { access, key: `\0lease ${id}`, passesPrefixes: true };
+}
+
 /** Whether a call with the `later` claims has to wait for one with the `earlier` ones. */
 export function mustWait(later: readonly KeyClaim[], earlier: readonly KeyClaim[]): boolean {
   for (const one of later)
     for (const other of earlier) {
       if (one.passesPrefixes === true && other.isPrefix === true) continue;
-      const conflicts = other.access === 'write' || (other.access !== 'follow' && one.access === 'write');
+      if (other.access === 'follow' || other.access === 'trail') continue;
+      const conflicts = other.access === 'write' || one.access === 'write';
       if (conflicts && (covers(one, other) || covers(other, one))) return true;
     }
   return false;

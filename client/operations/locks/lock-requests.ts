@@ -2,6 +2,7 @@
 
 import { encodeLockValue, type LockResponse, type UnlockResponse } from '../../../api/types/locks.js';
 import { isPipelined } from '../../calls/queued-call.js';
+import type { SequenceNumber } from '../../calls/sequence-number.js';
 import { codecs } from '../../codec.js';
 import { KVError } from '../../errors.js';
 import { Namespace } from '../../namespace.js';
@@ -9,6 +10,7 @@ import type { CallOptions } from '../../options.js';
 import type { KnownCluster } from '../../transport/known-cluster.js';
 import { bodyWith, fieldOf } from '../../transport/response.js';
 import { keyUpdateOperation, setOperation } from '../keys.js';
+import { findOwnLocks } from './own-locks.js';
 
 export interface LockSpec {
   readonly key: string;
@@ -46,7 +48,8 @@ export class LockRequests {
   #hasWaited = false;
   /** What `#namespace` was before the last `ask`. */
   #previous: Namespace<unknown>;
-  #isOvertaken = false;
+  /** The number of an `ask` that has failed, but may still arrive and take the lock. */
+  #stray: SequenceNumber | undefined;
   /** The key that it holds or tries to get, and its last known revision. */
   #held: Grant;
 
@@ -71,7 +74,7 @@ export class LockRequests {
   async ask(wait: boolean, limits: CallOptions, isHandedOver = false): Promise<Grant | Refusal> {
     this.#previous = this.#namespace;
     this.#namespace = this.#unpinned.pinned();
-    const { prefix } = this.#namespace;
+    const { context, prefix } = this.#namespace;
     const body = { ...this.#spec, id: this.#id, wait };
     const read = bodyWith<LockResponse>('acquired');
     const lock = keyUpdateOperation(
@@ -81,6 +84,10 @@ export class LockRequests {
       read,
       isHandedOver ? 'at-once' : undefined,
     );
+    lock.onUnknownOutcome = (sequence) => (this.#stray = sequence);
+    // A request that waits gets the lock whichever arrives first.
+    const releases = wait ? undefined : findOwnLocks(context).findReleases(prefix + this.#spec.key);
+    if (releases !== undefined) await releases;
     const { key, token, revision, currentRevision, position, holdsData } = await this.#namespace.call(
       lock,
       limits,
@@ -96,7 +103,6 @@ export class LockRequests {
    */
   recordOvertaken(): void {
     this.#namespace = this.#previous;
-    this.#isOvertaken = true;
   }
 
   hold(grant: Grant): void {
@@ -130,8 +136,7 @@ export class LockRequests {
         (call) => isPipelined(call) && call.pipelined.name === 'lock',
       );
     const released = this.#unlock(this.#namespace, isContended ? 'at-once' : undefined, {});
-    if (!this.#isOvertaken) return released;
-    // The aborted request may arrive after the release, and take the lock again.
+    if (this.#stray === undefined) return released;
     return released.finally(() => this.#namespace.addCleanup(this.abandon()));
   }
 
@@ -146,7 +151,7 @@ export class LockRequests {
     const unclosed = new Namespace(settings, context, prefix);
     const limits = { signal: context.destroyed.signal };
     try {
-      await this.#unlock(unclosed, undefined, limits);
+      await this.#unlock(unclosed, this.#stray && 'at-once', limits, this.#stray);
       return true;
     } catch {
       return false;
@@ -157,12 +162,17 @@ export class LockRequests {
     namespace: Namespace<unknown>,
     sending: 'at-once' | undefined,
     limits: CallOptions,
+    undoes?: SequenceNumber,
   ): Promise<boolean> {
     const { key, permits } = this.#spec;
     const body = { key, id: this.#id, ...(permits !== undefined && { permits }) };
     const read = fieldOf<UnlockResponse, 'released'>('released');
     try {
-      return await namespace.call(keyUpdateOperation(namespace, 'unlock', body, read, sending), limits);
+      const unlock = keyUpdateOperation(namespace, 'unlock', body, read, sending);
+      unlock.undoes = undoes;
+      const released = namespace.call(unlock, limits);
+      if (sending === 'at-once') findOwnLocks(namespace.context).addRelease(namespace.prefix + key, released);
+      return await released;
     } catch (error) {
       if (this.cluster.isReplaced()) return false;
       throw error;

@@ -253,8 +253,8 @@ class Acquisition {
 function createLock({ key, token }: Grant, renewer: Renewer, requests: LockRequests): Lock {
   const release = async (): Promise<boolean> => {
     const wasHeld = renewer.isHeld();
-    // A pending renewal would change the revision.
-    if (wasHeld) await renewer.stop();
+    // The release is made at once, so that it precedes the caller's next calls on its key.
+    void renewer.stop();
     if (wasHeld && (await requests.release())) return true;
     if (requests.cluster.isReplaced()) await requests.abandon();
     return false;

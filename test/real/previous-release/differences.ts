@@ -30,12 +30,7 @@ const OLD_NODES = Object.fromEntries(
   ].map((title) => [title, OLD_NODE]),
 );
 
-const SHARED_RESULT =
-  'It counts on a result in the request of the next claim, with which a limit refused it.';
-const SHARED_RESULTS = {
-  'queue: concurrent enqueues, claims and completions share requests, and keep their order': SHARED_RESULT,
-  'queue: when a handler returns, its result and the next claim share a request': SHARED_RESULT,
-};
+const OWN_REQUEST = 'It expects a second request for each job, which only made a worker slower.';
 
 /** No wrong result either: a seed gives the same run only with the same version. */
 const OTHER_FAULTS = {
@@ -45,9 +40,11 @@ const OTHER_FAULTS = {
 
 /** By version and title, where `*` is any text: the wrong result that the test has expected. */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.8.0': {},
+  '0.8.0': {
+    'queue: concurrent enqueues, claims and completions share requests, and keep their order': OWN_REQUEST,
+    'queue: when a handler returns, its result has a request of its own': OWN_REQUEST,
+  },
   '0.7.0': {
-    ...SHARED_RESULTS,
     ...OTHER_FAULTS,
     'a closing worker begins no step in the second half of its time limit': UNDONE_JOB,
     'a close with the limit 10000 during a step of 6000 ms reaches the finally': UNDONE_JOB,
@@ -55,7 +52,6 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
   },
   '0.6.0': {
     ...OLD_NODES,
-    ...SHARED_RESULTS,
     ...OTHER_FAULTS,
     '*: edits give what they would give without the schema, or are refused': REFUSED_UPDATE,
     'an update loses no item of a list whose schema *': REFUSED_UPDATE,
@@ -72,7 +68,6 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
   },
   '0.5.0': {
     ...OLD_NODES,
-    ...SHARED_RESULTS,
     ...OTHER_FAULTS,
     'a mirror loads again after a compaction, and after its cluster is replaced':
       'It is no program, since it implements a private interface of the SDK.',

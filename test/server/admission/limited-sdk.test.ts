@@ -5,27 +5,13 @@ import { simulateCluster } from '../../../apps/testing/index.js';
 import { Random } from '../../../apps/testing/random.js';
 import type { KVClient } from '../../../client/client.js';
 import type { KVError } from '../../../client/errors.js';
-import { INTERNALS, type Internals } from '../../../client/internals.js';
-import type { Exchange, Request } from '../../../client/transport/transport.js';
-import { overdraw, start } from './sdk-cluster.js';
-
-type Send = (request: Request) => Promise<Exchange>;
+import type { Exchange } from '../../../client/transport/transport.js';
+import { contextOf, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 
 const times = <T>(count: number, call: (at: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, at) => call(at)));
 
 const ignore = (): void => undefined;
-
-const REFUSED_CONNECTION: Exchange = { kind: 'failed', sent: false, timedOutMs: undefined, cause: 'refused' };
-
-const contextOf = (kv: object) => (Reflect.get(kv, INTERNALS) as Internals).namespace.context;
-
-/** Puts something between the client and its node. */
-function intercept(kv: object, handle: (request: Request, send: Send) => Promise<Exchange>): void {
-  const { transport } = contextOf(kv);
-  const send = transport.exchange.bind(transport);
-  transport.exchange = (request) => handle(request, send);
-}
 
 function problem(status: number, code: string, more: object = {}, headers = {}): Exchange {
   const body = Buffer.from(JSON.stringify({ code, retryable: true, outcome: 'not-applied', ...more }));

@@ -3,11 +3,17 @@
 import type { ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { KVClient } from '../../../client/client.js';
+import { INTERNALS, type Internals } from '../../../client/internals.js';
 import { createContext, Namespace } from '../../../client/namespace.js';
 import type { KVClientOptions } from '../../../client/options.js';
 import { type Platform, systemPlatform } from '../../../client/platform.js';
 import { settingsOf } from '../../../client/settings.js';
-import { type Transport, contentType } from '../../../client/transport/transport.js';
+import {
+  type FailedExchange,
+  type Request,
+  type Transport,
+  contentType,
+} from '../../../client/transport/transport.js';
 import { Authenticator } from '../../../server/access/authenticator.js';
 import type { Exchange } from '../../../server/http/context.js';
 import { createMiddleware } from '../../../server/http/middleware.js';
@@ -16,6 +22,7 @@ import { CONFIG, METRICS, MIB } from '../http/harness.js';
 import { testObserver } from '../http/observer.js';
 import { type SharedClusterOptions, startSharedCluster } from './shared-cluster.js';
 
+type Send = Transport['exchange'];
 type Shared = Awaited<ReturnType<typeof startSharedCluster>>;
 
 /** Passes requests to the routes of the leader. */
@@ -92,4 +99,41 @@ export function overdraw(kv: KVClient): Promise<unknown> {
   const atomic = kv.atomic();
   for (let at = 0; at < 500; at += 1) atomic.set(`k${at}`, 'v');
   return atomic.commit();
+}
+
+export const REFUSED_CONNECTION: FailedExchange = {
+  kind: 'failed',
+  sent: false,
+  timedOutMs: undefined,
+  cause: 'refused',
+};
+
+export const contextOf = (kv: object) => (Reflect.get(kv, INTERNALS) as Internals).namespace.context;
+
+/** Puts something between the client and its node. */
+export function intercept(kv: object, handle: (request: Request, send: Send) => ReturnType<Send>): void {
+  const { transport } = contextOf(kv);
+  const send = transport.exchange.bind(transport);
+  transport.exchange = (request) => handle(request, send);
+}
+
+/**
+ * Lets the client stop waiting for a request as it would over HTTP. The request goes on.
+ *
+ * @param delayOf how long the request takes to arrive
+ */
+export function addNetwork(kv: object, delayOf: (request: Request) => number = () => 0): void {
+  const { clock } = contextOf(kv);
+  intercept(kv, (request, send) => {
+    const body = request.body?.();
+    const timedOutMs = Math.min(request.remainingMs, request.responseMs ?? request.phaseMs);
+    return new Promise((resolve) => {
+      request.signal.addEventListener('abort', () => resolve({ ...REFUSED_CONNECTION, sent: true }));
+      const cancel = clock.after(timedOutMs, () =>
+        resolve({ ...REFUSED_CONNECTION, sent: true, timedOutMs }),
+      );
+      const arrive = () => send({ ...request, body: body === undefined ? undefined : () => body });
+      clock.after(delayOf(request), () => void arrive().then(resolve).then(cancel));
+    });
+  });
 }

@@ -56,6 +56,7 @@ export class Claim {
   #progress: string | undefined;
   /** Resolves when the last report has ended; undefined before the first. */
   #progressSent: Promise<void> | undefined;
+  #stopReports: AbortController | undefined;
 
   constructor(host: ClaimHost, queue: ClaimHost['queue'], job: ClaimedJob, term: Term) {
     this.queue = queue;
@@ -373,10 +374,12 @@ export class Claim {
     const progress = this.#progress;
     this.#progress = undefined;
     if (progress === undefined || !this.may('renew')) return;
+    const { signal } = (this.#stopReports ??= new AbortController());
     try {
-      if ((await this.queue.settle({ action: 'progress', id, claim, progress })) === 'lost') this.onEnded();
+      const state = await this.queue.settle({ action: 'progress', id, claim, progress }, { signal });
+      if (state === 'lost') this.onEnded();
     } catch (error) {
-      this.report(error);
+      if (!signal.aborted) this.report(error);
     }
   }
 
@@ -386,17 +389,20 @@ export class Claim {
     const reports = this.#progressSent && Promise.all([this.#progressSent, this.#sendProgress()]);
     const settlement = this.#settlement;
     if (!this.move('settle') || settlement === undefined) return;
-    await this.#renewDuring(async () => {
-      if (reports !== undefined) await this.#waitBriefly(reports);
-      await this.#send(settlement);
-    });
+    if (reports !== undefined) this.#withdrawUnderLimit(reports);
+    // In this turn, so that the claim that fills its slot finds the result, and follows it.
+    await this.#renewDuring(() => this.#send(settlement));
   }
 
-  #waitBriefly(work: Promise<unknown>): Promise<unknown> {
-    return new Promise((resolve) => {
-      const cancel = this.queue.namespace.clock.after(PROGRESS_WAIT_MS, () => resolve(undefined));
-      void work.then(cancel).then(resolve);
-    });
+  /** The result follows the reports of its job, so a report that a limit holds back is dropped. */
+  #withdrawUnderLimit(reports: Promise<unknown>): void {
+    const { clock, context } = this.queue.namespace;
+    const check = (): void => {
+      if (context.calls.throttledForMs() > 0) this.#stopReports?.abort();
+      else cancel = clock.after(PROGRESS_WAIT_MS, check);
+    };
+    let cancel = clock.after(PROGRESS_WAIT_MS, check);
+    void reports.then(() => cancel());
   }
 
   async #send(settlement: Settlement): Promise<void> {

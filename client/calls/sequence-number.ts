@@ -1,0 +1,97 @@
+/** The numbers by which a session (`session.ts`) tells the writes of its client apart. */
+
+import { SESSION_WINDOW } from '../../api/limits.js';
+import type { KnownCluster } from '../transport/known-cluster.js';
+
+/** Assigns sequence numbers to writes, in order. */
+export class Session {
+  readonly clientId: number;
+  /** The session lasts at least this long after each write that is applied. */
+  readonly ttlMs: number;
+  /** In any other one, the same id is that of another client. */
+  readonly cluster: KnownCluster;
+  #hasEnded = false;
+  /** The lowest pending number; the next one if there is none. Never decreases. */
+  lowest = 0;
+  /** Invariant: at most `lowest + SESSION_WINDOW`. */
+  #next = 0;
+  readonly #pending = new Set<number>();
+  /** Called when a number may be free, or the session has ended. */
+  readonly #onChange: () => void;
+
+  constructor(
+    cluster: KnownCluster,
+    { clientId, ttlMs }: Pick<Session, 'clientId' | 'ttlMs'>,
+    onChange: () => void,
+  ) {
+    this.cluster = cluster;
+    this.clientId = clientId;
+    this.ttlMs = ttlMs;
+    this.#onChange = onChange;
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded || this.cluster.isReplaced();
+  }
+
+  /** Returns undefined if no number is free. */
+  next(): SequenceNumber | undefined {
+    if (this.hasEnded || this.#next === this.lowest + SESSION_WINDOW) return undefined;
+    const number = this.#next;
+    this.#next += 1;
+    this.#pending.add(number);
+    return new SequenceNumber(this, number);
+  }
+
+  release(number: number): void {
+    this.#pending.delete(number);
+    while (this.lowest < this.#next && !this.#pending.has(this.lowest)) this.lowest += 1;
+    this.#onChange();
+  }
+
+  /** Called when the session has expired or is closed: later writes use another one. */
+  end(): void {
+    this.#hasEnded = true;
+    this.#onChange();
+  }
+}
+
+/** The sequence number of a write in its session. */
+export class SequenceNumber {
+  readonly session: Session;
+  readonly number: number;
+  /** It belongs to an earlier write; see `reuse`. */
+  readonly isReused: boolean;
+  #holders = 1;
+
+  constructor(session: Session, number: number, isReused = false) {
+    this.session = session;
+    this.number = number;
+    this.isReused = isReused;
+  }
+
+  /**
+   * The same number, for a write that undoes this one, whose outcome is unknown. The session applies
+   * only the one that arrives first. So either this write never takes effect, or the other is
+   * refused, and then follows it under a new number.
+   */
+  reuse(): SequenceNumber {
+    return new SequenceNumber(this.session, this.number, true);
+  }
+
+  /** The value of `KV-Session` for an attempt that is sent now. */
+  header(): string {
+    return `${this.session.clientId}/${this.number}/${Math.min(this.session.lowest, this.number)}`;
+  }
+
+  /** One more `release` is needed, by another call that is part of the same write. */
+  retain(): void {
+    this.#holders += 1;
+  }
+
+  /** The write has settled: the server may forget its result. */
+  release(): void {
+    this.#holders -= 1;
+    if (this.#holders === 0 && !this.isReused) this.session.release(this.number);
+  }
+}
