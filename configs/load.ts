@@ -9,7 +9,7 @@ import { findNodeEnv, withEnvFile } from './sources/env-file.js';
 import { environmentOverrides, withoutReferenced, type Override } from './sources/environment.js';
 import { flagOverrides, type Flags } from './sources/flags.js';
 import { withPeers } from './sources/peers.js';
-import { findUnknownVariables } from './sources/variables.js';
+import { findUnknownVariables, VARIABLES } from './sources/variables.js';
 import { ConfigError, formatPath, isWithin, pathOf, type Path, type Problem } from './problem.js';
 import { readPath } from './checks/paths.js';
 import { findConflicts, type Conflict } from './checks/relations.js';
@@ -92,6 +92,8 @@ function indexProblems(problems: readonly Problem[]): (setting: Path) => boolean
 interface LoadOptions {
   /** Positions of variables that come from a file; see `withEnvFile`. */
   readonly origins?: ReadonlyMap<string, string>;
+  /** Warnings about values of that file, which count if the node uses their variables. */
+  readonly cutOff?: ReadonlyMap<string, string>;
   /** Notes about the origin of settings, for the log. */
   readonly notes?: readonly string[];
   /** For programs that are not nodes: needs no `raft.nodeID`, and ignores variables of nodes. */
@@ -111,7 +113,7 @@ export function loadConfig(
   path: string | undefined,
   env: NodeJS.ProcessEnv,
   flags: Flags = {},
-  { origins, notes = [], withoutId = false }: LoadOptions = {},
+  { origins, cutOff, notes = [], withoutId = false }: LoadOptions = {},
 ): Config {
   const hasFlags = Object.values(flags).some((flag) => flag !== undefined);
   const document = readDocument(path === undefined ? '' : readTextFile(path, remedyFor(path)), env);
@@ -136,6 +138,8 @@ export function loadConfig(
     ({ name, nearest }) =>
       `${origins?.get(name) ?? `environment ${name}`}: is not a known variable, and is ignored; did you mean ${nearest}?`,
   );
+  for (const [name, warning] of cutOff ?? [])
+    if (VARIABLES.has(name) || document.references.has(name)) warnings.push(warning);
   return checkedConfig(source, { peerList, problems, notes, warnings, withoutId }).config;
 }
 

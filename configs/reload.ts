@@ -55,11 +55,28 @@ export function findSystemdProblems({ config, envFile }: NodeInputs): string[] {
   const sibling = findSiblingFile(config);
   if (envFile === undefined || sibling === undefined || resolve(envFile) !== resolve(sibling)) return [];
   try {
-    return readSystemdFile(envFile).flatMap(({ problem }) => problem ?? []);
+    const assignments = readSystemdFile(envFile);
+    const problems = assignments.flatMap(({ problem }) => problem ?? []);
+    return [...problems, ...findDifferences(assignments, readVariables(envFile))];
   } catch (error) {
     if (error instanceof ConfigError) return [error.message];
     throw error;
   }
+}
+
+/** The values that `--check` shows but the service won't get, unless another warning says so. */
+function findDifferences(assignments: readonly Assignment[], variables: readonly FileVariable[]): string[] {
+  return [...new Map(variables.map((variable) => [variable.name, variable])).values()]
+    .filter(({ name, text, isCutOff }) => {
+      const assignment = assignments.findLast((one) => one.name === name);
+      return (
+        !isCutOff && assignment !== undefined && assignment.problem === undefined && assignment.value !== text
+      );
+    })
+    .map(
+      ({ from }) =>
+        `${from}: systemd passes another value than this check has read; write it on one line and in single quotes`,
+    );
 }
 
 /** Where a reload gets its variables from. */

@@ -19,9 +19,13 @@ interface Environment {
   readonly origins: ReadonlyMap<string, string>;
   /** What was read, for the log. */
   readonly notes: readonly string[];
+  /** The warning for each variable whose value was cut off. */
+  readonly cutOff: ReadonlyMap<string, string>;
 }
 
 const REMEDY = 'give --env-file a file with a line NAME=value for each variable';
+const CUT_OFF =
+  'the value ends before its #, but systemd and shells read all of it; put it in single quotes, or a space before a comment';
 const isKnown = (name: string): boolean => VARIABLES.has(name);
 
 function lineProblem(name: string, text: string | undefined): string | undefined {
@@ -38,6 +42,13 @@ export interface FileVariable {
   readonly from: string;
   /** It has no comment and no escape, about which systemd, shells and Node.js disagree. */
   readonly isPlain: boolean;
+  /** Its value has ended at a `#` within a word, as in `/srv/disk#2`. Node.js reads it that way. */
+  readonly isCutOff: boolean;
+}
+
+function isCutOffLine(line: string, text: string): boolean {
+  const written = line.slice(line.indexOf('=') + 1);
+  return (text === '' ? written : written.trimStart()).startsWith(`${text}#`);
 }
 
 function isPlainLine(line: string, text: string): boolean {
@@ -61,7 +72,8 @@ export function readVariables(path: string): FileVariable[] {
     const from = `${path}:${index + 1}: ${name}`;
     const problem = isKnown(name) ? lineProblem(name, text) : undefined;
     if (problem !== undefined) problems.push(`${from}: ${problem}`);
-    return text === undefined ? [] : [{ name, text, from, isPlain: isPlainLine(line, text) }];
+    if (text === undefined) return [];
+    return [{ name, text, from, isPlain: isPlainLine(line, text), isCutOff: isCutOffLine(line, text) }];
   });
   if (problems.length > 0) throw new ConfigError(problems);
   return variables;
@@ -94,14 +106,19 @@ export function configuresNode(env: NodeJS.ProcessEnv, directory: string): boole
  * @throws ConfigError with file and line
  */
 export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): Environment {
-  if (path === undefined) return { variables: env, origins: new Map(), notes: [] };
+  if (path === undefined) return { variables: env, origins: new Map(), notes: [], cutOff: new Map() };
   const variables = readVariables(path);
   const used = variables.filter(({ name }) => findVariable(env, name) === undefined);
   const list = (some: typeof variables): string =>
     [...new Set(some.map(({ name }) => name).filter(isKnown))].join(', ');
   const overridden = list(variables.filter(({ name }) => findVariable(env, name) !== undefined));
   const note = `read from ${path}: ${list(used) || 'nothing'}`;
+  // Some versions of Node.js have put the file of `--env-file` into the environment already.
+  const cutOff = variables.filter(
+    (one) => one.isCutOff && (used.includes(one) || env[one.name] === one.text),
+  );
   return {
+    cutOff: new Map(cutOff.map(({ name, from }) => [name, `${from}: ${CUT_OFF}`])),
     variables: { ...env, ...Object.fromEntries(used.map(({ name, text }) => [name, text])) },
     origins: new Map(used.map(({ name, from }) => [name, from])),
     notes: [overridden === '' ? note : `${note}; set in the environment already: ${overridden}`],

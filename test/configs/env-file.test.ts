@@ -124,3 +124,19 @@ test('an invalid line is reported', (t) => {
     "F: can't be read: it is not UTF-8 text (line 2); save it as UTF-8",
   ]);
 });
+
+test('a value that is cut off at a # gets a warning, if the node uses it', (t) => {
+  const config = fileWith(t, 'raft: { nodeID: n1, dataDir: "${FOLDER}" }');
+  const load = (text: string, env: NodeJS.ProcessEnv = {}) => {
+    const envFile = fileWith(t, text, 'x.env');
+    const { raft, warnings } = loadNodeConfig({ config, envFile }, env, '/');
+    return [raft.dataDir, ...warnings.map((warning) => warning.replace(envFile, 'F').split(';')[0])];
+  };
+  const warning = 'F:1: FOLDER: the value ends before its #, but systemd and shells read all of it';
+  t.deepEqual(load('FOLDER=/srv/disk#2\nCOLOUR=red#1\n'), ['/srv/disk', warning]);
+  // Some versions of Node.js read the file of --env-file themselves.
+  t.deepEqual(load('FOLDER=/srv/disk#2\n', { FOLDER: '/srv/disk' }), ['/srv/disk', warning]);
+  t.deepEqual(load('FOLDER=/srv/disk#2\n', { FOLDER: '/other' }), ['/other']);
+  t.deepEqual(load("FOLDER='/srv/disk#2'\n"), ['/srv/disk#2']);
+  t.deepEqual(load('FOLDER=/srv/disk # the second\n'), ['/srv/disk']);
+});

@@ -109,6 +109,18 @@ test('a check of node.env names the lines that systemd would drop', (t) => {
   }
 });
 
+test('a check of node.env names the values that systemd reads differently', (t) => {
+  const config = fileWith(t, FILE);
+  const envFile = config.replace(/yaml$/, 'env');
+  const check = (value: string): string[] => {
+    writeFileSync(envFile, `SECRET=${value}\n`);
+    return findSystemdProblems({ config, envFile });
+  };
+  for (const value of ['a\\b', '"a\\nb"', '`a`', '"a"b', 'a\\\nb', "'a\nb'"])
+    t.regex(check(value).join(), /^[^,]*:1: SECRET: systemd passes another value than/, value);
+  for (const value of ['a', '"a b"', "'a\\b#'", '']) t.deepEqual(check(value), [], value);
+});
+
 test('a reload keeps and reports a variable that has not come from the file', (t) => {
   const cases = ['', 'SECRET=another-secret-0123456789\n', `SECRET=${OLD}\nKV_LOG_LEVEL=warn\n`];
   for (const text of cases)
