@@ -159,6 +159,8 @@ export interface ManagerLogResponse {
 /** Answer of `GET /cluster/alarms`. */
 export interface AlarmsResponse {
   readonly alarms: readonly Alarm[];
+  /** Nodes whose own alarms, such as those about their disks, are unknown. */
+  readonly unreachable?: readonly string[];
 }
 
 /** Answer of `GET /readyz`. */

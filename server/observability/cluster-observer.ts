@@ -5,6 +5,7 @@ import type { NodeTenants, TenantsResponse } from '../../api/inspection/tenants.
 import type { NodeWatches, WatchesResponse } from '../../api/inspection/watches.js';
 import type {
   Alarm,
+  AlarmsResponse,
   ClusterEvent,
   EventsResponse,
   NodeVitals,
@@ -142,10 +143,14 @@ export class ClusterObserver {
     return this.#options.backups.status();
   }
 
-  async alarms({ isForAdmin = false } = {}): Promise<readonly Alarm[]> {
+  async alarms(): Promise<readonly Alarm[]> {
+    return (await this.reportAlarms({ isForAdmin: false })).alarms;
+  }
+
+  async reportAlarms({ isForAdmin }: { readonly isForAdmin: boolean }): Promise<AlarmsResponse> {
     const { self, now, facts } = this.#options;
     const known = await facts();
-    if (known === undefined) return [];
+    if (known === undefined) return { alarms: [] };
     // A node before 0.3.0 refuses the second request, and is not unreachable because of that.
     const [{ nodes, unreachable = [] }, { answers }] = await Promise.all([
       this.vitals(now() - 60_000),
@@ -155,7 +160,10 @@ export class ClusterObserver {
     const nowMs = now();
     const reported = { nodes: (answers as readonly NodeFacts[]).toSorted(byId), vitals: latest, unreachable };
     const alarms = detectAlarms({ ...known, ...reported, self, nowMs, isForAdmin });
-    return this.#alarmTracker.update(alarms, nowMs);
+    return {
+      alarms: this.#alarmTracker.update(alarms, nowMs),
+      ...(unreachable.length > 0 && { unreachable }),
+    };
   }
 
   async #askAll(request: ObserveRequest) {

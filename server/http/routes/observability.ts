@@ -43,9 +43,8 @@ export const observabilityRoutes = [
   route('alarms', {
     details: 'Only an administrator is told the target of the backups, and why they fail.',
     answers: 'AlarmsAnswer',
-    answer: async ({ state: { principal } }, _, { observer }) => ({
-      alarms: await observer.alarms({ isForAdmin: principal?.isAdmin ?? true }),
-    }),
+    answer: ({ state: { principal } }, _, { observer }) =>
+      observer.reportAlarms({ isForAdmin: principal?.isAdmin ?? true }),
   }),
 ];
 

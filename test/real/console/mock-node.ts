@@ -39,6 +39,8 @@ export async function consoleFor(t: ExecutionContext, hash: string, given: Answe
     'cluster/status': () => statusOf(MEMBERS),
     'cluster/alarms': () => ({ alarms: [] }),
     'cluster/vitals': () => ({ nodes: [] }),
+    queues: () => ({ queues: [], cursor: null }),
+    'auth/quotas': () => ({ quotas: [] }),
     whoami: () => ({ name: null, admin: true, read: [{}], write: [{}] }),
     kv: () => ({ entries: [], cursor: null, revision: '9' }),
     ...given,

@@ -363,6 +363,23 @@ test('a cluster on the network has a warning until it requires credentials', asy
   await warning.waitFor({ state: 'detached' });
 });
 
+test('the overview is not green while a part of it is unknown', async (t) => {
+  const failure = refused(503, 'overloaded');
+  for (const [title, answers] of [
+    ['The alarms are unknown.', { 'cluster/alarms': () => failure }],
+    [
+      'The alarms of node3 are unknown.',
+      { 'cluster/alarms': () => ({ alarms: [], unreachable: ['node3'] }) },
+    ],
+    ['The state of the queues is unknown.', { queues: () => failure }],
+    ['The usage of the quotas is unknown.', { 'auth/quotas': () => failure }],
+  ] as const) {
+    const page = await consoleFor(t, 'overview', answers);
+    await page.locator('.banner.neutral').getByText(title).waitFor();
+    if (title.includes('alarms')) t.is(await page.locator('.banner.good').count(), 0);
+  }
+});
+
 test('the overview is not green while the state of the members is unknown', async (t) => {
   const members = MEMBERS.map((one) => ({ ...one, reachable: null }));
   const page = await consoleFor(t, 'overview', { 'cluster/status': () => statusOf(members) });

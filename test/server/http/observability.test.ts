@@ -87,6 +87,12 @@ test('the console only serves its own files, and needs no token', async (t) => {
     t.is((await fetch(`${node.url}/ui/${other}`)).ok, false, other);
 });
 
+test('the alarms name the nodes whose own alarms are unknown', async (t) => {
+  const { observer } = testObserver(await startMemoryNode());
+  const node = await startNode(t, { observer });
+  t.like(await (await fetch(`${node.url}/cluster/alarms`)).json(), { unreachable: ['n2'] });
+});
+
 test('alarms are in /readyz?verbose and /metrics, too', async (t) => {
   const { observer } = testObserver(await startMemoryNode());
   const metrics = createMetrics({

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import type { Alarm, AlarmsResponse } from '../../../../api/observability.js';
-import { call } from '../api.js';
+import { type ApiError, call } from '../api.js';
 import { usePolled } from '../hooks.js';
 import { useRights } from '../rights.js';
 import { findNetworkAddress } from './exposure.js';
@@ -23,6 +23,15 @@ export function Banner({ level, title, children }: BannerProps) {
   );
 }
 
+/** For a part of the state that could not be read, and so must not pass for fine. */
+export function UnknownBanner({ title, error }: { readonly title: string; readonly error: ApiError }) {
+  return (
+    <Banner level="neutral" title={title}>
+      The request has failed: {error.message}
+    </Banner>
+  );
+}
+
 interface BannersProps extends StatusProps {
   readonly node?: string;
   /** Further warnings. */
@@ -32,12 +41,21 @@ interface BannersProps extends StatusProps {
 /** One banner for each cause of trouble in the cluster, or for those that concern `node`. */
 export function Banners({ status, node, children }: BannersProps) {
   const { isAdmin } = useRights();
-  const { value } = usePolled((signal) => call<AlarmsResponse>('cluster/alarms', { signal }), ALARMS_POLL_MS);
+  const { value, error } = usePolled(
+    (signal) => call<AlarmsResponse>('cluster/alarms', { signal }),
+    ALARMS_POLL_MS,
+  );
   const problems = findProblems(status, value?.alarms ?? []);
   const shown = problems.filter(
     ({ cause, nodes }) =>
       node === undefined || nodes.includes(node) || (cause === OUTAGE && status.leaderId === null),
   );
+  // A node that is down has a banner already.
+  const silent = (value?.unreachable ?? []).filter(
+    (id) =>
+      (node ?? id) === id && !problems.some(({ cause, nodes }) => cause === OUTAGE && nodes.includes(id)),
+  );
+  const areAlarmsKnown = value !== undefined && error === undefined && silent.length === 0;
   return (
     <div class="banners" role="status">
       {shown.map(({ cause, level, messages: [first = '', ...others], remedies }) => (
@@ -48,9 +66,15 @@ export function Banners({ status, node, children }: BannersProps) {
           </p>
         </Banner>
       ))}
+      {error !== undefined && <UnknownBanner title="The alarms are unknown." error={error} />}
+      {silent.length > 0 && (
+        <Banner level="neutral" title={`The alarms of ${silent.join(', ')} are unknown.`}>
+          {status.id} has got no answer to its request. <code>kv health check</code> asks every node itself.
+        </Banner>
+      )}
       {node === undefined && <OpenBanner status={status} />}
       {children?.(value?.alarms ?? [])}
-      {node === undefined && problems.length === 0 && <HealthBanner status={status} />}
+      {node === undefined && problems.length === 0 && areAlarmsKnown && <HealthBanner status={status} />}
     </div>
   );
 }

@@ -16,14 +16,16 @@ export function Overview({ status }: StatusProps) {
   const range = useRange();
   const vitals = useVitals(range.ms);
   const keys = vitals?.get(status.id)?.samples.at(-1)?.keys;
+  // Without a leader, queues and quotas can't be read, and one banner says why.
+  const hasLeader = status.leaderId !== null;
   return (
     <>
       <h1>Overview</h1>
       <Banners status={status}>
         {(alarms) => (
           <>
-            {readsAny && <QueueBanners />}
-            {isAdmin && <QuotaBanner alarms={alarms} />}
+            {readsAny && hasLeader && <QueueBanners />}
+            {isAdmin && hasLeader && <QuotaBanner alarms={alarms} />}
           </>
         )}
       </Banners>

@@ -8,6 +8,7 @@ import { Fact } from '../cluster/fact.js';
 import { CONDITION_TEXT, conditionOf } from '../cluster/health.js';
 import { NodeName, nodeStyle } from '../cluster/node-name.js';
 import type { StatusProps } from '../cluster/status.js';
+import { PolledAlert } from '../components.js';
 import { EventLine } from '../events/events.js';
 import { bytes, count, duration } from '../format.js';
 import { linkTo, usePolled, useRoute } from '../hooks.js';
@@ -214,12 +215,12 @@ function Snapshots({ snapshots }: { readonly snapshots: readonly SnapshotInfo[] 
 
 function RecentEvents({ id }: { readonly id: string }) {
   const query = { limit: EVENTS_FETCHED, calls: false };
-  const { value } = usePolled(
+  const { value, error } = usePolled(
     (signal) => call<EventsResponse>('cluster/events', { query, signal }),
     EVENTS_POLL_MS,
   );
   const events = value?.events.filter(({ node }) => node === id).slice(-EVENTS_SHOWN) ?? [];
-  if (events.length === 0) return null;
+  if (events.length === 0) return <PolledAlert error={error} />;
   return (
     <section aria-label="Recent events">
       <div class="heading">

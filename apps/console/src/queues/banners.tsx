@@ -3,7 +3,7 @@
 import { findTroubles, QUEUE_TROUBLES, type QueueTrouble } from '../../../../api/queue-trouble.js';
 import type { JobState, QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
-import { Banner } from '../cluster/banners.js';
+import { Banner, UnknownBanner } from '../cluster/banners.js';
 import { count, duration } from '../format.js';
 import { usePolled } from '../hooks.js';
 import { plural } from '../keys/parts.js';
@@ -45,10 +45,10 @@ export const TROUBLE_TEXTS: Readonly<
   },
 };
 
-/** It shows no errors, since the other banners of the overview say why a cluster can't be read. */
 export function QueueBanners() {
   const query = { limit: QUEUES_READ };
-  const { value } = usePolled((signal) => call<QueuesResponse>('queues', { query, signal }), POLL_MS);
+  const { value, error } = usePolled((signal) => call<QueuesResponse>('queues', { query, signal }), POLL_MS);
+  if (error !== undefined) return <UnknownBanner title="The state of the queues is unknown." error={error} />;
   if (value === undefined) return null;
   return (
     <>

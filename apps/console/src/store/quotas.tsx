@@ -3,7 +3,7 @@
 import type { Alarm } from '../../../../api/observability.js';
 import type { QuotasResponse } from '../../../../api/types.js';
 import { call } from '../api.js';
-import { Banner } from '../cluster/banners.js';
+import { Banner, UnknownBanner } from '../cluster/banners.js';
 import { ActionButton, Field, Outcome, PolledAlert, submitTo } from '../components.js';
 import { bytes, count } from '../format.js';
 import { useAction, usePolled } from '../hooks.js';
@@ -93,7 +93,10 @@ export function Quotas() {
 
 /** For the overview. A quota of bytes refuses writes before its last byte is used. */
 export function QuotaBanner({ alarms }: { readonly alarms: readonly Alarm[] }) {
-  const { value } = usePolled((signal) => call<QuotasResponse>('auth/quotas', { signal }), BANNER_POLL_MS);
+  const { value, error } = usePolled(
+    (signal) => call<QuotasResponse>('auth/quotas', { signal }),
+    BANNER_POLL_MS,
+  );
   const [first, ...others] = (value?.quotas ?? []).filter(
     ({ keys, keysMax = Infinity, bytes: used, bytesMax = Infinity }) =>
       Math.max(keys / keysMax, used / bytesMax) >= WARNING_SHARE,
@@ -102,7 +105,10 @@ export function QuotaBanner({ alarms }: { readonly alarms: readonly Alarm[] }) {
   const title = first
     ? `The quota of ${escapeKey(first.prefix)} is full, or nearly so.`
     : alarms.find(({ type }) => type === 'quota-full')?.message;
-  if (title === undefined) return null;
+  if (title === undefined)
+    return error === undefined ? null : (
+      <UnknownBanner title="The usage of the quotas is unknown." error={error} />
+    );
   return (
     <Banner level="warning" title={title}>
       {others.length > 0 && `The same goes for ${plural(others.length, 'other')}.`}

@@ -86,7 +86,10 @@ export const observabilityAnswers = {
     nodes: z.array(vitals).describe('The nodes that have answered'),
     unreachable,
   }),
-  AlarmsAnswer: z.strictObject({ alarms: alarms.describe('The current alarms; empty if all is well') }),
+  AlarmsAnswer: z.strictObject({
+    alarms: alarms.describe('The current alarms; empty if all is well'),
+    unreachable,
+  }),
   ReadyzAnswer: z.strictObject({
     status: z.enum(['ready', 'not-ready']).describe('Whether to send requests to this node'),
     reason: text.describe('Why it is not ready').optional(),
