@@ -42,6 +42,23 @@ export async function readResponse(response: HttpResponse, stallMsMax: number) {
   return { status: response.statusCode ?? 0, text, body: tryParseJson(text) };
 }
 
+/** Why a response is not the expected one. */
+export function describeAnswer({
+  status,
+  body,
+}: {
+  readonly status: number;
+  readonly body: unknown;
+}): string {
+  if (status === 200) return 'the answer is not that of a node';
+  return stringIn(body, 'detail') ?? `it responds with status ${status}`;
+}
+
+/** A node has found a mistake in the request, which every other node would find as well. */
+class RefusalError extends Error {}
+
+const REFUSALS: readonly (string | undefined)[] = ['bad-request', 'membership-conflict'];
+
 /**
  * Tries the endpoints in turn, each with its share of the timeout, and returns the first result. If
  * all fail, rejects with an `AggregateError`.
@@ -52,16 +69,19 @@ export async function tryEndpoints<T>(
   attempt: (endpoint: string, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
   const errors: unknown[] = [];
-  const reasons: string[] = [];
+  const hostsByReason = new Map<string, string[]>();
   for (const endpoint of endpoints) {
     try {
       return await attempt(endpoint, timeoutMs / endpoints.length);
     } catch (error) {
       signal.throwIfAborted();
+      if (error instanceof RefusalError) throw error;
       errors.push(error);
-      reasons.push(`${urlOf(endpoint, '/', access).host}: ${messageOf(error)}`);
+      const reason = messageOf(error);
+      hostsByReason.set(reason, [...(hostsByReason.get(reason) ?? []), urlOf(endpoint, '/', access).host]);
     }
   }
+  const reasons = [...hostsByReason].map(([reason, hosts]) => `${hosts.join(', ')}: ${reason}`);
   throw new AggregateError(errors, `${failure}: ${reasons.join('; ')}`, { cause: errors.at(-1) });
 }
 
@@ -81,8 +101,8 @@ export function callAny(context: RequestContext, path: string, call: Call): Prom
   return tryEndpoints(context, 'no node could serve the request', async (endpoint, ms) => {
     const { status, body } = await getFrom(context, endpoint, path, ms, call.body);
     if (status === 200 && body !== undefined) return body;
-    const reason = status === 404 ? call.unsupported : (stringIn(body, 'detail') ?? String(status));
-    throw new Error(reason, { cause: body });
+    const reason = status === 404 ? call.unsupported : describeAnswer({ status, body });
+    throw new (REFUSALS.includes(stringIn(body, 'code')) ? RefusalError : Error)(reason, { cause: body });
   });
 }
 

@@ -80,21 +80,26 @@ export function describeDuration(ms: number): string {
   return `${Math.floor(ms / first[1])}${first[0]}${rest === 0 ? '' : ` ${rest}${second[0]}`}`;
 }
 
+/** What would be rounded to `1024 KiB` is `1 MiB`. */
+const ROUNDING = 1024 / 1023.5;
+
 /** Rounded, in a unit that keeps it short: `950 B`, `1.5 KiB`, `228 MiB`. */
 export function describeSize(bytes: number): string {
-  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes * ROUNDING)) / 10));
   const amount = bytes / 1024 ** power;
   return `${Number(amount.toFixed(power > 0 && amount < 10 ? 1 : 0))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power] ?? ''}`;
 }
 
-/** Programs get a duration in milliseconds, and people get it with units. */
-export type Cell = string | number | boolean | null | undefined | { readonly ms: number | null | undefined };
+type Amount = number | null | undefined;
+
+/** Programs get a duration in milliseconds and a size in bytes, and people get them with units. */
+export type Cell = string | boolean | Amount | { readonly ms: Amount } | { readonly bytes: Amount };
 
 function textOf(cell: Cell, format: Format): string {
-  if (typeof cell === 'object' && cell !== null)
-    return format === 'table' && typeof cell.ms === 'number'
-      ? describeDuration(cell.ms)
-      : textOf(cell.ms, format);
+  if (typeof cell === 'object' && cell !== null) {
+    const [amount, describe] = 'ms' in cell ? [cell.ms, describeDuration] : [cell.bytes, describeSize];
+    return format === 'table' && typeof amount === 'number' ? describe(amount) : textOf(amount, format);
+  }
   if (typeof cell === 'boolean') return cell ? 'yes' : 'no';
   return printable(String(cell ?? '-'));
 }

@@ -1,6 +1,7 @@
 /** The global options and all commands of `kv`. */
 
-import { Argument, Option } from 'commander';
+import { Argument, Option, type Command } from 'commander';
+import { InvalidArgumentError } from 'quorumkv-client';
 import { packageVersion } from '../../configs/version.js';
 import { parsePath } from '../../configs/sources/path-option.js';
 import { CONSISTENCIES } from '../../api/types.js';
@@ -18,7 +19,10 @@ import { parseDuration, parseEndpoints, withRemedy } from './options.js';
 import { FORMATS, write } from './output.js';
 import { addQueueCommands } from './queues/commands.js';
 
-const DEFAULT_ENDPOINTS = 'http://127.0.0.1:8080,http://127.0.0.1:8090,http://127.0.0.1:8100';
+const DEFAULT_ENDPOINTS = 'http://127.0.0.1:8080, http://127.0.0.1:8090, http://127.0.0.1:8100';
+
+/** Commander's default is 40, which the long commands of `kv queue` don't leave of 80 columns. */
+const HELP_COLUMNS_MIN = 20;
 
 export interface ProgramOptions {
   /** Runs a command with these options, and keeps the exit code that it resolves with. */
@@ -44,6 +48,8 @@ export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
       try {
         const code = await handler(context);
         return typeof code === 'number' ? code : EXIT.done;
+      } catch (error) {
+        throw withOptionName(error, command);
       } finally {
         end?.();
       }
@@ -73,10 +79,18 @@ export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
   });
 }
 
+/** The SDK calls an option `ifRevision`, which was typed as `--if-revision`. */
+function withOptionName(error: unknown, { options }: Command): unknown {
+  if (!(error instanceof InvalidArgumentError)) return error;
+  const option = options.find((one) => error.message.startsWith(`${one.attributeName()} must `));
+  if (option?.long === undefined) return error;
+  return new Error(error.message.replace(option.attributeName(), option.long), { cause: error });
+}
+
 function addOptions(program: KVCommand): void {
   program
     .description('Command-line client for a quorumkv cluster; connects to any of its nodes.')
-    .configureHelp({ showGlobalOptions: true })
+    .configureHelp({ showGlobalOptions: true, minWidthToWrap: HELP_COLUMNS_MIN })
     .version(packageVersion(), '-V, --version', 'print the version')
     .addOption(
       new Option(

@@ -40,10 +40,16 @@ function createBordered(head: readonly string[], rows: Rows): Table.Table {
   return table;
 }
 
-/** Puts the words of a heading below each other. */
+/** Breaks a heading into two lines, at the space nearest to its middle. */
+function breakHeading(name: string): string {
+  const distance = (at: number): number => Math.abs(2 * at + 1 - name.length);
+  const [at] = [...name.matchAll(/ /g)].map(({ index }) => index).sort((a, b) => distance(a) - distance(b));
+  return at === undefined ? name : `${name.slice(0, at)}\n${name.slice(at + 1)}`;
+}
+
 function createCompact(head: readonly string[], rows: Rows): Table.Table {
   const table = new Table({
-    head: head.map((name) => name.replaceAll(' ', '\n')),
+    head: head.map(breakHeading),
     chars: { ...Object.fromEntries(BORDERS.map((name) => [name, ''])), middle: '  ' },
     style: { ...STYLE, 'padding-left': 0, 'padding-right': 0 },
   });

@@ -37,9 +37,9 @@ test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', 
     'add mail 2 --dedupe k --keep-last --json',
     'drain mail',
     'events mail --after 1.0 --limit 1',
+    'jobs mail --output table',
     'delete mail',
     'stats mail',
-    'jobs mail --output table',
   );
   const expected = [
     /^\{"id":"a","duplicate":true\}$/,
@@ -57,9 +57,9 @@ test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', 
     /"replaced":true/,
     /^3$/,
     /^dead\ta\t\d+\.1\t.*not UTF-8/,
+    /^no waiting jobs; the other states are .*delayed/,
     /^deleted$/,
     /^mail\tshop\/\t0\t0\t0\t0\t0\t-$/,
-    /^no waiting jobs; the other states are .*delayed/,
   ];
   t.is(printed.length, expected.length, printed.join('\n'));
   for (const [at, pattern] of expected.entries()) t.regex(printed[at]!, pattern);

@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process';
 import { inspect } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { KVClient, type KVClientOptions } from 'quorumkv-client';
+import { KVClient } from 'quorumkv-client';
 import { gatewaySettings } from '../../apps/gateway/settings.js';
 import { readKeyFile } from '../../backup/restore/archive-access.js';
 import { resolveAddress } from '../../backup/targets/s3/address.js';
@@ -62,7 +62,7 @@ test('the SDK shows no secret of its options', async (t) => {
   const refuses = await scripted(t, problem('unauthenticated'));
   const call = (options: object) => async () => {
     const defaults = { endpoints: address, auth: { token: SECRET }, retry: { attemptsMax: 1 } };
-    const client = new KVClient({ ...defaults, ...options } as KVClientOptions);
+    const client = new KVClient({ ...defaults, ...options });
     t.teardown(() => client.close());
     t.notRegex(inspect(client, { depth: Infinity }), SHOWN);
     await client.get('k');

@@ -1,4 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
+import type { Command } from 'commander';
+import { createProgram } from '../../apps/cli/program.js';
 import { scripted, hung, ok } from '../client/scripted-server.js';
 import { startKv } from './kv.js';
 import { twoMembers } from './two-members.js';
@@ -37,4 +39,38 @@ test('the latencies and the backups have a line for each row at 80 columns', asy
   const from = ['--from', 'test/server/backups/archive-0.3.0'];
   const backups = await linesAt80Columns(t, address, ['backups', 'list', ...from]);
   t.regex(backups.join('\n'), /^3 +2026-12-26T16:27:45.*\n6 +2026-12-26T16:27:49/m);
+});
+
+test('kv top has two lines of headings at 80 columns, and sizes with units', async (t) => {
+  const perSecond = { operations: 1200, bytes: 3_500_000, waitedMs: 12, refused: 0 };
+  const tenants = [{ name: 'shop', perSecond, total: { ...perSecond, operations: 98_765 } }];
+  const { address } = await scripted(t, ok({ nodes: [{ id: 'node1', tenants }] }));
+  const lines = await linesAt80Columns(t, address, ['top']);
+  t.regex(lines[2] ?? '', /^shop +1200 +3\.3 MiB /, lines.join('\n'));
+});
+
+test('kv auth quotas shows people sizes and full quotas, and scripts the numbers', async (t) => {
+  const quotas = [
+    { prefix: 'a/', keys: 2, keysMax: 2, bytes: 14, bytesMax: 1_048_576 },
+    { prefix: 'b/', keys: 7, bytes: 1_048_575, bytesMax: 1_048_576 },
+  ];
+  const { address } = await scripted(t, ok({ quotas }));
+  const table = (await linesAt80Columns(t, address, ['auth', 'quotas'])).join('\n').replaceAll('│', '');
+  t.regex(table, /^ a\/ +2 +2 +14 B +1 MiB +full /m);
+  t.regex(table, /^ b\/ +7 +- +1 MiB +1 MiB +99 % /m);
+  const { stdout } = await startKv(t, address, ['auth', 'quotas']).done;
+  t.is(String(stdout), 'a/\t2\t2\t14\t1048576\nb/\t7\t-\t1048575\t1048576\n');
+});
+
+test('the help of every command fits 80 columns, except for its examples', (t) => {
+  const check = (command: Command): void => {
+    command.configureOutput({ getOutHelpWidth: () => 80 });
+    const lines = command.helpInformation().split('\n');
+    t.deepEqual(
+      lines.filter(({ length }) => length > 80),
+      [],
+    );
+    for (const subcommand of command.commands) check(subcommand);
+  };
+  check(createProgram({ execute: () => Promise.resolve() }));
 });

@@ -1,9 +1,12 @@
 /** `kv auth quotas` and `kv auth quota`. */
 
+import type { QuotasResponse } from '../../../api/types/auth.js';
 import { formatSizeBytes } from '../../../api/units.js';
 import { EXIT, type Context, type YesFlag } from '../context.js';
 import { print, warn } from '../output.js';
 import { applyChange, commandWords, quoteForShell, type Effect } from './apply-change.js';
+
+type Quota = QuotasResponse['quotas'][number];
 
 interface Limits {
   readonly keysMax?: number | undefined;
@@ -24,9 +27,19 @@ export async function listQuotas({ client, format, signal }: Context, only?: str
     warn(`${quoteForShell(only)} has no quota`);
     return EXIT.notFound;
   }
-  const rows = quotas.map((quota) => [quota.prefix, quota.keys, quota.keysMax, quota.bytes, quota.bytesMax]);
-  await print(format, [{ quotas }], ['prefix', 'keys', 'max keys', 'bytes', 'max bytes'], rows);
+  const rows = quotas.map((quota) => [
+    ...[quota.prefix, quota.keys, quota.keysMax, { bytes: quota.bytes }, { bytes: quota.bytesMax }],
+    // Scripts rely on the columns of plain text.
+    ...(format === 'table' ? [describeUse(quota)] : []),
+  ]);
+  await print(format, [{ quotas }], ['prefix', 'keys', 'max keys', 'bytes', 'max bytes', 'used'], rows);
   return EXIT.done;
+}
+
+/** The share of the nearer limit. It is rounded down, so that only a full quota looks full. */
+function describeUse({ keys, keysMax = Infinity, bytes, bytesMax = Infinity }: Quota): string {
+  const share = Math.max(keys / keysMax, bytes / bytesMax);
+  return share >= 1 ? 'full' : `${Math.floor(share * 100)} %`;
 }
 
 export async function setQuota(context: Context, prefix: string, flags: QuotaFlags): Promise<void> {

@@ -4,9 +4,10 @@ import { closest, distance } from 'fastest-levenshtein';
 import { TENANTS_LIMIT_MAX, listLimitUses } from '../../../api/inspection/tenants.js';
 import type { AuthResponse, UserChange } from '../../../api/types.js';
 import { formatSizeBytes } from '../../../api/units.js';
+import { messageOf } from '../../../configs/problem.js';
 import { LIMITS_HEAD, describeLimitUses, fetchTenants } from '../cluster/tenants.js';
 import { decodeStdin, openStdin, type Context, type YesFlag } from '../context.js';
-import { print } from '../output.js';
+import { print, warn } from '../output.js';
 import { applyChange, commandWords, type Effect } from './apply-change.js';
 
 type User = AuthResponse['users'][number];
@@ -14,9 +15,7 @@ type User = AuthResponse['users'][number];
 export async function listUsers(context: Context): Promise<void> {
   const { client, format, signal } = context;
   const status = await client.auth.status({ signal });
-  // Without the usage, the limits are still worth showing.
-  const nodes =
-    format === 'table' ? await fetchTenants(context, TENANTS_LIMIT_MAX).catch(() => []) : undefined;
+  const nodes = format === 'table' ? await fetchUsage(context) : undefined;
   const rows = status.users.map((user) => [
     user.name,
     user.roles.join(', '),
@@ -29,6 +28,15 @@ export async function listUsers(context: Context): Promise<void> {
     ...(nodes === undefined ? [] : [describeLimitUses(listLimitUses(nodes, user.name, user))]),
   ]);
   await print(format, [status], ['user', 'roles', 'tokens', LIMITS_HEAD], rows);
+}
+
+/** Without the usage, the limits are still worth showing. */
+function fetchUsage(context: Context) {
+  return fetchTenants(context, TENANTS_LIMIT_MAX).catch((error: unknown) => {
+    context.signal.throwIfAborted();
+    warn(`the usage of the limits is unknown: ${messageOf(error)}`);
+    return [];
+  });
 }
 
 interface UserFlags extends YesFlag {
@@ -55,7 +63,10 @@ export async function changeUser(context: Context, name: string, flags: UserFlag
   const { client, signal } = context;
   const { users } = await client.auth.status({ signal });
   const before = users.find((user) => user.name === name);
-  const effect = before === undefined ? describeCreation(name, change, users) : findLostRoles(before, change);
+  const effect =
+    before === undefined
+      ? describeCreation(name, change, users)
+      : (findLostRoles(before, change) ?? findAbsentRoles(before, change));
   await applyChange(context, flags, effect, async () => {
     // The password is read after the question, since both answers come from the same input.
     const password = flags.password === true && { password: await firstLine(context) };
@@ -83,6 +94,14 @@ function findLostRoles({ name, roles }: User, change: UserChange): Effect | unde
     question: `Also remove ${what}? "kv auth grant" only adds roles.`,
     report: `removed ${what}`,
     undo: [commandWords('grant', [name, ...lost])],
+  };
+}
+
+function findAbsentRoles({ name, roles }: User, { revoke = [] }: UserChange): Effect | undefined {
+  const absent = revoke.filter((role) => !roles.includes(role));
+  if (absent.length === 0) return undefined;
+  return {
+    report: `${name} does not have the ${absent.length === 1 ? 'role' : 'roles'} ${absent.join(', ')}`,
   };
 }
 

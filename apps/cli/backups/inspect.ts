@@ -13,7 +13,12 @@ import { formatTime } from '../time.js';
 export async function listBackups({ format, signal }: Context, flags: ArchiveFlags): Promise<void> {
   const catalog = await withTarget(flags, (target) => readBackups(target, signal));
   const { fullBackups, spans, gaps } = catalog;
-  const rows = fullBackups.map(({ index, timeMs, bytes, name }) => [index, formatTime(timeMs), bytes, name]);
+  const rows = fullBackups.map(({ index, timeMs, bytes, name }) => [
+    index,
+    formatTime(timeMs),
+    { bytes },
+    name,
+  ]);
   const head = ['revision', 'time', 'bytes', 'full backup'];
   await print(format, [describeArchive(catalog)], head, rows, ['full backup']);
   if (format === 'json') return;

@@ -21,10 +21,10 @@ export function addClusterCommands(program: KVCommand): void {
       (context, id?: string) => (id === undefined ? status.status(context) : status.nodeStatus(context, id)),
     )
     .argument('[id]', 'the node to print in detail')
-    .addHelpText('after', '\nExits with 1 when there is no leader, or when the given node does not respond.')
+    .addHelpText('after', '\nExits with 1 when no leader reports, or when the given node does not.')
     .examples('\n  kv status\n  kv status node2\n  kv status --output json');
   const health =
-    'Check whether every node is ready. Exits with 1 if one is not, an alarm is critical, or the endpoints are in different clusters.';
+    'Check whether every node is ready. Exits with 1 if one is not, an alarm is critical or unknown, or the endpoints are in different clusters.';
   addNested(program, 'health check', health, checkHealth);
   program
     .add(

@@ -8,7 +8,7 @@ import { DEBUG_PATHS, PATHS } from '../../../api/paths.js';
 import { splitList } from '../../../configs/sources/peers.js';
 import type { Context } from '../context.js';
 import { writeOutput } from '../files/output-file.js';
-import { getFrom, stringIn } from '../http.js';
+import { describeAnswer, getFrom, stringIn } from '../http.js';
 import { warn, write } from '../output.js';
 
 /** What is collected from each node. */
@@ -72,8 +72,9 @@ async function fetchParts(
   const entries = Object.entries(paths).map(async ([name, path]) => {
     try {
       const { status, text, body } = await getFrom(context, endpoint, path);
-      if (status === 401 || status === 403)
-        recordMissing(name, stringIn(body, 'detail') ?? 'the credentials are refused');
+      // A node that is not ready says why with the status 503.
+      if (status !== 200 && stringIn(body, 'reason') === undefined)
+        recordMissing(name, describeAnswer({ status, body }));
       // Metrics and settings are not JSON.
       return [name, body ?? text];
     } catch (error) {

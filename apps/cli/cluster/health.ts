@@ -5,28 +5,23 @@ import { messageOf } from '../../../configs/problem.js';
 import type { Alarm, AlarmsResponse } from '../../../api/observability.js';
 import { PATHS } from '../../../api/paths.js';
 import { EXIT, type Context } from '../context.js';
-import { getFrom, getFromAny, OtherClusterError, stringIn } from '../http.js';
+import { describeAnswer, getFrom, OtherClusterError, stringIn, tryEndpoints } from '../http.js';
 import { print, warn } from '../output.js';
 
 /** A healthy node responds at once. */
 const PROBE_MS_MAX = 3_000;
 
-/** Probes the readiness of all nodes concurrently; `reason` says why a node is not ready. */
-export function probe(context: Context, members: readonly Pick<MemberStatus, 'id' | 'http'>[]) {
+/** Probes the readiness of a node; `reason` says why it is not ready. */
+export async function probeNode(context: Context, { id, http }: Pick<MemberStatus, 'id' | 'http'>) {
   const waitMs = Math.min(context.timeoutMs, PROBE_MS_MAX);
-  return Promise.all(
-    members.map(async ({ id, http }) => {
-      try {
-        const { status, body } = await getFrom(context, http, PATHS.readyz, waitMs);
-        const reason =
-          status === 200 ? null : (stringIn(body, 'reason') ?? `it responds with status ${status}`);
-        return { id, http, reason, alive: true, ready: reason === null };
-      } catch (error) {
-        context.signal.throwIfAborted();
-        return { id, http, reason: messageOf(error), alive: false, ready: false };
-      }
-    }),
-  );
+  try {
+    const { status, body } = await getFrom(context, http, PATHS.readyz, waitMs);
+    const reason = status === 200 ? null : (stringIn(body, 'reason') ?? `it responds with status ${status}`);
+    return { id, http, reason, alive: true, ready: reason === null };
+  } catch (error) {
+    context.signal.throwIfAborted();
+    return { id, http, reason: messageOf(error), alive: false, ready: false };
+  }
 }
 
 /** A row for each endpoint that belongs to another cluster than the one that has answered. */
@@ -46,56 +41,87 @@ async function findStrangers(context: Context) {
   return (await Promise.all(rows)).flat();
 }
 
-/**
- * The alarms of the cluster, as one node sees them, and those of each member about itself: that
- * node does not learn them from a member that is cut off from it, or of a release before 0.3.0.
- */
-async function fetchAlarms(context: Context, members: readonly MemberStatus[]): Promise<readonly Alarm[]> {
-  const waitMs = Math.min(context.timeoutMs, PROBE_MS_MAX);
-  const read = async (answer: Promise<unknown>): Promise<readonly Alarm[]> => {
-    try {
-      return ((await answer) as Partial<AlarmsResponse>).alarms ?? [];
-    } catch {
-      // The node is unreachable, which `probe` reports, or of a release without alarms.
-      context.signal.throwIfAborted();
-      return [];
-    }
-  };
-  const [shared, ...own] = await Promise.all([
-    read(getFromAny(context, PATHS.alarms)),
-    ...members.map(async ({ id, http }) => {
-      const alarms = await read(getFrom(context, http, PATHS.alarms, waitMs).then(({ body }) => body));
-      return alarms.filter(({ node }) => node === id);
-    }),
-  ]);
-  return [...shared, ...own.flat().filter(({ id }) => !shared.some((known) => known.id === id))];
+/** Rejects unless the node reports its alarms, or says that its release has none. */
+async function readAlarms(context: Context, endpoint: string, waitMs: number): Promise<readonly Alarm[]> {
+  const response = await getFrom(context, endpoint, PATHS.alarms, waitMs);
+  if (stringIn(response.body, 'code') === 'no-such-route') return [];
+  const { alarms } = (response.body ?? {}) as Partial<AlarmsResponse>;
+  if (response.status !== 200 || alarms === undefined) throw new Error(describeAnswer(response));
+  return alarms;
 }
 
-/** Exits with 1 unless all nodes are ready, all endpoints agree, and no alarm is critical. */
+interface Reading {
+  readonly alarms: readonly Alarm[];
+  /** Why the alarms are unknown. */
+  readonly failure?: string;
+}
+
+async function tryToRead({ signal }: Context, answer: Promise<readonly Alarm[]>): Promise<Reading> {
+  try {
+    return { alarms: await answer };
+  } catch (error) {
+    signal.throwIfAborted();
+    return { alarms: [], failure: messageOf(error) };
+  }
+}
+
+/**
+ * Probes a member, and asks it for the alarms about itself. Another node does not learn those from
+ * a member that is cut off from it, or of a release before 0.3.0.
+ */
+async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http'>) {
+  const node = await probeNode(context, member);
+  // A node that is not ready has failed the check already, and need not be waited for.
+  const waitMs = Math.min(context.timeoutMs, node.ready ? Infinity : PROBE_MS_MAX);
+  const { alarms, failure }: Reading = node.alive
+    ? await tryToRead(context, readAlarms(context, member.http, waitMs))
+    : { alarms: [] };
+  const unknown =
+    node.ready && failure !== undefined ? `the alarms of ${node.id} are unknown: ${failure}` : undefined;
+  return { node, alarms: alarms.filter((alarm) => alarm.node === member.id), unknown };
+}
+
+/** Exits with 1 unless all nodes are ready and agree, and no alarm is critical or unknown. */
 export async function checkHealth(context: Context): Promise<number> {
   const { client, format, signal } = context;
   const { id: self, leader, members, clusterId } = await client.cluster.status({ signal });
   const own = { ...context, clusterId };
   // A node that waits at its start knows no members, but each endpoint says what it waits for.
   const probed = members.length > 0 ? members : context.endpoints.map((http) => ({ id: '-', http }));
-  const [known, strangers, alarms] = await Promise.all([
-    probe(own, probed),
+  const [examined, strangers, shared] = await Promise.all([
+    Promise.all(probed.map((member) => examine(own, member))),
     members.length > 0 && context.endpoints.length > 1 ? findStrangers(own) : [],
-    fetchAlarms(own, members),
+    tryToRead(
+      own,
+      tryEndpoints(own, 'the alarms of the cluster are unknown', (http, ms) => readAlarms(own, http, ms)),
+    ),
   ]);
-  const nodes = [...known, ...strangers];
-  const unready = known.filter(({ ready }) => !ready);
+  const alarms = [
+    ...shared.alarms,
+    ...examined.flatMap((one) => one.alarms).filter(({ id }) => !shared.alarms.some((one) => one.id === id)),
+  ];
+  const unknown = [shared.failure, ...examined.map((one) => one.unknown)].flatMap((text) => text ?? []);
+  const nodes = [...examined.map(({ node }) => node), ...strangers];
+  const unready = examined.map(({ node }) => node).filter(({ ready }) => !ready);
   const problems = [
     ...(strangers.length > 0 ? [describeStrangers(self, strangers)] : []),
     ...(leader === null ? ['no leader'] : []),
-    ...(unready.length > 0 ? [`${unready.length} of ${known.length} nodes are not ready`] : []),
+    ...(unready.length > 0 ? [`${unready.length} of ${examined.length} nodes are not ready`] : []),
     ...(members.length === 0 ? unready.map(({ http, reason }) => `${http}: ${reason ?? ''}`) : []),
+    ...unknown,
   ];
   const healthy = problems.length === 0 && !alarms.some(({ level }) => level === 'critical');
-  const rows = nodes.map(({ id, http, alive, ready, reason }) => {
+  const rows = nodes.map(({ id, http, alive, ready, reason }, at) => {
+    if (examined[at]?.unknown !== undefined) return [id, http, 'unknown', 'its alarms could not be read'];
     return [id, http, ready ? 'healthy' : alive ? 'not ready' : 'unreachable', reason];
   });
-  const document = { healthy, leader: leader?.id ?? null, nodes, alarms };
+  const document = {
+    healthy,
+    leader: leader?.id ?? null,
+    nodes,
+    alarms,
+    ...(unknown.length > 0 && { unknown }),
+  };
   await print(format, [document], ['node', 'http', 'health', 'reason'], rows);
   for (const { level, node, message, remedy } of alarms)
     warn(`${level}: ${node === undefined ? '' : `${node}: `}${message} ${remedy}`);

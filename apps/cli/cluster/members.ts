@@ -6,8 +6,8 @@ import { PATHS } from '../../../api/paths.js';
 import type { StatusResponse } from '../../../api/types.js';
 import type { Context } from '../context.js';
 import { getFrom } from '../http.js';
-import { print, printLine, printable } from '../output.js';
-import { printMembers } from './status.js';
+import { describeSize, print, printLine, printable } from '../output.js';
+import { printMembers, warnIfUnknown } from './status.js';
 
 /** Short, since the node may not be running yet. */
 const STATUS_MS_MAX = 2_000;
@@ -21,6 +21,7 @@ interface LearnerFlag {
 export async function listMembers(context: Context): Promise<void> {
   const members = await context.client.cluster.members({ signal: context.signal });
   await printMembers(context, { members }, members);
+  warnIfUnknown(members);
 }
 
 export async function addMember(
@@ -75,7 +76,7 @@ export async function snapshot({ client, format, signal }: Context): Promise<voi
   const result = await client.cluster.snapshot({ signal });
   if (!result.done) return printChange(format, result);
   const { id, index, term, bytes, node } = result.snapshot;
-  const text = `${node} has taken a snapshot at index ${index}, term ${term}, of ${bytes} bytes`;
+  const text = `${node} has taken a snapshot at index ${index}, term ${term}, of ${describeSize(bytes)}`;
   await printLine(format, result.snapshot, printable(id), printable(text));
 }
 
@@ -88,7 +89,7 @@ export async function log(context: Context, limit: number | undefined): Promise<
     return print(format, [own], ['time', 'level', 'message'], rows);
   }
   const entries = await client.cluster.log(limit, { signal });
-  const rows = entries.map(({ index, term, type, size, key }) => [index, term, type, size, key]);
+  const rows = entries.map(({ index, term, type, size, key }) => [index, term, type, { bytes: size }, key]);
   await print(format, [{ entries }], ['index', 'term', 'type', 'bytes', 'key'], rows);
 }
 

@@ -89,7 +89,9 @@ const LATENCY_HEAD = ['call', 'from', 'to', 'calls', 'errors', 'mean ms', 'p50 m
 
 /** Prints latencies by kind of call and pair of nodes. */
 export async function latencyStats(context: Context): Promise<void> {
-  const { nodes } = (await getFromAny(context, `${PATHS.vitals}?since=${Date.now()}`)) as VitalsResponse;
+  const path = `${PATHS.vitals}?since=${Date.now()}`;
+  const { nodes, unreachable = [] } = (await getFromAny(context, path)) as VitalsResponse;
+  if (unreachable.length > 0) warn(`the calls of these nodes are missing: ${unreachable.join(', ')}`);
   const keyOf = ({ type, isHeartbeat, from, to }: CallStats): string =>
     [type, isHeartbeat === true ? 1 : 0, from, to].join(' ');
   const calls = nodes

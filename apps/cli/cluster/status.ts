@@ -5,9 +5,9 @@ import { messageOf } from '../../../configs/problem.js';
 import { PATHS } from '../../../api/paths.js';
 import type { StatusResponse } from '../../../api/types.js';
 import { EXIT, type Context } from '../context.js';
-import { getFrom } from '../http.js';
+import { describeAnswer, getFrom } from '../http.js';
 import { print, printLine, printable, warn, write } from '../output.js';
-import { probe } from './health.js';
+import { probeNode } from './health.js';
 
 export async function status(context: Context): Promise<number> {
   const report = await fetchStatus(context);
@@ -25,11 +25,18 @@ async function fetchStatus({ client, signal }: Context): Promise<ClusterStatusRe
   return first.isLeader || first.leader === null ? first : client.cluster.status({ signal });
 }
 
+/** A node whose leader does not answer it in time lists the members without their state. */
+export function warnIfUnknown(members: readonly MemberStatus[]): boolean {
+  const isUnknown = members.length > 0 && members.every(({ reachable }) => reachable === null);
+  if (isUnknown) warn('the state of the members is unknown, since no leader has reported it; try again');
+  return isUnknown;
+}
+
 /** Without a leader, nothing can be read or written: reports which nodes are missing. */
 async function checkLeader(context: Context, report: ClusterStatusResponse): Promise<number> {
   const { id, addresses, leader, members, clusterId } = report;
-  if (leader !== null) return EXIT.done;
-  const nodes = await probe({ ...context, clusterId }, members);
+  if (leader !== null) return warnIfUnknown(members) ? EXIT.error : EXIT.done;
+  const nodes = await Promise.all(members.map((member) => probeNode({ ...context, clusterId }, member)));
   const missing = nodes.filter(({ alive }) => !alive).map((node) => node.id);
   const own = nodes.find((node) => node.id === id)?.reason;
   if (members.length === 0)
@@ -69,7 +76,7 @@ export async function replicationStatus(context: Context): Promise<number> {
   const followers = report.members.filter(({ role }) => role !== 'leader');
   const rows = followers.map((member) => {
     const { id, matchIndex, lagEntries, lagBytes } = member;
-    return [id, matchIndex, lagEntries, lagBytes, contactOf(member), snapshotProgressOf(member)];
+    return [id, matchIndex, lagEntries, { bytes: lagBytes }, contactOf(member), snapshotProgressOf(member)];
   });
   const head = ['follower', 'Match Index', 'lag', 'lag bytes', 'last contact', 'snapshot'];
   await print(context.format, [{ commitIndex: report.commitIndex, followers }], head, rows);
@@ -87,7 +94,9 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
   let own: Partial<StatusResponse> = {};
   let problem: string | undefined;
   try {
-    own = (await getFrom({ ...context, clusterId }, member.http, PATHS.status)).body as StatusResponse;
+    const response = await getFrom({ ...context, clusterId }, member.http, PATHS.status);
+    if (response.status === 200 && response.body !== undefined) own = response.body as StatusResponse;
+    else problem = `the status of ${id} is unknown: ${describeAnswer(response)}`;
   } catch (error) {
     context.signal.throwIfAborted();
     problem = `${id} does not respond at ${member.http}: ${messageOf(error)}`;
@@ -134,7 +143,7 @@ export const MEMBER_HEAD = [
 
 function memberRow(member: MemberStatus) {
   const { id, role, http, voter, matchIndex, lagEntries, lagBytes, reachable, version } = member;
-  const progress = [matchIndex, lagEntries, lagBytes, contactOf(member)];
+  const progress = [matchIndex, lagEntries, { bytes: lagBytes }, contactOf(member)];
   return [id, role, http, voter, ...progress, reachable, snapshotProgressOf(member), version];
 }
 

@@ -28,13 +28,15 @@ export async function listTenants(context: Context, { limit = TENANTS_LIMIT }: {
   const rows = tenants.map(
     ({ name, perSecond: { operations, bytes, waitedMs, refused }, total, nodes: ids }) => [
       name,
-      ...[operations, bytes, waitedMs, refused].map((rate) => Math.round(rate)),
+      Math.round(operations),
+      { bytes: Math.round(bytes) },
+      ...[waitedMs, refused].map((rate) => Math.round(rate)),
       total.operations,
       ids.join(', '),
       ...(context.format === 'table' ? [describeLimitUses(listLimitUses(nodes, name))] : []),
     ],
   );
-  await print(context.format, tenants, [...HEAD, LIMITS_HEAD], rows, ['ops in all', 'nodes']);
+  await print(context.format, tenants, [...HEAD, LIMITS_HEAD], rows, ['ops in all', 'nodes', 'wait ms/s']);
 }
 
 /** Only tables have this column, since scripts rely on the columns of plain text. */

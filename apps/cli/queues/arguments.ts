@@ -1,6 +1,7 @@
 /** Turns the arguments that the commands of `kv queue` share into those of the SDK. */
 
 import type { RunOptions } from 'quorumkv-client';
+import { queueKey } from '../../../api/queues.js';
 import { EXIT, readStdin, type Context } from '../context.js';
 import { warn } from '../output.js';
 import { quoteWord } from '../prompt/words.js';
@@ -52,6 +53,27 @@ export function openQueue(context: Context, name: string, flags: Flags) {
     throw new Error(`the name of a queue must not contain "/"; ${remedy}`);
   }
   return openNamespace(context, flags).queue(name, { resultCodec: valueCodec });
+}
+
+/** A queue exists while it has jobs, or keys for its schedules and settings. */
+export async function queueExists(context: Context, name: string, flags: Flags): Promise<boolean> {
+  const { consistency, signal } = context;
+  const { waiting, delayed, active, dead } = await openQueue(context, name, flags).stats({
+    consistency,
+    signal,
+  });
+  if (waiting + delayed + active + dead > 0) return true;
+  return (await openNamespace(context, flags).count({ prefix: queueKey(name), consistency, signal })) > 0;
+}
+
+/**
+ * Tells a person of a name that may be mistyped. Scripts get no word of it, since a queue comes
+ * into being only with its first job.
+ */
+export async function warnIfMissing(context: Context, name: string, flags: Flags): Promise<boolean> {
+  const isMissing = context.format === 'table' && !(await queueExists(context, name, flags));
+  if (isMissing) warn(`there is no queue ${name}; kv queue list shows the queues, with their namespaces`);
+  return isMissing;
 }
 
 export async function readValue(context: Context, argument: string): Promise<Value> {

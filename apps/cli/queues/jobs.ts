@@ -5,7 +5,15 @@ import { JOB_STATUSES } from '../../../api/queues.js';
 import { EXIT, type Context } from '../context.js';
 import { cellOf, print, printLine, printable, type Cell } from '../output.js';
 import { parseJson, wireValue } from '../value.js';
-import { type Flags, notFound, openQueue, readValue, type RunFlags, toRunOptions } from './arguments.js';
+import {
+  type Flags,
+  notFound,
+  openQueue,
+  readValue,
+  type RunFlags,
+  toRunOptions,
+  warnIfMissing,
+} from './arguments.js';
 
 /** A long listing is printed in parts of this many rows. */
 const PRINTED_ROWS_MAX = 1000;
@@ -81,6 +89,7 @@ export async function jobs(
     if (remaining === 0) break;
   }
   if (rows.length > 0 || format !== 'table') return flush();
+  if (await warnIfMissing(context, name, flags)) return;
   const others = JOB_STATUSES.filter((other) => other !== state).join(', ');
   return printLine(format, {}, '', `no ${state} jobs; the other states are ${others}`);
 }
@@ -106,6 +115,7 @@ export async function drain(
   flags: Flags & { readonly delayed?: boolean },
 ): Promise<void> {
   const { format, signal } = context;
+  await warnIfMissing(context, name, flags);
   const removed = await openQueue(context, name, flags).drain({ delayed: flags.delayed, signal });
   await printLine(format, { removed }, removed, `removed ${removed} jobs`);
 }
@@ -127,6 +137,7 @@ function createSettleCommand(action: 'retry' | 'remove', done: string, states: s
     if (id === undefined && resetSteps !== undefined) throw new Error('--reset-steps needs the id of a job');
     const queue = openQueue(context, name, flags);
     if (id === undefined) {
+      await warnIfMissing(context, name, flags);
       const count = await queue[`${action}Dead`]({ signal });
       await printLine(format, { [done]: count }, count, `${done} ${count} dead jobs`);
     } else if (await queue[action](id, { signal, ...(resetSteps && { resetSteps }) }))

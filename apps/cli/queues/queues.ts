@@ -2,10 +2,9 @@
 
 import type { QueueLimits, QueueSettings, QueueSummary } from 'quorumkv-client';
 import { findTroubles, sortTroubledFirst } from '../../../api/queue-trouble.js';
-import { queueKey } from '../../../api/queues.js';
 import { confirmOnTerminal, type Context, type YesFlag } from '../context.js';
-import { describeDuration, print, printFields, printLine, printable, warn, type Cell } from '../output.js';
-import { type Flags, openNamespace, openQueue } from './arguments.js';
+import { describeDuration, print, printFields, printLine, printable, type Cell } from '../output.js';
+import { type Flags, openNamespace, openQueue, queueExists, warnIfMissing } from './arguments.js';
 
 const COUNTS = ['waiting', 'delayed', 'active', 'dead'] as const;
 /** Scripts split these lines, so they get no further columns. JSON has all fields. */
@@ -33,13 +32,11 @@ export async function list(context: Context, flags: Flags): Promise<void> {
 export async function stats(context: Context, name: string, flags: Flags): Promise<void> {
   const { format, consistency, signal } = context;
   const numbers = await openQueue(context, name, flags).stats({ consistency, signal });
-  const keys = { prefix: queueKey(name), consistency, signal };
-  const exists =
-    COUNTS.some((count) => numbers[count] > 0) || (await openNamespace(context, flags).count(keys)) > 0;
+  const exists = COUNTS.some((count) => numbers[count] > 0) || (await queueExists(context, name, flags));
   const queue = { name, namespace: flags.namespace ?? '', ...numbers, exists };
   // Scripts get zeros and no error, since a queue comes into being only with its first job.
   if (format !== 'table') return printQueues(context, [queue]);
-  if (!exists) warn(`there is no queue ${name}; kv queue list shows the queues, with their namespaces`);
+  if (!exists) await warnIfMissing(context, name, flags);
   const state = exists ? listStates(queue).join(', ') : 'does not exist';
   return printFields(format, queue, { ...listFields(queue), state, ...listLimits(queue) });
 }
@@ -86,6 +83,7 @@ function printQueues({ format }: Context, queues: readonly QueueSummary[]): Prom
 export async function listWorkers(context: Context, name: string, flags: Flags): Promise<void> {
   const { format, consistency, signal } = context;
   const { workers } = await openQueue(context, name, flags).activity({ consistency, signal });
+  if (workers.length === 0) await warnIfMissing(context, name, flags);
   const rows = workers.map(({ name: worker, concurrency, slots = 0 }) => [
     worker === '' ? undefined : worker,
     concurrency === undefined ? undefined : concurrency - slots,
@@ -98,6 +96,7 @@ export async function history(context: Context, name: string, flags: Flags): Pro
   const { format, consistency, signal } = context;
   const { minutes } = await openQueue(context, name, flags).activity({ consistency, signal });
   const busy = minutes.filter(({ completed, failed }) => completed + failed > 0);
+  if (busy.length === 0) await warnIfMissing(context, name, flags);
   const rows = busy.map(({ at, completed, failed }) => [at.toISOString(), completed, failed]);
   await print(format, busy, ['minute', 'done', 'failed'], rows);
 }
@@ -116,6 +115,7 @@ export async function configure(context: Context, name: string, flags: Flags & L
     concurrency: concurrency === false ? null : concurrency,
     rate: rate === false ? null : rate,
   };
+  await warnIfMissing(context, name, flags);
   const settings = await openQueue(context, name, flags).configure(limits, { signal });
   await printFields(format, settings, listLimits(settings));
 }
@@ -126,6 +126,7 @@ export const resume = createPauseCommand('resume', 'resumed');
 function createPauseCommand(action: 'pause' | 'resume', done: string) {
   return async (context: Context, name: string, flags: Flags): Promise<void> => {
     const { format, signal } = context;
+    await warnIfMissing(context, name, flags);
     await openQueue(context, name, flags)[action]({ signal });
     await printLine(
       format,
@@ -146,6 +147,7 @@ export async function deleteQueue(context: Context, name: string, flags: Flags &
   };
   const what = `the queue ${printable(name)} (jobs: ${counts.jobs}, schedules: ${counts.schedules})`;
   if (counts.jobs + counts.schedules > 0) await confirmOnTerminal(context, flags, `Delete ${what}?`);
+  else await warnIfMissing(context, name, flags);
   await queue.delete({ signal });
   await printLine(format, { name, deleted: true, ...counts }, 'deleted', `deleted ${what}`);
 }

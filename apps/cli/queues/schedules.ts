@@ -3,7 +3,15 @@
 import type { Schedule, ScheduleOptions } from 'quorumkv-client';
 import { EXIT, type Context } from '../context.js';
 import { print, printLine, printable } from '../output.js';
-import { type Flags, notFound, openQueue, readValue, type RunFlags, toRunOptions } from './arguments.js';
+import {
+  type Flags,
+  notFound,
+  openQueue,
+  readValue,
+  type RunFlags,
+  toRunOptions,
+  warnIfMissing,
+} from './arguments.js';
 
 export async function schedule(
   context: Context,
@@ -26,6 +34,7 @@ export async function schedules(context: Context, name: string, flags: Flags): P
   const { format, consistency, signal } = context;
   const all: Schedule[] = [];
   for await (const one of openQueue(context, name, flags).schedules({ consistency, signal })) all.push(one);
+  if (all.length === 0) await warnIfMissing(context, name, flags);
   await print(
     format,
     all,
