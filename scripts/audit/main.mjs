@@ -24,15 +24,21 @@ function describePackage(folder, files) {
     .map((file) => read(folder, file));
   const purl = toPurl({ name, version });
   const native = NATIVE_CODE[name]?.parts ?? [];
-  const binaries = files.filter((file) => file.endsWith('.node'));
-  const parts = native.map((part) => describeNativePart(part, purl, binaries));
+  const parts = native.map((part) => describeNativePart(part, purl, files));
   return { ref: purl, purl, name, version, license, text: texts.join('\n'), files, parts };
 }
 
-function describeNativePart({ repository, tagPrefix = '', ...part }, parent, files) {
+function describeNativePart(
+  { repository, tagPrefix = '', product, inFiles = /\.node$/, ...part },
+  parent,
+  all,
+) {
   const tag = part.version === undefined ? '' : `@${tagPrefix}${part.version}`;
   const purl = `pkg:github/${repository.toLowerCase()}${tag}`;
-  return { ...part, ref: `${parent}|${part.name}`, purl, files, parts: [] };
+  // A CPE without a version would match every advisory that the product has ever had.
+  const cpe = product && part.version && `cpe:2.3:a:${product}:${part.version}:*:*:*:*:*:*:*`;
+  const files = all.filter((file) => inFiles.test(file));
+  return { ...part, ref: `${parent}|${part.name}`, cpe, purl, files, parts: [] };
 }
 
 function listPackages() {
@@ -56,7 +62,7 @@ function listPackages() {
   );
 }
 
-function toComponent({ ref, name, version, description, license, copyright, purl, files }) {
+function toComponent({ ref, name, version, description, license, copyright, cpe, purl, files }) {
   return {
     type: 'library',
     'bom-ref': ref,
@@ -65,6 +71,7 @@ function toComponent({ ref, name, version, description, license, copyright, purl
     description,
     licenses: license && [/\s/.test(license) ? { expression: license } : { license: { id: license } }],
     copyright,
+    cpe,
     purl,
     evidence: { occurrences: files.map((location) => ({ location })) },
   };

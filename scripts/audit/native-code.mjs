@@ -8,10 +8,7 @@ import path from 'node:path';
 
 const MODULES = path.join(import.meta.dirname, '../../node_modules');
 
-/**
- * Undefined if the file is missing, as when Yarn builds a git dependency with newer packages than
- * those that were checked.
- */
+/** Undefined if the file is missing, as after an update that was not checked yet. */
 function read(file, encoding = 'utf8') {
   const absolute = path.resolve(MODULES, file);
   return existsSync(absolute) ? readFileSync(absolute, encoding) : undefined;
@@ -46,7 +43,11 @@ function describeHeaders(name, repository, licenseFile) {
   return { name, repository, license: 'MIT', text: read(`${name}/${licenseFile}`) };
 }
 
-/** A test fails once a package has another version than `checked`. Check its list again then. */
+/**
+ * A test fails once a package has another version than `checked`. Check its list again then, and
+ * the versions that are written out in it. `product` is the vendor and the product of a CPE, by
+ * which scanners find the advisories for C and C++ code.
+ */
 export const NATIVE_CODE = {
   'rocksdb-native': {
     checked: '3.18.1',
@@ -54,6 +55,7 @@ export const NATIVE_CODE = {
       {
         name: 'RocksDB',
         repository: 'facebook/rocksdb',
+        product: 'facebook:rocksdb',
         tagPrefix: 'v',
         version: readVersion(
           'rocksdb-native/prebuilds/linux-x64/rocksdb-native.node',
@@ -74,6 +76,10 @@ export const NATIVE_CODE = {
       {
         name: 'xxHash',
         repository: 'Cyan4973/xxHash',
+        product: 'cyan4973:xxhash',
+        tagPrefix: 'v',
+        // The function ROCKSDB_XXH_versionNumber of the binary returns 801.
+        version: '0.8.1',
         license: 'BSD-2-Clause',
         copyright: 'Copyright (C) Yann Collet',
         description: 'RocksDB has a copy of it.',
@@ -98,6 +104,7 @@ export const NATIVE_CODE = {
       {
         name: 'LevelDB',
         repository: 'google/leveldb',
+        product: 'google:leveldb',
         tagPrefix: 'v',
         version: LEVELDB_FOLDER?.replace('leveldb-', ''),
         license: 'BSD-3-Clause',
@@ -106,10 +113,9 @@ export const NATIVE_CODE = {
       {
         name: 'Snappy',
         repository: 'google/snappy',
-        version: readVersion(
-          'classic-level/deps/snappy/linux/snappy-stubs-public.h',
-          /_MAJOR (\d+)\s.*_MINOR (\d+)\s.*_PATCHLEVEL (\d+)/,
-        ),
+        product: 'google:snappy',
+        // The headers that classic-level has generated for it still say 1.1.4.
+        version: '1.1.7',
         license: 'BSD-3-Clause',
         text: read('classic-level/deps/snappy/snappy/COPYING'),
       },
@@ -122,6 +128,7 @@ export const NATIVE_CODE = {
       {
         name: 'SQLite',
         repository: 'sqlite/sqlite',
+        product: 'sqlite:sqlite',
         tagPrefix: 'version-',
         version: readVersion(
           '@photostructure/sqlite/src/upstream/sqlite3.h',
@@ -142,6 +149,15 @@ export const NATIVE_CODE = {
         text: readTerms('MIT'),
       },
       describeHeaders('node-addon-api', 'nodejs/node-addon-api', 'LICENSE.md'),
+      {
+        name: 'tsup',
+        repository: 'egoist/tsup',
+        license: 'MIT',
+        copyright: 'Copyright (c) EGOIST',
+        description: 'This bundler has put a few lines of its own into the JavaScript of the binding.',
+        text: readTerms('MIT'),
+        inFiles: /\.mjs$/,
+      },
     ],
   },
 };

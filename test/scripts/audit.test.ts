@@ -1,5 +1,6 @@
 /** The bill of materials and the notices, against the built files of the package. */
 
+import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -9,6 +10,7 @@ import { ROOT } from '../../scripts/launcher/cluster.js';
 interface Component {
   readonly name: string;
   readonly version?: string;
+  readonly cpe?: string;
   readonly purl: string;
   readonly licenses?: readonly unknown[];
   readonly evidence: { readonly occurrences: readonly { readonly location: string }[] };
@@ -107,4 +109,49 @@ test('every component has a licence, and its text in the notices', (t) => {
     t.is(licenses?.length, 1, name);
     t.regex(text, /Permission|Redistribution|disclaims copyright/i, `${name} has no licence text`);
   }
+});
+
+test('the libraries in C and C++ have a CPE with their version', (t) => {
+  const components = readComponents().filter(({ cpe }) => cpe !== undefined);
+  t.deepEqual(components.map(({ name }) => name).sort(), [
+    'LevelDB',
+    'RocksDB',
+    'SQLite',
+    'Snappy',
+    'xxHash',
+  ]);
+  for (const { name, version, cpe } of components)
+    t.deepEqual(cpe!.split(':').slice(4), [name.toLowerCase(), version, ...Array<string>(7).fill('*')]);
+});
+
+test('the versions in the bill of materials are those of the code, on every system', (t) => {
+  const find = (name: string): Component => readComponents().find((one) => one.name === name)!;
+  for (const [name, prefix] of Object.entries({ RocksDB: 'rocksdb_build_git_tag:v', SQLite: '' })) {
+    const component = find(name);
+    for (const file of filesOf(component))
+      t.true(readFileSync(path.join(ROOT, file)).includes(`${prefix}${component.version}\0`), file);
+  }
+  // No file of Snappy tells its true version, so this ties the version to the source.
+  const source = read('node_modules/classic-level/deps/snappy/snappy/snappy.cc');
+  t.deepEqual(
+    [find('Snappy').version, createHash('sha256').update(source).digest('hex').slice(0, 16)],
+    ['1.1.7', '81efb2ff1fee9b44'],
+  );
+});
+
+test('a package that was bundled into a vendored file has a component of its own', (t) => {
+  const components = readComponents();
+  const scripts = listBuiltFiles().filter((file) => /^dist\/vendor\/.*\.[cm]?js$/.test(file));
+  const bundled = scripts.flatMap((file) =>
+    [...read(file).matchAll(/^\/\/ node_modules\/((?:@[^/]+\/)?[^/]+)/gm)].map(([, name]) => ({
+      file,
+      name,
+    })),
+  );
+  t.deepEqual(
+    bundled.filter(
+      ({ file, name }) => !components.some((one) => one.name === name && filesOf(one).includes(file)),
+    ),
+    [],
+  );
 });
