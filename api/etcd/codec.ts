@@ -31,7 +31,7 @@ export interface FieldLimit {
 
 class BoundedReader extends Reader {
   readonly #limit: FieldLimit;
-  #fieldCount = 0;
+  fieldCount = 0;
 
   constructor(bytes: Buffer, limit: FieldLimit) {
     super(bytes);
@@ -39,8 +39,8 @@ class BoundedReader extends Reader {
   }
 
   override tag(): number {
-    this.#fieldCount += 1;
-    if (this.#fieldCount <= this.#limit.fieldsMax) return super.tag();
+    this.fieldCount += 1;
+    if (this.fieldCount <= this.#limit.fieldsMax) return super.tag();
     throw this.#limit.createError();
   }
 }
@@ -109,4 +109,32 @@ export function encodeInPieces(name: MessageName, message: object & InPieces): r
 export function decode(name: MessageName, bytes: Uint8Array, limit?: FieldLimit): object {
   const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   return typeOf(name).decode(limit === undefined ? new Reader(buffer) : new BoundedReader(buffer, limit));
+}
+
+/**
+ * protobufjs does not promise what this file relies on, so package.json names its exact version. An
+ * application can override that, and a node must not lose the limit on fields unnoticed.
+ *
+ * @throws if an addition of this file has no effect
+ */
+export function checkProtobuf(): void {
+  try {
+    tryAdditions();
+  } catch (cause) {
+    const remedy = "install the version that quorumkv's package.json names, without an override";
+    throw new Error(`the etcd API can't use this version of protobufjs: ${remedy}`, { cause });
+  }
+}
+
+function tryAdditions(): void {
+  const lease = { ID: 2n ** 62n + 1n, TTL: 2 ** 40 };
+  const limit = { fieldsMax: Infinity, createError: () => new Error('too many fields') };
+  const reader = new BoundedReader(Buffer.from(encode('LeaseGrantRequest', lease)), limit);
+  const { ID, TTL } = typeOf('LeaseGrantRequest').decode(reader) as { ID?: unknown; TTL?: unknown };
+  if (ID !== lease.ID || TTL !== lease.TTL) throw new Error('it decodes integers in another way');
+  if (reader.fieldCount === 0) throw new Error('it does not count the fields of a message');
+  const wrap = (range: object) => encode('TxnResponse', { responses: [{ response_range: range }] });
+  const pieces = [encode('RangeResponse', { count: 1 })];
+  if (Buffer.compare(wrap({ pieces }), wrap({ count: 1 })) !== 0)
+    throw new Error('it leaves out the pieces of an inner message');
 }

@@ -51,7 +51,14 @@ function checkServer(namespace: SocketNamespace): void {
       'adapter',
       'the adapter of quorumkv needs Socket.IO 4.6 or later; upgrade socket.io',
     );
-  if (namespace.server._opts?.connectionStateRecovery)
+  const { _opts: serverOptions } = namespace.server;
+  // Both are private. Without the first, state recovery would be accepted, and recover nothing.
+  if (serverOptions === undefined || typeof namespace._onServerSideEmit !== 'function')
+    throw invalidArgument(
+      'adapter',
+      'the adapter of quorumkv does not know this release of Socket.IO; install socket.io@4.8, or upgrade quorumkv',
+    );
+  if (serverOptions.connectionStateRecovery)
     throw invalidArgument(
       'connectionStateRecovery',
       'the adapter of quorumkv has no connectionStateRecovery; remove that option',

@@ -4,6 +4,7 @@
  */
 
 import type { Logger } from 'pino';
+import { checkProtobuf } from '../../api/etcd/codec.js';
 import { batchBodyBytesMax } from '../../api/limits.js';
 import type { Config } from '../../configs/config.js';
 import type { NodeTls } from '../common/credentials.js';
@@ -45,6 +46,7 @@ interface EtcdListenerOptions extends Pick<HttpServerOptions, 'memory' | 'isClie
 }
 
 export function createEtcdListener(options: EtcdListenerOptions) {
+  checkProtobuf();
   const { config, service, users, metrics, etcdMetrics, logger, tls, limits, authenticator } = options;
   let check = accessCheck(service, config, logger, authenticator);
   // `reload` replaces the check.

@@ -1,12 +1,14 @@
 /** The servers of a node: one per distinct address, which serves everything configured there. */
 
 import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import type { Server, Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import { formatAddress, parseAddress } from '../../configs/address.js';
 import { type Config, DEFAULTS } from '../../configs/config.js';
 import { describeConfig } from '../../configs/describe.js';
 import { messageOf } from '../../configs/problem.js';
+import { findOtherRuntime } from '../../persistence/engine/load-engine.js';
 import { ConnectionLimit } from '../common/connection-limit.js';
 import type { Credentials, NodeTls } from '../common/credentials.js';
 import { type ClientCheck, MemoryBudget } from '../common/memory-budget.js';
@@ -19,6 +21,7 @@ import {
   type RpcRouteOptions,
 } from '../http/app.js';
 import { openAcceptors, supportsAcceptors } from '../http/fast/acceptors.js';
+import { findMissingInternals } from '../http/node-internals.js';
 import { createHttpServer, secureContext, type HttpServer } from '../http/server.js';
 import type { EtcdMetrics } from '../metrics/etcd-metrics.js';
 import type { Methods } from '../rpc/connection/rpc-server.js';
@@ -89,6 +92,9 @@ export async function openListeners(given: ListenersOptions): Promise<Listeners>
       { connectionsMax },
       'the limit on open files (ulimit -n) allows fewer connections than http.connectionsMax',
     );
+  // Bun and Deno have a node:http of their own.
+  for (const missing of findOtherRuntime() === undefined ? findMissingInternals(createServer()) : [])
+    logger.warn(`under Node.js ${process.version}, ${missing}; upgrade quorumkv, or use an earlier Node.js`);
   const closeAll = async (): Promise<void> => {
     for (const { host } of opened) host?.close();
     await Promise.all(opened.map(({ stop }) => stop(0)));
@@ -167,7 +173,7 @@ function createListener(address: string, options: ServerOptions): Listener {
   };
 }
 
-/** An embedded node has none, since they need a call of the C library, which a thread can't make. */
+/** An embedded node has no acceptors, since its thread must not load `koffi`. */
 async function withAcceptors(listener: Listener, options: ServerOptions): Promise<Listener> {
   const { config, embedding, logger } = options;
   if (!config.http.acceptors || embedding !== undefined || !supportsAcceptors()) return listener;

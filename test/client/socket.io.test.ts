@@ -402,3 +402,14 @@ test('connectionStateRecovery is refused', async (t) => {
   const off = { adapter, connectionStateRecovery: false as unknown as object };
   await t.notThrowsAsync(async () => new Server(createServer(), off).close());
 });
+
+test('a release of Socket.IO without the private members that the adapter uses is refused', (t) => {
+  const adapter = createAdapter(clientOf(t, 'localhost:1'));
+  const refusal = { code: 'invalid-argument', message: /does not know this release of Socket\.IO/ };
+  const recovering = new Server({ connectionStateRecovery: {} });
+  Object.defineProperty(recovering, '_opts', { value: undefined });
+  t.throws(() => recovering.adapter(adapter), refusal);
+  const other = new Server();
+  Object.defineProperty(other.sockets, '_onServerSideEmit', { value: undefined });
+  t.throws(() => other.adapter(adapter), refusal);
+});

@@ -117,5 +117,5 @@ let trimLoader: Promise<LibcFunction | undefined> | undefined;
 export async function trimMalloc(): Promise<void> {
   if (process.memoryUsage.rss() > RESIDENT_BYTES_MAX) return;
   const trim = await (trimLoader ??= loadLibcFunction('int malloc_trim(size_t pad)'));
-  if (trim !== undefined) await new Promise((resolve) => void trim.async(0, resolve));
+  if (trim !== undefined) await new Promise((resolve) => trim.async(0, resolve));
 }

@@ -1,5 +1,7 @@
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
 import path from 'node:path';
+import type RocksDB from 'rocksdb-native';
 import { trimInfoLog } from '../../../persistence/engine/info-log.js';
 import { openError, writeError } from '../../../persistence/errors.js';
 import { openOn, put, rowsIn, valuesIn, ALL } from '../../contracts/engine.js';
@@ -81,4 +83,20 @@ test('RocksDB shows a read nothing of a write that is called after it', (t) =>
       t.is(found, String(round));
     }
     await database.close();
+  }));
+
+// A name that RocksDB does not know gives no error, so a failed compaction would go unnoticed.
+test('RocksDB knows the properties that a node asks for', (t) =>
+  inTemporaryDirectory(async (directory) => {
+    // Without a block cache, it has no figure for that.
+    const sizes = { cacheBytes: 2 ** 20, writeBufferBytes: 2 ** 20 };
+    const database = await engineNamed('rocksdb-native')!.open({ directory, compression: false, ...sizes });
+    const properties = database.properties();
+    await database.close();
+    t.is(Object.values(properties).filter((value) => Number.isFinite(value)).length, 9);
+    const Database = createRequire(import.meta.url)('#rocksdb-native') as typeof RocksDB;
+    const binding = new Database(directory, {} as ConstructorParameters<typeof RocksDB>[1]);
+    await binding.ready();
+    t.is(await binding.getProperty('rocksdb.background-errors'), '0');
+    await binding.close();
   }));

@@ -27,7 +27,8 @@ function createEngine(folder: string): Database {
     const isLost = (file: number) =>
       !existsSync(path.join(folder, `${String(file).padStart(8, '0')}.values`));
     if (files.some(isLost)) throw new Error('a row refers to a file that is gone');
-    return Promise.resolve(change());
+    change();
+    return Promise.resolve();
   };
   return {
     write: (operations) =>

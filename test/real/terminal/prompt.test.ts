@@ -37,6 +37,10 @@ needs(TERMINAL)('on a terminal: completion, history, exit', async (t) => {
   child.stdin.write('\r');
   await shown('hello there');
   await shown('kv> ');
+  // The commands of the REPL would evaluate JavaScript.
+  child.stdin.write('.load file.js\r');
+  await shown('Invalid REPL keyword');
+  await shown('kv> ');
   child.stdin.write('half a line\x03');
   child.stdin.write('exit\r');
   const code = await new Promise((ended) => child.on('close', ended));

@@ -1,8 +1,10 @@
 /** What the codec adds to protobufjs: exact ids, and messages in pieces. */
 
+import { readFileSync } from 'node:fs';
 import test from 'ava';
 import fc from 'fast-check';
-import { decode, encode, encodeInPieces } from '../../../api/etcd/codec.js';
+import protobuf from 'protobufjs/light.js';
+import { checkProtobuf, decode, encode, encodeInPieces } from '../../../api/etcd/codec.js';
 import { toJson } from '../../../server/etcd/protocol/gateway/json.js';
 
 const OPTIONS = { seed: 44, numRuns: 100 };
@@ -29,4 +31,47 @@ test('a list that is encoded in pieces is received as one, also inside a transac
     }),
     OPTIONS,
   );
+});
+
+test('ids keep all their bits, and other integers are numbers', (t) => {
+  for (const ID of [1, Number.MAX_SAFE_INTEGER, 2n ** 63n - 1n, -(2n ** 63n)])
+    t.like(decode('LeaseGrantRequest', encode('LeaseGrantRequest', { ID, TTL: 2 ** 40 })), {
+      ID,
+      TTL: 2 ** 40,
+    });
+});
+
+test('the limit on fields counts those of inner messages', (t) => {
+  const bytes = encode('RangeResponse', { kvs: [{ version: 1 }, { version: 2 }] });
+  const createError = () => new RangeError('too many');
+  t.notThrows(() => decode('RangeResponse', bytes, { fieldsMax: 4, createError }));
+  t.throws(() => decode('RangeResponse', bytes, { fieldsMax: 3, createError }), { name: 'RangeError' });
+});
+
+test.serial('a version of protobufjs that would bypass the limit on fields is refused', async (t) => {
+  t.notThrows(checkProtobuf);
+  const { prototype } = protobuf.Type;
+  const original = Object.getOwnPropertyDescriptor(prototype, 'setup')!;
+  t.teardown(() => void Object.defineProperty(prototype, 'setup', original));
+  prototype.setup = function (this: protobuf.Type) {
+    (original.value as () => void).call(this);
+    const decodeFields = this.decode.bind(this);
+    this.decode = (reader: protobuf.Reader) => {
+      reader.tag = () => protobuf.Reader.prototype.tag.call(reader);
+      return decodeFields(reader);
+    };
+    return this;
+  };
+  const codec = import.meta.resolve('../../../api/etcd/codec.js');
+  const loadedAgain = (await import(`${codec}?again`)) as { checkProtobuf: typeof checkProtobuf };
+  const error = t.throws(loadedAgain.checkProtobuf, { message: /can't use this version of protobufjs/ });
+  t.regex(String(error.cause), /does not count the fields/);
+});
+
+test('the packages whose internals we use have exact versions', (t) => {
+  const manifest = readFileSync(new URL(import.meta.resolve('quorumkv/package.json')), 'utf8');
+  const { dependencies, devDependencies } = JSON.parse(manifest) as Record<string, Record<string, string>>;
+  const versions = { ...dependencies, ...devDependencies };
+  for (const name of ['protobufjs', 'rocksdb-native', 'classic-level', '@photostructure/sqlite', 'koffi'])
+    t.regex(versions[name]!, /^\d+\.\d+\.\d+$/, name);
 });

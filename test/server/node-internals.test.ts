@@ -1,0 +1,26 @@
+/** Behaviour of Node.js that no documentation promises (`docs/internals/toolchain.md`). */
+
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import test from 'ava';
+import { findMissingInternals } from '../../server/http/node-internals.js';
+
+test('node:http has the internals that a node needs, and each missing one is named', (t) => {
+  const server = createServer();
+  t.deepEqual(findMissingInternals(server), []);
+  Reflect.deleteProperty(server.removeAllListeners(), 'httpAllowHalfOpen');
+  t.is(findMissingInternals(server).length, 3);
+});
+
+test('V8 knows each flag that kv-server sets', (t) => {
+  const source = readFileSync(new URL('../../server/v8-flags.js', import.meta.url), 'utf8');
+  const flags = [...source.matchAll(/setFlagsFromString\(['`]--(?:no-)?([\w-]+)/g)].map(([, name]) => name);
+  const used = flags.filter((name) => name !== 'interrupt-budget' || process.versions.node.startsWith('20.'));
+  const known = spawnSync(process.execPath, ['--v8-options'], { encoding: 'utf8' }).stdout;
+  t.true(used.length >= 3);
+  t.deepEqual(
+    used.filter((name) => !known.includes(`  --${name} (`)),
+    [],
+  );
+});
