@@ -231,6 +231,8 @@ export interface FoundJob extends StoredJob {
   /** The time until the deadline of its record, and that deadline if it is a date. */
   readonly ttlMs?: number | undefined;
   readonly expiresAt?: number | undefined;
+  /** For a dead job: the revision of its record. */
+  readonly revision?: number | undefined;
 }
 
 export interface JobWithFailures extends FoundJob {

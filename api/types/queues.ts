@@ -429,7 +429,12 @@ interface JobTimes {
 
 export type JobInfo = JobFacts &
   JobTimes &
-  Value & { readonly state: JobStatus; readonly finishedAt?: number };
+  Value & {
+    readonly state: JobStatus;
+    readonly finishedAt?: number;
+    /** For a dead job: the revision at which it died. */
+    readonly revision?: string;
+  };
 
 export interface FailedAttempt {
   readonly attempt: number;

@@ -32,6 +32,8 @@ export function decodeFound(
 ): FoundJob | undefined {
   const job = entry && decodeStoredJob(id, entry.value);
   if (job === undefined || (hasEnded(job) && entry?.ttlMs === 0)) return undefined;
+  if (job.state === 'dead')
+    return { revision: entry?.revision, ...job, ttlMs: entry?.ttlMs, expiresAt: entry?.expiresAt };
   const deadline = job.state === 'delayed' ? job.suspension?.deadline : undefined;
   if (deadline === undefined) return { ...job, ttlMs: entry?.ttlMs, expiresAt: entry?.expiresAt };
   const now = reader.store.now();

@@ -1,5 +1,6 @@
 /** Reads queues, jobs and schedules, page by page. */
 
+import { type DeadJob, toDeadJob } from '../../../api/dead-jobs.js';
 import { queueKey } from '../../../api/queues.js';
 import type { StepInfo, JobStatus } from '../../../api/types/queues.js';
 import { stopError } from '../../calls/call.js';
@@ -79,7 +80,7 @@ export async function* listJobs<J>(
   checkOptions('jobs', options);
   const { onDecodeError, ...rest } = options;
   const decode = (record: ResponseBody): StoredJob<Uint8Array> => {
-    const { value, valueBase64, ...job } = record;
+    const { value, valueBase64, revision, ...job } = record;
     return {
       ...decodeFacts(job),
       id: stringField(job, 'id'),
@@ -93,8 +94,9 @@ export async function* listJobs<J>(
 }
 
 /** Without their values, which may be the very reason why they are dead. */
-export function listDeadIds(namespace: Namespace<unknown>, key: string, options: CallOptions) {
-  const decode = (record: ResponseBody) => stringField(record, 'id');
+export function listDeadJobs(namespace: Namespace<unknown>, key: string, options: CallOptions) {
+  const decode = (record: ResponseBody) =>
+    toDeadJob({ ...(record as unknown as DeadJob), id: stringField(record, 'id') });
   const linearizable = { ...options, consistency: 'linearizable' } as const;
   return listPages(namespace, 'jobs', { key, state: 'dead' }, decode, linearizable);
 }

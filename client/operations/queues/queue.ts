@@ -1,6 +1,7 @@
 /** `kv.queue(name)`. */
 
-import { queueKey, queueKeyError, RESET_STEPS_MAX } from '../../../api/queues.js';
+import { type DeadJob, sortByEnqueue } from '../../../api/dead-jobs.js';
+import { QUEUE_PAGE_LIMIT, queueKey, queueKeyError, RESET_STEPS_MAX } from '../../../api/queues.js';
 import type { ConfigureRequest, Settlement, DrainResponse, JobStatus } from '../../../api/types/queues.js';
 import { jobOperation } from '../../calls/pipelined.js';
 import type { Codec } from '../../codec.js';
@@ -28,7 +29,7 @@ import {
   decodeSchedule,
   decodeSteps,
   fetchSteps,
-  listDeadIds,
+  listDeadJobs,
   listJobs,
   listSchedules,
   readActivity,
@@ -86,8 +87,8 @@ export function createQueue<J, V, R>(
     drain: (options = {}) => drain(context, options),
     retry: (id, options = {}) => settleOne(context, 'retry', id, options),
     remove: (id, options = {}) => settleOne(context, 'remove', id, options),
-    retryDead: (options = {}) => settleDead(context, 'retry', options),
-    removeDead: (options = {}) => settleDead(context, 'remove', options),
+    retryDead: (options = {}) => retryDead(context, options),
+    removeDead: (options = {}) => removeDead(context, options),
     schedule: (schedule, cron, value, options = {}) => putSchedule(context, schedule, cron, value, options),
     async unschedule(schedule, options) {
       const query = { key, name: nonEmptyString('name', schedule) };
@@ -145,17 +146,34 @@ async function settleOne<J, V>(
   return state !== 'missing';
 }
 
-async function settleDead<J, V>(
+async function retryDead<J, V>(queue: QueueContext<J, V>, options: CallOptions): Promise<number> {
+  checkOptions('plain', options);
+  const jobs: DeadJob[] = [];
+  for await (const page of listDeadJobs(queue.namespace, queue.key, options)) jobs.push(...page);
+  return settleAll(queue, 'retry', sortByEnqueue(jobs), options);
+}
+
+async function removeDead<J, V>(queue: QueueContext<J, V>, options: CallOptions): Promise<number> {
+  checkOptions('plain', options);
+  let count = 0;
+  for await (const page of listDeadJobs(queue.namespace, queue.key, options)) {
+    const ids = page.map(({ id }) => id);
+    count += await settleAll(queue, 'remove', ids, options);
+  }
+  return count;
+}
+
+/** Settles the jobs in this order, and resolves with the number of those that were still there. */
+async function settleAll<J, V>(
   { namespace, key }: QueueContext<J, V>,
   action: 'retry' | 'remove',
+  ids: readonly string[],
   options: CallOptions,
 ): Promise<number> {
-  checkOptions('plain', options);
   const read = (body: ResponseBody) => readRecords<{ readonly state: string }>(body, 'jobs');
   let count = 0;
-  for await (const ids of listDeadIds(namespace, key, options)) {
-    if (ids.length === 0) continue;
-    const body = { key, jobs: ids.map((id) => ({ action, id })) };
+  for (let from = 0; from < ids.length; from += QUEUE_PAGE_LIMIT) {
+    const body = { key, jobs: ids.slice(from, from + QUEUE_PAGE_LIMIT).map((id) => ({ action, id })) };
     const results = await namespace.request('settle', { body }, read, options);
     count += results.filter(({ state }) => state !== 'missing').length;
   }

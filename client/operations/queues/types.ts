@@ -330,7 +330,7 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
   retry(id: string, options?: RetryJobOptions): Promise<boolean>;
   /** Deletes a job that is not active, and frees its id. Resolves with false if there is none. */
   remove(id: string, options?: CallOptions): Promise<boolean>;
-  /** Retries all dead jobs, page by page, and resolves with their number. */
+  /** Retries all dead jobs, in the order of their enqueues, and resolves with their number. */
   retryDead(options?: CallOptions): Promise<number>;
   /** Deletes all dead jobs, page by page, and resolves with their number. */
   removeDead(options?: CallOptions): Promise<number>;

@@ -1,5 +1,7 @@
 /** Retries, removes and cancels jobs. */
 
+import { type DeadJob, sortByEnqueue, toDeadJob } from '../../../../api/dead-jobs.js';
+import { QUEUE_PAGE_LIMIT } from '../../../../api/queues.js';
 import type { JobDetails, JobsResponse, SettleResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { ActionButton } from '../components.js';
@@ -12,21 +14,23 @@ type Change = keyof typeof DONE;
 
 /** Resolves with the number of jobs that were still there. */
 async function settle(key: string, action: Change, ids: readonly string[]): Promise<number> {
-  if (ids.length === 0) return 0;
   const body = { key, jobs: ids.map((id) => ({ action, id })) };
   const { jobs } = await call<SettleResponse>('queue/settle', { method: 'POST', body });
   return jobs.filter(({ state }) => state !== 'missing').length;
 }
 
 async function settleDead(key: string, action: Change): Promise<string> {
-  let total = 0;
+  const jobs: DeadJob[] = [];
   let cursor: string | undefined;
   do {
     const page = await call<JobsResponse>('queue/jobs', { query: { key, state: 'dead', cursor } });
-    const ids = page.jobs.map(({ id }) => id);
-    total += await settle(key, action, ids);
+    jobs.push(...page.jobs.map(toDeadJob));
     cursor = page.cursor ?? undefined;
   } while (cursor !== undefined);
+  const ids = sortByEnqueue(jobs);
+  let total = 0;
+  for (let from = 0; from < ids.length; from += QUEUE_PAGE_LIMIT)
+    total += await settle(key, action, ids.slice(from, from + QUEUE_PAGE_LIMIT));
   return `${DONE[action]} ${plural(total, 'job')}.`;
 }
 

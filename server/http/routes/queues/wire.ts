@@ -74,6 +74,7 @@ export function wireListedJob(job: FoundJob) {
   return {
     ...wireTimes(job),
     ...pick(job, [...JOB_FACTS, 'finishedAt']),
+    ...(job.revision !== undefined && { revision: String(job.revision) }),
     ...wireDerived(job),
     ...wireValue(asBuffer(job.value ?? Buffer.alloc(0))),
   };

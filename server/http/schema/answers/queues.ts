@@ -104,6 +104,10 @@ const storedJob = job.extend({
   wakeOn: z.array(text).describe('The names of the messages that wake it').optional(),
 });
 
+const listedJob = storedJob.extend({
+  revision: anyRevision.describe('For a dead job: the revision at which it died').optional(),
+});
+
 const failure = z.strictObject({
   attempt: uint.describe('The number of the attempt'),
   worker: text.describe('The worker that made it').optional(),
@@ -271,7 +275,7 @@ export const queueAnswers = {
   }),
   JobsAnswer: z.strictObject({
     jobs: z
-      .array(storedJob)
+      .array(listedJob)
       .describe(
         'Waiting jobs in the order of the queue, and delayed ones by their time. A page may be shorter than `limit`',
       ),

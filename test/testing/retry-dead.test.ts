@@ -1,0 +1,53 @@
+/** `retryDead` lets the jobs run in the order in which they were enqueued. */
+
+import test from 'ava';
+import type { JobOptions, Queue } from 'quorumkv-client';
+import { sortByEnqueue } from '../../api/dead-jobs.js';
+import { setUp } from './simulated-queue.js';
+
+const EVENTS = ['created', 'paid', 'shipped', 'delivered'];
+
+/** Lets all jobs die, retries them, and resolves with their values in the order of the new runs. */
+async function retry(count: number, fill: (queue: Queue) => Promise<unknown>, concurrency = 1) {
+  const { cluster, queue, work, runUntil } = setUp(1);
+  await cluster.until(() => fill(queue));
+  const failing = work(() => Promise.reject(new Error('no')), { concurrency });
+  await runUntil(async () => (await queue.stats()).dead === count);
+  await cluster.until(() => failing.close());
+  const retried = await cluster.until(() => queue.retryDead());
+  const ran: string[] = [];
+  work(({ value }) => ran.push(value), { concurrency });
+  await runUntil(() => ran.length === retried);
+  return ran;
+}
+
+const addAll = (values: readonly string[], optionsOf: (value: string) => JobOptions) => (queue: Queue) =>
+  Promise.all(values.map((value) => queue.enqueue(value, optionsOf(value))));
+
+test('retryDead keeps the order of a group whose jobs were enqueued at once', async (t) => {
+  t.deepEqual(
+    await retry(
+      4,
+      addAll(EVENTS, (id) => ({ id, group: 'order' })),
+    ),
+    EVENTS,
+  );
+});
+
+test('retryDead keeps the order of enqueues, whatever the order of the deaths', async (t) => {
+  const fill = async (queue: Queue): Promise<void> => {
+    for (const [at, id] of EVENTS.entries()) await queue.enqueue(id, { id, maxAttempts: 4 - at });
+  };
+  t.deepEqual(await retry(4, fill), EVENTS);
+});
+
+test('retryDead keeps the order of more jobs than a page has', async (t) => {
+  const values = Array.from({ length: 250 }, (_, at) => String(at));
+  const fill = addAll(values, (value) => ({ maxAttempts: 1 + (Number(value) % 2) }));
+  t.deepEqual(await retry(250, fill, 50), values);
+});
+
+test('the times of their failures order the jobs that an older node lists', (t) => {
+  const jobs = EVENTS.map((id, at) => ({ id, group: 'order', enqueuedAt: 7, failedAt: 8 + at }));
+  t.deepEqual(sortByEnqueue(jobs.toReversed()), EVENTS);
+});
