@@ -19,7 +19,7 @@ export const TTL_MS_MIN = 100;
  * The fraction of the time to live that is relied on: clock rates of two machines differ by less
  * than 10 %, as for lease reads.
  */
-const SAFE_FRACTION = 0.9;
+export const SAFE_FRACTION = 0.9;
 /** Renewing starts after this fraction of the time to live, leaving time for two more attempts. */
 export const RENEWAL_FRACTION = 1 / 3;
 const RETRY_MS = 50;

@@ -5,9 +5,11 @@ import type { ClaimedJob, Settlement, Snooze } from '../../../../api/types/queue
 import { createError, KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
 import { sleep } from '../../../transport/signals.js';
+import { SAFE_FRACTION } from '../../renewer.js';
 import type { QueueContext } from '../context.js';
 import { RUN_STATES, invariant, type RunEvent, type RunRight, type RunState } from './run-state.js';
 import { describeStack, describeThrown } from './failure.js';
+import { isJobOver, mayClaimHold } from './inquiry.js';
 import type { Term } from './term.js';
 import type { JobAttempt } from './types.js';
 
@@ -29,6 +31,8 @@ export class Claim {
   readonly job: ClaimedJob;
   /** Called when the state changes, a transaction ends, or the worker closes. */
   onChange: (() => void) | undefined;
+  /** Called whenever the handler is asked to stop. */
+  onAbort: (() => void) | undefined;
   /** The age from which `runTimeoutMs` counts. It begins anew after a wait for room. */
   timedFromMs = 0;
   /** True from the call of its handler until its run has ended. */
@@ -44,10 +48,15 @@ export class Claim {
   /** Why the handler should stop. */
   #abortReason: Error | undefined;
   #goesOn = false;
-  /** The cluster has ended the job itself, and not only this claim. */
-  #isJobOver = false;
+  /** Set once the cluster has ended the claim: whether it can't have run out or timed out. */
+  #isEndedOnPurpose: boolean | undefined;
+  /** Pending while the cluster is asked whether the job goes on. */
+  #inquiry: Promise<void> | undefined;
+  /** The extensions that the cluster has not confirmed. Each may have met the timeout there. */
+  #unconfirmedExtensions = 0;
   /** Transactions that are under way. Only their answers tell whether the claim has held. */
   #commits = 0;
+  #onCommitsEnded: (() => void)[] | undefined;
   /** The requests under way that end the run: its settlement, or commits that complete its job. */
   #endings = 0;
   /** The age at which the latest of those was made. */
@@ -109,15 +118,26 @@ export class Claim {
     return this.#abortReason;
   }
 
-  /** Whether the handler was asked to stop while its job goes on, or may, in another run. */
-  get goesOn(): boolean {
+  /**
+   * Whether the handler was asked to stop while its job goes on, or may, in another run. Undefined
+   * while the cluster is asked; `onChange` follows.
+   */
+  get goesOn(): boolean | undefined {
+    return this.#inquiry === undefined ? this.#goesOn : undefined;
+  }
+
+  /** Resolves with `goesOn`, once a loss that is known has had its effect. */
+  async findGoesOn(): Promise<boolean> {
+    if (this.#deferredLoss !== undefined && this.isCommitting)
+      await new Promise<void>((resolve) => (this.#onCommitsEnded ??= []).push(resolve));
+    await this.#inquiry;
     return this.#goesOn;
   }
 
   /** Whether the job is completed, cancelled or dead, or will be by the settlement. */
   get #isLastRun(): boolean {
     const settlement = this.#settlement;
-    if (this.#isJobOver || this.#state === 'completed' || settlement?.action === 'complete') return true;
+    if (this.#state === 'completed' || settlement?.action === 'complete') return true;
     return settlement?.action === 'fail' && (settlement.final === true || this.#isLastAttempt);
   }
 
@@ -143,6 +163,10 @@ export class Claim {
 
   get limits(): CallOptions {
     return this.#host.limits;
+  }
+
+  get ttlMs(): number {
+    return this.#term.ttlMs;
   }
 
   get ageMs(): number {
@@ -258,10 +282,26 @@ export class Claim {
 
   /** Asks the handler to stop. */
   abort(reason: Error): void {
-    if (this.isHeld) this.#goesOn = !this.#isLastRun;
+    if (this.isHeld) {
+      this.#goesOn = !this.#isLastRun;
+      if (this.#goesOn && this.#isEndedOnPurpose !== undefined)
+        this.#inquiry = this.#ask(this.#isEndedOnPurpose);
+    }
     this.#abortReason ??= reason;
     if (!this.move('lose')) this.onChange?.();
+    this.onAbort?.();
     this.#controller?.abort(reason);
+  }
+
+  async #ask(isOnPurpose: boolean): Promise<void> {
+    this.#goesOn = !(await isJobOver(this.queue, this.job, isOnPurpose));
+    this.#inquiry = undefined;
+    this.onChange?.();
+  }
+
+  /** Whether a result would still count, although the handler was asked to stop. Never rejects. */
+  async mayStillComplete(): Promise<boolean> {
+    return this.may('commit') && this.#isEndedOnPurpose === undefined && mayClaimHold(this.queue, this.job);
   }
 
   /** Without room, it keeps the job and tries again, since another run would repeat the step. */
@@ -302,6 +342,7 @@ export class Claim {
       this.#commits -= 1;
       this.onChange?.();
       if (this.#deferredLoss !== undefined) this.#lose(this.#deferredLoss);
+      if (!this.isCommitting) for (const resolve of this.#onCommitsEnded?.splice(0) ?? []) resolve();
     }
   }
 
@@ -326,14 +367,27 @@ export class Claim {
     this.#lose({ error: createError({ code: 'job-lost', message }), isQuiet: false });
   }
 
-  /** The cluster has ended the claim. If it has not run out, that was on purpose, and no fault. */
+  /** The cluster has ended the claim. If that was on purpose, it is no fault. */
   onEnded(): void {
     if (!this.#term.isRenewed()) return;
-    // The cluster counts from the claim, and so may notice a timeout a moment before the worker.
-    const isOverdue = this.ageMs >= 0.9 * (this.job.runTimeoutMs ?? Infinity);
-    this.#isJobOver = !isOverdue || this.#isLastAttempt;
-    const message = `the job is lost: it ${isOverdue ? 'has reached its runTimeoutMs, or was cancelled' : 'was cancelled or deleted'}`;
-    this.#lose({ error: createError({ code: 'job-lost', message }), isQuiet: !isOverdue });
+    const isOnPurpose = (this.#isEndedOnPurpose ??= !this.#mayHaveRunOut && !this.#mayHaveTimedOut);
+    const message = `the job is lost: it ${isOnPurpose ? 'was cancelled or deleted' : 'has reached its runTimeoutMs, or was cancelled'}`;
+    this.#lose({ error: createError({ code: 'job-lost', message }), isQuiet: isOnPurpose });
+  }
+
+  get #mayHaveRunOut(): boolean {
+    return !this.#term.isRenewed() || this.ageMs >= this.#extendedMs + SAFE_FRACTION * this.#term.ttlMs;
+  }
+
+  /**
+   * The cluster times a run out only when it gets an extension. It counts from the claim, which it
+   * may have made as soon as the request was sent, long before its answer has arrived.
+   */
+  get #mayHaveTimedOut(): boolean {
+    const longestMs = this.ageMs - this.toAge(this.#term.sentMs);
+    return (
+      this.#unconfirmedExtensions > 0 && longestMs >= SAFE_FRACTION * (this.job.runTimeoutMs ?? Infinity)
+    );
   }
 
   #lose(loss: { readonly error: KVError; isQuiet: boolean }): void {
@@ -357,8 +411,10 @@ export class Claim {
       // The cluster times out no job that waits for room.
       await this.queue.settle({ action: 'await-room', id, claim });
     }
-    if ((await this.queue.settle({ action: 'extend', id, claim, ttlMs })) === 'lost') this.onEnded();
-    else this.#extendedMs = Math.max(this.#extendedMs, ageMs);
+    this.#unconfirmedExtensions += 1;
+    if ((await this.queue.settle({ action: 'extend', id, claim, ttlMs })) === 'lost') return this.onEnded();
+    this.#unconfirmedExtensions -= 1;
+    this.#extendedMs = Math.max(this.#extendedMs, ageMs);
   }
 
   /** Of the reports that are made while one is under way, only the last is sent. Never rejects. */
@@ -408,7 +464,7 @@ export class Claim {
   async #send(settlement: Settlement): Promise<void> {
     try {
       const isLost = (await this.queue.settle(settlement, this.limits)) === 'lost';
-      if (isLost && settlement.action === 'complete' && this.isHeld && !this.#term.isRenewed()) {
+      if (isLost && settlement.action === 'complete' && this.isHeld && this.#mayHaveRunOut) {
         const message =
           'the job is lost: its claim had ended when the handler returned; if this worker was only busy, raise its ttlMs';
         this.report(createError({ code: 'job-lost', message }));

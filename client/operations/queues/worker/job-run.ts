@@ -16,6 +16,7 @@ import { createOlderJobError, prepareCall } from '../children.js';
 import { readStats } from '../listings.js';
 import { fetchJob } from '../lookup.js';
 import type { Claim } from './claim.js';
+import { Cleanups } from './cleanups.js';
 import { type StepBody, withAtomic } from './step-body.js';
 import { never } from './step-promise.js';
 import { Steps, type StepsHost } from './steps.js';
@@ -23,6 +24,9 @@ import type { Job, Snoozed } from './types.js';
 import type { WaitTime } from './waits.js';
 
 const SNOOZED: Snoozed = Object.freeze({ snoozed: true });
+
+/** For this part of `ttlMs`, the failure of a run that hangs waits for its cleanups. */
+const CLEANUP_FRACTION = 0.1;
 
 type TxBody = (tx: Tx<unknown>) => unknown;
 type CallStep = (name: string, kind: StepKind, work: StepBody | WaitTime) => Promise<never>;
@@ -49,9 +53,7 @@ export class JobRun {
   /** Why the job is not completed, once the handler has added a write or called `commit`. */
   #createCommitError: (() => unknown) | undefined;
   #cancelTimeout: (() => void) | undefined;
-  readonly #cleanups: (() => unknown)[] = [];
-  /** A handler that was left may still end, and must not overtake the cleanups that have begun. */
-  #cleaning: Promise<void> | undefined;
+  #cleanups: Cleanups | undefined;
 
   constructor(host: RunHost, claim: Claim) {
     this.claim = claim;
@@ -88,7 +90,7 @@ export class JobRun {
   }
 
   async #runDry(call: CallStep): Promise<unknown> {
-    await this.#cleanUp();
+    await this.#cleanups?.call();
     return this.#host.handler({
       ...this.#createJob(call),
       snooze: () => SNOOZED,
@@ -101,22 +103,8 @@ export class JobRun {
     if (this.claim.isSnoozed) await this.#steps?.failures.onSnooze();
     if (this.#steps?.isAtWork === true)
       this.claim.abort(createError({ code: 'aborted', message: 'the handler has ended' }));
-    if (this.#cleanups.length > 0 || this.#cleaning !== undefined) await this.#cleanUp();
+    if (this.#cleanups !== undefined) await this.#cleanups.call();
     this.#end();
-  }
-
-  #cleanUp(): Promise<void> {
-    return (this.#cleaning = this.#cleaning?.then(() => this.#callCleanups()) ?? this.#callCleanups());
-  }
-
-  async #callCleanups(): Promise<void> {
-    while (this.#cleanups.length > 0) {
-      try {
-        await this.#cleanups.pop()?.();
-      } catch (error) {
-        this.claim.report(error);
-      }
-    }
   }
 
   /** Gives the job back, without using up an attempt, and without waiting for its handler. */
@@ -130,6 +118,7 @@ export class JobRun {
     if (resolve === undefined) return;
     this.#resolve = undefined;
     this.claim.isRunning = false;
+    this.#cleanups?.restartTimer();
     this.#cancelTimeout?.();
     resolve(this.claim.end());
     this.#host.onEnd(this);
@@ -153,17 +142,26 @@ export class JobRun {
 
   /**
    * The handler may still be running. As a cancelled job does, this one keeps its place in its
-   * group and in the concurrency of its queue, until the handler or the claim ends. Never rejects.
+   * group and in the concurrency of its queue, until the handler or the claim ends. So does a run
+   * with cleanups, since the next attempt would fail on what it holds. Never rejects.
    */
   async #endOverdue(): Promise<void> {
     const { claim } = this;
     const { namespace, key } = claim.queue;
     if (this.#resolve === undefined) return;
     this.#host.slots.free(claim);
-    this.#cancelTimeout = claim.atAge(claim.settleByMs, () => this.#end());
-    if (claim.job.group !== undefined) return;
+    this.#cancelTimeout = claim.atAge(claim.settleByMs, () => void this.#giveUp());
+    if (claim.job.group !== undefined || this.#cleanups?.isHolding === true) return;
     const stats = await readStats(namespace, key, {}).catch(() => undefined);
     if (stats?.concurrency === undefined) this.#end();
+  }
+
+  /** The claim of a run that hangs is about to run out. Never rejects. */
+  async #giveUp(): Promise<void> {
+    const { claim } = this;
+    this.#cancelTimeout = claim.atAge(claim.ageMs + CLEANUP_FRACTION * claim.ttlMs, () => this.#end());
+    await this.#cleanups?.force();
+    this.#end();
   }
 
   #encodeResult(result: unknown) {
@@ -210,7 +208,7 @@ export class JobRun {
       },
       defer: (cleanup) => {
         checkFunction('cleanup', cleanup);
-        this.#cleanups.push(cleanup);
+        (this.#cleanups ??= new Cleanups(claim)).add(cleanup);
       },
       snooze: (time) => {
         const reason = createError({
@@ -275,10 +273,11 @@ export class JobRun {
     const steps = this.#steps;
     if (steps === undefined) return commit;
     return new Promise((resolve, reject) => {
-      commit.then(resolve, (error: unknown) =>
+      commit.then(resolve, async (error: unknown) => {
+        if (await this.claim.findGoesOn()) resolve(steps.stopAtCommit());
         // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- only passed on
-        this.claim.goesOn ? resolve(steps.stopAtCommit()) : rejectQuietly(() => reject(error)),
-      );
+        else rejectQuietly(() => reject(error));
+      });
     });
   }
 
@@ -310,7 +309,7 @@ export class JobRun {
 
   #openSteps(): Steps {
     return (this.#steps ??= new Steps(this.claim, this.#host, {
-      hasCleanups: () => this.#cleanups.length > 0,
+      hasCleanups: () => this.#cleanups?.hasPending === true,
       suspend: (settlement) => {
         if (this.claim.move('suspend', settlement)) void this.#finish();
       },
@@ -331,7 +330,7 @@ export class JobRun {
   async #wake(holdMs: number, idleSinceMs: number): Promise<void> {
     const { queue, job, ageMs } = this.claim;
     await this.ended;
-    await this.#cleanUp();
+    await this.#cleanups?.call();
     if (this.claim.limitHold(idleSinceMs, holdMs) < ageMs)
       throw invalidArgument(
         'runTimeoutMs',

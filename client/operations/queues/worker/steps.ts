@@ -318,6 +318,7 @@ export class Steps {
     ) {
       // The handler can't complete the job without them.
       if (claim.may('commit')) claim.decide(claim.createRelease());
+      if (claim.goesOn === undefined) return Infinity;
       if (claim.goesOn) return this.#leave();
       for (const call of calls) this.#open.delete(call);
       const result = { status: 'rejected', reason: claim.reason } as const;

@@ -1,0 +1,78 @@
+/**
+ * The functions of `job.defer` in one run. They are called when the run ends. JavaScript can't stop
+ * a handler that hangs, so they are also called one `ttlMs` after the run was asked to stop.
+ */
+
+import type { Claim } from './claim.js';
+
+export class Cleanups {
+  readonly #claim: Claim;
+  readonly #pending: (() => unknown)[] = [];
+  /** A handler that was left may still end, and must not overtake the functions that have begun. */
+  #called: Promise<unknown> | undefined;
+  #runningCount = 0;
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(claim: Claim) {
+    this.#claim = claim;
+    claim.onAbort = () => this.restartTimer();
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.length > 0;
+  }
+
+  /** Whether the run still holds something that a function is to release. */
+  get isHolding(): boolean {
+    return this.hasPending || this.#runningCount > 0;
+  }
+
+  add(cleanup: () => unknown): void {
+    this.#pending.push(cleanup);
+    this.restartTimer();
+  }
+
+  /** Calls the functions, after those that have begun. Never rejects. */
+  call(): Promise<unknown> {
+    return (this.#called = this.#called?.then(() => this.#callPending()) ?? this.#callPending());
+  }
+
+  /** Calls the functions now, although the handler or one of them may hang. Never rejects. */
+  force(): Promise<unknown> {
+    // What the handler goes on to do without them must not complete its job.
+    this.#claim.decide(this.#claim.createRelease());
+    return (this.#called = Promise.all([this.#called, this.#callPending()]));
+  }
+
+  async #callPending(): Promise<void> {
+    while (this.hasPending) {
+      const cleanup = this.#pending.pop();
+      this.restartTimer();
+      this.#runningCount += 1;
+      try {
+        await cleanup?.();
+      } catch (error) {
+        this.#claim.report(error);
+      }
+      this.#runningCount -= 1;
+    }
+  }
+
+  /** Call it whenever the run is asked to stop, or ends. */
+  restartTimer(): void {
+    const claim = this.#claim;
+    this.#cancelTimer?.();
+    // After a snooze, the job stays with its handler for as long as that takes.
+    if (!this.hasPending || (claim.isRunning && (claim.isHeld || claim.isSnoozed))) return;
+    this.#cancelTimer = claim.atAge(claim.ageMs + claim.ttlMs, () => void this.#onTime());
+  }
+
+  /** A handler whose claim has outlasted an outage can still complete its job. */
+  async #onTime(): Promise<void> {
+    const timer = this.#cancelTimer;
+    const mayComplete = await this.#claim.mayStillComplete();
+    if (timer !== this.#cancelTimer || !this.hasPending) return;
+    if (mayComplete) this.restartTimer();
+    else await this.force();
+  }
+}
