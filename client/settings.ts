@@ -146,7 +146,7 @@ const CALL_OPTIONS = Object.freeze({
   enqueue: [...CALL_NAMES, ...JOB_NAMES],
   atomicEnqueue: JOB_NAMES,
   schedule: [...CALL_NAMES, ...RUN_NAMES, 'timeZone', 'missed', 'overlap'],
-  work: ['concurrency', 'ttlMs', 'onError', 'name', 'errors', 'idleMs'],
+  work: ['concurrency', 'prefetch', 'ttlMs', 'onError', 'name', 'errors', 'idleMs'],
   step: ['maxAttempts', 'backoffMs', 'backoffMaxMs'],
   retryJob: [...CALL_NAMES, 'resetSteps'],
   jobAtomic: ['result'],

@@ -16,11 +16,19 @@ import { measureBlockedGroup, measureManyGroups } from './costs/groups.js';
 import { FILL_JOBS, runOnNewCluster, type Setup, type Sizes, TEXT } from './costs/setup.js';
 import { measureSteady } from './costs/steady.js';
 import { measureSleeping, measureSteps } from './costs/steps.js';
-import { loadBullMQ, type Payload, type QueueSystem, startBullMQ, startQuorumkv } from './systems.js';
+import {
+  loadBullMQ,
+  type Payload,
+  type QueueSystem,
+  startBullMQ,
+  startQuorumkv,
+  type WorkerSetup,
+} from './systems.js';
 
 const KEYS = 2000;
 const IDLE_SAMPLES = 100;
 const IDLE_MS = 20;
+const PREFETCH = 64;
 
 interface Options extends Sizes {
   readonly dir: string;
@@ -97,7 +105,11 @@ const setTwo = (isAtomic: boolean): Work =>
   repeat(({ system }, at) => system.setTwo(`a/${at % KEYS}`, `b/${at % KEYS}`, TEXT, isAtomic));
 
 /** If more jobs are waiting, the worker runs a few of them while it closes. */
-async function complete(contender: Contender, jobs: number, withData = false): Promise<number> {
+async function complete(
+  contender: Contender,
+  jobs: number,
+  setup: Partial<WorkerSetup> = {},
+): Promise<number> {
   const before = contender.ran;
   const end = Math.min(before + jobs, contender.enqueued);
   await new Promise<void>((resolve) => {
@@ -106,11 +118,10 @@ async function complete(contender: Contender, jobs: number, withData = false): P
         contender.ran += 1;
         if (contender.ran === end) resolve(worker.close());
       },
-      options.inFlight,
-      withData,
+      { concurrency: options.inFlight, ...setup },
     );
   });
-  if (withData) contender.booked += contender.ran - before;
+  if (setup.withData === true) contender.booked += contender.ran - before;
   return contender.ran - before;
 }
 
@@ -119,7 +130,12 @@ type Works = Readonly<Record<string, Work>>;
 const JOBS: Works = { enqueue: repeat((one) => one.system.enqueue(nextPayload(one))), complete };
 const JOBS_WITH_DATA: Works = {
   'enqueue with data': repeat((one) => one.system.enqueueWithData(nextPayload(one))),
-  'complete with data and a counter': (contender, jobs) => complete(contender, jobs, true),
+  'complete with data and a counter': (contender, jobs) => complete(contender, jobs, { withData: true }),
+};
+const ONE_BY_ONE: Works = {
+  'complete one by one': (contender, jobs) => complete(contender, jobs, { concurrency: 1 }),
+  [`complete one by one, \`prefetch: ${PREFETCH}\``]: (contender, jobs) =>
+    complete(contender, jobs, { concurrency: 1, prefetch: PREFETCH }),
 };
 const TWO_SETS: Works = { 'two sets in a transaction': setTwo(true), 'two separate sets': setTwo(false) };
 
@@ -175,7 +191,7 @@ async function compare(
   });
 }
 
-async function compareWithBacklog(contenders: readonly Contender[], jobs: number, signal: AbortSignal) {
+async function fill(contenders: readonly Contender[], jobs: number, signal: AbortSignal) {
   for (const contender of contenders)
     for (let left = jobs; left > 0; left -= FILL_JOBS) {
       signal.throwIfAborted();
@@ -183,6 +199,10 @@ async function compareWithBacklog(contenders: readonly Contender[], jobs: number
         Array.from({ length: Math.min(left, FILL_JOBS) }, () => nextPayload(contender)),
       );
     }
+}
+
+async function compareWithBacklog(contenders: readonly Contender[], jobs: number, signal: AbortSignal) {
+  await fill(contenders, jobs, signal);
   await compare(contenders, JOBS, `, ${integer(jobs)} waiting`, signal);
   for (const contender of contenders)
     while (contender.ran < contender.enqueued) {
@@ -195,7 +215,7 @@ async function compareWithBacklog(contenders: readonly Contender[], jobs: number
 /** The times from the call of `enqueue` to the start of the handler, in ascending order. */
 async function measureStarts(contender: Contender): Promise<readonly number[]> {
   let onStart = (): void => undefined;
-  const worker = contender.system.work(() => onStart(), options.inFlight);
+  const worker = contender.system.work(() => onStart(), { concurrency: options.inFlight });
   const times: number[] = [];
   while (times.length < IDLE_SAMPLES) {
     await delay(IDLE_MS);
@@ -223,6 +243,8 @@ async function compareSystems(signal: AbortSignal): Promise<void> {
     print(...tableHead(['work', ...rates, 'ratio', 'CPU of the servers, µs', 'CPU of the client, µs']));
     const [atomic, separate] = await compare(contenders, TWO_SETS, '', signal);
     await compare(contenders, { ...JOBS, ...JOBS_WITH_DATA }, '', signal);
+    await fill(contenders, Object.keys(ONE_BY_ONE).length * options.rounds * options.jobs, signal);
+    await compare(contenders, ONE_BY_ONE, '', signal);
     if (options.backlog !== undefined) await compareWithBacklog(contenders, options.backlog, signal);
     const cost = Number(atomic?.cpuUs) / Number(separate?.cpuUs);
     print('', `- A transaction of quorumkv takes ${cost.toFixed(2)} times the CPU time of its parts.`);

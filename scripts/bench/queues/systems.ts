@@ -26,6 +26,13 @@ export interface Payload {
   readonly text: string;
 }
 
+export interface WorkerSetup {
+  readonly concurrency: number;
+  readonly withData?: boolean;
+  /** BullMQ has no such option. */
+  readonly prefetch?: number;
+}
+
 export interface QueueSystem {
   readonly name: string;
   readonly cluster: Cluster;
@@ -42,7 +49,7 @@ export interface QueueSystem {
    * The worker's `close` resolves once the servers have the results of all jobs that it ran. With
    * data, each job changes its order and one shared counter, as in `docs/applications/queues.md`.
    */
-  work(onJob: () => void, concurrency: number, withData?: boolean): { close(): Promise<void> };
+  work(onJob: () => void, options: WorkerSetup): { close(): Promise<void> };
   /** The jobs that are not completed. */
   count(): Promise<number>;
   stop(): Promise<void>;
@@ -64,13 +71,13 @@ export async function startQuorumkv(directory: string, signal: AbortSignal): Pro
         ? kv.atomic().set(a, value).set(b, value).commit()
         : Promise.all([kv.set(a, value), kv.set(b, value)]),
     countBooked: async () => Number((await kv.get(COUNTER)) ?? 0),
-    work: (onJob, concurrency, withData = false) =>
+    work: (onJob, { concurrency, withData = false, prefetch }) =>
       queue.work(
         async (job) => {
           if (withData) await job.atomic().set(orderKey(job.value), 'booked').increment(COUNTER).commit();
           onJob();
         },
-        { concurrency },
+        { concurrency, prefetch },
       ),
     async count() {
       const { waiting, delayed, active, dead } = await queue.stats();
@@ -148,7 +155,7 @@ export async function startBullMQ(
         ? redis.multi().set(a, value).set(b, value).exec()
         : Promise.all([redis.set(a, value), redis.set(b, value)]),
     countBooked: async () => Number(await redis.get(COUNTER)),
-    work: (onJob, concurrency, withData = false) =>
+    work: (onJob, { concurrency, withData = false }) =>
       new Worker(
         QUEUE,
         async ({ data }) => {

@@ -36,6 +36,9 @@ export interface Claimed {
   /** Pinned to the cluster that has given out the claims. */
   readonly queue: QueueContext<unknown, unknown>;
   readonly jobs: readonly ClaimedJob[];
+  /** When the request was first sent, and the free slots at that time. */
+  readonly sentMs: number;
+  readonly slots: number;
   readonly more: boolean;
   /** Only suspects are next, which a busy worker does not get. */
   readonly isBlocked: boolean;
@@ -67,18 +70,22 @@ export class JobSource implements Subscriber {
   /**
    * The request is filled in only when it is sent. So it leaves with the first result of a turn,
    * and still counts the slots that the others have freed.
+   *
+   * @param ahead how many jobs to claim beyond those slots
    */
-  async claim(limitMax: number): Promise<Claimed> {
+  async claim(limitMax: number, ahead: number): Promise<Claimed> {
     const queue = this.#queue.pinned();
     const { namespace, key } = queue;
     const consumer = this.#consumer;
-    let limit: number | undefined;
+    let sent: Pick<Claimed, 'sentMs' | 'slots'> | undefined;
+    const noteSent = () =>
+      (sent ??= { sentMs: namespace.clock.nowMs(), slots: Math.max(1, consumer.countSlots()) });
     const busy = consumer.isBusy();
     const body = {
       key,
       ttlMs: consumer.ttlMs,
       get limit() {
-        return (limit ??= Math.max(1, Math.min(consumer.countSlots(), limitMax, CLAIM_LIMIT)));
+        return Math.min(noteSent().slots + ahead, limitMax, CLAIM_LIMIT);
       },
       busy,
       ...(busy && { passSuspects: true }),
@@ -86,7 +93,7 @@ export class JobSource implements Subscriber {
     };
     const read = (response: ResponseBody): Claimed => {
       const [jobs, more] = [readRecords<ClaimedJob>(response, 'jobs'), response['more'] === true];
-      return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy };
+      return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy, ...noteSent() };
     };
     return namespace.call(claimOperation(body, read), {});
   }

@@ -74,7 +74,8 @@ export interface Job<J = string, V = string, R = unknown> {
   /**
    * Calls `cleanup` when this run of the handler ends. Unlike a `finally`, that includes a run
    * whose job goes on later, as after a `sleep`, a close or a lost claim. The last one is called
-   * first, each is awaited, and errors go to `onError`.
+   * first, each is awaited, and errors go to `onError`. If the handler still hangs one `ttlMs` after
+   * `signal` was aborted, they are called without waiting for it.
    */
   defer(cleanup: () => unknown): void;
   /**
@@ -179,6 +180,14 @@ export interface WorkOptions {
   name?: string | undefined;
   /** How many handlers run at a time. Default: 1. */
   concurrency?: number | undefined;
+  /**
+   * While jobs are quick and more are ready, the worker claims up to this many beyond its free
+   * slots, and gives back those that it has not started within 100 ms. That has costs. A crash
+   * repeats the finished jobs whose results had not left, and takes an attempt from those that had
+   * not started. A claimed job can start after a pause or a cancel, or before a more urgent one.
+   * Jobs on their last attempt and queues with a `rate` get no prefetch. Default: 0.
+   */
+  prefetch?: number | undefined;
   /**
    * How long the jobs of a worker that has disappeared stay claimed. A worker that runs renews its
    * claims, so a job may take longer. Default: 30 s.

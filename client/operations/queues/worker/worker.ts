@@ -15,6 +15,7 @@ import { checkDelay, checkLabel } from '../encoding.js';
 import type { QueueContext } from '../context.js';
 import { Claim, type ClaimHost } from './claim.js';
 import { describeThrown } from './failure.js';
+import { Prefetch } from './fast/prefetch.js';
 import { JobRun, type RunHost } from './job-run.js';
 import { type Claimed, JobSource, PAUSE_MS } from './job-source.js';
 import { Slots } from './slots.js';
@@ -29,9 +30,9 @@ const RELEASE_MS = 500;
 const GRACE_MS = 5000;
 /** After starting handlers for this part of `ttlMs`, it lets the event loop turn. */
 const TURN_FRACTION = 0.01;
-/** How long a job waits for a handler that goes on after its commit. It is then given back. */
+/** How long a job that was claimed ahead, as with a commit, waits for a slot. It is then given back. */
 const HOLD_MS = 100;
-/** How long no job is claimed ahead after that. */
+/** How long no commit takes a claim along after that. */
 const NOT_AHEAD_MS = 60_000;
 /** How often it asks for new jobs while suspects are ready, for which a poll would end at once. */
 const RECLAIM_MS = 250;
@@ -41,6 +42,7 @@ export class QueueWorker implements Worker {
   readonly #clock: Clock;
   readonly #source: JobSource;
   readonly #slots: Slots;
+  readonly #prefetch: Prefetch | undefined;
   readonly #ttlMs: number;
   /** Aborted when no further jobs are to be claimed. */
   readonly #stop: AbortController;
@@ -65,6 +67,7 @@ export class QueueWorker implements Worker {
     this.#clock = clock;
     this.#slots = new Slots(checkCount('concurrency', options.concurrency) ?? 1, () => this.#onChange?.());
     this.#ttlMs = ttlMsOf({ ttlMs: options.ttlMs ?? CLAIM_TTL_MS });
+    this.#prefetch = createPrefetch(queue, options);
     const runInContext = captureContext();
     this.#stop = linkedController(closed);
     const { errors = [] } = options;
@@ -83,8 +86,11 @@ export class QueueWorker implements Worker {
       graceEndMs: Infinity,
       stepsEndMs: Infinity,
       keepEndMs: Infinity,
-      onCommit: ({ claim }, isCompleting) =>
-        this.#slots.setCompleting(claim, isCompleting && clock.nowMs() >= this.#notAheadUntilMs),
+      onCommit: ({ claim }, isCompleting) => {
+        // Such a handler waits for the cluster anyway, and its commit takes the next claim along.
+        this.#prefetch?.reset();
+        this.#slots.setCompleting(claim, isCompleting && clock.nowMs() >= this.#notAheadUntilMs);
+      },
       onEnd: (run) => {
         this.#running.delete(run);
         if (run === this.#suspect) this.#suspect = undefined;
@@ -195,20 +201,19 @@ export class QueueWorker implements Worker {
    * since its jobs would stay claimed by nobody.
    */
   async #claim(share: number): Promise<number> {
-    const sentMs = this.#clock.nowMs();
     const slots = this.#slots.claimable;
-    const claimed = await this.#source.claim(share);
+    const claimed = await this.#source.claim(share, this.#prefetch?.countAhead() ?? 0);
     const { jobs, more, isBlocked } = claimed;
+    const keepsAhead = this.#prefetch?.onClaimed(jobs, more) !== false;
     if (isBlocked) await this.#waitUntil(() => this.#suspect === undefined, RECLAIM_MS);
-    if (jobs.length > 0) await this.#startBatch(claimed, sentMs);
+    if (jobs.length > 0) await this.#startBatch(claimed, keepsAhead);
     // What is left after a share that did not fill its slots is meant for other workers.
     if (share < slots) return 0;
     return more || jobs.length >= slots ? Infinity : 0;
   }
 
   /** Resolves when each job is started or given back. */
-  async #startBatch({ queue, jobs }: Claimed, sentMs: number): Promise<void> {
-    const clock = this.#clock;
+  async #startBatch({ queue, jobs, sentMs, slots }: Claimed, keepsAhead: boolean): Promise<void> {
     const term = new Term(queue, sentMs, this.#ttlMs);
     const { receivedMs } = term;
     const runs = jobs.map((job) => new JobRun(this.#host, new Claim(this.#host, queue, job, term)));
@@ -225,11 +230,22 @@ export class QueueWorker implements Worker {
       this.#batches.delete(batch);
     });
     this.#batches.add(batch);
+    if (!keepsAhead) await this.#giveBack(runs.splice(slots));
+    await this.#giveBack(await this.#startRuns(runs, term, slots));
+  }
+
+  /** Starts the runs in their order, and resolves with those that are left. */
+  async #startRuns(runs: readonly JobRun[], term: Term, slots: number): Promise<readonly JobRun[]> {
+    const clock = this.#clock;
     const hasSlot = (): boolean => this.#slots.hasFree;
-    let turnMs = receivedMs;
-    for (const run of runs) {
-      if (!hasSlot()) await this.#waitUntil(hasSlot, receivedMs + HOLD_MS - clock.nowMs());
-      if (!hasSlot()) {
+    const holdEndMs = term.receivedMs + HOLD_MS;
+    let turnMs = term.receivedMs;
+    // A claim whose answer was held up has little time left, which may not last for a renewal.
+    await term.catchUp();
+    for (const [at, run] of runs.entries()) {
+      const isPrefetched = at >= slots;
+      if (!hasSlot()) await this.#waitUntil(hasSlot, holdEndMs - clock.nowMs());
+      if (!hasSlot() && !isPrefetched) {
         this.#notAheadUntilMs = clock.nowMs() + NOT_AHEAD_MS;
         this.#slots.forgetCompleting();
       }
@@ -239,14 +255,34 @@ export class QueueWorker implements Worker {
         await term.catchUp();
         turnMs = clock.nowMs();
       }
-      if (hasSlot() && term.isRenewed() && run.claim.isHeld && !this.#isStopped) {
-        if (isSuspect) this.#suspect = run;
-        this.#running.add(run);
-        this.#slots.take(run.claim);
-        void run.start();
-      } else run.release();
+      const isLate = isPrefetched && clock.nowMs() > holdEndMs;
+      if (isLate || !hasSlot() || !term.isRenewed() || this.#isStopped) return runs.slice(at);
+      if (run.claim.isHeld) this.#start(run);
+      else run.release();
     }
+    return [];
   }
+
+  #start(run: JobRun): void {
+    if (run.claim.job.suspect === true) this.#suspect = run;
+    this.#running.add(run);
+    this.#slots.take(run.claim);
+    void run.start();
+  }
+
+  /** Resolves when the jobs have their places again, so that the next claim does not pass them. */
+  async #giveBack(runs: readonly JobRun[]): Promise<void> {
+    if (runs.length === 0) return;
+    this.#prefetch?.reset();
+    for (const run of runs) run.release();
+    await Promise.all(runs.map(({ ended }) => ended));
+  }
+}
+
+function createPrefetch(queue: QueueContext<unknown, unknown>, { prefetch = 0 }: WorkOptions) {
+  if (!Number.isSafeInteger(prefetch) || prefetch < 0)
+    throw invalidArgument('prefetch', 'prefetch must be a number of jobs, or 0 for none');
+  return prefetch === 0 ? undefined : new Prefetch(queue, prefetch, HOLD_MS);
 }
 
 const workerCounts = new WeakMap<Platform, number>();
