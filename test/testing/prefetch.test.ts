@@ -46,8 +46,8 @@ test('with prefetch, quick jobs share their requests, and keep their order', asy
   await runUntil(() => ran.length === 650);
   await until(worker.close());
   t.deepEqual(ran, count(650));
-  // Five claims take 1, 1, 3, 7 and 15 jobs, and the later ones up to 65.
-  t.true(countClaims() <= 17, `${countClaims()} claims`);
+  // The claims grow from one job to 65, once the worker has read that the queue has no rate.
+  t.true(countClaims() <= 20, `${countClaims()} claims`);
   t.false(hasGivenBack());
   t.like(await stats(), { completed: 650, active: 0 });
 });

@@ -264,7 +264,7 @@ export class QueueWorker implements Worker {
   }
 
   #start(run: JobRun): void {
-    if (run.claim.job.suspect === true) this.#suspect = run;
+    if (run.claim.job.suspect) this.#suspect = run;
     this.#running.add(run);
     this.#slots.take(run.claim);
     void run.start();
