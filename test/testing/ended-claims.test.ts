@@ -26,7 +26,7 @@ function startOrder({ kv }: ReturnType<typeof setUpWired>) {
   return ended.then(() => log);
 }
 
-/** The first answer to a claim is lost, so the cluster's count of the run is ahead of the worker's. */
+/** The first answer to a claim is lost, so the run is older for the cluster than for its worker. */
 function setUpLateClaim(wire: Wire = (_, send) => send()) {
   let isLost = false;
   const scene = setUpWired(async (text, send) => {

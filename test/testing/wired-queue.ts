@@ -48,7 +48,7 @@ export function setUpWired(wire: Wire = (_, send) => send()) {
     requests,
     sleep: (ms: number) => new Promise<void>((resolve) => cluster.world.after(ms, resolve)),
     /** Lets time pass until the task has ended. */
-    async until<T>(task: Promise<T>): Promise<T> {
+    until: async <T>(task: Promise<T>): Promise<T> => {
       let hasEnded = false;
       const end = () => (hasEnded = true);
       void task.then(end, end);

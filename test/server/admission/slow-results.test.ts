@@ -1,4 +1,4 @@
-/** A claim is renewed until the cluster has acknowledged its end, however long a limit delays that. */
+/** A claim is renewed until the cluster has acknowledged its end, which a limit may delay. */
 
 import test, { type ExecutionContext } from 'ava';
 import type { Job, JobOptions } from '../../../client/index.js';

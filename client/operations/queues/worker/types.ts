@@ -74,8 +74,8 @@ export interface Job<J = string, V = string, R = unknown> {
   /**
    * Calls `cleanup` when this run of the handler ends. Unlike a `finally`, that includes a run
    * whose job goes on later, as after a `sleep`, a close or a lost claim. The last one is called
-   * first, each is awaited, and errors go to `onError`. If the handler still hangs one `ttlMs` after
-   * `signal` was aborted, they are called without waiting for it.
+   * first, each is awaited, and errors go to `onError`. If the handler still hangs one `ttlMs`
+   * after `signal` was aborted, they are called without waiting for it.
    */
   defer(cleanup: () => unknown): void;
   /**

@@ -30,7 +30,7 @@ const RELEASE_MS = 500;
 const GRACE_MS = 5000;
 /** After starting handlers for this part of `ttlMs`, it lets the event loop turn. */
 const TURN_FRACTION = 0.01;
-/** How long a job that was claimed ahead, as with a commit, waits for a slot. It is then given back. */
+/** How long a job that was claimed ahead waits for a slot. It is then given back. */
 const HOLD_MS = 100;
 /** How long no commit takes a claim along after that. */
 const NOT_AHEAD_MS = 60_000;

@@ -38,7 +38,7 @@ export class Prefetch {
     this.#holdMs = holdMs;
   }
 
-  /** For the next claim: as many jobs as start in half of `holdMs`, at the pace of the last ones. */
+  /** As many jobs as would start in half of `holdMs`, at the pace of the last ones. */
   countAhead(): number {
     const nowMs = this.#queue.namespace.clock.nowMs();
     const growth = Math.min(GROWTH_MAX, this.#holdMs / 2 / (nowMs - this.#lastMs));
