@@ -1,7 +1,7 @@
-/** Only a fact ends a job: a handler reaches its `catch` only if no other run follows. */
+/** How claims end: a slow result keeps its claim, and only a fact ends a job. */
 
 import test from 'ava';
-import type { Job } from '../../client/index.js';
+import type { Job, JobOptions } from '../../client/index.js';
 import { isClaim, setUpWired, type Wire } from './wired-queue.js';
 
 const TIMES = { runTimeoutMs: 6000, backoffMs: 0 };
@@ -15,7 +15,9 @@ function startOrder({ kv }: ReturnType<typeof setUpWired>) {
     const aborted = () => new Promise((resolve) => job.signal.addEventListener('abort', resolve));
     try {
       await job.step('reserve', () => void log.push('reserve'));
-      await job.step('slow', async () => void (job.attempt === 1 && (await aborted())));
+      await job.step('slow', async () => {
+        if (job.attempt === 1) await aborted();
+      });
       await job.step('ship', () => void log.push('ship'));
     } catch {
       log.push('undo');
@@ -84,4 +86,25 @@ test('a job that is cancelled just before its timeout reaches its catch', async 
   const ended = startOrder(scene);
   await scene.until(scene.sleep(5600).then(() => scene.queue.cancel(id)));
   t.deepEqual(await scene.until(ended), ['reserve', 'undo']);
+});
+
+/** The result is held up until 6 s after the start, and renewals until `downMs`. */
+async function runWithSlowResult(options: JobOptions, downMs: number) {
+  const scene = setUpWired(async (text, send) => {
+    const dueMs = text.includes('"complete"') ? 6000 : text.includes('"extend"') ? downMs : 0;
+    await scene.sleep(Math.max(0, dueMs - scene.cluster.world.nowMs));
+    return send();
+  });
+  await scene.until(scene.queue.enqueue('', options));
+  scene.kv.queue('jobs').work(() => undefined, { ttlMs: 2000 });
+  await scene.until(scene.sleep(7000));
+  return scene.until(scene.queue.stats());
+}
+
+test('a result that was in time keeps its claim beyond runTimeoutMs', async (t) => {
+  t.like(await runWithSlowResult({ runTimeoutMs: 500 }, 0), { completed: 1, failed: 0 });
+});
+
+test('a result keeps its claim, also after a renewal has come too late for the worker', async (t) => {
+  t.like(await runWithSlowResult({}, 1900), { completed: 1, failed: 0 });
 });

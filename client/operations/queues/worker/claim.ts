@@ -360,11 +360,11 @@ export class Claim {
   /** @param closed the error of the client, if that was closed */
   onExpired(closed?: Error): void {
     if (!this.isRunning) return;
-    if (closed !== undefined) return this.abort(closed);
     const message = this.queue.namespace.cluster.isReplaced()
       ? 'the job is lost: its cluster was replaced by another one'
       : 'the job is lost: its claim could not be renewed in time; if this worker was only busy, raise its ttlMs';
-    this.#lose({ error: createError({ code: 'job-lost', message }), isQuiet: false });
+    if (closed !== undefined) this.abort(closed);
+    else this.#lose({ error: createError({ code: 'job-lost', message }), isQuiet: false });
   }
 
   /** The cluster has ended the claim. If that was on purpose, it is no fault. */
@@ -412,9 +412,11 @@ export class Claim {
       await this.queue.settle({ action: 'await-room', id, claim });
     }
     this.#unconfirmedExtensions += 1;
-    if ((await this.queue.settle({ action: 'extend', id, claim, ttlMs })) === 'lost') return this.onEnded();
-    this.#unconfirmedExtensions -= 1;
-    this.#extendedMs = Math.max(this.#extendedMs, ageMs);
+    if ((await this.queue.settle({ action: 'extend', id, claim, ttlMs })) === 'lost') this.onEnded();
+    else {
+      this.#unconfirmedExtensions -= 1;
+      this.#extendedMs = Math.max(this.#extendedMs, ageMs);
+    }
   }
 
   /** Of the reports that are made while one is under way, only the last is sent. Never rejects. */
