@@ -1,7 +1,8 @@
 /**
  * The calls that keep or give back a lock, a lease, a claim or a session. To delay one behind other
  * work would lose the lock, or run the job again. So they have a lane of their own in the SDK, the
- * gateway and the nodes, which shares no window, queue or batch with other calls.
+ * gateway and the nodes, which passes other work. It never passes a call of the same client on the
+ * same lock, lease or job (`client/calls/ordering/`).
  *
  * They are known by their form alone, so no client has to mark them. Any client can imitate that
  * form, which is why the lane has bounds of its own.
