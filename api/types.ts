@@ -22,4 +22,5 @@ export const HEADERS = Object.freeze({
   requestId: 'KV-Request-Id',
   session: 'KV-Session',
   stream: 'KV-Stream',
+  timeout: 'KV-Timeout',
 });

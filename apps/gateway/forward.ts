@@ -1,11 +1,13 @@
 /** Forwards a request to the leader, and retries it on other nodes while that is safe. */
 
 import type { OutgoingHttpHeaders } from 'node:http';
+import { formatCallerTimeout, TIMEOUT_HEADER } from '../../api/caller-timeout.js';
 import { type ErrorCode, type Outcome, PROBLEM_TYPE } from '../../api/errors.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
 import { recordOutcome, type Channel } from '../../client/calls/attempt.js';
 import { RetryState } from '../../client/calls/retry-state.js';
+import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { type Failure, isThrottle } from '../../client/transport/failure.js';
 import { interpret } from '../../client/transport/response.js';
 import { replacedFailure } from '../../client/transport/known-cluster.js';
@@ -25,6 +27,8 @@ export interface ForwardRequest {
   /** The slot of the request's flow (`flows.ts`). */
   readonly slot: number;
   readonly timeoutMs: number;
+  /** How long the client waits for the answer; Infinity if it has not said that. */
+  readonly callerTimeoutMs: number;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
 }
@@ -77,11 +81,12 @@ function recordExchange({ nodes }: Channel, origin: string, exchange: Exchange):
 
 async function forward(
   { channel, upstream, onRetry, nextNumber, streamNodes }: Forwarder,
-  { kind, signal, timeoutMs, headers, ...request }: ForwardRequest,
+  { kind, signal, timeoutMs, callerTimeoutMs, headers, ...request }: ForwardRequest,
 ): Promise<Reply> {
   const { nodes, identity, clock } = channel;
   const startMs = clock.nowMs();
   const endMs = startMs + timeoutMs;
+  const callerEndMs = Math.min(endMs, startMs + callerTimeoutMs);
   const takeNumber = () => nextNumber(kind, request.slot, endMs, signal);
   const first = await takeNumber();
   if (first !== undefined && 'failure' in first) return problem('no-leader', first.failure.message);
@@ -108,18 +113,21 @@ async function forward(
       }
       const origin = nodes.pick(state.nodeRequest());
       const sentMs = clock.nowMs();
+      const limits = calculateLimits(
+        channel,
+        endMs,
+        request.body,
+        kind.isStream || policy === 'at-most-once',
+      );
       const exchange = await upstream.send({
         ...request,
         origin,
         signal,
         isStream: kind.isStream,
-        headers: sequence === undefined ? headers : { ...headers, [HEADERS.session]: sequence.header() },
-        ...calculateLimits(channel, endMs, request.body, kind.isStream || policy === 'at-most-once'),
+        headers: addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence),
+        ...limits,
       });
-      if (exchange.kind === 'streaming') {
-        rememberStream(streamNodes, exchange, origin);
-        return exchange;
-      }
+      if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);
       if (failure === undefined) return exchange as NodeResponse;
@@ -138,7 +146,7 @@ async function forward(
       } else if (failure.code === 'session-expired' && state.outcome === 'unknown') {
         // The SDK would take it for the answer to its only attempt, and send the write again.
         return problem('timeout', state.toError(failure).message);
-      } else if (!isThrottle(failure) || waitsForLimit(kind, failure, endMs - clock.nowMs()))
+      } else if (!isThrottle(failure) || waitsForLimit(kind, failure, callerEndMs - clock.nowMs()))
         resumeMs = state.nextAttemptMs({ origin, failure });
       if (resumeMs === undefined || resumeMs >= endMs)
         return (failure.retryable === true ? miss : undefined) ?? finalReply(exchange, failure, state);
@@ -158,12 +166,26 @@ function waitsForLimit({ isFromSdk }: RequestKind, { retryAfterMs = 0 }: Failure
   return !isFromSdk && retryAfterMs < leftMs;
 }
 
-function rememberStream(streamNodes: Map<string, string>, { response }: Streaming, origin: string): void {
+/** @param waitMs how long both the gateway and its client wait for this attempt */
+function addHeaders(
+  given: OutgoingHttpHeaders,
+  waitMs: number,
+  sequence?: SequenceNumber,
+): OutgoingHttpHeaders {
+  const headers: OutgoingHttpHeaders = Object.assign({}, given);
+  headers[TIMEOUT_HEADER] = formatCallerTimeout(waitMs);
+  if (sequence !== undefined) headers[HEADERS.session] = sequence.header();
+  return headers;
+}
+
+function rememberStream(streamNodes: Map<string, string>, stream: Streaming, origin: string): Streaming {
+  const { response } = stream;
   const id = response.headers[HEADERS.stream.toLowerCase()];
-  if (typeof id !== 'string') return;
+  if (typeof id !== 'string') return stream;
   const path = `${PATHS.changeStream}?id=${id}`;
   streamNodes.set(path, origin);
   response.once('close', () => streamNodes.delete(path));
+  return stream;
 }
 
 /** @param isOnlyAttempt it can't be retried, so it may wait for its response until the deadline */

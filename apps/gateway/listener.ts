@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import type { Logger } from 'pino';
+import { parseCallerTimeout, TIMEOUT_HEADER } from '../../api/caller-timeout.js';
 import { ERRORS, PROBLEM_TYPE, problemOf } from '../../api/errors.js';
 import { findOperation } from '../../api/operations/match.js';
 import { PATHS } from '../../api/paths.js';
@@ -45,6 +46,7 @@ const PROBE_TIMEOUT_MS = 2000;
 const DISCARDED_BYTES_MAX = 32 * 1024 * 1024;
 
 const OVERLOADED = problem('overloaded', `this gateway has ${REQUESTS_MAX} pending requests`);
+const BAD_TIMEOUT = problem('bad-request', `${HEADERS.timeout} must be a whole number of milliseconds`);
 
 export function createListener({
   settings: { timeoutMs, bodyBytes },
@@ -75,6 +77,8 @@ export function createListener({
     if (pending.requests > 2 * REQUESTS_MAX) return OVERLOADED;
     const body = await readBody(request, bodyBytes, reserve);
     if (!Buffer.isBuffer(body)) return body;
+    const callerTimeoutMs = parseCallerTimeout(headers[TIMEOUT_HEADER]);
+    if (callerTimeoutMs === undefined) return BAD_TIMEOUT;
     const operation = findOperation(method, pathname);
     const user = headers.authorization ?? request.socket.remoteAddress ?? '';
     return flows.run(user, isPriorityRequest(operation, body), async ({ slot, requests }) => {
@@ -87,6 +91,7 @@ export function createListener({
         kind: kindOf(operation, { method, target, headers, body }),
         slot,
         timeoutMs: operation?.isProbe === true ? PROBE_TIMEOUT_MS : timeoutMs + waitMsOf(operation, target),
+        callerTimeoutMs,
         signal,
       });
     });

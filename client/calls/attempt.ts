@@ -10,6 +10,7 @@ import { messageOf } from '../errors.js';
 import { type Platform, systemPlatform } from '../platform.js';
 import type { AttemptResult, AttemptLimits, Operation } from './operation.js';
 import type { RetryPolicy, Settings } from '../settings.js';
+import { withCallerTimeout } from '../transport/caller-timeout.js';
 import { ClusterIdentity, withIdentity } from '../transport/cluster-identity.js';
 import { calculateResponseMs, type Transport, withToken } from '../transport/transport.js';
 
@@ -27,7 +28,11 @@ export function createChannel(settings: Settings<unknown>, platform = systemPlat
   const { endpoints, discovery, auth, retry } = settings;
   const { clock } = platform;
   const nodes = new NodePool(endpoints, platform, discovery);
-  const transport = withToken(platform.createTransport(settings, clock), auth, clock);
+  const transport = withToken(
+    withCallerTimeout(platform.createTransport(settings, clock), clock),
+    auth,
+    clock,
+  );
   const identity = new ClusterIdentity(nodes, transport, clock, retry.attemptTimeoutMs);
   return { nodes, identity, transport: withIdentity(transport, identity), retry, platform, clock };
 }

@@ -199,6 +199,7 @@ export class Batch implements SharedRequest {
       isPriority: this.#calls.every(({ isPriority }) => isPriority),
       // Each call has a deadline of its own.
       remainingMs: TIMER_MS_MAX,
+      deadlineMs: this.#calls.reduce((ms, { deadlineMs }) => Math.min(ms, deadlineMs), Infinity),
       phaseMs: retry.attemptTimeoutMs,
     });
     this.hasTimedOut = exchange.kind === 'failed' && exchange.sent && exchange.timedOutMs !== undefined;

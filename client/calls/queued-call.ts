@@ -12,6 +12,7 @@ import type { SequenceNumber } from './sequence-number.js';
 export interface QueuedCall extends Claimant {
   /** Calls are numbered in the order in which they were made. */
   readonly number: number;
+  readonly deadlineMs: number;
   readonly retry: Retry;
   readonly claims: readonly KeyClaim[];
   readonly pipelined: PipelineOperation | undefined;

@@ -40,6 +40,8 @@ export interface Request extends RequestLimits {
   readonly headers: Readonly<Record<string, string>>;
   /** Text is sent as JSON. An error that it throws fails the exchange. */
   readonly body?: (() => string | Uint8Array) | undefined;
+  /** If calls share the request: the earliest of their deadlines. It does not end the request. */
+  readonly deadlineMs?: number | undefined;
   /** The node may hold it for seconds, so other requests must not wait for its connection. */
   readonly isLongPoll?: boolean | undefined;
   /** The request must not wait for the connections of ordinary ones (`api/priority-lane.ts`). */

@@ -55,6 +55,8 @@ export function createFetchTransport({ tls, connect }: TransportOptions, clock: 
       const headers = { ...request.headers, ...contentType(body) };
       // It would cost a preflight for each key. A read has no effect, and its answer is checked.
       if (method === 'GET') Reflect.deleteProperty(headers, HEADERS.cluster);
+      // The same goes for this header, unless a token needs the preflight anyway.
+      if (method === 'GET' && !('authorization' in headers)) Reflect.deleteProperty(headers, HEADERS.timeout);
       const { signal } = stop;
       signal.throwIfAborted();
       sent = true;

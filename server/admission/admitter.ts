@@ -45,6 +45,8 @@ export interface RequestSource {
   readonly limits: () => RateLimits;
   /** Whether nobody waits for the answer any more. */
   readonly isGone: () => boolean;
+  /** How long the client waits for the answer. Infinity, or absent, if it has not said that. */
+  readonly timeoutMs?: () => number;
 }
 
 export interface AdmitterParts {
@@ -95,6 +97,7 @@ export class Admitter {
   readonly #source: RequestSource;
   /** Clients without a user take turns by connection, since many may share an address. */
   readonly #flow: object;
+  readonly #startMs: number;
   /** A request that has passed the limits is not stopped halfway, as between two pages. */
   #hasBegun = false;
   /** See `deferRequest`. */
@@ -105,6 +108,7 @@ export class Admitter {
     this.#parts = parts;
     this.#tenant = tenant;
     this.#source = source;
+    this.#startMs = parts.clock.nowMs();
     this.#flow = source.user === undefined ? source.connection : tenant;
   }
 
@@ -209,15 +213,22 @@ export class Admitter {
     }
     this.#hasBegun = count > 0;
     totals.refused += amounts.length - count;
-    totals.waitedMs += count === 0 ? DELAY_MS_MAX : waitMs;
+    // The other half of the caller's time is left for the work, and for the way back.
+    const holdMs = Math.max(0, this.#callerLeftMs / 2);
+    const refusalMs = Math.min(DELAY_MS_MAX, holdMs);
+    totals.waitedMs += count === 0 ? refusalMs : Math.min(waitMs, holdMs);
     const start = (grant: Grant): Promise<T> =>
-      repeats.track(calls.slice(0, count), () => throttle.delay(waitMs, () => work(grant)));
+      repeats.track(calls.slice(0, count), () => throttle.delay(waitMs, holdMs, () => work(grant)));
     if (count === amounts.length) return start(ORDINARY);
     const refusal = throttle.createRefusal();
     const refuseRest = () => repeats.review(calls.slice(count), refusal);
     if (count > 0) return start({ isPriority: false, part: { count, refuseRest } });
     // A client that asked again at once would cost more than its limit saves.
-    return new Promise((resolve) => clock.after(DELAY_MS_MAX, () => resolve(this.#reject(calls, refusal))));
+    return new Promise((resolve) => clock.after(refusalMs, () => resolve(this.#reject(calls, refusal))));
+  }
+
+  get #callerLeftMs(): number {
+    return this.#startMs + (this.#source.timeoutMs?.() ?? Infinity) - this.#parts.clock.nowMs();
   }
 
   async #reject(calls: readonly Call[], refusal: ServiceError): Promise<never> {
@@ -228,6 +239,9 @@ export class Admitter {
    * Proposes the commands in their turn. They wait until their deadline, whatever the window is.
    * But if more writes wait than `limits.pendingRequests`, most would start too late. Those of the
    * flows with more than their share then give up after half of their time.
+   *
+   * They also give up once a caller that has stated its time has left. That time alone is no reason:
+   * it may be that of one call in a pipeline, whose other calls still wait.
    */
   write<T>({ commands, isPriority, deadline, start, refuse }: WriteWork<T>): Promise<T> {
     const { clock, writes, lane, contention, proposalsMax } = this.#parts;
@@ -237,12 +251,21 @@ export class Admitter {
     const queue = isPriority ? lane : writes;
     let isLate = false;
     const giveUp = (task: () => void): (() => void) => {
+      const end = (isOverloaded = false): void => {
+        isLate = !isOverloaded;
+        stop();
+        task();
+      };
       let cancel = clock.after(deadline.remainingMs() / 2, () => {
-        isLate = !queue.exceedsShare(this.#flow, proposalsMax);
-        if (isLate) cancel = deadline.after(task);
-        else task();
+        if (queue.exceedsShare(this.#flow, proposalsMax)) end(true);
+        else cancel = deadline.after(() => end());
       });
-      return () => cancel();
+      const cancelCheck = this.#callerLeftMs < Infinity ? this.#whenGone(end) : undefined;
+      const stop = (): void => {
+        cancel();
+        cancelCheck?.();
+      };
+      return stop;
     };
     const cost = calculateWriteCost(commands);
     const reserve = commands.some(isRangeTxn) ? () => this.#estimateScanOfTxn() : undefined;

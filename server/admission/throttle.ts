@@ -12,7 +12,7 @@ import type { Clock } from '../common/ports.js';
 import type { Amount } from './cost.js';
 import { Rate, type RateLimits } from './rate.js';
 
-/** Well within the time for which the SDK waits for an answer. */
+/** A call that would have to wait longer is refused. */
 export const DELAY_MS_MAX = 1000;
 /** However large its debt is, a client should ask again by then: its limit may have changed. */
 const RETRY_AFTER_MS_MAX = 5000;
@@ -28,6 +28,8 @@ export class Throttle {
   readonly #bytes = new Rate();
   /** The oldest first. Bounded by what the limits allow within `DELAY_MS_MAX`. */
   readonly #delayed = new Set<Delayed>();
+  /** When the last of them is due, at the latest. */
+  #lastDueMs = -Infinity;
 
   constructor(clock: Pick<Clock, 'nowMs' | 'after'>) {
     this.#clock = clock;
@@ -53,12 +55,21 @@ export class Throttle {
     this.#bytes.charge(bytes, nowMs);
   }
 
-  /** Starts the work after this time, and after all that was delayed before. */
-  delay<T>(waitMs: number, work: () => Promise<T>): Promise<T> {
+  /**
+   * Starts the work after this time, and after all that was delayed before.
+   *
+   * @param holdMs the work starts after this time at the latest. It is paid for, so the rate holds.
+   * To refuse it would starve its caller beside one that has more time.
+   */
+  delay<T>(waitMs: number, holdMs: number, work: () => Promise<T>): Promise<T> {
     if (waitMs === 0 && this.#delayed.size === 0) return work();
     return new Promise((resolve) => {
       const start = (): void => resolve((async () => work())());
-      this.#delayed.add({ dueMs: this.#clock.nowMs() + waitMs, start });
+      const nowMs = this.#clock.nowMs();
+      const dueMs = Math.max(nowMs + waitMs, this.#lastDueMs);
+      if (dueMs > nowMs + holdMs) return void this.#clock.after(holdMs, start);
+      this.#lastDueMs = dueMs;
+      this.#delayed.add({ dueMs, start });
       if (this.#delayed.size === 1) this.#clock.after(waitMs, this.#startDue);
     });
   }

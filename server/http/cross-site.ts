@@ -12,7 +12,7 @@ import { ServiceError } from '../../api/service-error.js';
 import type { Exchange } from './context.js';
 
 const METHODS = 'GET, HEAD, PUT, POST, DELETE, PATCH';
-const REQUEST_HEADERS = `Authorization, Content-Type, Accept, If-Match, If-None-Match, Last-Event-ID, X-Request-Id, traceparent, ${HEADERS.session}, ${HEADERS.cluster}`;
+const REQUEST_HEADERS = `Authorization, Content-Type, Accept, If-Match, If-None-Match, Last-Event-ID, X-Request-Id, traceparent, ${HEADERS.session}, ${HEADERS.cluster}, ${HEADERS.timeout}`;
 const EXPOSED_HEADERS = `${Object.values(HEADERS).join(', ')}, ETag, Retry-After, Location`;
 const PREFLIGHT_SECONDS = 600;
 /** Nobody can register a name in these. Services and pods of Kubernetes have the last two. */

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import type { Logger } from 'pino';
+import { parseCallerTimeout, TIMEOUT_HEADER } from '../../api/caller-timeout.js';
 import { PROBLEM_TYPE } from '../../api/errors.js';
 import { type PathMatch, matchPath } from '../../api/operations/match.js';
 import type { RequiredRights } from '../../api/operations/operation.js';
@@ -79,6 +80,7 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
         state.isGone = createGoneCheck(ctx, startMs);
         if (permit !== undefined) {
           permit.isGone = state.isGone;
+          permit.timeoutMs = readTimeout(req);
           state.inTurn ??= (work) => computeInTurn(permit, work);
         }
         await route();
@@ -109,6 +111,12 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
 
 function computeInTurn<T>({ admitter }: Permit, work: () => T): T | Promise<T> {
   return admitter?.compute(work, (step) => (admitter.isShared ? inSharedTurn : inTurn)(step)) ?? inTurn(work);
+}
+
+function readTimeout({ headers }: Exchange['req']): number {
+  const timeoutMs = parseCallerTimeout(headers[TIMEOUT_HEADER]);
+  if (timeoutMs !== undefined) return timeoutMs;
+  throw badField(HEADERS.timeout, 'must be a whole number of milliseconds');
 }
 
 const CLUSTER_HEADER = HEADERS.cluster.toLowerCase();

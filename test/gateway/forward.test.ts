@@ -279,3 +279,25 @@ test('a short history is reported, and not the failure of the node that was aske
   });
   t.like(answer, { code: 'revision-compacted' });
 });
+
+test('a node is told how long the client still waits, or else how long the gateway does', async (t) => {
+  const node = await fakeNode(t, (_, response) => response.end(OK));
+  const url = await gatewayFor(t, [node.address], { attemptTimeoutMs: 20_000, timeout: 60_000 });
+  const ask = (headers: Record<string, string>) => fetch(`${url}/get?key=k`, { headers });
+  await ask({ 'kv-timeout': '500' });
+  await ask({});
+  const [stated, own] = node.requests.map(({ headers }) => Number(headers['kv-timeout']));
+  t.true(stated! <= 500);
+  t.is(own, 20_000);
+  t.is((await ask({ 'kv-timeout': 'soon' })).status, 400);
+});
+
+test('the gateway waits for a limit only as long as its client does', async (t) => {
+  const node = await fakeNode(t, (_, response) => {
+    const body = { code: 'rate-limited', retryable: true, field: 'limits.operationsPerSecond' };
+    response.writeHead(429, { 'retry-after': '1' }).end(JSON.stringify(body));
+  });
+  const url = await gatewayFor(t, [node.address]);
+  t.is((await fetch(`${url}/get?key=k`, { headers: { 'kv-timeout': '500' } })).status, 429);
+  t.is(node.requests.length, 1);
+});

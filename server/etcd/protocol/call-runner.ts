@@ -63,7 +63,10 @@ export class CallRunner {
       const admitted = this.#admit(method, metadata.token, socket);
       const admission = admitted instanceof Promise ? await admitted : admitted;
       ({ permit } = admission);
-      if (permit !== undefined) permit.isGone = () => exchange.isOver;
+      if (permit !== undefined) {
+        permit.isGone = () => exchange.isOver;
+        permit.timeoutMs = metadata.timeoutMs ?? Infinity;
+      }
       if ('unary' in handler) {
         const response = await runUnary(handler.unary, exchange, admission);
         if (!exchange.isOver) code = OK;

@@ -11,12 +11,15 @@ import { Call } from './call.js';
 import type { Method } from './methods.js';
 import { tooManyRequests } from './request-size.js';
 import { EtcdError } from './status.js';
+import { parseTimeout } from './grpc/metadata.js';
 
 /** The header fields of a request that concern a call, whatever its transport. */
 export interface Metadata {
   readonly token: string | undefined;
   /** See `LeaderMonitor`. */
   readonly requiresLeader: boolean;
+  /** The time until the deadline of the call, if it has one. */
+  readonly timeoutMs?: number | undefined;
 }
 
 export function parseMetadata(headers: IncomingHttpHeaders): Metadata {
@@ -25,6 +28,7 @@ export function parseMetadata(headers: IncomingHttpHeaders): Metadata {
   return {
     token: typeof token === 'string' ? token : authorization?.replace(/^Bearer +/i, '').trim(),
     requiresLeader: (headers['hasleader'] ?? headers['grpc-metadata-hasleader']) === 'true',
+    timeoutMs: parseTimeout(String(headers['grpc-timeout'] ?? '')),
   };
 }
 

@@ -37,6 +37,8 @@ export interface Connection {
   /** The service for one more request. */
   request(): ClientService;
   isClosed: boolean;
+  /** How long its requests say that they wait. */
+  timeoutMs?: number;
 }
 
 export interface SharedClusterOptions extends ClusterOptions {
@@ -83,7 +85,8 @@ export async function startSharedCluster(names: readonly string[], options: Shar
       isClosed: false,
       request() {
         const permit = checks.get(node)!({ headers, socket }, 'write', true) as Permit;
-        return Object.assign(permit, { isGone: () => connection.isClosed }).service;
+        const { timeoutMs = Infinity } = connection;
+        return Object.assign(permit, { timeoutMs, isGone: () => connection.isClosed }).service;
       },
     };
     return connection;

@@ -1,0 +1,31 @@
+/** Tells a node how long the client waits for each answer (`api/caller-timeout.ts`). */
+
+import { formatCallerTimeout } from '../../api/caller-timeout.js';
+import { HEADERS } from '../../api/types.js';
+import type { Clock } from '../clock.js';
+import type { Transport } from './transport.js';
+
+/** Members come and go, so the round trips are measured anew beyond this many nodes. */
+const ORIGINS_MAX = 256;
+
+/** The time that it states is without the round trip, which the node can't see. */
+export function withCallerTimeout(transport: Transport, clock: Clock): Transport {
+  /** The shortest one to each node, since a longer one may include a delay by that node. */
+  const roundTripsMs = new Map<string, number>();
+  return {
+    async exchange(request) {
+      const { origin, remainingMs, phaseMs, responseMs = phaseMs, deadlineMs = Infinity } = request;
+      const sentMs = clock.nowMs();
+      const waitMs = Math.min(remainingMs, responseMs, deadlineMs - sentMs);
+      const timeout = formatCallerTimeout(waitMs - (roundTripsMs.get(origin) ?? waitMs / 2));
+      const headers = { [HEADERS.timeout]: timeout, ...request.headers };
+      const exchange = await transport.exchange({ ...request, headers });
+      if (exchange.kind !== 'response') return exchange;
+      if (roundTripsMs.size > ORIGINS_MAX) roundTripsMs.clear();
+      roundTripsMs.set(origin, Math.min(roundTripsMs.get(origin) ?? Infinity, clock.nowMs() - sentMs));
+      return exchange;
+    },
+    stream: (request) => transport.stream(request),
+    destroy: () => transport.destroy(),
+  };
+}

@@ -1,0 +1,74 @@
+/** A node never holds a call for longer than its caller waits. */
+
+import test from 'ava';
+import { parseMetadata } from '../../../server/etcd/protocol/exchange.js';
+import { addNetwork, overdraw, start } from './sdk-cluster.js';
+import { codeOf, set } from './shared-cluster.js';
+
+const LIMITED = { limits: { operationsPerSecond: 100 } };
+
+const times = <T>(count: number, call: (at: number) => Promise<T>): Promise<T[]> =>
+  Promise.all(Array.from({ length: count }, (_, at) => call(at)));
+
+for (const failFast of [false, true])
+  for (const [timeoutMs, networkMs] of [
+    [1000, 0],
+    [100, 0],
+    [1000, 700],
+  ] as const)
+    test(`a limit only slows down a client with a time limit of ${timeoutMs} ms and a network of ${networkMs} ms (failFast: ${failFast})`, async (t) => {
+      const { clientOf, time, run } = await start(t, LIMITED);
+      const kv = clientOf('ann', { timeoutMs, failFast });
+      addNetwork(kv, () => networkMs);
+      await run(kv.set('session', 'is open', { timeoutMs: 5000 }));
+      await run(overdraw(kv));
+      const seconds = await time(async () => {
+        await Promise.all([times(300, () => kv.increment('n')), times(20, (at) => kv.get(`k${at}`))]);
+        for (let at = 0; at < 5; at += 1) await kv.increment('n');
+      });
+      t.is(await run(kv.get('n')), '305');
+      t.true(seconds > 5, `the limit holds: ${seconds} s`);
+    });
+
+test('a client with a short time limit gets its turns beside one that keeps the limit used up', async (t) => {
+  const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 } });
+  const [patient, kv] = [clientOf('ann', { autoPipeline: false }), clientOf('ann', { timeoutMs: 200 })];
+  addNetwork(kv);
+  let isDone = false;
+  const load = times(8, async (at) => {
+    while (!isDone) await patient.set(`k${at}`, 'v');
+  });
+  const seconds = await time(async () => {
+    for (let at = 0; at < 20; at += 1) await kv.increment('n');
+  });
+  isDone = true;
+  await run(load);
+  t.true(seconds < 15, `${seconds} s`);
+});
+
+test('a call that shares a request is answered within its own time limit', async (t) => {
+  const { clientOf, run } = await start(t, { limits: { operationsPerSecond: 500 } });
+  const kv = clientOf('ann');
+  addNetwork(kv);
+  await run(overdraw(kv).then(() => overdraw(kv)));
+  await t.notThrowsAsync(run(Promise.all([kv.set('a', 'v'), kv.set('b', 'v', { timeoutMs: 300 })])));
+});
+
+test('a caller that will not wait at all is still held to the rate', async (t) => {
+  const { connect, clock, run } = await start(t, { limits: { operationsPerSecond: 10 } });
+  const connection = connect('ann');
+  connection.timeoutMs = 0;
+  const endMs = clock.nowMs() + 5000;
+  let passed = 0;
+  while (clock.nowMs() < endMs) {
+    const codes = await run(times(10, () => codeOf(connection.request().update(set('k')))));
+    passed += codes.filter((code) => code === 'done').length;
+    await clock.run(100);
+  }
+  t.true(passed >= 60 && passed <= 72, `${passed} writes: two seconds' worth at once, and then the rate`);
+});
+
+test("the deadline of a call of etcd's API is its time limit", (t) => {
+  t.like(parseMetadata({ 'grpc-timeout': '500m' }), { timeoutMs: 500 });
+  t.is(parseMetadata({}).timeoutMs, undefined);
+});
