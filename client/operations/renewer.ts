@@ -99,6 +99,11 @@ export class Renewer {
       await new Promise<void>((resolve) => (this.#onRenewed = resolve));
   }
 
+  /** Calls the task when it is lost or `stop` is called. It must be held. */
+  onStop(task: () => void): void {
+    this.#onStop.push(task);
+  }
+
   /** Stops renewing; resolves once no renewal is in flight. */
   async stop(): Promise<void> {
     this.#isStopped = true;

@@ -44,6 +44,28 @@ test('held by another client: ConflictError at once, or after waitMs', async (t)
   await lock.release();
 });
 
+test('a client is told if it holds a lock, permits or a leadership itself, and only then', async (t) => {
+  const node = await (await startProxiedNode(t)).serve();
+  const [kv, other] = [clientOf(t, node.address), clientOf(t, node.address)];
+  const [long, now] = [{ ttlMs: 600_000 }, { waitMs: 0 }];
+  const refusalOf = async (call: Promise<unknown>) => (await errorOf(t, call)).message;
+  const lock = await kv.namespace('n/').lock('job', long);
+  t.regex(await refusalOf(kv.lock('n/job', now)), /held by this client itself.*not reentrant/);
+  await lock.release();
+  await other.lock('n/job', long);
+  t.regex(await refusalOf(kv.lock('n/job', now)), /held by another client/);
+
+  await Promise.all([kv, other].map((client) => client.semaphore('pool', 2).acquire(long)));
+  t.regex(await refusalOf(kv.semaphore('pool', 2).acquire(now)), /are held, 1 of them by this client/);
+
+  const first = await kv.election('leader').campaign('me', long);
+  t.regex(await refusalOf(kv.election('leader').campaign('me', now)), /^this client itself leads/);
+  const [, second] = await Promise.all([first.resign(), kv.election('leader').campaign('me', now)]);
+  await second.resign();
+  await other.election('leader').campaign('other', long);
+  t.regex(await refusalOf(kv.election('leader').campaign('me', now)), /^another client leads/);
+});
+
 test('a waiting client gets it on release, with a larger token', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();

@@ -79,7 +79,7 @@ test('calls work under fake timers, and keep real time', async () => {
   jest.advanceTimersByTime(3_600_000);
   expect((await calls)[1]).toBe(11);
   const lock = await kv.lock('fake-lock', { ttlMs: 60_000 });
-  await expect(kv.lock('fake-lock', { waitMs: 50 })).rejects.toThrow('held by another client');
+  await expect(kv.lock('fake-lock', { waitMs: 50 })).rejects.toThrow('held by this client');
   jest.advanceTimersByTime(3_600_000);
   expect(await lock.release()).toBe(true);
   await kv.close();

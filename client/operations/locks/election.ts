@@ -12,6 +12,8 @@ import { readEntry } from '../keys.js';
 import { acquireLease } from '../leases.js';
 import { createWatchSource } from '../watches/http-source.js';
 import { interruptible, watch } from '../watches/watch.js';
+import { onAbort } from '../../transport/signals.js';
+import { findOwnLocks } from './own-locks.js';
 import { KeyWaiter, waitMsOf } from './key-waiter.js';
 
 export function createElection<V>(namespace: Namespace<V>, key: string): Election<V> {
@@ -48,7 +50,11 @@ async function campaign<V>(
   const { ttlMs, signal } = options;
   const limit = new TimeLimit(namespace.context, waitMsOf(options, Infinity), false);
   const waiter = new KeyWaiter(namespace, { key }, signal);
+  const own = findOwnLocks(namespace.context);
   try {
+    // A resignation names no key, so it has no place in the order of this one.
+    const resignations = own.findReleases(namespace.prefix + key);
+    if (resignations !== undefined && limit.leftMs() <= 0) await resignations;
     for (;;) {
       const timeoutMs = waiter.calculateTimeoutMs(options, limit);
       const currentRevision = (await readEntry(namespace, key, { signal, timeoutMs }))?.revision;
@@ -58,7 +64,8 @@ async function campaign<V>(
         : undefined;
       if (leadership !== undefined) return leadership;
       if (limit.leftMs() <= 0) {
-        const message = `another client leads ${JSON.stringify(key)}, and did not resign in time`;
+        const leader = own.countHolds(namespace.prefix + key) > 0 ? 'this client itself' : 'another client';
+        const message = `${leader} leads ${JSON.stringify(key)}, and did not resign in time`;
         throw createError({ code: 'revision-mismatch', message, key, retryable: true, currentRevision });
       }
       if (!isFree) await waiter.wait(BigInt(currentRevision), limit.leftMs());
@@ -112,13 +119,20 @@ function leadershipOf<V>(
   };
   // Without the watch, the lease still bounds the leadership.
   follow().catch(() => undefined);
+  const own = findOwnLocks(namespace.context);
+  const removeHold = own.addHold(namespace.prefix + key);
+  for (const signal of [deposed.signal, resigned.signal, lease.signal]) onAbort(signal, removeHold);
+  const track = <T>(revocation: Promise<T>): Promise<T> => {
+    own.addRelease(namespace.prefix + key, revocation);
+    return revocation;
+  };
   return Object.freeze<Leadership>({
     revision,
     signal: AbortSignal.any([deposed.signal, lease.signal]),
     isLeader: () => !deposed.signal.aborted && lease.isAlive(),
     async resign() {
       resigned.abort();
-      await lease.revoke().catch((error: unknown) => {
+      await track(lease.revoke()).catch((error: unknown) => {
         // The lease was already lost, or revoked by an attempt whose response did not arrive.
         if (!(error instanceof KVError) || !['lease-not-found', 'wrong-cluster'].includes(error.code))
           throw error;
@@ -126,7 +140,7 @@ function leadershipOf<V>(
     },
     async [Symbol.asyncDispose]() {
       resigned.abort();
-      await lease[Symbol.asyncDispose]();
+      await track(Promise.resolve(lease[Symbol.asyncDispose]()));
     },
   });
 }

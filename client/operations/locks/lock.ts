@@ -22,6 +22,7 @@ import { Renewer, ignoreKVError, ttlMsOf } from '../renewer.js';
 import { type KeyChange, KeyWaiter, waitMsOf } from './key-waiter.js';
 import { type Grant, LockRequests, type LockSpec, type Refusal } from './lock-requests.js';
 import type { Lock, Semaphore } from './lock-types.js';
+import { findOwnLocks } from './own-locks.js';
 
 /** A waiter asks again after this fraction of the time for which it keeps its place. */
 const ASK_FRACTION = 1 / 3;
@@ -202,7 +203,10 @@ class Acquisition {
     const renew = (limits: Parameters<LockRequests['renew']>[0]) => requests.renew(limits);
     const onClose = () => this.#namespace.releaseIfAsked(() => requests.abandon());
     const renewer = new Renewer(clock, { name: this.#name, ttlMs, sentMs, closed, cluster, renew, onClose });
-    if (renewer.isHeld()) return createLock(grant, renewer, requests);
+    if (renewer.isHeld()) {
+      renewer.onStop(findOwnLocks(context).addHold(this.#namespace.prefix + key));
+      return createLock(grant, renewer, requests);
+    }
     // The response took so long that the lock may have expired.
     const isGone = await requests.abandon();
     this.#mayBeQueued = false;
@@ -242,10 +246,14 @@ class Acquisition {
 
   #conflict(currentRevision: string | undefined): KVError {
     const { key, permits } = this.#spec;
+    const own = findOwnLocks(this.#namespace.context).countHolds(this.#namespace.prefix + key);
+    const byItself = own === 0 ? '' : `, ${own} of them by this client`;
     const message =
-      permits === undefined
-        ? `${this.#name} is held by another client, and was not released in time`
-        : `all ${permits} permits of the semaphore ${JSON.stringify(key)} are held, and none was released in time`;
+      permits !== undefined
+        ? `all ${permits} permits of the semaphore ${JSON.stringify(key)} are held${byItself}, and none was released in time`
+        : own > 0
+          ? `${this.#name} is held by this client itself, and was not released in time; locks are not reentrant`
+          : `${this.#name} is held by another client, and was not released in time`;
     return createError({ code: 'revision-mismatch', message, key, retryable: true, currentRevision });
   }
 }

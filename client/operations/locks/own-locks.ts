@@ -3,16 +3,22 @@
 import type { ClientContext } from '../../calls/call.js';
 
 export class OwnLocks {
+  /** For each key, its locks, permits or leaderships that are held. */
+  readonly #holds = new Map<string, Set<object>>();
   /** The pending releases that have no place in the order of their key. */
   readonly #releases = new Map<string, Set<Promise<unknown>>>();
 
+  /** The result must be called when it is no longer held. */
+  addHold(key: string): () => void {
+    return addTo(this.#holds, key, {});
+  }
+
+  countHolds(key: string): number {
+    return this.#holds.get(key)?.size ?? 0;
+  }
+
   addRelease(key: string, release: Promise<unknown>): void {
-    const pending = this.#releases.get(key) ?? new Set();
-    this.#releases.set(key, pending.add(release));
-    const remove = (): void => {
-      pending.delete(release);
-      if (pending.size === 0) this.#releases.delete(key);
-    };
+    const remove = addTo(this.#releases, key, release);
     release.then(remove, remove);
   }
 
@@ -21,6 +27,15 @@ export class OwnLocks {
     const pending = this.#releases.get(key);
     return pending && Promise.allSettled(pending);
   }
+}
+
+/** The result removes the item. */
+function addTo<T>(sets: Map<string, Set<T>>, key: string, item: T): () => void {
+  const set = sets.get(key) ?? new Set();
+  sets.set(key, set.add(item));
+  return () => {
+    if (set.delete(item) && set.size === 0) sets.delete(key);
+  };
 }
 
 const byClient = new WeakMap<ClientContext, OwnLocks>();
