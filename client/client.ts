@@ -26,7 +26,8 @@ import { createQueue } from './operations/queues/queue.js';
 import type { Queue, QueueOptions, QueueReadOptions, QueueSummary } from './operations/queues/types.js';
 import { transact } from './operations/transact/transact.js';
 import type { Tx } from './operations/transact/types.js';
-import { createAtomic, getAndDelete, registerNamespace, runTransaction } from './operations/transaction.js';
+import { getAndDelete } from './operations/get-and-delete.js';
+import { createAtomic, registerNamespace, runTransaction } from './operations/transaction.js';
 import { update } from './operations/update.js';
 import type {
   CallOptions,
@@ -222,7 +223,8 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
 
   /**
    * Deletes a key, and resolves with the value that it had; undefined if there was no such key. Of
-   * all calls for one value, only one gets it, even if that call is retried.
+   * all calls for one value, only one gets it, even if that call is retried. It takes two round
+   * trips, which concurrent calls share.
    *
    * @throws {InternalError} the codec can't decode the value (`bad-response`). The key is deleted.
    */
@@ -266,7 +268,10 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
     return countKeys(this.#namespace, options);
   }
 
-  /** Yields the writes and deletions of a key that the servers still keep, the newest first. */
+  /**
+   * Yields the writes and deletions of a key that the servers still keep, the newest first. Like a
+   * listing, it may scan much, so each of its pages has a request of its own.
+   */
   history(key: string, options: HistoryOptions = {}): AsyncIterableIterator<KVVersion<V>> {
     return listVersions(this.#namespace, key, options);
   }

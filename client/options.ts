@@ -55,7 +55,10 @@ export interface HistoryOptions extends Omit<ReadOptions, 'revision'> {
 
 /** Options of `getEntry` and `list`. */
 export interface EntryOptions extends ReadOptions {
-  /** Also return `version`, `createRevision` and `lease`. Default: false. */
+  /**
+   * Also return `version`, `createRevision` and `lease`. A pipeline can't carry these, so such a
+   * `getEntry` shares no request, and neither does one with `revision`. Default: false.
+   */
   verbose?: boolean | undefined;
 }
 

@@ -2,8 +2,7 @@
 
 import { type Access, claimLease, claimRange, type KeyClaim } from '../calls/ordering/key-claims.js';
 import { stopError } from '../calls/call.js';
-import { codecs } from '../codec.js';
-import { createError, invalidArgument, KVError, messageOf } from '../errors.js';
+import { createError, invalidArgument, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
 import { checkOptions, checkKnownOptions } from '../settings.js';
@@ -12,7 +11,6 @@ import type { Atomic, CommitResult, NamespaceFor, Transaction, TransactionResult
 import { channelKey } from './channels.js';
 import {
   checkRevision,
-  decodeValue,
   encodeExpiry,
   encodeOptions,
   fullPrefix,
@@ -229,29 +227,6 @@ export async function runTransaction<V>(
   const result = await namespace.request('txn', { body, claims, isSlow, query: { revision } }, read, options);
   if (result instanceof KVError) throw result;
   return result;
-}
-
-export async function getAndDelete<V>(
-  namespace: Namespace<V>,
-  key: string,
-  options?: CallOptions,
-): Promise<V | undefined> {
-  fullKey(namespace.prefix, key);
-  const then = [{ op: 'delete', key, previous: true }] as const;
-  const { results } = await runTransaction(namespace.withCodec(codecs.bytes), { then }, options);
-  const entry = results[0]?.entries[0];
-  try {
-    return entry && decodeValue(namespace.codec, key, entry.value);
-  } catch (error) {
-    const message = `${messageOf(error)}; the key has been deleted`;
-    throw createError({
-      code: 'bad-response',
-      message,
-      key,
-      outcome: 'unknown',
-      cause: (error as Error).cause,
-    });
-  }
 }
 
 /** Encodes a compare or an operation. The server validates the fields that need no conversion. */

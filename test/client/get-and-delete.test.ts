@@ -22,7 +22,7 @@ test('after a lost answer, the caller gets the value, and a newer one stays', as
   const [kv, other] = [clientOf(t, node.address), clientOf(t, (await store.serve()).address)];
   const value = 'x'.repeat(VALUE_BYTES_MAX);
   await kv.set('a', value);
-  node.script(store.loseResponse, (...request) => {
+  node.script(store.step, store.loseResponse, (...request) => {
     void other.set('a', 'newer', { ifAbsent: true }).then(() => store.step(...request));
   });
   t.true((await kv.getAndDelete('a')) === value);
@@ -49,4 +49,17 @@ test('the error for a value that the codec refuses says that the key is gone', a
   t.like(error, { code: 'bad-response', key: 'a', outcome: 'unknown' });
   t.regex(error.message, /can't be decoded.*has been deleted/);
   t.like(await errorOf(t, kv.getAndDelete('')), { field: 'key' });
+});
+
+test('it gets the latest value of a key that is written before each of its requests', async (t) => {
+  const store = await startProxiedNode(t);
+  const node = await store.serve();
+  const [kv, other] = [clientOf(t, node.address), clientOf(t, (await store.serve()).address)];
+  await kv.set('n', '0');
+  let count = 0;
+  node.script((...request) => {
+    void other.increment('n').then((counter) => ((count = counter), store.step(...request)));
+  });
+  t.is(await kv.getAndDelete('n'), String(count));
+  t.false(await other.has('n'));
 });

@@ -8,7 +8,6 @@ import {
 } from '../../../kv/operations/range-budget.js';
 import {
   TXN_READ_BYTES_MAX,
-  TXN_SESSION_READ_BYTES_MAX,
   type Command,
   type CommandResult,
   type ResultOf,
@@ -119,11 +118,9 @@ const REFUSALS: { readonly [Status in CommandResult['status']]?: readonly [Error
   'key-missing': ['key-not-found', 'a key that was to keep its value or lease is missing'],
 };
 
-const OLDER_LIMIT = `until every node is upgraded, ${TXN_SESSION_READ_BYTES_MAX} under a session`;
-
 const TOO_LARGE: { readonly [Op in Command['op']]?: string } = {
-  txn: `a transaction reads at most ${TXN_READ_BYTES_MAX} bytes of values (${OLDER_LIMIT}), and sets the expiry of ${TXN_WRITE_BYTES_MAX}; divide it`,
-  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${COMPARE_TXN_READ_BYTES_MAX} under a session (${OLDER_LIMIT}), and deletes at most ${PREFIX_KEYS_MAX} keys in ranges if it returns them, or until every node is upgraded; divide it`,
+  txn: `a transaction reads at most ${TXN_READ_BYTES_MAX} bytes of values, and sets the expiry of ${TXN_WRITE_BYTES_MAX}; divide it`,
+  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${COMPARE_TXN_READ_BYTES_MAX} under a session, and deletes at most ${PREFIX_KEYS_MAX} keys in ranges if it returns them; divide it`,
   'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes, or finish the upgrade of all nodes`,
 };
 
