@@ -42,6 +42,7 @@ export class CallRegistry {
   readonly #new: RegisteredCall[] = [];
   /** The lowest number of the calls that were answered since the last extension. */
   #firstAnswered = Infinity;
+  /** When the latest answer has come, or the pause after a refusal ends. */
   #answeredMs = 0;
   #extendedMs = -Infinity;
   /** Until when a limit holds the client back, and for how long it will have done so in all. */
@@ -86,7 +87,7 @@ export class CallRegistry {
    */
   recordAnswer({ number }: RegisteredCall): void {
     this.#firstAnswered = Math.min(this.#firstAnswered, number);
-    this.#answeredMs = this.#clock.nowMs();
+    this.#answeredMs = Math.max(this.#answeredMs, this.#clock.nowMs());
     if (this.#answeredMs - this.#extendedMs >= this.timeoutMs / EXTENSIONS_PER_TIMEOUT) this.#extend();
   }
 
@@ -100,9 +101,16 @@ export class CallRegistry {
     this.#throttledMs += addedMs;
     if (addedMs > 0) this.#throttledUntilMs = dueMs + NODE_DELAY_MS;
     this.#firstAnswered = 0;
-    this.#answeredMs = dueMs;
+    // An earlier refusal may have begun a longer pause.
+    this.#answeredMs = Math.max(this.#answeredMs, dueMs);
     if (dueMs - this.#extendedMs >= this.timeoutMs / EXTENSIONS_PER_TIMEOUT) this.#extend();
-    return dueMs + this.timeoutMs;
+    return this.#answeredMs + this.timeoutMs;
+  }
+
+  /** A call that a limit has held back is about to be sent. What is left may be less than a round trip. */
+  restartIfThrottled(call: RegisteredCall): void {
+    if (this.throttledForMs() > 0)
+      call.deadlineMs = Math.max(call.deadlineMs, this.#clock.nowMs() + this.timeoutMs);
   }
 
   /** For how much longer the last refusal holds the client back. */

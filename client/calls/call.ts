@@ -15,6 +15,7 @@ import { onAbort, RequestSignal } from '../transport/signals.js';
 import type { BatchContext } from './batch.js';
 import type { Batcher } from './batcher.js';
 import type { RegisteredCall } from './call-registry.js';
+import { type CallState, isQueued } from './call-state.js';
 import type { CircuitBreaker } from './circuit-breaker.js';
 import type {
   AttemptResult,
@@ -83,31 +84,6 @@ export const PRIORITY_CALLS_MAX = 50_000;
  */
 export const ATTEMPT_MIN_MS = 10;
 
-/**
- * Where a call is. An attempt passes the states in this order, and skips those that it needs not.
- * Only `unnumbered` may also come later, since a write gets its number when it is about to be sent.
- *
- * - `held`: a write waits for the start of a stream (`stream-starts.ts`).
- * - `unnumbered`: a write waits for a session, or for a free number in it (`session.ts`).
- * - `ready`: it waits for earlier calls on its keys, which may take it along in their batch.
- * - `paused`: it waits for a limit of the cluster (`throttle.ts`).
- * - `listed`: it waits for room in a batch (`batcher.ts`).
- * - `batched`, `alone`: it waits for the response to its batch, or to a request of its own.
- * - `idle`: it is between two attempts.
- * - `settled`: it has its result or error.
- */
-type State = 'held' | 'unnumbered' | 'ready' | 'paused' | 'listed' | 'batched' | 'alone' | 'idle' | 'settled';
-
-function isQueued(state: State): boolean {
-  return (
-    state === 'listed' ||
-    state === 'ready' ||
-    state === 'paused' ||
-    state === 'unnumbered' ||
-    state === 'held'
-  );
-}
-
 /** Added to the rank of a call without a sequence number, so that it follows all that have one. */
 const UNNUMBERED_RANK = 2 ** 48;
 
@@ -123,7 +99,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
   readonly #lane: Lane;
   readonly #operation: Operation<T>;
   readonly #limits: CallLimits;
-  #state: State = 'idle';
+  #state: CallState = 'idle';
   /**
    * Present if it keeps its order among the calls on its keys. It stays there until it is settled
    * and its request has ended, even if it was aborted.
@@ -271,7 +247,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
   }
 
   get isBehindAll(): boolean {
-    return this.isListed || (this.#state === 'ready' && this.#operation.name === 'claim');
+    return this.isListed || this.isPaused || (this.#state === 'ready' && this.#operation.name === 'claim');
   }
 
   get isUnsent(): boolean {
@@ -372,7 +348,9 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
    * a new session would apply it again.
    */
   #prepareAttempt(): boolean {
-    const { cluster } = this.#context.identity;
+    const { calls, identity } = this.#context;
+    const { cluster } = identity;
+    if (this.#limits.isDefault) calls.restartIfThrottled(this);
     if (this.#jobGroup?.mayBeApplied === true) this.retryState.recordUncertainty();
     const isUncertain = this.retryState.outcome === 'unknown';
     const bound = this.#limits.pin?.cluster ?? (isUncertain ? this.#cluster : cluster);

@@ -61,7 +61,7 @@ async function takeInTurn(
     } catch (error) {
       if (!(error instanceof ConflictError) || error.code !== 'revision-mismatch') throw error;
       // Another caller has got the value, or it has expired.
-      if ((error.currentRevision ?? null) === null) return undefined;
+      if (error.currentRevision === null) return undefined;
     }
     try {
       return await takeAtOnce(namespace, key, limits());

@@ -72,3 +72,20 @@ test("the deadline of a call of etcd's API is its time limit", (t) => {
   t.like(parseMetadata({ 'grpc-timeout': '500m' }), { timeoutMs: 500 });
   t.is(parseMetadata({}).timeoutMs, undefined);
 });
+
+test('a write that waits for its turn is dropped if its caller has stated a time, and has left', async (t) => {
+  const { connect, leader, clock, run } = await start(t);
+  const [stating, silent] = [connect('ann'), connect('ann')];
+  stating.timeoutMs = 100;
+  const { writes } = leader.service.admission()!;
+  let finish = (): void => undefined;
+  const long = () => new Promise<void>((resolve) => (finish = resolve));
+  void writes.run({ flow: {}, connection: {}, cost: 1e6, start: long, refuse: long });
+  // A small write would take no turn.
+  const large = Buffer.alloc(100_000);
+  const codes = [stating, silent].map((one, at) => codeOf(one.request().update(set(`k${at}`, large))));
+  stating.isClosed = silent.isClosed = true;
+  await clock.run(500);
+  finish();
+  t.deepEqual(await run(Promise.all(codes)), ['timeout', 'done']);
+});
