@@ -14,6 +14,9 @@ const BASE: RateLimits = { requestsPerSecond: 100, operationsPerSecond: 100, byt
 /** After a pause, the budget of this time may be spent at once. */
 const BURST_MS = 10_000;
 
+/** A call with more bytes leaves this many in the budget, so that results can't crowd renewals out. */
+const RESERVED_BYTES = 64 * 1024;
+
 const UNITS = ['requests', 'operations', 'bytes'] as const;
 
 export class LaneBudget {
@@ -27,7 +30,8 @@ export class LaneBudget {
   trySpend(amount: Record<(typeof UNITS)[number], number>, limits: RateLimits, nowMs: number): boolean {
     for (const { unit, name, rate } of this.#rates) {
       rate.setLimit(limits[name] === 0 ? 0 : LIMITS_PER_BUDGET * limits[name] + BASE[name]);
-      if (rate.waitMs(nowMs, amount[unit]) > 0) return false;
+      const reserved = unit === 'bytes' && amount.bytes > RESERVED_BYTES ? RESERVED_BYTES : 0;
+      if (rate.waitMs(nowMs, amount[unit] + reserved) > 0) return false;
     }
     for (const { unit, rate } of this.#rates) rate.charge(amount[unit], nowMs);
     return true;

@@ -4,6 +4,7 @@ import test from 'ava';
 import { pino } from 'pino';
 import { decode, encode } from '../../../api/etcd/codec.js';
 import type { MethodName } from '../../../api/etcd/methods.js';
+import { LaneBudget } from '../../../server/admission/lane-budget.js';
 import { accessCheck } from '../../../server/access/access-check.js';
 import { Authenticator } from '../../../server/access/authenticator.js';
 import { concurrencyHandlers } from '../../../server/etcd/concurrency.js';
@@ -140,4 +141,13 @@ test('a script that polls beyond the rate of its user does not cost that user a 
   t.deepEqual([lock.isHeld(), lease.isAlive()], [true, true]);
   await run(lock.release());
   t.is(await run(clientOf('bob').get('lock')), undefined);
+});
+
+test('large results leave room for renewals in the budget of the lane', (t) => {
+  const budget = new LaneBudget();
+  const limits = { requestsPerSecond: 0, operationsPerSecond: 0, bytesPerSecond: 1 };
+  const spend = (bytes: number) => budget.trySpend({ requests: 1, operations: 1, bytes }, limits, 0);
+  // Forty of them would leave 20 bytes.
+  while (spend(256 * 1024));
+  t.true(spend(10_000));
 });
