@@ -1,13 +1,15 @@
 /** Leases: keys that are deleted together unless their client keeps the lease alive. */
 
 import type { DeletePrefixResponse, LeaseResponse } from '../../api/types.js';
+import { admit, stopError } from '../calls/call.js';
 import { claimLease } from '../calls/ordering/key-claims.js';
 import { invalidArgument, KVError } from '../errors.js';
-import type { Namespace } from '../namespace.js';
-import type { LeaseOptions } from '../options.js';
+import { Namespace } from '../namespace.js';
+import type { CallOptions, LeaseOptions } from '../options.js';
 import { checkTtl, checkOptions, toMs } from '../settings.js';
 import type { Lease, Leases } from '../types.js';
 import { bodyWith, fieldOf } from '../transport/response.js';
+import { linkedController, onAbort } from '../transport/signals.js';
 import { Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
 
@@ -49,6 +51,30 @@ function paramsOf(id: unknown): { id: string } {
   return { id };
 }
 
+/**
+ * Only the answer tells the id of a lease. So if its caller stops waiting, the request goes on, and
+ * the lease is revoked.
+ */
+function grantOrRevoke(namespace: Namespace<unknown>, ttlMs: number, options: CallOptions): Promise<string> {
+  const { settings, context, prefix, closed } = namespace;
+  const { signal, timeoutMs } = options;
+  admit(context, namespace.limitsFor(options, undefined));
+  const leases = createLeases(new Namespace(settings, context, prefix, [context.destroyed.signal]));
+  const granted = leases.grant(ttlMs, { timeoutMs });
+  const stop = linkedController([signal, ...closed]);
+  return new Promise((resolve, reject) => {
+    const removeListener = onAbort(stop.signal, () => {
+      namespace.addCleanup(granted.then((id) => leases.revoke(id)));
+      reject(stopError({ closed, signal }, 'unknown'));
+    });
+    const unlink = (): void => {
+      removeListener();
+      stop.abort();
+    };
+    granted.finally(unlink).then(resolve, reject);
+  });
+}
+
 /** Creates a lease, and keeps it alive until it is revoked or lost. */
 export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
   checkOptions('lease', options);
@@ -57,7 +83,7 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
   const namespace = unpinned.pinned();
   const leases = createLeases(namespace);
   let sentMs = namespace.clock.nowMs();
-  const id = await leases.grant(ttlMs, { signal, timeoutMs });
+  const id = await grantOrRevoke(namespace, ttlMs, { signal, timeoutMs });
   // After a long wait, as for a limit, nothing tells how much of the lease's time is left.
   if (namespace.clock.nowMs() - sentMs > ttlMs / 2) {
     const renewedMs = namespace.clock.nowMs();
