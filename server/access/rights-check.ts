@@ -2,7 +2,7 @@
 
 import type { LeaseId } from '../../kv/codec/integers.js';
 import { accessOf } from '../../machine/commands.js';
-import { rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
+import { encodeKey, rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
 import type { Access } from '../../kv/operations/access.js';
 import type { KeyOrRange } from '../../kv/operations/operation.js';
 import { accessOfOps } from '../../machine/operations.js';
@@ -118,7 +118,9 @@ export class RightsCheck {
     const { keys } = this.#principal;
     const range = intersection(rangeOfPrefix(prefix), { start, end });
     if (query.requiresFullAccess === true) this.#requireAll('read', range, withPrefix(prefix));
-    this.requireReader(range, prefix, keys);
+    // Nobody may read a key of a range that has none, such as that from `a` to `a`.
+    const isEmpty = range.end !== undefined && encodeKey(range.start ?? '') >= encodeKey(range.end);
+    this.requireReader(isEmpty ? rangeOfPrefix(prefix) : range, prefix, keys);
     return { ...query, within: keys.partsOf('read', range) };
   }
 

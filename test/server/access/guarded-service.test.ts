@@ -51,6 +51,10 @@ test('a listing contains only readable keys, and its page boundaries reveal no o
   t.false(some.more);
   await t.throwsAsync(service.list({ ...ALL, prefix: 'app/secret/' }, 'stale'), { code: 'forbidden' });
   await t.throwsAsync(service.list({ ...ALL, prefix: 'b' }, 'stale'), { code: 'forbidden' });
+  // A range without keys is no reason to refuse a reader of its prefix.
+  const nothing = { ...ALL, start: 'app/k', end: 'app/k' };
+  t.like(await service.list({ ...nothing, prefix: 'app/' }, 'stale'), { entries: { length: 0 } });
+  await t.throwsAsync(service.list({ ...nothing, prefix: 'b' }, 'stale'), { code: 'forbidden' });
 });
 
 test('a watch reports only readable keys', async (t) => {
