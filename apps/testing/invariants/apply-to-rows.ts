@@ -17,7 +17,7 @@ import {
 } from '../../../kv/apply.js';
 import type { CommandEntry, CommandResult } from '../../../machine/command.js';
 import type { Reading } from '../../../kv/reading.js';
-import { PREVIOUS_SINCE_ROW, decodeCount, type Row } from '../../../kv/rows.js';
+import { PREVIOUS_SINCE_ROW, decodeCount, type Row, type RowBounds } from '../../../kv/rows.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
 import { REMAINDER_ROW, decodeRemainder } from '../../../kv/layout/remainder.js';
 import type { KeyChange } from '../../../kv/layout/version-rows.js';
@@ -33,12 +33,23 @@ export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>)
       continue;
     }
     const { range } = request;
-    const found = [...rows]
-      .filter(([row]) => ('gt' in range ? row > range.gt : row >= range.gte) && row < range.lt)
-      .sort(([a], [b]) => (a < b ? -1 : 1));
+    const found = findRows(rows, { gte: 'gt' in range ? `${range.gt}\0` : range.gte, lt: range.lt });
     if (range.reverse === true) found.reverse();
     request.take({ entries: found.slice(0, range.limit), more: found.length > range.limit });
   }
+}
+
+/** The rows within the bounds, in order. */
+function findRows(rows: ReadonlyMap<Row, Buffer>, { gte, lt }: RowBounds): [Row, Buffer][] {
+  // Most rows are of another kind. Their first byte shows that faster than a comparison of strings.
+  const [kindMin, kindMax] = [gte.charCodeAt(0), lt.charCodeAt(0)];
+  const found: [Row, Buffer][] = [];
+  rows.forEach((value, row) => {
+    const kind = row.charCodeAt(0);
+    if (kind < kindMin || kind > kindMax) return;
+    if (row >= gte && row < lt) found.push([row, value]);
+  });
+  return found.sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
 export function factsOf(rows: ReadonlyMap<Row, Buffer>): StateFacts {
