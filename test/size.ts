@@ -14,6 +14,11 @@ export function bySize<T>(choices: { readonly short: T; readonly long: T }): T {
   return isLong ? choices.long : choices.short;
 }
 
+/** All rows of a table at the long size. At the short size, the first and then every `step`th. */
+export function thinOut<T>(rows: readonly T[], step: number): readonly T[] {
+  return isLong ? rows : rows.filter((_, at) => at % step === 0);
+}
+
 const leaveOut = (): void => undefined;
 
 /** Declares a test that has no short form, since its size is what it tests. */

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { Validator } from '@seriousme/openapi-schema-validator';
-import { Ajv2020 } from 'ajv/dist/2020.js';
+import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
 import test, { type ExecutionContext } from 'ava';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { ROUTES } from '../../../server/http/routes/index.js';
@@ -14,6 +14,7 @@ import { encodeRecord } from '../../../server/access/records.js';
 import { openApiDocument, admissionErrors } from '../../../server/http/schema/openapi.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { mayBePriorityCall } from '../../../api/priority-lane.js';
+import { thinOut } from '../../size.js';
 import { type Node, rawConnection, startNode } from './harness.js';
 import { type Example, KEY, addJob, exampleOf, send } from '../../operations/examples.js';
 import { encodeOps } from './binary-pipeline.js';
@@ -23,7 +24,7 @@ const sha256 = (token: string): string => createHash('sha256').update(token).dig
 type Json = Record<string, unknown>;
 
 const document = openApiDocument(ROUTES, '1.2.3');
-const ajv = new Ajv2020({ strict: false, allErrors: true });
+const ajv = new Ajv2020({ strict: false, allErrors: true, inlineRefs: false, code: { optimize: false } });
 ajv.addSchema({ $id: 'doc', ...document });
 
 const nameOf = ({ method, path }: Route): string => `${method} ${path}`;
@@ -40,14 +41,25 @@ function at(json: unknown, ...names: string[]): Json {
 }
 
 /**
- * Answers that were received and matched the document: `<method> <path> <status>`, and the same
- * with the code of a problem.
+ * The answers that each test has received, and that matched the document:
+ * `<method> <path> <status>`, and the same with the code of a problem.
  */
-const given = new Set<string>();
+const given = new WeakMap<ExecutionContext, Set<string>>();
 
-function note({ method, path }: Route, status: string, code?: unknown): void {
-  given.add(`${method} ${path} ${status}`);
-  if (typeof code === 'string') given.add(`${method} ${path} ${status} ${code}`);
+function note(t: ExecutionContext, route: Route, status: string, code?: unknown): void {
+  const answers = given.get(t) ?? new Set();
+  given.set(t, answers.add(`${nameOf(route)} ${status}`));
+  if (typeof code === 'string') answers.add(`${nameOf(route)} ${status} ${code}`);
+}
+
+/** By the text of their schemas, since all failures have the same one. */
+const validators = new Map<string, ValidateFunction | undefined>();
+
+function findValidator(names: readonly string[]): ValidateFunction | undefined {
+  const text = JSON.stringify(at(document, ...names));
+  const parts = names.map((name) => encodeURIComponent(name.replaceAll('~', '~0').replaceAll('/', '~1')));
+  if (!validators.has(text)) validators.set(text, ajv.getSchema(`doc#/${parts.join('/')}`));
+  return validators.get(text);
 }
 
 /** Checks that status, headers, type and body of the answer are documented. */
@@ -68,22 +80,28 @@ async function assertDocumented(t: ExecutionContext, operation: Route, response:
       : await response.text();
   if (method === 'HEAD' || Object.keys(content).length === 0) {
     t.is(text, '', what);
-    note(operation, status);
+    note(t, operation, status);
     return {};
   }
   t.true(Object.hasOwn(content, type), `${what}: ${type} is not documented`);
   if (!type.endsWith('json')) {
-    note(operation, status);
+    note(t, operation, status);
     return {};
   }
   const body = JSON.parse(text) as Json;
-  const pointer = ['paths', path, method.toLowerCase(), 'responses', status, 'content', type, 'schema']
-    .map((part) => encodeURIComponent(part.replaceAll('~', '~0').replaceAll('/', '~1')))
-    .join('/');
-  const validate = ajv.getSchema(`doc#/${pointer}`);
+  const validate = findValidator([
+    'paths',
+    path,
+    method.toLowerCase(),
+    'responses',
+    status,
+    'content',
+    type,
+    'schema',
+  ]);
   t.truthy(validate, `${what}: no schema`);
   t.true(validate?.(body), `${what}: ${ajv.errorsText(validate?.errors)}\n${text}`);
-  note(operation, status, body['code']);
+  note(t, operation, status, body['code']);
   return body;
 }
 
@@ -110,6 +128,7 @@ async function seed({ service }: Node): Promise<void> {
 test('an independent validator accepts the document', async (t) => {
   const result = await new Validator().validate(structuredClone(document));
   t.true(result.valid, JSON.stringify(result.errors));
+  t.true(ROUTES.flatMap(listDocumented).length > 300);
 });
 
 test('every valid request is answered as documented, with a body that matches its schema', async (t) => {
@@ -142,6 +161,7 @@ test('every valid request is answered as documented, with a body that matches it
       if (answer === 'document') t.is(body['openapi'], '3.1.0');
     }
   }
+  assertAllGiven(t, 'valid');
 });
 
 test('raw bytes, in both directions', async (t) => {
@@ -229,7 +249,8 @@ test('every documented failure is answered as documented', async (t) => {
       return mayBePriorityCall(name) && name !== 'set' && name !== 'txn' ? undefined : counting;
     return code === 'unauthenticated' || code === 'forbidden' ? withAuth : undefined;
   };
-  for (const operation of ROUTES) {
+  const routes = thinOut(ROUTES, 6);
+  for (const operation of routes) {
     for (const code of new Set<ErrorCode>([...admissionErrors(operation), ...operation.errors])) {
       if (code === 'request-timeout' || code === 'not-implemented') continue;
       await seed(node);
@@ -241,6 +262,7 @@ test('every documented failure is answered as documented', async (t) => {
       if (operation.method !== 'HEAD') t.is(body['code'], code);
     }
   }
+  assertAllGiven(t, 'failure', routes);
 });
 
 test('an internal error is a problem document, too', async (t) => {
@@ -253,6 +275,7 @@ test('an internal error is a problem document, too', async (t) => {
     const body = await assertDocumented(t, operation, response);
     t.false(JSON.stringify(body).includes('secret'));
   }
+  assertAllGiven(t, 'internal');
 });
 
 /**
@@ -265,35 +288,44 @@ const INFALLIBLE = new Set(
   ).map(nameOf),
 );
 
+type Answer = readonly [status: string] | readonly [status: string, code: string];
+
 /**
  * Every documented answer, and every code in the description of a failure. Answers to HEAD have no
  * body, and so no code.
  */
-function documentedAnswers(): string[] {
-  return ROUTES.flatMap((operation) => {
-    const { method, path } = operation;
-    const responses = at(document, 'paths', path, method.toLowerCase(), 'responses');
-    return Object.entries(responses).flatMap(([status, response]) => {
-      if (status === 'default')
-        return INFALLIBLE.has(nameOf(operation)) ? [] : [`${nameOf(operation)} default`];
-      const { description } = response as { description: string };
-      const codes = method === 'HEAD' ? [] : [...description.matchAll(/(?:^|; )([a-z-]+): /g)];
-      return [
-        `${nameOf(operation)} ${status}`,
-        ...codes.map(([, code = '']) => `${nameOf(operation)} ${status} ${code}`),
-      ];
-    });
+function listDocumented(route: Route): Answer[] {
+  const responses = at(document, 'paths', route.path, route.method.toLowerCase(), 'responses');
+  return Object.entries(responses).flatMap(([status, response]): Answer[] => {
+    if (status === 'default') return INFALLIBLE.has(nameOf(route)) ? [] : [[status]];
+    const { description } = response as { description: string };
+    const codes = route.method === 'HEAD' ? [] : [...description.matchAll(/(?:^|; )([a-z-]+): /g)];
+    return [[status], ...codes.map(([, code = '']): Answer => [status, code])];
   });
 }
 
-test.after('every documented answer was given', (t) => {
-  const documented = documentedAnswers();
-  t.true(documented.length > 300, String(documented.length));
+/** Which of the tests in this file has to provoke a documented answer. */
+type Kind = 'valid' | 'failure' | 'internal' | '408' | '501';
+
+function classify(route: Route, status: string, code?: string): Kind {
+  if (status === 'default') return 'internal';
+  if (status === '408' || status === '501') return status;
+  return code === undefined && Object.hasOwn(route.answers, status) ? 'valid' : 'failure';
+}
+
+/** Checks that the test has received every documented answer of this kind. */
+function assertAllGiven(t: ExecutionContext, kind: Kind, routes: readonly Route[] = ROUTES): void {
+  const documented = routes.flatMap((route) =>
+    listDocumented(route)
+      .filter(([status, code]) => classify(route, status, code) === kind)
+      .map((answer) => [nameOf(route), ...answer].join(' ')),
+  );
+  t.not(documented.length, 0);
   t.deepEqual(
-    documented.filter((answer) => !given.has(answer)),
+    documented.filter((answer) => given.get(t)?.has(answer) !== true),
     [],
   );
-});
+}
 
 test('a transfer coding other than chunked is 501 (RFC 9112 §6.1)', async (t) => {
   const node = await startNode(t);
@@ -303,8 +335,9 @@ test('a transfer coding other than chunked is 501 (RFC 9112 §6.1)', async (t) =
     const line = `${method} ${targetOf(operation)} HTTP/1.1`;
     connection.socket.write(`${line}\r\nHost: x\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n`);
     t.regex(await connection.until(/"code":"not-implemented"/), /^HTTP\/1\.1 501 /);
-    note(operation, '501', 'not-implemented');
+    note(t, operation, '501', 'not-implemented');
   }
+  assertAllGiven(t, '501');
   t.deepEqual(node.service.proposed, []);
 });
 
@@ -320,8 +353,9 @@ test('an incomplete body is 408', async (t) => {
       t.regex(answer, /^HTTP\/1\.1 408 /);
       t.regex(answer, /\r\nKV-Revision: \d/);
       t.regex(answer, /\r\nKV-Leader: /);
-      note(operation, '408', 'request-timeout');
+      note(t, operation, '408', 'request-timeout');
     }),
   );
+  assertAllGiven(t, '408');
   t.deepEqual(node.service.proposed, []);
 });

@@ -1,6 +1,7 @@
 /**
- * Details of the API that clients rely on. The checks run in order on one new server, here on a
- * node, and in `test/real/etcd-conformance.test.ts` on etcd.
+ * Details of the API that clients rely on. The checks share one server, here a node, and in
+ * `test/real/etcd-conformance.test.ts` etcd. The first needs a new store; the others write what
+ * they read.
  */
 
 import { Client, credentials } from '@grpc/grpc-js';
@@ -90,6 +91,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   async 'JSON is accepted in every spelling of the mapping of Protocol Buffers'(t, gateway) {
+    await gateway.post('kv/put', `{"key":"${A}"}`);
     const range = (field: string, rest = '') => gateway.post('kv/range', `{"key":"${A}",${field}}${rest}`);
     const found = { ...OK, count: '1' };
     for (const limit of ['1.0', '1e1', '"1e1"', '"10.0"', '100E-2', '0.0e5'])
@@ -118,7 +120,9 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     t.like(await lock(2, { 'Grpc-Timeout': '1n' }), { status: 504, code: 4 });
   },
 
-  async 'an empty value is an absent field, which Go reads as nil'(t, { address }) {
+  async 'an empty value is an absent field, which Go reads as nil'(t, gateway) {
+    await gateway.post('kv/put', `{"key":"${A}"}`);
+    const { address } = gateway;
     const client = new Client(address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
     t.teardown(() => client.close());
     const request = Buffer.from(encode('RangeRequest', { key: Buffer.from('a') }));
@@ -150,6 +154,13 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   async 'the metrics count keys, leases and watches, and name the server'(t, gateway) {
+    // A watch with one event, for the counter of events.
+    const written = (await gateway.post('kv/put', `{"key":"${A}"}`))['header'] as { revision: string };
+    await gateway.stream(
+      'watch',
+      `{"create_request":{"key":"${A}","start_revision":${written.revision}}}`,
+      2,
+    );
     const before = await gateway.metrics();
     const puts = ['m1', 'm2', 'm3'].map((key) => `{"request_put":{"key":"${btoa(key)}","value":"${A}"}}`);
     await gateway.post('kv/txn', `{"success":[${puts.join()}]}`);
