@@ -5,6 +5,7 @@ import { clientOf, LONG_TIMEOUTS } from './helpers.js';
 import { clientWithClock } from './manual-clock.js';
 import { broken, hung, problem, redirect, scripted, written } from './scripted-server.js';
 import { clientWithStoppedClock } from './stopped-clock.js';
+import { waitFor } from '../integration/wait-for.js';
 import { startNode } from '../server/http/harness.js';
 
 /** So long that a call could not wait for it. */
@@ -23,10 +24,9 @@ test.serial('waits have full jitter, from zero to their limit', async (t) => {
 
   Math.random = () => 0.5;
   const other = await scripted(t, refused, written());
-  const startedMs = performance.now();
-  const error = await t.throwsAsync(clientOf(t, other.address, { retry }).set('k', 'v'));
+  // Half an hour is more than the call has, so it ends although no time passes.
+  const error = await t.throwsAsync(clientWithStoppedClock(t, other.address, { retry }).kv.set('k', 'v'));
   t.regex(error.message, /no-leader/);
-  t.true(performance.now() - startedMs < 15_000, 'half an hour is more than the call has: it ends at once');
 });
 
 test('no wait is negative, since Node.js 24 warns about that', async (t) => {
@@ -67,10 +67,25 @@ test('a refusal for too many requests counts as an attempt', async (t) => {
 });
 
 test('a client with too many requests is asked to wait, and waits', async (t) => {
-  const { port, service } = await startNode(t, { requestsPerSecond: 1 });
+  const { port, service } = await startNode(t, { requestsPerSecond: 1, isClockStopped: true });
   await service.put('a', 'v');
-  const kv = clientOf(t, `127.0.0.1:${port}`, LONG_TIMEOUTS);
-  const startedMs = performance.now();
-  t.deepEqual([await kv.get('a'), await kv.get('a')], ['v', 'v']);
-  t.true(performance.now() - startedMs >= 990);
+  // Without the wait, the second attempt would be refused too.
+  const retry = { attemptsMax: 2, attemptTimeoutMs: LONG_MS };
+  const { kv, advance } = clientWithStoppedClock(t, `127.0.0.1:${port}`, { retry, timeoutMs: LONG_MS });
+  t.is(await kv.get('a'), 'v');
+  let answer: unknown;
+  void kv
+    .get('a')
+    .catch((error: unknown) => error)
+    .then((outcome) => (answer = outcome));
+  let waitedMs = 0;
+  await waitFor('the second read ends', async () => {
+    if (answer !== undefined) return true;
+    await service.pass(250);
+    advance(250);
+    waitedMs += 250;
+    return false;
+  });
+  t.is(answer, 'v');
+  t.true(waitedMs >= 1000, `${waitedMs} ms`);
 });

@@ -52,6 +52,8 @@ export interface NodeOptions extends Pick<HttpServerOptions, 'memory' | 'isClien
   readonly upgrade?: HttpServerOptions['upgrade'];
   readonly auth?: Partial<Config['auth']>;
   readonly requestsPerSecond?: number;
+  /** With `requestsPerSecond`, the node's time follows real time, unless this is set. */
+  readonly isClockStopped?: boolean;
   readonly valueBytes?: number;
   readonly metrics?: HttpAppOptions['metrics'];
   readonly observer?: HttpAppOptions['observer'];
@@ -89,7 +91,7 @@ export async function startNode(t: ExecutionContext, options: NodeOptions = {}):
   const logged: string[] = [];
   const logger = pino({ level: 'debug' }, { write: (line) => void logged.push(line) });
   const { requestsPerSecond = 0, valueBytes = VALUE_BYTES_MAX } = options;
-  if (requestsPerSecond > 0) followRealTime(t, service);
+  if (requestsPerSecond > 0 && options.isClockStopped !== true) followRealTime(t, service);
   const config = {
     ...CONFIG,
     http: { ...CONFIG.http, ...options.http },
@@ -233,18 +235,4 @@ export function largeValueApp(valueBytes: number): HttpApp {
     fast: () =>
       Promise.resolve({ head: `HTTP/1.1 200 OK\r\nContent-Length: ${valueBytes}\r\n`, body: value }),
   };
-}
-
-/** The longest stall of the event loop during `action`, as a fraction of its duration. */
-export async function longestStallFraction(action: () => Promise<void>): Promise<number> {
-  const startMs = performance.now();
-  let lastMs = startMs;
-  let longestMs = 0;
-  const timer = setInterval(() => {
-    longestMs = Math.max(longestMs, performance.now() - lastMs);
-    lastMs = performance.now();
-  }, 1);
-  await action();
-  clearInterval(timer);
-  return longestMs / (performance.now() - startMs);
 }

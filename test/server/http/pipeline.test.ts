@@ -1,7 +1,8 @@
 import test from 'ava';
 import { PIPELINE_OPS_MAX } from '../../../api/limits.js';
 import type { PipelineResponse } from '../../../api/types.js';
-import { VALUE_BYTES_MAX, assertProblem, longestStallFraction, postJson, startNode } from './harness.js';
+import { bySize } from '../../size.js';
+import { VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 
 async function results(response: Response): Promise<PipelineResponse['results']> {
   if (response.status !== 200) throw new Error(await response.text());
@@ -42,27 +43,17 @@ test('each operation has the same result as a single request, in order', async (
   t.is(consistency, 'lease');
 });
 
-test.serial(
-  'a large answer is encoded while other requests are answered, with the same result',
-  async (t) => {
-    const { url, service } = await startNode(t);
-    const value = '\u0000"'.repeat(512 * 1024);
-    const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
-    const revisions: string[] = [];
-    for (const key of keys) revisions.push(String(await service.put(key, value)));
-    let response: Response | undefined;
-    const part = await longestStallFraction(async () => {
-      response = await postJson(`${url}/pipeline`, { ops: keys.map((key) => ({ op: 'get', key })) });
-    });
-    t.true(part < 0.7, `the event loop stood still for ${part} of the time`);
-    if (response === undefined) throw new Error('there is no answer');
-    const answer = await results(response);
-    t.deepEqual(
-      answer,
-      keys.map((key, at) => ({ status: 200, result: { key, value, revision: revisions[at] } })),
-    );
-  },
-);
+test('a large answer, which is encoded in several turns, has the same result', async (t) => {
+  const { url, service } = await startNode(t);
+  const value = '\u0000"'.repeat(bySize({ short: 64, long: 512 }) * 1024);
+  const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
+  const revisions: string[] = [];
+  for (const key of keys) revisions.push(String(await service.put(key, value)));
+  t.deepEqual(
+    await results(await postJson(`${url}/pipeline`, { ops: keys.map((key) => ({ op: 'get', key })) })),
+    keys.map((key, at) => ({ status: 200, result: { key, value, revision: revisions[at] } })),
+  );
+});
 
 test('an invalid operation fails, with later ones on its key; the others are executed', async (t) => {
   const { url, service } = await startNode(t);

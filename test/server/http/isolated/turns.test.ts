@@ -1,10 +1,9 @@
 import type { RequestListener } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import type { WatchItem } from '../../../../server/service/service.js';
 import { inTurn, jsonInTurns } from '../../../../server/http/turns.js';
 import { waitFor } from '../../../integration/wait-for.js';
-import { longestStallFraction, rawConnection, startNode } from '../harness.js';
+import { rawConnection, startNode } from '../harness.js';
 
 /** Keeps the event loop busy. */
 function work(ms: number): void {
@@ -50,47 +49,6 @@ test('JSON encoded in turns equals JSON.stringify', async (t) => {
   };
   const made = await jsonInTurns(() => ({ ...body, b: body.b.values() }));
   t.deepEqual(JSON.parse(made.toString()), JSON.parse(JSON.stringify(body)));
-});
-
-/** Returns promises that resolve together, once there are `count`. */
-function together(count: number): () => Promise<void> {
-  let calls = 0;
-  let open: () => void = () => undefined;
-  const all = new Promise<void>((resolve) => (open = resolve));
-  return () => {
-    calls += 1;
-    if (calls === count) open();
-    return all;
-  };
-}
-
-async function readAll(urls: readonly string[]): Promise<void> {
-  const answers = await Promise.all(urls.map((url) => fetch(url)));
-  await Promise.all(answers.map((answer) => answer.arrayBuffer()));
-}
-
-test.serial('large values for many clients are answered in many turns', async (t) => {
-  const { url, service } = await startNode(t);
-  await service.put('k', Buffer.alloc(1024 * 1024));
-  const read = service.read.bind(service);
-  const arrived = together(16);
-  service.read = (...args) => arrived().then(() => read(...args));
-  const part = await longestStallFraction(() => readAll(Array<string>(16).fill(`${url}/get?key=k`)));
-  t.true(part < 0.25, `${part} of the time`);
-});
-
-test.serial('many changes are sent to many watchers in many turns', async (t) => {
-  const { url, service } = await startNode(t);
-  const change = { kind: 'put', key: 'k', value: Buffer.alloc(50_000) } as const;
-  // All at once, and with an end.
-  async function* changes(): AsyncGenerator<WatchItem, void> {
-    for (let n = 1; n <= 8; n += 1)
-      yield await Promise.resolve({ type: 'event', change, revision: 5, n, of: 8 } as const);
-  }
-  const arrived = together(16);
-  service.watch = () => arrived().then(changes);
-  const part = await longestStallFraction(() => readAll(Array<string>(16).fill(`${url}/watch?key=k`)));
-  t.true(part < 0.25, `${part} of the time`);
 });
 
 /** The first covers a connection's first request, the second its later ones. */

@@ -4,8 +4,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { collectGarbage, trimMalloc } from '../../../../../server/node/maintenance/idle-memory.js';
-import { onlyOn } from '../../../../needs.js';
+import { collectGarbage, trimMalloc } from '../../../../server/node/maintenance/idle-memory.js';
+import { onlyOn } from '../../../needs.js';
 
 const MIB = 1024 * 1024;
 
