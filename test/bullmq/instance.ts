@@ -4,6 +4,7 @@ import { simulateCluster, type SimulatedCluster } from '../../apps/testing/index
 import { Store } from '../../client/adapters/bullmq/store/store.js';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
 import type { KVClient } from 'quorumkv';
+import { collectWarnings } from '../client/warnings.js';
 
 export const TOKEN = 'token';
 export const LOCK_MS = 2000;
@@ -46,6 +47,8 @@ type Body = (t: ExecutionContext, one: Instance, cluster: SimulatedCluster) => P
 
 export function simulate(title: string, body: Body): void {
   test.serial(title, async (t) => {
+    // BullMQ starts real timers, which no test awaits.
+    collectWarnings(t, /seems to wait for real I\/O or a real timer/);
     const cluster = simulateCluster({ seed: 1, nodes: 1 });
     await cluster.until(() => body(t, createInstance(cluster.client()), cluster), '10m');
   });
