@@ -12,6 +12,7 @@ import { DirectoryTarget } from '../../backup/targets/directory-target.js';
 import type { Target } from '../../backup/targets/target.js';
 import { s3Error } from '../../scripts/bench/systems/memory-s3.js';
 import { wrappingKey, type KeyRing } from '../../persistence/encryption/key-ring.js';
+import { bySize } from '../size.js';
 import { addSegment, openS3, startS3 } from './s3.js';
 
 /** A full backup of revision 1, and a segment for each of the revisions up to `lastIndex`. */
@@ -171,7 +172,7 @@ test('property: a merge that fails at any write loses nothing, and the next one 
     const stored = [...s3.objects].filter(([name, content]) => name.endsWith('.seg') && content !== null);
     t.is((await listRanges(target)).split(' ').length, stored.length);
   });
-  await fc.assert(survives, { seed: 54, numRuns: 12 });
+  await fc.assert(survives, { seed: 54, numRuns: bySize({ short: 2, long: 12 }) });
 });
 
 test('retention keeps the segments of a full backup that an earlier listing has missed', async (t) => {

@@ -7,11 +7,12 @@
 import test from 'ava';
 import { FAULT_KINDS, simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
+import { bySize } from '../size.js';
 import { createFlow, createInstance } from './instance.js';
 
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);
-const SEEDS = Number(process.env['BULLMQ_SEEDS'] ?? 2);
-const FLOWS = 6;
+const SEEDS = Number(process.env['BULLMQ_SEEDS'] ?? bySize({ short: 1, long: 2 }));
+const FLOWS = bySize({ short: 3, long: 6 });
 
 /** The errors that a fault explains. */
 function ignoreExpected(error: unknown): undefined {

@@ -3,7 +3,11 @@
 import { Worker } from 'bullmq';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
 import { Store } from '../../client/adapters/bullmq/store/store.js';
+import { bySize } from '../size.js';
 import { createInstance, LOCK_MS, simulate, TOKEN } from './instance.js';
+
+/** The pause between two polls. Each poll costs CPU time. */
+const POLL_MS = bySize({ short: 50, long: 0 });
 
 const createJobs = (length: number) => Array.from({ length }, () => ({ name: 'job', data: {} }));
 
@@ -96,8 +100,10 @@ simulate('a job that was abandoned loses its lock while its worker polls', async
   const { take } = createInstance(cluster.client(), { concurrency: 5 });
   const { id } = (await take())!;
   let job;
-  for (const endMs = cluster.nowMs + 2 * LOCK_MS; job === undefined && cluster.nowMs < endMs;)
+  for (const endMs = cluster.nowMs + 2 * LOCK_MS; job === undefined && cluster.nowMs < endMs;) {
     job = await take();
+    if (POLL_MS > 0) await cluster.sleep(POLL_MS);
+  }
   t.like(job, { id, stalledCounter: 1 });
 });
 
@@ -141,7 +147,7 @@ simulate('a worker runs its first job before it has filled its slots', async (t,
 });
 
 simulate('no lock runs out while quick jobs queue up behind slow fetches', async (t, one, cluster) => {
-  const [concurrency, total] = [40, 150];
+  const [concurrency, total] = [40, bySize({ short: 60, long: 150 })];
   await one.queue.addBulk(createJobs(total));
   const runs: number[] = [];
   const options = { connection: {}, concurrency, skipStalledCheck: true, lockDuration: LOCK_MS };

@@ -11,6 +11,7 @@ import { headOf, readEntries, textOfEntry, type ReadOptions } from '../../apps/c
 import { ENTRY_CHARACTERS_MAX, readJson } from '../../apps/cli/files/json.js';
 import { FILE_FORMATS, parseDuration, parseEncoding, parseTtl } from '../../apps/cli/options.js';
 import { anyCharacter } from '../any-character.js';
+import { bySize } from '../size.js';
 
 async function* streamOf(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) yield chunk;
@@ -321,7 +322,7 @@ test('written files can be read again, in chunks of any size', async (t) => {
       for await (const { entry } of readEntries(streamOf(chunks))) found.push(entry);
       t.deepEqual(found, written as Entry[]);
     }),
-    { seed: 5, numRuns: 300 },
+    { seed: 5, numRuns: bySize({ short: 30, long: 300 }) },
   );
 });
 

@@ -9,6 +9,7 @@ import { createContext } from '../../client/namespace.js';
 import { settingsOf } from '../../client/settings.js';
 import { simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
+import { bySize } from '../size.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
 const codeOf = (error: unknown): string => (error as KVError).code;
@@ -62,18 +63,18 @@ async function readAll(kv: KVClient): Promise<unknown[]> {
   return values;
 }
 
-for (const seed of range(2))
+for (const seed of range(bySize({ short: 1, long: 2 })))
   test(`calls that are not awaited act as if they were, while leaders fail: seed ${seed}`, async (t) => {
     const cluster = simulateCluster({ seed });
     const random = new Random(seed);
-    const calls = range(200).map((n) => randomCall(random, n));
+    const calls = range(bySize({ short: 60, long: 200 })).map((n) => randomCall(random, n));
     const kv = cluster.client({ timeoutMs: 120_000, retry: { attemptTimeoutMs: 200 } });
     const [awaited, racing] = [kv.namespace('awaited/'), kv.namespace('racing/')];
     await cluster.until(async () => {
       const expected: unknown[] = [];
       for (const call of calls) expected.push(await call(awaited).catch(codeOf));
       const results = calls.map((call) => call(racing).catch(codeOf));
-      for (const at of range(8)) {
+      for (const at of range(bySize({ short: 3, long: 8 }))) {
         await Promise.all(results.slice(0, at * 20));
         await cluster.sleep(random.between(0, 6));
         const { leader = 'n1' } = cluster;

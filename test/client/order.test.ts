@@ -2,6 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { type KVClient, KVError } from 'quorumkv-client';
+import { thinOut } from '../size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { opsOf, PIPELINED } from './pipelines.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -74,9 +75,8 @@ test('an increment follows the set before it', async (t) => {
 for (const [name, first] of Object.entries({ ...WRITES, ...READS }))
   test(`no call overtakes a slow ${name}`, async (t) => {
     const { kv, delay } = await setUp(t);
-    for (const [other, second] of Object.entries(
-      name in WRITES ? { ...WRITES, ...READS, ...FOLLOWERS } : WRITES,
-    )) {
+    const others = Object.entries(name in WRITES ? { ...WRITES, ...READS, ...FOLLOWERS } : WRITES);
+    for (const [other, second] of thinOut(others, 3)) {
       const [awaited, racing] = [kv.namespace(`${other} awaited/`), kv.namespace(`${other} racing/`)];
       await Promise.all([awaited.set('k/n', '1'), racing.set('k/n', '1')]);
       const expected = [await first(awaited), await second(awaited), await awaited.get('k/n')];

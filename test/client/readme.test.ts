@@ -11,6 +11,7 @@ import { join, resolve } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { bySize } from '../size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { WAIT_MS } from '../integration/wait-for.js';
 import { blocksOf } from '../manual/blocks.js';
@@ -74,6 +75,8 @@ async function checkProgram(
     module: 'NodeNext',
     strict: true,
     types: ['node'],
+    // The declarations of the package and of Node.js take most of the time.
+    skipLibCheck: bySize({ short: true, long: false }),
   };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.ts'] }));
   const compiled = await run(process.execPath, [

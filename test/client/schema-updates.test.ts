@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { codecs, type StandardSchema } from 'quorumkv-client';
 import * as v from 'valibot';
 import { z } from 'zod';
+import { bySize } from '../size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { collectWarnings } from './warnings.js';
@@ -116,7 +117,7 @@ for (const [name, { user, price, renaming }] of Object.entries(LIBRARIES)) {
         const change = (value: User) => edits.reduce((edited, edit) => edit(edited), value);
         t.deepEqual(update(user, stored, change), change(structuredClone(stored)));
       }),
-      { seed: 1, numRuns: 200 },
+      { seed: 1, numRuns: bySize({ short: 40, long: 200 }) },
     );
   });
 
@@ -158,6 +159,7 @@ test('an update keeps a list that was shown as a fallback, or warns if it change
 });
 
 test('a copy of an item keeps a field that was dropped from the schema, and a new item gets none', (t) => {
+  collectWarnings(t, /stored field "gift"/);
   const schema = z.array(z.object({ count: z.number(), sku: z.string(), note: z.string() }));
   const [tea, milk] = [
     { count: 1, sku: 'tea', note: '', gift: true },

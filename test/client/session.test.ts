@@ -13,6 +13,7 @@ import {
   TimeoutError,
 } from 'quorumkv-client';
 import { SESSION_WINDOW } from '../../api/limits.js';
+import { bySize } from '../size.js';
 import { startProxiedNode } from './proxied-node.js';
 import {
   byValue,
@@ -85,7 +86,7 @@ test('thousands of first writes share one timer while the session is opened, wit
   const kv = clientOf(t, node.address, PIPELINED);
   const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
   const before = timers();
-  const calls = Array.from({ length: 5_000 }, (_, i) => kv.set(`k${i}`, 'v'));
+  const calls = Array.from({ length: bySize({ short: 2000, long: 5_000 }) }, (_, i) => kv.set(`k${i}`, 'v'));
   t.true(timers() < before + 10, String(timers()));
   const stop = new AbortController();
   const late = errorOf(t, kv.set('late', 'v', { timeoutMs: 50 }));
@@ -109,7 +110,7 @@ test.serial('thousands of first writes that get no session are sent once there i
   const refused = problem('no-leader');
   node.scriptSessions(refused, refused, refused, store.step);
   const { kv } = clientWithStoppedClock(t, node.address, PIPELINED);
-  const calls = Array.from({ length: 10_000 }, (_, i) => kv.set(`k${i}`, 'v'));
+  const calls = Array.from({ length: bySize({ short: 2000, long: 10_000 }) }, (_, i) => kv.set(`k${i}`, 'v'));
   await Promise.all(calls);
   t.is(await store.writes(), calls.length);
 });

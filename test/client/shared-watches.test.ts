@@ -10,6 +10,7 @@ import { Random } from '../../apps/testing/random.js';
 import { gatewayFor } from '../gateway/fake-node.js';
 import { waitFor } from '../integration/wait-for.js';
 import { startNode, userAdmin } from '../server/http/harness.js';
+import { bySize } from '../size.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { ok, problem, scripted, type Step } from './scripted-server.js';
@@ -106,7 +107,7 @@ test('watches that come and go on a breaking connection neither skip nor repeat'
     await allWritten;
     t.deepEqual(seen, written.slice(from, from + count));
   };
-  const WRITES = 80;
+  const WRITES = bySize({ short: 25, long: 80 });
   const allWritten = (async () => {
     while (written.length < WRITES) {
       written.push((await kv.set(`k${written.length % 3}`, 'v')).revision);

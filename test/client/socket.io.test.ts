@@ -16,6 +16,7 @@ import { encodeMessage } from '../../client/adapters/socket.io/codec.js';
 import { TYPES } from '../../client/adapters/socket.io/messages.js';
 import { Requests } from '../../client/adapters/socket.io/requests.js';
 import { waitFor } from '../integration/wait-for.js';
+import { longTest } from '../size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX, type ProxiedNode } from './proxied-node.js';
 import { refusing } from './scripted-server.js';
@@ -99,7 +100,7 @@ test('rooms, bytes, acknowledgements and requests reach the other server', async
   t.deepEqual([...a.errors, ...b.errors, ...(await node.entries())], []);
 });
 
-test('broadcasts keep their order through broken connections, whatever their size', async (t) => {
+test('broadcasts keep their order through broken connections', async (t) => {
   const { node, a, b } = await setUp(t);
   const numbers = Array.from({ length: 60 }, (_, at) => at);
   const got = [a, b].map(({ browser }) => {
@@ -113,6 +114,11 @@ test('broadcasts keep their order through broken connections, whatever their siz
   }
   a.io.emit('end');
   t.deepEqual(await Promise.all(got), [numbers, numbers]);
+  t.deepEqual(a.errors, []);
+});
+
+longTest('broadcasts as large as a value, and larger ones, arrive whole and in order', async (t) => {
+  const { a, b } = await setUp(t);
   const file = Buffer.alloc(Math.floor(VALUE_BYTES_MAX * 0.8), 200);
   a.io.emit('file', file);
   t.deepEqual(await receive(b.browser, 'file'), file);

@@ -10,6 +10,7 @@ import {
   KVClient,
   type WatchEvent,
 } from 'quorumkv-client';
+import { longTest } from '../size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { clientWithClock } from './manual-clock.js';
@@ -315,7 +316,7 @@ test('arguments of a watch', (t) => {
   t.throws(() => kv.watch({ key: 'k' }, { fromRevision: 'x' }), { code: 'invalid-argument' });
 });
 
-test.serial('an event may contain the largest value in its longest encoding', async (t) => {
+longTest.serial('an event may contain the largest value in its longest encoding', async (t) => {
   const value = '\u0001'.repeat(12 << 20);
   const event = `event: put\nid: 7.1\ndata: ${JSON.stringify({ key: 'k', value, revision: '7' })}\n\n`;
   const node = await scripted(t, (response) => {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
+import { bySize } from '../size.js';
 import { fileWith, load, problemsOf, refused } from './fixture.js';
 
 const ID = 'raft: { nodeID: n1 }\n';
@@ -318,6 +319,6 @@ test('property: any text results in a configuration or one-line errors', (t) => 
       if (error instanceof ConfigError)
         t.true(error.problems.length > 0 && error.problems.every((line) => !/[\r\n]/.test(line)));
     }),
-    { numRuns: 150 },
+    { numRuns: bySize({ short: 30, long: 150 }) },
   );
 });

@@ -10,6 +10,7 @@ import { EventStore } from '../../apps/manager/event-store.js';
 import { directory, kv as runKv } from '../cli/kv.js';
 import { QUICK, clientOf } from '../client/helpers.js';
 import { WAIT_MS, waitFor } from '../integration/wait-for.js';
+import { bySize } from '../size.js';
 import { WRITERS } from './clients.js';
 import { describeAs, readValues, startNamed, startProxy } from './proxy.js';
 
@@ -37,9 +38,10 @@ for (const [name, connect] of WRITERS)
 test('kv imports only through its tunnel, and takes no other cluster for a healthy member', async (t) => {
   const { local, remote, tunnel } = await setUp(t);
   const file = join(await directory(t), 'keys.jsonl');
-  writeFileSync(file, Array.from({ length: 3000 }, (_, at) => `{"key":"k${at}","value":""}\n`).join(''));
+  const length = bySize({ short: 300, long: 3000 });
+  writeFileSync(file, Array.from({ length }, (_, at) => `{"key":"k${at}","value":""}\n`).join(''));
   t.like(await runKv(t, tunnel.url, [...TIMEOUT, 'import', file]), { code: 0 });
-  t.deepEqual([(await local.service.entries()).size, (await remote.service.entries()).size], [0, 3000]);
+  t.deepEqual([(await local.service.entries()).size, (await remote.service.entries()).size], [0, length]);
   t.regex(
     String((await runKv(t, tunnel.url, [...TIMEOUT, 'health', 'check'])).stdout),
     /leads to another cluster/,

@@ -15,6 +15,7 @@ import { DATA_BYTES_ROW, KEY_COUNT_ROW } from '../../kv/rows.js';
 import { fewKeys, updates } from '../machine/arbitraries.js';
 import { FIRST_FORMAT, STATE_FORMAT } from '../../kv/state-format.js';
 import { Machine } from '../machine/machine.js';
+import { bySize } from '../size.js';
 
 interface Known {
   readonly revision: number;
@@ -190,7 +191,7 @@ test('commands match a naive model after every batch: results, keys, counters an
         t.deepEqual(machine.rowsOf('x'), model.expiryRows);
       }
     }),
-    { numRuns: 500 },
+    { numRuns: bySize({ short: 50, long: 500 }) },
   );
 });
 

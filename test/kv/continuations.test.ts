@@ -15,6 +15,7 @@ import { listQuotas } from '../../apps/testing/invariants/apply-to-rows.js';
 import type { KeyOp } from '../../machine/operation.js';
 import { DATA_BYTES_ROW, KEY_COUNT_ROW } from '../../kv/rows.js';
 import { Machine } from '../machine/machine.js';
+import { bySize } from '../size.js';
 
 /** From the next one on, large deletes are pending (`pending-deletes.test.ts`). */
 const CONTINUATIONS_FORMAT = 5;
@@ -157,7 +158,7 @@ test('the operations of a transaction see large range deletes in order', (t) => 
     t.deepEqual(keysOf(machine), [...model].toSorted());
     t.is(machine.count(KEY_COUNT_ROW), model.size);
   });
-  fc.assert(agrees, { seed: 42, numRuns: 30 });
+  fc.assert(agrees, { seed: 42, numRuns: bySize({ short: 6, long: 30 }) });
 });
 
 test('a transaction that fails after a large range delete deletes nothing', (t) => {
@@ -212,7 +213,7 @@ test('the upgrade to format 5 puts all keys in byte order, with their deadlines,
     t.deepEqual(keysOf(machine).toSorted(), keys.filter((_, at) => at % 4 !== 0).toSorted());
     t.deepEqual(machine.rowsOf('a'), []);
   });
-  fc.assert(keeps, { seed: 42, numRuns: 30 });
+  fc.assert(keeps, { seed: 42, numRuns: bySize({ short: 6, long: 30 }) });
 });
 
 test('ranges and prefixes of binary keys are those of their bytes from format 5 on', (t) => {

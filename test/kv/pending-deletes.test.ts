@@ -17,6 +17,7 @@ import {
 } from '../../kv/layout/pending-deletes.js';
 import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from '../machine/machine.js';
+import { bySize, longTest } from '../size.js';
 
 const LEASE = 7;
 const KEY_COUNT = 3300;
@@ -179,7 +180,7 @@ test('beside pending deletes, results, quotas and the history are those of a pla
         changed.sort().join(),
       );
   });
-  fc.assert(agrees, { seed: 42, numRuns: 20 });
+  fc.assert(agrees, { seed: 42, numRuns: bySize({ short: 4, long: 20 }) });
   t.true(mostPending > 1);
 });
 
@@ -197,21 +198,24 @@ test('a large delete removes only its first keys, and a key that is set again is
   });
 });
 
-test('beyond the limit of pending ranges, a delete takes continuations, which leave the pending keys alone', (t) => {
-  const chains = [37, 500].map((continuationRows) => {
-    const machine = Object.assign(createFilled(), { continuationRows });
-    const ranges = Array.from(
-      { length: PENDING_RANGES_MAX },
-      (_, at) => ({ op: 'delete', start: numbered(3000 + at), end: numbered(3001 + at) }) as const,
-    );
-    machine.apply(2, txnOf({ op: 'delete', start: 'p/', end: numbered(1000) }, ...ranges));
-    t.like(machine.apply(2, END_LEASE)[0], { deleted: 1364 });
-    t.like(machine.pendingDeletes, [{ keysLeft: PENDING_RANGES_MAX }]);
-    t.is(machine.rowsOf('k').length, KEY_COUNT - 1000 - 1364);
-    return machine.rows.get(CHAIN_ROW);
-  });
-  t.deepEqual(chains[0], chains[1]);
-});
+longTest(
+  'beyond the limit of pending ranges, a delete takes continuations, which leave the pending keys alone',
+  (t) => {
+    const chains = [37, 500].map((continuationRows) => {
+      const machine = Object.assign(createFilled(), { continuationRows });
+      const ranges = Array.from(
+        { length: PENDING_RANGES_MAX },
+        (_, at) => ({ op: 'delete', start: numbered(3000 + at), end: numbered(3001 + at) }) as const,
+      );
+      machine.apply(2, txnOf({ op: 'delete', start: 'p/', end: numbered(1000) }, ...ranges));
+      t.like(machine.apply(2, END_LEASE)[0], { deleted: 1364 });
+      t.like(machine.pendingDeletes, [{ keysLeft: PENDING_RANGES_MAX }]);
+      t.is(machine.rowsOf('k').length, KEY_COUNT - 1000 - 1364);
+      return machine.rows.get(CHAIN_ROW);
+    });
+    t.deepEqual(chains[0], chains[1]);
+  },
+);
 
 test('a node whose floor is beyond a pending delete keeps no history of it, and has the same chain', (t) => {
   const [machine, restored] = [createFilled(), createFilled()];

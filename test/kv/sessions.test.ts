@@ -13,6 +13,7 @@ import {
 } from '../../kv/layout/session-rows.js';
 import { commands, fewKeys, updates } from '../machine/arbitraries.js';
 import { Machine } from '../machine/machine.js';
+import { bySize } from '../size.js';
 
 const TTL_MS = 1000;
 
@@ -174,7 +175,7 @@ test('duplicated and reordered writes are each applied once', (t) => {
       const noConditions = firsts.every((seq) => writes[seq]!.ifRevision === undefined);
       if (noConditions) t.is(machine.rowsOf('k').length, once.rowsOf('k').length);
     }),
-    { numRuns: 200 },
+    { numRuns: bySize({ short: 40, long: 200 }) },
   );
 });
 
@@ -263,6 +264,6 @@ test('results and rows do not depend on how tagged updates are batched', (t) => 
         [...machine.rows].toSorted(([a], [b]) => (a < b ? -1 : 1));
       t.deepEqual(rowsIn(separate), rowsIn(together));
     }),
-    { numRuns: 500 },
+    { numRuns: bySize({ short: 50, long: 500 }) },
   );
 });

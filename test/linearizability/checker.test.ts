@@ -1,5 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { bySize, longTest } from '../size.js';
 import { checkHistory } from './checker.js';
 import { describeOperation, type Action, type Condition, type Operation, type Outcome } from './history.js';
 import { EMPTY, step, type Register } from './register.js';
@@ -203,7 +204,7 @@ test('every history of a linearizable store is accepted', (t) => {
         const verdict = checkHistory(history);
         if (verdict.type !== 'linearizable') throw new Error(verdict.report);
       }),
-      { numRuns: 150 },
+      { numRuns: bySize({ short: 30, long: 150 }) },
     ),
   );
 });
@@ -231,7 +232,7 @@ test('a read of a value that was overwritten before it started is rejected', (t)
 
 test('it agrees with a search of all orders, on small random histories', (t) => {
   let linearizable = 0;
-  const runs = 4_000;
+  const runs = bySize({ short: 500, long: 4_000 });
   fc.assert(
     fc.property(fc.integer(), (seed) => {
       const history = anyHistory(random(seed), 5);
@@ -247,7 +248,7 @@ test('it agrees with a search of all orders, on small random histories', (t) => 
   t.true(linearizable > runs / 20 && linearizable < runs / 1.2, String(linearizable));
 });
 
-test('tens of thousands of operations are checked in seconds', (t) => {
+longTest('tens of thousands of operations are checked in seconds', (t) => {
   const history = simulate(random(7), { clients: 24, operations: 20_000, keys: 12, uncertain: 0.02 });
   const startMs = readCpuMs();
   t.is(checkHistory(history).type, 'linearizable');

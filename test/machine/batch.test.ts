@@ -5,6 +5,7 @@ import type { Command } from '../../machine/command.js';
 import type { Write } from '../../kv/commands/command.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { commandsOf, encodeBatch, bytesInBatch } from '../../machine/codec/batch.js';
+import { bySize } from '../size.js';
 import { commands, fewKeys, keys } from './arbitraries.js';
 import { Machine } from './machine.js';
 
@@ -102,6 +103,6 @@ test('the hash chain does not depend on which entries are applied together', (t)
       const rowsOf = ({ rows }: Machine): object => [...rows].toSorted(([a], [b]) => (a < b ? -1 : 1));
       t.deepEqual(rowsOf(together), rowsOf(separate));
     }),
-    { numRuns: 300 },
+    { numRuns: bySize({ short: 30, long: 300 }) },
   );
 });

@@ -12,6 +12,7 @@ import type { Compare } from '../../kv/operations/compares.js';
 import { decodeCompareTxnResult, encodeCompareTxnResult } from '../../machine/codec/results.js';
 import type { KeyOp } from '../../machine/operation.js';
 import type { KeyOrRange } from '../../kv/operations/operation.js';
+import { bySize } from '../size.js';
 import { compareTxns } from './arbitraries.js';
 import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from './machine.js';
@@ -156,7 +157,7 @@ test('transactions with compares match a naive model, however entries are batche
       const sorted = ({ rows }: Machine): unknown[] => [...rows].toSorted(([a], [b]) => (a < b ? -1 : 1));
       t.deepEqual(sorted(together), sorted(machine));
     }),
-    { numRuns: 400 },
+    { numRuns: bySize({ short: 40, long: 400 }) },
   );
 });
 
@@ -169,7 +170,7 @@ test('every result survives being stored or sent', (t) => {
         if (result.status === 'compared')
           t.deepEqual(decodeCompareTxnResult(encodeCompareTxnResult(result)), result);
     }),
-    { numRuns: 100 },
+    { numRuns: bySize({ short: 20, long: 100 }) },
   );
 });
 

@@ -5,6 +5,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../machine/command.js';
 import type { KeyOp } from '../../machine/operation.js';
+import { bySize } from '../size.js';
 import { Machine } from './machine.js';
 
 const NOW_MS = 1000;
@@ -72,6 +73,6 @@ test('property: a delete counts the keys that a get before it counts', (t) => {
       const countsOf = (place: number) => steps.map((_, at) => result.results[3 * at + place]!.count);
       t.deepEqual(countsOf(2), countsOf(1));
     }),
-    { seed: 1, numRuns: 12 },
+    { seed: 1, numRuns: bySize({ short: 2, long: 12 }) },
   );
 });

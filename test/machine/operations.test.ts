@@ -10,6 +10,7 @@ import type { KeyOp } from '../../machine/operation.js';
 import { KEY_COUNT_ROW } from '../../kv/rows.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../kv/large-entries/deferred-deletes.js';
+import { bySize } from '../size.js';
 import { fewKeys as key } from './arbitraries.js';
 import { Machine } from './machine.js';
 
@@ -95,7 +96,7 @@ test('a transaction does what its operations do one by one, or nothing', (t) => 
       t.is(whole.apply(1, withChecks(...ops))[0]?.status === 'txn', isDone);
       t.deepEqual(contentOf(whole), isDone ? contentOf(single) : before);
     }),
-    { seed: 1, numRuns: 300 },
+    { seed: 1, numRuns: bySize({ short: 30, long: 300 }) },
   );
 });
 

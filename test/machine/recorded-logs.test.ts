@@ -17,6 +17,7 @@ import { encodeResult } from '../../machine/codec/results.js';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import type { Row } from '../../kv/rows.js';
 import { applyToRows } from '../../apps/testing/invariants/apply-to-rows.js';
+import { bySize } from '../size.js';
 
 interface RecordedLog {
   readonly name: string;
@@ -44,7 +45,7 @@ function hashRows(rows: ReadonlyMap<Row, Buffer>): string {
 }
 
 for (const log of LOGS)
-  for (const entriesMax of [1, 64])
+  for (const entriesMax of bySize({ short: [64], long: [1, 64] }))
     test(`a log of 0.4.0 has the same effect: ${log.name}, in batches of ${entriesMax}`, (t) => {
       const rows = new Map<Row, Buffer>();
       for (const left = decodeEntries(log); left.length > 0;) {

@@ -14,6 +14,7 @@ import { KEY_ROWS } from '../../kv/rows.js';
 import type { Branches, CompareTxnCommand, NestedTxn } from '../../machine/compare-txn.js';
 import { MACHINE } from '../../machine/machine.js';
 import type { KeyOp } from '../../machine/operation.js';
+import { bySize } from '../size.js';
 import { Machine } from './machine.js';
 
 const NOW_MS = 1000;
@@ -256,7 +257,7 @@ test('compares that are evaluated together choose the branches that each does by
     const { result: mixed } = evaluate(machine, txn({ then: [...before, nest(deep)] }));
     t.like(mixed, { results: { [before.length]: { count: Number(whole) } } });
   });
-  fc.assert(property, { numRuns: 100 });
+  fc.assert(property, { numRuns: bySize({ short: 20, long: 100 }) });
 });
 
 test('a transaction has the same effect with any stretches as with none', (t) => {
@@ -282,6 +283,6 @@ test('a transaction has the same effect with any stretches as with none', (t) =>
     t.deepEqual(quick.set.chain, plain.set.chain);
     savedRows += plain.scannedRows - quick.scannedRows;
   });
-  fc.assert(property, { numRuns: 40 });
+  fc.assert(property, { numRuns: bySize({ short: 8, long: 40 }) });
   t.true(savedRows > 0);
 });

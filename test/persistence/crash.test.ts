@@ -13,6 +13,7 @@ import type { StateBatch } from '../../persistence/state-store.js';
 import { openDiskStateStore } from '../../persistence/state/disk-state-store.js';
 import { ALL, readOf } from '../contracts/log-store.js';
 import { appliedAt, scanOf, valuesOf, written } from '../contracts/state-store.js';
+import { bySize } from '../size.js';
 import { inTemporaryDirectory, unexpected } from './directories.js';
 import { onEachEngine } from './engines.js';
 
@@ -60,7 +61,7 @@ onEachEngine((engine) => {
     inTemporaryDirectory(async (dataDir) => {
       let before = 0;
       const bases = new Set<number>();
-      for (let round = 0; round < 4; round += 1) {
+      for (let round = 0; round < bySize({ short: 2, long: 4 }); round += 1) {
         const writer = startWriter(dataDir, engine);
         let lines: readonly string[];
         try {

@@ -10,6 +10,7 @@ import { openDiskStateStore } from '../../persistence/state/disk-state-store.js'
 import type { StateStore } from '../../persistence/state-store.js';
 import { nextOf, viewOf } from '../contracts/state-restore.js';
 import { batchOf, scanOf, valuesOf, written } from '../contracts/state-store.js';
+import { bySize } from '../size.js';
 import { inTemporaryDirectory, unexpected } from './directories.js';
 import { onEachEngine } from './engines.js';
 
@@ -129,7 +130,7 @@ onEachEngine((engine) => {
           await store.close();
         }),
       ),
-      { numRuns: 10 },
+      { numRuns: bySize({ short: 2, long: 10 }) },
     );
   });
 
@@ -147,7 +148,7 @@ onEachEngine((engine) => {
           t.is(error.fault, 'damaged');
         }),
       ),
-      { numRuns: 15 },
+      { numRuns: bySize({ short: 3, long: 15 }) },
     );
   });
 

@@ -2,11 +2,12 @@ import path from 'node:path';
 import test from 'ava';
 import fc from 'fast-check';
 import { EngineUnavailableError, StorageError } from '../../persistence/errors.js';
+import { bySize } from '../size.js';
 import { inTemporaryDirectory } from './directories.js';
 import { onEachEngine } from './engines.js';
 import { damagedCopy, fill, inspect, rowsAfter } from './test-data.js';
 
-const RUNS = 12;
+const RUNS = bySize({ short: 2, long: 12 });
 
 onEachEngine((engine) => {
   for (const reopen of [false, true]) {

@@ -8,11 +8,12 @@ import test from 'ava';
 import type { NodeId } from '../../membership/configuration.js';
 import { electorate, memberOf } from '../../membership/configuration.js';
 import { majority } from '../../membership/quorum.js';
+import { bySize } from '../size.js';
 import type { Setup } from './toy-node.js';
 import { Cluster } from './cluster.js';
 import { prng, text } from './tools.js';
 
-const SEEDS = 250;
+const SEEDS = bySize({ short: 40, long: 250 });
 const STEPS = 400;
 
 function setupOf(seed: number, random: () => number): Setup {

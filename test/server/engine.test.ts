@@ -1,7 +1,11 @@
 import { readdirSync } from 'node:fs';
 import test from 'ava';
+import { bySize, longTest, thinOut } from '../size.js';
 import { TESTED_ENGINES, withEngine } from '../persistence/engines.js';
 import { fileWith, kvServer, ready, seedFile, temporaryDirectory } from './process.js';
+
+/** Each process costs a second of CPU time, so the short size starts few. */
+const withRocksdbIfLong = bySize({ short: longTest, long: withEngine('rocksdb-native') });
 
 const engineSetting = (engine: string): string => `storage: { engine: ${engine} }\n`;
 
@@ -27,7 +31,7 @@ async function put(url: string, key: string, value: string): Promise<void> {
   if (!response.ok) throw new Error(`${key} was not stored: ${await response.text()}`);
 }
 
-for (const engine of TESTED_ENGINES) {
+for (const engine of thinOut(TESTED_ENGINES, 3)) {
   withEngine(engine).serial(`a node with ${engine} keeps its data`, async (t) => {
     const { file, url } = await seedFile(
       temporaryDirectory(t),
@@ -45,47 +49,44 @@ for (const engine of TESTED_ENGINES) {
   });
 }
 
-withEngine('rocksdb-native').serial(
-  'a single node whose RocksDB is missing serves all of its data',
-  async (t) => {
-    const directory = temporaryDirectory(t);
-    const settings = `  trailingLog: 1KiB\n`;
-    const { file, url, dataDir } = await seedFile(directory, settings);
-    const everything = async (): Promise<unknown> => {
-      const { entries } = (await (await fetch(`${url}/kv?limit=1000`)).json()) as { entries: unknown[] };
-      t.is(entries.length, 169);
-      return entries;
-    };
+withRocksdbIfLong.serial('a single node whose RocksDB is missing serves all of its data', async (t) => {
+  const directory = temporaryDirectory(t);
+  const settings = `  trailingLog: 1KiB\n`;
+  const { file, url, dataDir } = await seedFile(directory, settings);
+  const everything = async (): Promise<unknown> => {
+    const { entries } = (await (await fetch(`${url}/kv?limit=1000`)).json()) as { entries: unknown[] };
+    t.is(entries.length, 169);
+    return entries;
+  };
 
-    const writer = kvServer(t, ['--config', file]);
-    await Promise.race([ready(url), writer.exit]);
-    for (let at = 0; at < 200; at += 1) await put(url, `key${at % 150}`, `value ${at} `.repeat(20));
-    await fetch(`${url}/kv/key7`, { method: 'DELETE' });
-    t.true((await fetch(`${url}/snapshot`, { method: 'POST' })).ok);
-    // The log is cut off behind the snapshot, so that it alone does not bring everything back.
-    for (let first = 1; first === 1;)
-      ({ firstLogIndex: first } = (await (await fetch(`${url}/status`)).json()) as { firstLogIndex: number });
-    for (let at = 0; at < 20; at += 1) await put(url, `late${at}`, 'late');
-    const written = await everything();
-    writer.kill('SIGTERM');
-    t.is((await writer.exit).code, 0);
+  const writer = kvServer(t, ['--config', file]);
+  await Promise.race([ready(url), writer.exit]);
+  for (let at = 0; at < 200; at += 1) await put(url, `key${at % 150}`, `value ${at} `.repeat(20));
+  await fetch(`${url}/kv/key7`, { method: 'DELETE' });
+  t.true((await fetch(`${url}/snapshot`, { method: 'POST' })).ok);
+  // The log is cut off behind the snapshot, so that it alone does not bring everything back.
+  for (let first = 1; first === 1;)
+    ({ firstLogIndex: first } = (await (await fetch(`${url}/status`)).json()) as { firstLogIndex: number });
+  for (let at = 0; at < 20; at += 1) await put(url, `late${at}`, 'late');
+  const written = await everything();
+  writer.kill('SIGTERM');
+  t.is((await writer.exit).code, 0);
 
-    for (const env of [withoutRocksdb(directory), {}]) {
-      const reader = kvServer(t, ['--config', file], env);
-      await Promise.race([ready(url), reader.exit]);
-      t.deepEqual(await everything(), written);
-      reader.kill('SIGTERM');
-      const { code, stdout } = await reader.exit;
-      t.is(code, 0);
-      const isChange = 'NODE_OPTIONS' in env;
-      t.is(/rocksdb-native can't be loaded .*rebuilt with classic-level/.test(stdout), isChange);
-    }
-    t.deepEqual(
-      readdirSync(dataDir).filter((name) => name.startsWith('state')),
-      ['state.classic-level'],
-    );
-  },
-);
+  for (const env of [withoutRocksdb(directory), {}]) {
+    const reader = kvServer(t, ['--config', file], env);
+    await Promise.race([ready(url), reader.exit]);
+    t.deepEqual(await everything(), written);
+    reader.kill('SIGTERM');
+    const { code, stdout } = await reader.exit;
+    t.is(code, 0);
+    const isChange = 'NODE_OPTIONS' in env;
+    t.is(/rocksdb-native can't be loaded .*rebuilt with classic-level/.test(stdout), isChange);
+  }
+  t.deepEqual(
+    readdirSync(dataDir).filter((name) => name.startsWith('state')),
+    ['state.classic-level'],
+  );
+});
 
 const REPLACED = /rocksdb can't be loaded under Node v\S+ on \S+: .*: using classic-level instead/;
 
@@ -123,7 +124,7 @@ process.dlopen = function (module, file, ...rest) {
   return { NODE_OPTIONS: `--require ${file}` };
 }
 
-withEngine('rocksdb-native').serial('a new node that gets LevelDB for want of libatomic warns', async (t) => {
+withRocksdbIfLong.serial('a new node that gets LevelDB for want of libatomic warns', async (t) => {
   const directory = temporaryDirectory(t);
   const { file, url } = await seedFile(directory, engineSetting('auto'));
   const env = withoutLibatomic(directory);
@@ -139,7 +140,7 @@ withEngine('rocksdb-native').serial('a new node that gets LevelDB for want of li
 });
 
 for (const setting of ['auto', 'rocksdb'])
-  withEngine('rocksdb-native').serial(
+  withRocksdbIfLong.serial(
     `a new node with storage.engine: ${setting} uses RocksDB, and says so`,
     async (t) => {
       const { file, url } = await seedFile(temporaryDirectory(t), engineSetting(setting));

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Random } from '../../apps/testing/random.js';
 import { kv as runCli } from '../cli/kv.js';
+import { longTest, thinOut } from '../size.js';
 import { startCluster } from './cluster.js';
 import { setOf } from './requests.js';
 import {
@@ -64,15 +65,21 @@ async function setUp(t: ExecutionContext, seed: number) {
   return { cluster, leader, follower, store, fill, walk };
 }
 
-for (const role of ['leader', 'follower'] as const)
-  for (const [seed, consistency] of (['linearizable', 'stale'] as const).entries())
-    test.serial(`all ${consistency} reads of a ${role} find the same keys around an expiry`, async (t) => {
-      const { walk, [role]: node } = await setUp(t, seed + role.length);
-      await walk({ ...KEY_WAYS, ...RANGE_WAYS, ...DELETING_WAYS }, node, consistency);
-    });
+const READERS = [
+  ['leader', 'linearizable', 6],
+  ['leader', 'stale', 7],
+  ['follower', 'linearizable', 8],
+  ['follower', 'stale', 9],
+] as const;
+
+for (const [role, consistency, seed] of thinOut(READERS, 3))
+  test.serial(`all ${consistency} reads of a ${role} find the same keys around an expiry`, async (t) => {
+    const { walk, [role]: node } = await setUp(t, seed);
+    await walk({ ...KEY_WAYS, ...RANGE_WAYS, ...DELETING_WAYS }, node, consistency);
+  });
 
 for (const consistency of ['lease', 'stale'] as const) {
-  test.serial(`${consistency} reads of ranges leave out expired keys during a backlog`, async (t) => {
+  longTest.serial(`${consistency} reads of ranges leave out expired keys during a backlog`, async (t) => {
     const { cluster, follower, store, fill, walk } = await setUp(t, 1);
     const { prefix } = await fill(4400, 1);
     await cluster.clock.run(TTL_MS + 10);
@@ -81,7 +88,7 @@ for (const consistency of ['lease', 'stale'] as const) {
     await walk(RANGE_WAYS, follower, consistency);
   });
 
-  test.serial(`a long ${consistency} Range has no expired key in any page`, async (t) => {
+  longTest.serial(`a long ${consistency} Range has no expired key in any page`, async (t) => {
     const { follower, walk } = await setUp(t, 2);
     await walk({ range: RANGE_WAYS['etcd Range']! }, follower, consistency, 1900);
   });

@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
+import { bySize, longTest } from '../size.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { startCluster } from './cluster.js';
 import { setOf, write } from './requests.js';
@@ -95,7 +96,7 @@ test('a cluster whose next key expires later writes nothing to its log until the
   t.is(leader.node.state.log.lastIndex, idle + 1);
 });
 
-test('restarts delay no expiry: neither one after the other, nor of all at once', async (t) => {
+longTest('restarts delay no expiry: neither one after the other, nor of all at once', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   await setFor(cluster, await cluster.leader(), 'a', 200_000);
   const setMs = cluster.clock.nowMs();
@@ -137,19 +138,24 @@ test('without a leader, log time stops', async (t) => {
   t.true(left !== null && left !== undefined && left > 1000, `${left} left`);
 });
 
-test('more expired keys than one check handles are deleted in time, and the log is idle without any', async (t) => {
-  const cluster = await startCluster({ size: 1, sweeping: true, pendingMax: 10_000 });
-  const leader = await cluster.leader();
-  const keys = Array.from({ length: 3000 }, (_, at) => `k${at}`);
-  const written = Promise.all(keys.map((key) => leader.service.update({ ...setOf(key, 'v'), ttlMs: 1000 })));
-  await cluster.clock.until(written, 'all are written');
-  t.is(leader.node.keyCount, 3000);
-  await cluster.clock.when(() => leader.node.keyCount === 0, 'all go', 1000 + LATE_MS);
-  await cluster.clock.run(200);
-  const idle = leader.node.appliedIndex;
-  await cluster.clock.run(60_000);
-  t.is(leader.node.appliedIndex, idle);
-});
+longTest(
+  'more expired keys than one check handles are deleted in time, and the log is idle without any',
+  async (t) => {
+    const cluster = await startCluster({ size: 1, sweeping: true, pendingMax: 10_000 });
+    const leader = await cluster.leader();
+    const keys = Array.from({ length: 3000 }, (_, at) => `k${at}`);
+    const written = Promise.all(
+      keys.map((key) => leader.service.update({ ...setOf(key, 'v'), ttlMs: 1000 })),
+    );
+    await cluster.clock.until(written, 'all are written');
+    t.is(leader.node.keyCount, 3000);
+    await cluster.clock.when(() => leader.node.keyCount === 0, 'all go', 1000 + LATE_MS);
+    await cluster.clock.run(200);
+    const idle = leader.node.appliedIndex;
+    await cluster.clock.run(60_000);
+    t.is(leader.node.appliedIndex, idle);
+  },
+);
 
 test('a delete by prefix counts no expired key, also if a follower answers it', async (t) => {
   const cluster = await startCluster({ pendingMax: 10_000 });
@@ -198,7 +204,7 @@ test('keys expire neither early nor late, whatever is written when', async (t) =
       await cluster.clock.run(3000 + LATE_MS);
       await check();
     }),
-    { numRuns: 15 },
+    { numRuns: bySize({ short: 3, long: 15 }) },
   );
 });
 

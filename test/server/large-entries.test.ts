@@ -9,6 +9,7 @@ import { isKeyRow } from '../../kv/rows.js';
 import { REMAINDER_ROW } from '../../kv/layout/remainder.js';
 import type { StateRow, StateView } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';
+import { bySize, longTest, thinOut } from '../size.js';
 import { restrictTo } from './access/restrict.js';
 import { KeyRights } from '../../server/access/key-rights.js';
 import {
@@ -45,7 +46,7 @@ function halfApplied(cluster: Cluster, on: TestNode): Promise<unknown> {
   return cluster.clock.when(() => rowOf(on, REMAINDER_ROW) !== undefined, 'the entry is half applied');
 }
 
-test('before state format 5, a prefix with too many keys is refused, and none is deleted', async (t) => {
+longTest('before state format 5, a prefix with too many keys is refused, and none is deleted', async (t) => {
   const cluster = await startCluster({
     size: 2,
     formats: new Map([
@@ -67,7 +68,7 @@ test('before state format 5, a prefix with too many keys is refused, and none is
 
 test('nobody sees a large delete half applied, and other keys are read meanwhile', async (t) => {
   const cluster = await startWithContinuations({ size: 1, stateDelaysMs: new Map([['n1', 10]]) });
-  const keys = numbered(PREFIX_KEYS_MAX + 1);
+  const keys = numbered(bySize({ short: KEY_COUNT, long: PREFIX_KEYS_MAX + 1 }));
   const leader = await fill(cluster, [...keys, 'other']);
   const { node, service, stateStore } = leader;
   const deleting = service.update(DELETE);
@@ -101,7 +102,7 @@ test('a watch gets every key of an entry with continuations once, at one revisio
   const { service } = leader;
   const lease = await clock.until(service.grantLease(1_000_000), 'a lease');
   const ends = [() => service.update(DELETE), () => service.revokeLease(lease.id)];
-  for (const end of ends) {
+  for (const end of thinOut(ends, 2)) {
     await fill(cluster, keys, lease.id);
     const items = await clock.until(service.watch({ prefix: 'p/' }, undefined), 'a watch');
     const collect = async (): Promise<string[]> => {
@@ -138,7 +139,7 @@ test('a user lists exactly the keys of a prefix', async (t) => {
 });
 
 test('a delete that outlasts the request timeout is answered, also through a follower, and the leader stays', async (t) => {
-  for (const role of ['leader', 'follower']) {
+  for (const role of thinOut(['follower', 'leader'], 2)) {
     const stateDelaysMs = new Map<string, number>();
     const cluster = await startWithContinuations({ stateDelaysMs });
     const leader = await fill(cluster, numbered(KEY_COUNT));

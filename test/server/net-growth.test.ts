@@ -10,6 +10,7 @@ import type { KeyOp } from '../../machine/operation.js';
 import { decodeJob, decodeStoredJob } from '../../queues/records.js';
 import { SHORT_DISK_WRITE_BYTES_MAX } from '../../server/node/proposals/quota-ledger.js';
 import { ServiceError } from '../../api/service-error.js';
+import { bySize } from '../size.js';
 import { startCluster } from './cluster.js';
 import { setOf } from './requests.js';
 
@@ -258,7 +259,10 @@ test('no mix of concurrent writes takes a prefix beyond its quota', async (t) =>
   const { runAll, limit, usage } = await start({ size: 1 });
   await limit({ keysMax: 4, bytesMax: 130 });
   const seen = new Set<string>();
-  for (const updates of fc.sample(fc.array(update, { maxLength: 6 }), { seed: 1, numRuns: 500 })) {
+  for (const updates of fc.sample(fc.array(update, { maxLength: 6 }), {
+    seed: 1,
+    numRuns: bySize({ short: 50, long: 500 }),
+  })) {
     for (const status of await runAll(updates)) seen.add(status);
     const { keys, bytes } = await usage();
     t.true(keys <= 4 && bytes <= 130, `${keys} keys and ${bytes} bytes after ${JSON.stringify(updates)}`);

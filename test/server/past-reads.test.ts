@@ -17,6 +17,7 @@ import { watchHandlers } from '../../server/etcd/watch/handlers.js';
 import { positionOfRevision } from '../../kv/layout/etcd-revision.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { ListQuery, ListResult, Moment, StoredEntry } from '../../store/queries.js';
+import { longTest } from '../size.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { setOf, write } from './requests.js';
 
@@ -139,7 +140,7 @@ test.serial('each revision can be read as it was, in any part, unless it was tri
   t.deepEqual((await list({ at: { revision: lost } })).entries.map(textOf), seen[60]!.entries.map(textOf));
 });
 
-test.serial('more keys and changes than one page of the state holds', async (t) => {
+longTest.serial('more keys and changes than one page of the state holds', async (t) => {
   await startInFormat4();
   const names = Array.from({ length: 1200 }, (_, at) => `many/${String(at).padStart(4, '0')}`);
   for (const part of [names.slice(0, 600), names.slice(600)]) {

@@ -7,6 +7,7 @@ import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
 import { isKeyRow } from '../../kv/rows.js';
 import type { ChangeEvent, Watch } from '../../store/changes.js';
 import type { ListQuery } from '../../store/queries.js';
+import { longTest, thinOut } from '../size.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { caughtUp, fill, numbered, read, setOf, write } from './requests.js';
 
@@ -92,7 +93,7 @@ test('watches of other keys go on beside a pending delete, and those of its keys
   const { service, node } = await cluster.leader();
   const lease = await clock.until(service.grantLease(1_000_000), 'a lease');
   const ends = [() => service.update(DELETE), () => service.revokeLease(lease.id)];
-  for (const end of ends) {
+  for (const end of thinOut(ends, 2)) {
     const leader = await fill(cluster, KEYS, lease.id);
     const open = (prefix: string, after = node.appliedIndex): Promise<Watch> =>
       clock.until(service.openWatch({ prefix }, { after, n: 0 }), 'a watch');
@@ -138,7 +139,7 @@ test('watches of other keys go on beside a pending delete, and those of its keys
   }
 });
 
-test('a new leader goes on with the purge, also on a node that has restarted', async (t) => {
+longTest('a new leader goes on with the purge, also on a node that has restarted', async (t) => {
   const cluster = await startCluster();
   const leader = await fill(cluster, [...KEYS, 'z']);
   await cluster.clock.until(leader.service.update(DELETE), 'the delete');
@@ -152,7 +153,7 @@ test('a new leader goes on with the purge, also on a node that has restarted', a
 });
 
 test('a physical compaction beyond a pending delete ends once its rows and its history are gone', async (t) => {
-  for (const between of [[], ['y']]) {
+  for (const between of thinOut([['y'], []], 2)) {
     const cluster = await startCluster({ size: 1, sweeping: true });
     const { clock } = cluster;
     const leader = await fill(cluster, KEYS);
@@ -165,7 +166,7 @@ test('a physical compaction beyond a pending delete ends once its rows and its h
   }
 });
 
-test('when many leases or keys expire at once, a write waits for about a thousand of them', async (t) => {
+longTest('when many leases or keys expire at once, a write waits for about a thousand of them', async (t) => {
   for (const kind of ['leases', 'keys']) {
     const cluster = await startCluster({ size: 1, sweeping: true, stateDelaysMs: new Map([['n1', 1]]) });
     const { clock } = cluster;

@@ -7,6 +7,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { WatchQuery } from '../../store/changes.js';
 import type { WatchItem } from '../../server/service/service.js';
+import { bySize, longTest } from '../size.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { REVISIONS_AHEAD_MAX } from '../../store/watches/dispatcher.js';
 import { startCluster } from './cluster.js';
@@ -138,7 +139,7 @@ test('a watch that is interrupted anywhere and resumed elsewhere returns every c
       const first = expected.findIndex((event) => event.includes(` ${revision}.`));
       t.deepEqual(await all(cluster, leader, expected.length - first, again), expected.slice(first));
     }),
-    { numRuns: 30 },
+    { numRuns: bySize({ short: 6, long: 30 }) },
   );
 });
 
@@ -254,40 +255,43 @@ test('a watch gets a message every 15 seconds, and the end of its node', async (
   t.is(as, 'shutting-down not-applied');
 });
 
-test('the history keeps the last 10,000 revisions; older ones are refused, and slow watches disconnected', async (t) => {
-  const HISTORY_REVISIONS = 10_000;
-  const cluster = await startCluster({ size: 1, sweeping: true, pendingMax: 20_000 });
-  const leader = await cluster.leader();
-  const { clock } = cluster;
-  const { service } = leader;
-  const slow = await clock.until(service.watch({ key: 'a' }, { after: 0, n: 0 }), 'a slow watch');
-  t.like(await clock.until(slow.next(), 'its first item'), { value: { type: 'progress' } });
-  const first = leader.node.appliedIndex + 1;
-  for (let from = 0; from < HISTORY_REVISIONS + 1000; from += 1000) {
-    const writes = Array.from({ length: 1000 }, (_, at) => service.update(setOf('a', String(from + at))));
-    await clock.until(Promise.all(writes), 'writes');
-  }
-  const isRefused = async (): Promise<boolean> => {
-    const { as } = await ended(
-      cluster,
-      service.watch({ key: 'a' }, { after: first - 1, n: 0 }).then(() => 'open'),
+longTest(
+  'the history keeps the last 10,000 revisions; older ones are refused, and slow watches disconnected',
+  async (t) => {
+    const HISTORY_REVISIONS = 10_000;
+    const cluster = await startCluster({ size: 1, sweeping: true, pendingMax: 20_000 });
+    const leader = await cluster.leader();
+    const { clock } = cluster;
+    const { service } = leader;
+    const slow = await clock.until(service.watch({ key: 'a' }, { after: 0, n: 0 }), 'a slow watch');
+    t.like(await clock.until(slow.next(), 'its first item'), { value: { type: 'progress' } });
+    const first = leader.node.appliedIndex + 1;
+    for (let from = 0; from < HISTORY_REVISIONS + 1000; from += 1000) {
+      const writes = Array.from({ length: 1000 }, (_, at) => service.update(setOf('a', String(from + at))));
+      await clock.until(Promise.all(writes), 'writes');
+    }
+    const isRefused = async (): Promise<boolean> => {
+      const { as } = await ended(
+        cluster,
+        service.watch({ key: 'a' }, { after: first - 1, n: 0 }).then(() => 'open'),
+      );
+      return as === 'revision-compacted not-applied';
+    };
+    await clock.run(500);
+    t.true(await isRefused());
+    const after = leader.node.appliedIndex - HISTORY_REVISIONS;
+    const kept = await watch(cluster, leader, { key: 'a' }, { after, n: 0 });
+    const newest = HISTORY_REVISIONS + 1000 - 1;
+    await clock.when(() => kept.events().at(-1)?.startsWith(`put a=${newest} `) === true, 'the newest');
+    const values = kept.events().map((event) => Number(/=(\d+) /.exec(event)![1]));
+    t.deepEqual(
+      values,
+      values.map((_, at) => newest - values.length + 1 + at),
     );
-    return as === 'revision-compacted not-applied';
-  };
-  await clock.run(500);
-  t.true(await isRefused());
-  const after = leader.node.appliedIndex - HISTORY_REVISIONS;
-  const kept = await watch(cluster, leader, { key: 'a' }, { after, n: 0 });
-  const newest = HISTORY_REVISIONS + 1000 - 1;
-  await clock.when(() => kept.events().at(-1)?.startsWith(`put a=${newest} `) === true, 'the newest');
-  const values = kept.events().map((event) => Number(/=(\d+) /.exec(event)![1]));
-  t.deepEqual(
-    values,
-    values.map((_, at) => newest - values.length + 1 + at),
-  );
-  // What trims the history is in the log as well, and changes nothing.
-  t.true(values.length > HISTORY_REVISIONS - 20);
-  const cut = await clock.until(slow.next(), 'what the slow one gets');
-  t.like(cut.value, { type: 'cut-off', why: 'revision-compacted' });
-  t.true((await clock.until(slow.next(), 'its end')).done);
-});
+    // What trims the history is in the log as well, and changes nothing.
+    t.true(values.length > HISTORY_REVISIONS - 20);
+    const cut = await clock.until(slow.next(), 'what the slow one gets');
+    t.like(cut.value, { type: 'cut-off', why: 'revision-compacted' });
+    t.true((await clock.until(slow.next(), 'its end')).done);
+  },
+);

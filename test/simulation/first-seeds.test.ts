@@ -1,13 +1,14 @@
 import test from 'ava';
+import { bySize } from '../size.js';
 import { SimulationFailure, describeFailure, simulate } from './run.js';
 import { testSeeds } from './search/test-seeds.js';
 
 // `test/real/sweeps/` has further seeds.
-testSeeds(1, 10);
+testSeeds(1, bySize({ short: 3, long: 10 }));
 
 test.serial('programs that use many features at once get what they were promised', async (t) => {
   let acknowledged = 0;
-  for (let seed = 1; seed <= 6; seed += 1) {
+  for (let seed = 1; seed <= bySize({ short: 2, long: 6 }); seed += 1) {
     try {
       acknowledged += (await simulate({ seed, workload: 'swarm' })).acknowledged;
     } catch (error) {
@@ -15,7 +16,7 @@ test.serial('programs that use many features at once get what they were promised
       t.fail(describeFailure(error, 200));
     }
   }
-  t.true(acknowledged > 100, `${acknowledged} calls were acknowledged`);
+  t.true(acknowledged > bySize({ short: 30, long: 100 }), `${acknowledged} calls were acknowledged`);
 });
 
 test.serial('a seed of the swarm gives the same run again, and leaves the real clock in place', async (t) => {

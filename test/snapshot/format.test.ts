@@ -17,6 +17,7 @@ import {
   encodeRows,
 } from '../../snapshot/format.js';
 import { readSnapshot, type ReadSnapshot } from '../../snapshot/read.js';
+import { bySize } from '../size.js';
 import { APPLIED, PLAIN, rowsOf, sample, sourceOf } from './samples.js';
 
 const HEADER: SnapshotHeader = {
@@ -184,7 +185,7 @@ test('random data results in a typed error', async (t) => {
       t.truthy(await errorIn(Buffer.from(garbage)));
       t.truthy(await errorIn(Buffer.concat([good.subarray(0, at), garbage])));
     }),
-    { numRuns: 200 },
+    { numRuns: bySize({ short: 40, long: 200 }) },
   );
 });
 

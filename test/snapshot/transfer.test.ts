@@ -26,6 +26,7 @@ import {
   type SnapshotSender,
 } from '../../snapshot/transfer/sender.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
+import { bySize } from '../size.js';
 import { CHUNK_BYTES, ends, openIn, opening, prepared, senderOf } from './transfer-setup.js';
 import { PLAIN, bytesOf, rowsOf, sample, storeInMemory } from './samples.js';
 
@@ -121,7 +122,7 @@ test('it arrives despite lost, duplicated, damaged and late messages, and crashe
       t.deepEqual(result, { type: 'received' });
       t.true(data?.equals(bytes));
     }),
-    { numRuns: 60 },
+    { numRuns: bySize({ short: 12, long: 60 }) },
   );
 });
 

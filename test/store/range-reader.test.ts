@@ -16,6 +16,7 @@ import { Reader } from '../../store/reads/reader.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../apps/testing/memory/state-store.js';
 import { startCluster } from '../server/cluster.js';
 import { write } from '../server/requests.js';
+import { bySize } from '../size.js';
 
 const NOW = { revision: 7, commandIndex: 0 };
 const ALL: ListQuery = { limit: 1000, bytesMax: Infinity, reverse: false, keysOnly: false };
@@ -117,7 +118,7 @@ test('each folder comes once, with the number and size of the keys that may be r
       );
       t.is(pages.length, Math.max(1, Math.ceil((entries.length + folders.size) / query.limit)));
     }),
-    { seed: 42, numRuns: 300 },
+    { seed: 42, numRuns: bySize({ short: 30, long: 300 }) },
   );
 });
 
@@ -147,7 +148,7 @@ test('with countMax, no page counts more keys, and the parts of a folder add up'
         whole.flatMap((page) => page.entries),
       );
     }),
-    { seed: 42, numRuns: 200 },
+    { seed: 42, numRuns: bySize({ short: 40, long: 200 }) },
   );
 });
 
@@ -161,7 +162,7 @@ test('each page counts the keys from its start to the end of the range', async (
         pages.map((_, at) => length - at * query.limit),
       );
     }),
-    { seed: 42, numRuns: 200 },
+    { seed: 42, numRuns: bySize({ short: 40, long: 200 }) },
   );
 });
 
@@ -286,6 +287,6 @@ test('an offset passes over that many keys, and reads only a few stretches', asy
       );
       t.true(rowsRead() - before < 2 * STRETCH_KEYS);
     }),
-    { seed: 42, numRuns: 100 },
+    { seed: 42, numRuns: bySize({ short: 20, long: 100 }) },
   );
 });

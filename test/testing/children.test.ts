@@ -1,5 +1,6 @@
 import test from 'ava';
 import { codecs, type Job, type KVError } from 'quorumkv';
+import { bySize } from '../size.js';
 import { EMPTY, setUp } from './simulated-queue.js';
 
 /** The job `p` of the queue `jobs`, and a queue for its children in another namespace. */
@@ -124,14 +125,15 @@ for (const [name, join] of Object.entries(JOINS))
   });
 
 test('a parent of many children runs a few times, and lists each of them once', async (t) => {
+  const length = bySize({ short: 40, long: 150 });
   const { cluster, queue, parts, work, result, callMany } = await setUpParent();
   parts.work(({ value }) => cluster.sleep(50).then(() => value.padEnd(30_000)), { concurrency: 10 });
   let runs = 0;
   work(async (job) => {
     runs += 1;
-    return (await Promise.all(callMany(job, 150))).map(Number);
+    return (await Promise.all(callMany(job, length))).map(Number);
   });
-  const numbers = Array.from({ length: 150 }, (_, at) => at);
+  const numbers = Array.from({ length }, (_, at) => at);
   t.deepEqual(await result(), numbers);
   t.true(runs <= 3, `${runs} runs`);
   t.deepEqual(

@@ -11,6 +11,7 @@ import { createNamespace } from '../../apps/testing/client.js';
 import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { Random } from '../../apps/testing/random.js';
 import { simulateCluster, type SimulatedKV } from '../../apps/testing/index.js';
+import { thinOut } from '../size.js';
 
 const KEYS = ['m/a', 'm/b', 'm/c', 'm/d'];
 const LONG = { timeoutMs: 60_000 };
@@ -25,7 +26,7 @@ function writeRound(kv: SimulatedKV, round: number) {
 const roundsOf = (entries: ReadonlyMap<string, string>): number[] =>
   KEYS.map((key) => Number(entries.get(key)));
 
-for (const seed of [1, 2])
+for (const seed of thinOut([1, 2], 2))
   test(`a mirror shows whole revisions in order during crashes and partitions, seed ${seed}`, async (t) => {
     const cluster = simulateCluster({
       seed,
@@ -167,7 +168,7 @@ test('a mirror loads again after a compaction, and after its cluster is replaced
   ]);
 });
 
-for (const seed of [1, 2, 3])
+for (const seed of thinOut([1, 2, 3], 3))
   test(`after sync, a mirror has every acknowledged write, during faults, seed ${seed}`, async (t) => {
     const cluster = simulateCluster({
       seed,

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import test from 'ava';
 import { codecs, type Job, UnrecoverableError } from 'quorumkv-client';
 import { simulateCluster } from '../../apps/testing/index.js';
+import { bySize } from '../size.js';
 import { EMPTY, never, setUp } from './simulated-queue.js';
 
 test('a worker runs no more jobs than its concurrency, and keeps long ones claimed', async (t) => {
@@ -74,7 +75,10 @@ test('whatever a handler throws or a codec refuses, the worker goes on', async (
     'x\ud800',
     new UnrecoverableError('y'.repeat(1e6)),
   ];
-  const values = ['{', ...Array.from({ length: 250 }, (_, index) => String(index % thrown.length))];
+  const values = [
+    '{',
+    ...Array.from({ length: bySize({ short: 20, long: 250 }) }, (_, index) => String(index % thrown.length)),
+  ];
   await cluster.until(() => Promise.all(values.map((value) => queue.enqueue(value, { backoffMs: 0 }))));
   const worker = kv.queue('jobs', { codec: codecs.json<number>() }).work(
     ({ value }) => {
@@ -212,7 +216,7 @@ test('under faults, every job has its effect once, and a seed gives the same run
     });
     const kv = cluster.client({ timeoutMs: 600_000 });
     const queue = kv.queue('jobs', { maxAttempts: 100, backoffMs: 0 });
-    const keys = Array.from({ length: 200 }, (_, index) => `effects/${index}`);
+    const keys = Array.from({ length: bySize({ short: 120, long: 200 }) }, (_, index) => `effects/${index}`);
     const runs: string[] = [];
     const handler = async (job: Job): Promise<void> => {
       runs.push(`${job.value} ${cluster.nowMs}`);
@@ -222,7 +226,7 @@ test('under faults, every job has its effect once, and a seed gives the same run
     for (const client of [cluster.client(), cluster.client()])
       client.queue('jobs').work(handler, { concurrency: 4, ttlMs: 600, onError: () => undefined });
     await cluster.until(() => Promise.all(keys.map((key) => queue.enqueue(key))));
-    await cluster.run(20_000);
+    await cluster.run(bySize({ short: 12_000, long: 20_000 }));
     cluster.heal();
     await cluster.until(async () => {
       while ((await kv.count({ prefix: 'effects/' })) < keys.length) await cluster.sleep(500);

@@ -1,9 +1,10 @@
 import test from 'ava';
 import { simulateCluster } from '../../apps/testing/index.js';
+import { bySize, thinOut } from '../size.js';
 
 const now = '2027-03-01T00:00:00Z';
 
-for (const nodes of [1, 3])
+for (const nodes of thinOut([1, 3], 2))
   test(`skip runs what falls due on the way, each at its time: ${nodes} nodes`, async (t) => {
     const cluster = simulateCluster({ seed: 1, nodes, now });
     const kv = cluster.client();
@@ -77,7 +78,7 @@ test('times may have units, and what is no time is refused', async (t) => {
 });
 
 test('skip leaps over no job that a worker is about to claim', async (t) => {
-  for (let seed = 1; seed <= Number(process.env['SKIP_SEEDS'] ?? 20); seed += 1) {
+  for (let seed = 1; seed <= Number(process.env['SKIP_SEEDS'] ?? bySize({ short: 4, long: 20 })); seed += 1) {
     const hasFailover = seed % 4 === 0;
     const cluster = simulateCluster({ seed, nodes: hasFailover ? 3 : 1, now });
     const kv = cluster.client();

@@ -11,10 +11,15 @@ import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { originOf } from '../../apps/testing/http/transport.js';
 import { Random } from '../../apps/testing/random.js';
 import { KVClient } from '../../client/client.js';
+import { bySize, longTest } from '../size.js';
 
 const TIMEOUT_MS = 60_000;
 /** An event that takes longer after its write was acknowledged counts as missed. */
 const EVENT_MS_MAX = 20_000;
+const WRITERS = bySize<readonly ('own' | 'other')[]>({
+  short: ['own', 'other'],
+  long: ['own', 'own', 'own', 'own', 'other'],
+});
 
 interface Stream {
   readonly ready: () => Promise<unknown>;
@@ -129,7 +134,7 @@ async function findMisses(seed: number, isFaultPlanted: boolean): Promise<string
   const rounds = (async () => {
     for (const [name, kind] of Object.entries(KINDS).filter(([one]) => !isFaultPlanted || one === 'events'))
       for (const route of ['leader', 'follower'] as const)
-        for (const [at, writer] of (['own', 'own', 'own', 'own', 'other'] as const).entries())
+        for (const [at, writer] of WRITERS.entries())
           if (!(await play(`${name}-${route}-${at}.`, kind, route, writer))) misses.push(`${name} ${route}`);
   })().finally(() => (isDone = true));
   await cluster.run(Infinity, () => isDone);
@@ -146,7 +151,7 @@ test.serial(
   },
 );
 
-test.serial(
+longTest.serial(
   'the generator of starts finds writes that do not wait, on the leader and on a follower',
   async (t) => {
     const misses = new Set<string>();

@@ -4,6 +4,7 @@ import test from 'ava';
 import { codecs, type Tx } from 'quorumkv-client';
 import { simulateCluster, type SimulationOptions } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
+import { thinOut } from '../size.js';
 
 function setUp(options: SimulationOptions = { seed: 1 }) {
   const cluster = simulateCluster(options);
@@ -167,7 +168,7 @@ test('a transaction that always loses ends with a conflict, or at its signal', a
   });
 });
 
-for (const seed of [1, 2])
+for (const seed of thinOut([1, 2], 2))
   test(`transfers under faults keep their sum in every run, seed ${seed}`, async (t) => {
     const { cluster, kv, other } = setUp({ seed, faults: ['crash', 'partition'] });
     const random = new Random(seed);

@@ -142,11 +142,12 @@ export async function compareStores(
   t: ExecutionContext,
   seed: number,
   start: (world?: WebWorld) => Promise<Browser>,
+  steps = 120,
 ): Promise<void> {
   const world = await startWorld(t, seed);
   const random = new Random(seed);
   const sides = [await start(world), await start()].map((request) => ({ request, answers: [] as string[] }));
-  for (let step = 0; step < 120; step += 1) {
+  for (let step = 0; step < steps; step += 1) {
     if (random.next() < 0.3) await world.pass(random.pick([1, 1, 2, 3]), random.next() < 0.5);
     const [path, user] = [random.pick(PATHS), random.pick(['ada', 'bob'])];
     for (const { request, answers } of sides)

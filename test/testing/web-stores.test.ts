@@ -4,9 +4,11 @@ import test from 'ava';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';
 import { rateLimitStore } from 'quorumkv/rate-limit';
+import { bySize, thinOut } from '../size.js';
 import { compareStores, MAX_AGE_MS, startExpress, startWorld, type WebWorld } from './web-requests.js';
 
 const MODULES = { session, rateLimit };
+const OPTIONS = [{ rolling: true }, {}, { resave: true, saveUninitialized: true }];
 
 const readSession = ({ kv, run }: WebWorld) =>
   run(async () => {
@@ -14,10 +16,16 @@ const readSession = ({ kv, run }: WebWorld) =>
     throw new Error('there is no session');
   });
 
-for (const [seed, options] of [{ rolling: true }, {}, { resave: true, saveUninitialized: true }].entries())
+for (const [seed, options] of thinOut(OPTIONS, 3).entries())
   test.serial(
     `random requests get the answers of the stores in memory, with ${JSON.stringify(options)}`,
-    (t) => compareStores(t, seed, (world) => startExpress(t, MODULES, options, world)),
+    (t) =>
+      compareStores(
+        t,
+        seed,
+        (world) => startExpress(t, MODULES, options, world),
+        bySize({ short: 70, long: 120 }),
+      ),
   );
 
 test.serial('a login that has expired during an outage is over', async (t) => {

@@ -10,6 +10,7 @@ import { fastify } from 'fastify';
 import Koa from 'koa';
 import mount from 'koa-mount';
 import type * as Embedded from '../../../server/embedded/index.js';
+import { bySize } from '../../size.js';
 
 const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as typeof Embedded;
 
@@ -81,7 +82,7 @@ for (const insecureHTTPParser of [false, true])
       const line = `${method} /admin/store${path} HTTP/${version}`;
       return ![500, 502].includes(await send(port, line, [...headers, framing[0]], framing[1]));
     });
-    await t.notThrowsAsync(fc.assert(property, { numRuns: 150 }));
+    await t.notThrowsAsync(fc.assert(property, { numRuns: bySize({ short: 30, long: 150 }) }));
   });
 
 test('the application may answer before the node does', async (t) => {

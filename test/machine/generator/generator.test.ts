@@ -1,8 +1,9 @@
 import test from 'ava';
 import { COMMANDS } from '../../../machine/commands.js';
+import { bySize } from '../../size.js';
 import { Run } from './run.js';
 
-const SEEDS = 30;
+const SEEDS = bySize({ short: 6, long: 30 });
 
 test('no command throws, and no result or row depends on batches, caches or snapshots', (t) => {
   const seen = new Set<string>();

@@ -9,6 +9,7 @@ import type { Engine, EngineDatabase, Operation } from '../../../persistence/eng
 import { StorageError } from '../../../persistence/errors.js';
 import { reusedMemory } from '../../../persistence/reused-memory.js';
 import { ALL, del, openOn, put, rowsIn, valuesIn } from '../../contracts/engine.js';
+import { bySize } from '../../size.js';
 
 type Disk = Map<string, Buffer>;
 
@@ -223,7 +224,7 @@ test('property: a crash at any write leaves the rows of a whole batch since the 
       await check();
     }
   });
-  await fc.assert(property, { numRuns: 10 });
+  await fc.assert(property, { numRuns: bySize({ short: 2, long: 10 }) });
 });
 
 test('a compaction drops a minority of outdated rows, and a crash after any batch loses none', async (t) => {

@@ -14,6 +14,7 @@ import { openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { RecoveredLog } from '../../../persistence/log-store.js';
 import { ALL, appended, compacted, entriesOf, hardState, plain, reset } from '../../contracts/log-store.js';
 import { unexpected } from '../directories.js';
+import { bySize } from '../../size.js';
 import type { SimulatedDisk } from './simulated-disk.js';
 import { simulatedDisk } from './simulated-disk.js';
 
@@ -179,7 +180,7 @@ test('zeroed ranges are detected, wherever they are', async (t) => {
         if (!isSame && name !== names.at(-1)) t.is(outcome, 'refused');
       },
     ),
-    { numRuns: 1000 },
+    { numRuns: bySize({ short: 100, long: 1000 }) },
   );
 });
 

@@ -5,9 +5,10 @@ import { logCompactionContract } from '../../contracts/log-compaction.js';
 import type { LogContract } from '../../contracts/log-store.js';
 import { logStoreContract } from '../../contracts/log-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
+import { bySize } from '../../size.js';
 
 const memory: LogContract = {
-  runs: 300,
+  runs: bySize({ short: 50, long: 300 }),
   harness: () => {
     const disk = memoryLogDisk();
     const defer = (task: () => void): void => void setImmediate(task);
@@ -17,13 +18,13 @@ const memory: LogContract = {
     });
   },
 };
-logStoreContract(test, 'memory', memory);
-logCompactionContract(test, 'memory', memory);
+logStoreContract(test, 'memory log', memory);
+logCompactionContract(test, 'memory log', memory);
 
 /** The default segment size, and one with which every test needs several files. */
 for (const segmentBytes of [8 * 1024 * 1024, 1000]) {
   const contract: LogContract = {
-    runs: 50,
+    runs: bySize({ short: 8, long: 50 }),
     harness: async () => {
       const { path: directory, remove } = await temporaryDirectory();
       const options = { owner: 'node1', fatal: unexpected, segmentBytes };

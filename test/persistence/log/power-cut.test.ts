@@ -22,10 +22,11 @@ import {
 } from '../../contracts/log-model.js';
 import { ALL, appended, compacted, plain, readOf, reset } from '../../contracts/log-store.js';
 import { unexpected } from '../directories.js';
+import { bySize } from '../../size.js';
 import type { Draw, Ending, SimulatedDisk } from './simulated-disk.js';
 import { simulatedDisk } from './simulated-disk.js';
 
-const RUNS = 500;
+const RUNS = bySize({ short: 100, long: 500 });
 /**
  * So that most histories have several files; and so that a record has several entries, and a batch
  * several records.

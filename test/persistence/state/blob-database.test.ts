@@ -19,12 +19,13 @@ import {
 import { waitFor } from '../../integration/wait-for.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
 import { anyEngine } from '../engines.js';
+import { bySize } from '../../size.js';
 
 /** Every row but the applied position is in a file, and files are rewritten all the time. */
 const blobs: BlobOptions = { isValue: isRowKey, isEnabled: () => true, bytesMin: 0, sparseFilesMax: 0 };
 
 const contract: StateContract = {
-  runs: 25,
+  runs: bySize({ short: 4, long: 25 }),
   harness: async () => {
     const { path: directory, remove } = await temporaryDirectory();
     return {

@@ -14,13 +14,14 @@ import type { StateContract } from '../../contracts/state-store.js';
 import { stateStoreContract } from '../../contracts/state-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
 import { anyEngine, onEachEngine } from '../engines.js';
+import { bySize, longTest } from '../../size.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
 
 function register(name: string, engine: Engine): void {
   const contract: StateContract = {
-    runs: 25,
+    runs: bySize({ short: 4, long: 25 }),
     harness: async () => {
       const { path: directory, remove } = await temporaryDirectory();
       return {
@@ -36,7 +37,7 @@ function register(name: string, engine: Engine): void {
 onEachEngine((engine) => register(engine.name, engine));
 register('encrypted', withKey(anyEngine, 'b1'.repeat(32)));
 
-test('the writes of a restore leave no waiters behind', async (t) => {
+longTest('the writes of a restore leave no waiters behind', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
   const state = await openDiskStateStore({ engine: anyEngine, directory, fatal: unexpected });
   const restore = await restoreOf(state);

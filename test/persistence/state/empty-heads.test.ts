@@ -5,6 +5,7 @@ import type { Range, StateStore } from '../../../persistence/state-store.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { appliedAt } from '../../contracts/state-store.js';
+import { bySize } from '../../size.js';
 
 /** A store that calls back only in `finish`, so that its operations may overlap. */
 function openStore() {
@@ -123,6 +124,6 @@ test('skipping empty heads changes no scan, however scans and writes overlap', (
       finish();
       t.deepEqual(found, expected);
     }),
-    { numRuns: 1000 },
+    { numRuns: bySize({ short: 100, long: 1000 }) },
   );
 });

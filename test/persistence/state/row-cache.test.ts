@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { RowCache } from '../../../persistence/state/cache/row-cache.js';
+import { bySize } from '../../size.js';
 
 const id = fc.constantFrom('a', 'b', 'c', 'd', 'e', `${'\xff'.repeat(300)}a`, `${'\xff'.repeat(300)}b`);
 // Up to rows that have memory of their own.
@@ -36,7 +37,7 @@ test('it returns the latest rows, wherever they are stored', (t) => {
         }
       },
     ),
-    { numRuns: 2000 },
+    { numRuns: bySize({ short: 200, long: 2000 }) },
   );
 });
 

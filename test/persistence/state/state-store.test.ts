@@ -4,9 +4,10 @@ import { BufferedStateStore } from '../../../persistence/state/cache/buffered-st
 import { stateRestoreContract } from '../../contracts/state-restore.js';
 import type { StateContract } from '../../contracts/state-store.js';
 import { stateStoreContract } from '../../contracts/state-store.js';
+import { bySize } from '../../size.js';
 
 const memory: StateContract = {
-  runs: 300,
+  runs: bySize({ short: 50, long: 300 }),
   harness: () => {
     const disk = memoryStateDisk();
     const defer = (task: () => void): void => void setImmediate(task);
@@ -33,7 +34,7 @@ const spacious = { ...tight, pendingBytesMax: 1024 * 1024, pendingRowsMax: 10_00
 
 for (const [name, options] of Object.entries({ tight, spacious })) {
   const buffered: StateContract = {
-    runs: 150,
+    runs: bySize({ short: 25, long: 150 }),
     harness: () => {
       const disk = memoryStateDisk();
       const defer = (task: () => void): void => void setImmediate(task);

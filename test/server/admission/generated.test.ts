@@ -6,6 +6,7 @@ import { FairQueue, type Work } from '../../../server/admission/fair-queue.js';
 import { Throttle } from '../../../server/admission/throttle.js';
 import { cutIntoPieces, orderKeysOf } from '../../../server/service/pipeline-order.js';
 import type { PipelineOp } from '../../../server/service/service.js';
+import { bySize, longTest } from '../../size.js';
 import { codeOf, renewal, set, sets, startSharedCluster } from './shared-cluster.js';
 
 const scenario = fc.record({
@@ -105,7 +106,7 @@ const property = fc.asyncProperty(scenario, async (given) => {
 test.serial(
   'waiting refuses no quiet write, delays no renewal, and keeps order, sessions, rights and limits',
   async (t) => {
-    await t.notThrowsAsync(fc.assert(property, { numRuns: 12 }));
+    await t.notThrowsAsync(fc.assert(property, { numRuns: bySize({ short: 2, long: 12 }) }));
   },
 );
 
@@ -145,7 +146,7 @@ const FAULTS: readonly (readonly [
 ];
 
 for (const [name, found, target, method, plant] of FAULTS)
-  test.serial(`the generator finds ${name}`, async (t) => {
+  longTest.serial(`the generator finds ${name}`, async (t) => {
     const original = Reflect.get(target, method) as Method;
     t.teardown(() => void Reflect.set(target, method, original));
     Reflect.set(target, method, plant(original));

@@ -21,6 +21,7 @@ import { NO_PROGRESS, describeProgress } from '../../../server/backups/report.js
 import { listNames, readEntries, setEntry, temporaryTarget } from '../../backup/archive.js';
 import { addSegment, openS3, startS3 } from '../../backup/s3.js';
 import { waitFor } from '../../integration/wait-for.js';
+import { longTest } from '../../size.js';
 
 const DEADLINE_MS = 60_000;
 const TIMING = { shipMs: 5, checkMs: 50, stallMs: DEADLINE_MS, probeMs: 0 };
@@ -457,7 +458,7 @@ test('a full target is pruned by a lower keep, and then takes segments again', a
   await assertComplete(t, target, second, log);
 });
 
-test('the leader merges old segments', async (t) => {
+longTest('the leader merges old segments', async (t) => {
   const { log, start } = setUp(t);
   const s3 = await startS3(t);
   const target = openS3(t, s3);

@@ -14,11 +14,12 @@ import { fromJson, toJson } from '../../../server/etcd/protocol/gateway/json.js'
 import { MessageReader, frame } from '../../../server/etcd/protocol/frames.js';
 import { EtcdError } from '../../../server/etcd/protocol/status.js';
 import { anyCharacter } from '../../any-character.js';
+import { bySize } from '../../size.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
 
-const OPTIONS = { seed: 27, numRuns: 300 };
+const OPTIONS = { seed: 27, numRuns: bySize({ short: 30, long: 300 }) };
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 const anyBytes = fc.uint8Array({ maxLength: 6 }).map((given) => Buffer.from(given));
 /** Bytes that are often the beginning of a character. */
@@ -131,7 +132,7 @@ test('a request is the same by JSON as by gRPC', (t) => {
       const json = JSON.parse(JSON.stringify(toJson('TxnRequest', request))) as unknown;
       t.deepEqual(toJson('TxnRequest', fromJson('TxnRequest', json)), toJson('TxnRequest', request));
     }),
-    { ...OPTIONS, numRuns: 50 },
+    { ...OPTIONS, numRuns: bySize({ short: 10, long: 50 }) },
   );
   t.deepEqual(toJson('PutRequest', fromJson('PutRequest', { key: 'YQ==', ignoreValue: true, more: 1 })), {
     key: 'YQ==',

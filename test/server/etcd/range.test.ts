@@ -14,6 +14,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { setOf } from '../requests.js';
+import { bySize } from '../../size.js';
 
 type KeyValue = Received<'KeyValue'>;
 
@@ -80,7 +81,7 @@ test.serial('sorting, filters and limits apply to the whole range, not to its pa
     min_mod_revision: revision,
     max_create_revision: revision,
   });
-  for (const request of fc.sample(options, { seed: 42, numRuns: 40 })) {
+  for (const request of fc.sample(options, { seed: 42, numRuns: bySize({ short: 8, long: 40 }) })) {
     const { sort_order: order, min_mod_revision: modMin, max_create_revision: createMax } = request;
     const limit = request.limit > 0 ? request.limit : Infinity;
     const expected = all

@@ -19,6 +19,7 @@ import { seatMethods } from '../../../server/rpc/methods/seat.js';
 import { stopMethods } from '../../../server/rpc/methods/stop-methods.js';
 import { rosterOf, startNode as startPeer } from '../rpc/fixtures.js';
 import { peerGate } from '../../../server/rpc/connection/gate.js';
+import { bySize, thinOut } from '../../size.js';
 import { type Node, startNode, userAdmin } from './harness.js';
 import { type MemoryNode, startMemoryNode } from '../memory-node.js';
 import { testObserver } from './observer.js';
@@ -69,6 +70,18 @@ const WITHOUT_KEY: Partial<Record<OperationName, string>> = {
   grantLease: '.- -++ --+++',
   leases: '.+ +++ -++++',
 };
+
+/** The first route with each kind of rights and each way in, and those with rules of their own. */
+const SAMPLE = ROUTES.filter(
+  (route) =>
+    route.name === 'txn' ||
+    route.name in WITHOUT_KEY ||
+    route ===
+      ROUTES.find(
+        ({ rights, stream, isOrdered }) =>
+          rights === route.rights && stream === route.stream && isOrdered === route.isOrdered,
+      ),
+);
 
 async function startWithUsers(t: ExecutionContext): Promise<Node> {
   const node = await startNode(t, {
@@ -138,7 +151,7 @@ test('every route admits the right clients, with any kind of credentials', async
     }
     return [found.slice(0, 2), found.slice(2, 5), found.slice(5)].join(' ');
   };
-  for (const route of ROUTES) {
+  for (const route of bySize({ short: SAMPLE, long: ROUTES })) {
     const { name, rights, stream, isOrdered } = route;
     // A transaction needs the rights of its operations, and that of the example writes.
     const expected = WITHOUT_KEY[name] ?? VERDICTS[name === 'txn' ? 'write' : rights];
@@ -233,10 +246,11 @@ test('a read is not answered if its user is deleted while it is open', async (t)
     'watch',
     'backup',
   ] as const;
-  for (const route of ROUTES.filter(
+  const routes = ROUTES.filter(
     ({ method, isLongPoll, isServedAtStart }) =>
       (method === 'GET' || isLongPoll === true) && isServedAtStart !== true,
-  )) {
+  );
+  for (const route of thinOut(routes, 4)) {
     const node = await startWithUsers(t);
     const { service } = node;
     await seed(service);
@@ -277,7 +291,7 @@ test('calls between nodes require the peer secret', async (t) => {
   };
   t.deepEqual(Object.keys(methods).toSorted(), CALLS.toSorted());
   const { url } = await startWithUsers(t);
-  for (const method of CALLS)
+  for (const method of thinOut(CALLS, 4))
     for (const token of COLUMNS) {
       const { status } = await fetch(`${url}${PATHS.rpc}`, {
         method: 'POST',

@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { PIPELINE_OPS_MAX, SESSION_WINDOW } from '../../../api/limits.js';
 import { OP_KINDS, type OpKind, BinaryWriter } from '../../../api/pipeline-codec.js';
 import type { PipelineResponse } from '../../../api/types.js';
+import { bySize } from '../../size.js';
 import { type Node, VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 import { type JsonOp, jsonResults, encodeOps, sessionOf } from './binary-pipeline.js';
 
@@ -77,7 +78,7 @@ test('a binary pipeline has the same results as the same one in JSON', async (t)
       t.deepEqual(given?.slice(0, 2), expected?.slice(0, 2));
       t.deepEqual(await asBytes.service.entries(), await asJson.service.entries());
     }),
-    { numRuns: 200, examples: [[BINARY_VALUE]] },
+    { numRuns: bySize({ short: 40, long: 200 }), examples: [[BINARY_VALUE]] },
   );
   t.true(asBytes.service.callsOf('pipeline').flatMap(([ops]) => ops).length > 100);
 });
@@ -193,6 +194,6 @@ test('random bytes are refused, or a valid pipeline; never a 500', async (t) => 
       const response = await post(node, bytes);
       t.true([200, 400].includes(response.status), await response.text());
     }),
-    { numRuns: 300 },
+    { numRuns: bySize({ short: 30, long: 300 }) },
   );
 });

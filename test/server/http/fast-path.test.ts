@@ -10,6 +10,7 @@ import { KVClient } from 'quorumkv-client';
 import type { HttpApp } from '../../../server/http/app.js';
 import { parseRequest } from '../../../server/http/fast/parse-request.js';
 import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { bySize } from '../../size.js';
 import {
   MIB,
   type Node,
@@ -132,7 +133,7 @@ test('a request has the same answer with and without the fast path', async (t) =
           t.is(answers[0], answers[1], textOf(request).toString());
         }
       }),
-      { numRuns: 150 },
+      { numRuns: bySize({ short: 30, long: 150 }) },
     );
     t.deepEqual(await fast.service.entries(), await plain.service.entries());
     t.is(passedOn, 0, `of ${taken} plain requests`);

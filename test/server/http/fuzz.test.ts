@@ -6,6 +6,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import type { Problem } from '../../../api/errors.js';
+import { bySize } from '../../size.js';
 import { startNode } from './harness.js';
 
 const scalar = fc.oneof(
@@ -92,7 +93,7 @@ test('random requests are answered, or refused with the invalid field', async (t
       t.is(problem.outcome, 'not-applied');
       t.is(service.proposed.length, before, 'something was proposed of what was refused');
     }),
-    { numRuns: 1500 },
+    { numRuns: bySize({ short: 150, long: 1500 }) },
   );
   t.true(statuses.has(200) && statuses.has(400));
 });

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { duplicateName, hasMoreParts, nestsDeeper, quoteLongNumbers } from '../../../api/json/scan.js';
 import { parseJsonObject } from '../../../server/http/body.js';
 import { readCpuMs } from '../../cpu-time.js';
+import { bySize } from '../../size.js';
 
 /** Slow and plain: parses the text by recursion, keeping every name of every object. */
 function referenceDuplicate(text: string): string | undefined {
@@ -104,7 +105,7 @@ test('duplicate names are found, as by a slow parser', (t) => {
         JSON.parse(text);
         return duplicateName(text) === referenceDuplicate(text);
       }),
-      { numRuns: 3000 },
+      { numRuns: bySize({ short: 300, long: 3000 }) },
     ),
   );
 });
@@ -161,5 +162,5 @@ test('long numbers are quoted, and nothing else of a JSON text changes', (t) => 
       values.map((value) => (typeof value === 'bigint' ? String(value) : value)),
     );
   });
-  fc.assert(isExact, { seed: 57, numRuns: 100 });
+  fc.assert(isExact, { seed: 57, numRuns: bySize({ short: 20, long: 100 }) });
 });

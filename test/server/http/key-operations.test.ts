@@ -8,6 +8,7 @@ import type { KeyOp } from '../../../machine/operation.js';
 import { JOB_PRIORITY_MAX } from '../../../api/queues.js';
 import { KEY_OPERATIONS } from '../../../machine/operations.js';
 import { keyAnswers } from '../../../server/http/schema/answers/keys.js';
+import { thinOut } from '../../size.js';
 import { VALUE_BYTES_MAX, startNode, userAdmin } from './harness.js';
 
 const QUEUE = 'app/queues/q/';
@@ -203,7 +204,7 @@ for (const [op, definition] of Object.entries(KEY_OPERATIONS)) {
     for (const [way, toCall] of Object.entries(WAYS)) {
       const node = await start(t);
       const effects: unknown[] = [];
-      for (const [fields, effect] of cases) {
+      for (const [fields, effect] of thinOut(cases, 2)) {
         await node.reset();
         const before = await node.entries();
         const call = toCall(op, node.fill(fields));

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import test from 'ava';
+import { longTest } from '../../size.js';
 import { peersOf, testNodes } from './nodes.js';
 
 setFlagsFromString('--expose-gc');
@@ -15,7 +15,7 @@ function bytesInUse(): number {
   return process.memoryUsage().arrayBuffers;
 }
 
-test('stopped nodes keep no memory', async (t) => {
+longTest('stopped nodes keep no memory', async (t) => {
   const [node] = await testNodes(t, 1);
   const before = bytesInUse();
   for (let starts = 0; starts < 3; starts += 1) {

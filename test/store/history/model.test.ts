@@ -22,6 +22,7 @@ import { listUsedBlobs } from '../../../apps/testing/invariants/history-rows.js'
 import { Random } from '../../../apps/testing/random.js';
 import { startCluster, type Cluster, type TestNode } from '../../server/cluster.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
+import { bySize } from '../../size.js';
 import { Model } from './model.js';
 
 /** Prefixes of each other, with the bytes that the rows of versions escape or end with. */
@@ -232,7 +233,7 @@ async function upgradeAfterWrites(run: Run, formats: Map<string, number>): Promi
   await cluster.leader();
 }
 
-for (let seed = 1; seed <= 4; seed += 1)
+for (const seed of bySize({ short: [4], long: [1, 2, 3, 4] }))
   test(`the past of every key is that of a plain model, or compacted; seed ${seed}`, async (t) => {
     const isUpgraded = seed > 2;
     const formats = new Map(isUpgraded ? IDS.map((id) => [id, 4]) : []);

@@ -10,6 +10,7 @@ import { withEmptyHeads } from '../../../../persistence/state/cache/empty-heads.
 import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/memory/state-store.js';
 import type { Range, StateBatch, StateStore } from '../../../../persistence/state-store.js';
 import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../../contracts/state-store.js';
+import { bySize } from '../../../size.js';
 
 const OPTIONS = {
   pendingBytesMax: 400,
@@ -363,6 +364,6 @@ test('reads and the final content match those of an unbuffered store', async (t)
         await finish(store.close());
       },
     ),
-    { numRuns: 1000 },
+    { numRuns: bySize({ short: 100, long: 1000 }) },
   );
 });

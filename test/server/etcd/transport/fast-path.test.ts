@@ -22,9 +22,10 @@ import {
   STREAM_WINDOW_BYTES,
   type Http2Stream,
 } from '../../../../server/etcd/protocol/http2/http2.js';
+import { bySize } from '../../../size.js';
 import { BLOCK, FrameClient, cancel, frameOf, headers, settings, windowUpdate } from './frame-client.js';
 
-const OPTIONS = { seed: 9113, numRuns: 150 };
+const OPTIONS = { seed: 9113, numRuns: bySize({ short: 30, long: 150 }) };
 const OK = { ':status': '200' };
 const PING = frameOf(TYPE.PING, 0, 0, Buffer.from('12345678'));
 const OPEN_WINDOWS = [settings([SETTING.INITIAL_WINDOW_SIZE, 2 ** 30]), windowUpdate(0, 2 ** 30)];
@@ -154,7 +155,7 @@ test('HTTP/2: a request is the same however it is padded, continued and cut', as
       requests.map(({ fields, body }) => [fields, Buffer.from(body), ['end']]),
     );
   });
-  await fc.assert(isReceived, { ...OPTIONS, numRuns: 60 });
+  await fc.assert(isReceived, { ...OPTIONS, numRuns: bySize({ short: 12, long: 60 }) });
 });
 
 test('HTTP/2: whatever frames arrive, nothing throws, and every stream is closed once', async (t) => {
@@ -193,7 +194,7 @@ test('HTTP/2: whatever frames arrive, nothing throws, and every stream is closed
     await client.send();
     for (const { events } of client.accepted) t.regex(events.join(), /^(drain,)?(end,)?(drain,)?close$/);
   });
-  await fc.assert(survives, { ...OPTIONS, numRuns: 400 });
+  await fc.assert(survives, { ...OPTIONS, numRuns: bySize({ short: 40, long: 400 }) });
 });
 
 test('HTTP/2: responses use all of their windows, never more, and arrive whole', async (t) => {

@@ -1,23 +1,28 @@
 /** Isolated, since it takes a snapshot of the whole heap of its process. */
 
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../../../server/access/authenticator.js';
 import { createDebugApp } from '../../../../server/http/app.js';
 import { WAIT_MS } from '../../../integration/wait-for.js';
 import { startMemoryNode } from '../../memory-node.js';
-import { assertProblem, CONFIG, startNode } from '../harness.js';
+import { assertProblem, CONFIG, type Node, startNode } from '../harness.js';
 import { pino } from 'pino';
+import { longTest } from '../../../size.js';
 
 const logger = pino({ level: 'silent' });
 const settings = (): string => 'raft:\n  nodeID: n1\n';
 
-test.serial("profiles have Chrome's format, and are taken one at a time", async (t) => {
+async function startDebugApp(t: ExecutionContext): Promise<Node> {
   const service = await startMemoryNode();
   const app = createDebugApp({
     ...{ service, config: CONFIG, logger, settings },
     authenticator: new Authenticator(CONFIG, service.users),
   });
-  const node = await startNode(t, { app, limits: { keepAliveTimeoutMs: WAIT_MS } });
+  return startNode(t, { app, limits: { keepAliveTimeoutMs: WAIT_MS } });
+}
+
+test.serial("profiles have Chrome's format, and are taken one at a time", async (t) => {
+  const node = await startDebugApp(t);
   const taking = fetch(`${node.url}/debug/profile?seconds=1`);
   const [first, second] = await Promise.all([taking, fetch(`${node.url}/debug/profile?seconds=1`)]);
   const [done, refused] = first.status === 200 ? [first, second] : [second, first];
@@ -25,9 +30,12 @@ test.serial("profiles have Chrome's format, and are taken one at a time", async 
   t.true(profile.nodes.length > 0 && profile.samples.length > 0);
   t.regex(done.headers.get('content-disposition') ?? '', /\.cpuprofile"$/);
   await assertProblem(t, refused, 429, 'overloaded');
-  const heap = await fetch(`${node.url}/debug/heap`);
-  t.true((await heap.text()).startsWith('{"snapshot"'));
   t.is(await (await fetch(`${node.url}/debug/settings`)).text(), settings());
+});
+
+longTest.serial("a snapshot of the heap has Chrome's format", async (t) => {
+  const heap = await fetch(`${(await startDebugApp(t)).url}/debug/heap`);
+  t.true((await heap.text()).startsWith('{"snapshot"'));
 });
 
 test.serial('they require the right admin', async (t) => {

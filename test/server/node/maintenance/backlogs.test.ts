@@ -5,6 +5,7 @@ import { JOB_DEFAULTS } from '../../../../api/queues.js';
 import type { Update } from '../../../../machine/command.js';
 import { decodeJob, encodeSchedule } from '../../../../queues/records.js';
 import { startCluster, type ClusterOptions } from '../../cluster.js';
+import { longTest } from '../../../size.js';
 
 const value = Buffer.from('v');
 const PAGE = { limit: 10_000, bytesMax: Infinity, reverse: false, keysOnly: false };
@@ -20,29 +21,32 @@ async function start(options: ClusterOptions) {
   return { clock, leader, service, update, stats };
 }
 
-test('while thousands of jobs fall due in their order, a key and the job of another queue are on time', async (t) => {
-  const stateDelaysMs = new Map<string, number>();
-  const { clock, service, update, stats } = await start({ size: 1, sweeping: true, stateDelaysMs });
-  const jobs = numbers(4000).map((id) => ({ id, value, delayMs: 1000, ...JOB_DEFAULTS }));
-  for (let at = 0; at < jobs.length; at += 250)
-    await update({ op: 'enqueue', key: 'queues/bulk/', jobs: jobs.slice(at, at + 250) });
-  await update({ op: 'enqueue', key: 'queues/mail/', jobs: [{ ...jobs[0]!, delayMs: 1010 }] });
-  await update({ op: 'set', key: 'login', value, ttlMs: 1010 });
-  stateDelaysMs.set('n1', 10);
-  await clock.run(1500);
-  t.deepEqual((await clock.until(service.read(['login'], 'stale'), 'a read')).entries, [undefined]);
-  t.like(await stats('queues/mail/'), { waiting: 1 });
-  t.true((await stats('queues/bulk/')).delayed > 1000);
-  stateDelaysMs.clear();
-  await clock.run(1000);
-  for (let at = 0; at < jobs.length; at += 1000) {
-    const claim = service.update({ op: 'claim', key: 'queues/bulk/', limit: 1000, ttlMs: 60_000 });
-    t.deepEqual(
-      (await clock.until(claim, 'a claim')).jobs.map(({ record }) => decodeJob(record)?.id),
-      numbers(4000).slice(at, at + 1000),
-    );
-  }
-});
+longTest(
+  'while thousands of jobs fall due in their order, a key and the job of another queue are on time',
+  async (t) => {
+    const stateDelaysMs = new Map<string, number>();
+    const { clock, service, update, stats } = await start({ size: 1, sweeping: true, stateDelaysMs });
+    const jobs = numbers(4000).map((id) => ({ id, value, delayMs: 1000, ...JOB_DEFAULTS }));
+    for (let at = 0; at < jobs.length; at += 250)
+      await update({ op: 'enqueue', key: 'queues/bulk/', jobs: jobs.slice(at, at + 250) });
+    await update({ op: 'enqueue', key: 'queues/mail/', jobs: [{ ...jobs[0]!, delayMs: 1010 }] });
+    await update({ op: 'set', key: 'login', value, ttlMs: 1010 });
+    stateDelaysMs.set('n1', 10);
+    await clock.run(1500);
+    t.deepEqual((await clock.until(service.read(['login'], 'stale'), 'a read')).entries, [undefined]);
+    t.like(await stats('queues/mail/'), { waiting: 1 });
+    t.true((await stats('queues/bulk/')).delayed > 1000);
+    stateDelaysMs.clear();
+    await clock.run(1000);
+    for (let at = 0; at < jobs.length; at += 1000) {
+      const claim = service.update({ op: 'claim', key: 'queues/bulk/', limit: 1000, ttlMs: 60_000 });
+      t.deepEqual(
+        (await clock.until(claim, 'a claim')).jobs.map(({ record }) => decodeJob(record)?.id),
+        numbers(4000).slice(at, at + 1000),
+      );
+    }
+  },
+);
 
 test('a follower serves no expired key, however late the sweeper is', async (t) => {
   const { clock, service, update } = await start({ sweeping: false });
