@@ -68,3 +68,17 @@ simulate('a queue may have a long name', async (t, { kv }) => {
   t.is(await new Queue(LONG, options, backend).getCompletedCount(), 2);
   t.is(await new Queue(`${LONG}y`, options, backend).getCompletedCount(), 0);
 });
+
+simulate('the children of a parent are listed, whatever its id has', async (t, { queue, flows, take }) => {
+  for (const id of ['a\nb', 'a\r', '\u2028', 'a/b%2F', '..', 'a:b:processed']) {
+    const child = (at: number) => ({ name: 'job', queueName: 'mail', opts: { jobId: `child${at}` } });
+    await flows.add({ ...createFlow(id, 0), children: [child(0), child(1)] });
+    await (await take())!.moveToCompleted(7, TOKEN, false);
+    t.like(await queue.getDependencies(id, 'processed', 0, -1), {
+      items: [{ id: 'bull:mail:child0', v: 7 }],
+      total: 1,
+    });
+    t.like(await queue.getDependencies(id, 'pending', 0, -1), { items: [{ id: 'bull:mail:child1' }] });
+    t.is(await queue.remove(id), 1);
+  }
+});

@@ -191,7 +191,7 @@ export class Getters extends EventEmitter {
     key: string,
     { start, end, fetchJobs }: { start: number; end: number; fetchJobs?: boolean },
   ) {
-    const [, id, kind] = /^(.+):(processed|dependencies)$/.exec(key.slice(this.queue.length + 1)) ?? [];
+    const [, id, kind] = /^(.+):(processed|dependencies)$/s.exec(key.slice(this.queue.length + 1)) ?? [];
     if (id === undefined) throw errors.unsupported(`pages of ${key}`, 'use the getters of the queue');
     const state = kind === 'processed' ? kind : 'unprocessed';
     const children = await this.#listChildren(id, state, start, end);
