@@ -1,7 +1,12 @@
 import test from 'ava';
 import { AbortedError, codecs, ConflictError, InvalidArgumentError, KVError } from 'quorumkv-client';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
 import type { SimulatedKV } from '../../apps/testing/index.js';
 import { simulateCluster } from '../../apps/testing/index.js';
+import { Random } from '../../apps/testing/random.js';
+import { isSpare } from '../../raft/replication/thrifty.js';
+import type { LeaderState } from '../../raft/state.js';
 
 /** A typical application: it increments a counter, conditional on its revision. */
 async function increment(kv: SimulatedKV, key: string): Promise<void> {
@@ -247,4 +252,11 @@ test('a task that waits for something real is reported', async (t) => {
     cluster.until(() => new Promise(() => undefined), 100),
     { message: /did not end within 100 simulated ms.* skip\(\) .* real I\/O/ },
   );
+});
+
+test('as by default in a real cluster, the leader leaves one of two followers spare', async (t) => {
+  const cluster = new SimulatedCluster(3, new Random(1), REAL_LIMITS);
+  await cluster.run(3000);
+  const { progress } = cluster.leader()!.node!.state.current as LeaderState;
+  t.is([...progress.values()].filter((follower) => isSpare(follower, 'entries')).length, 1);
 });

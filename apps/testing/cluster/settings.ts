@@ -95,12 +95,13 @@ export const RAFT: RaftSettings = {
   leaseMs: leaseMsFor(15),
 };
 
-/** The limits of a real node, so that a simulated one refuses no more and no less. */
+/** The limits and the replication of a default node, so that users test what they run. */
 export const REAL_LIMITS = {
   sessions: DEFAULTS.sessions,
   requests: { pendingMax: DEFAULTS.limits.pendingRequests, valueBytesMax: DEFAULTS.limits.valueBytes },
   settings: {
     ...RAFT,
+    thrifty: DEFAULTS.raft.thrifty,
     appendBytesMax: DEFAULTS.raft.appendBytesMax,
     window: { appendsMax: DEFAULTS.raft.inflightAppendsMax, bytesMax: DEFAULTS.raft.inflightBytesMax },
     uncommittedBytesMax: DEFAULTS.raft.uncommittedBytesMax,
