@@ -41,6 +41,8 @@ import type { NodeParts } from '../../../server/assembly/parts.js';
 import { TUNING, createConfig } from './settings.js';
 
 const JOIN_RETRY_MS = 100;
+/** How long a process lives on with closed stores. What it has left running may still use them. */
+const EXIT_MS = 2;
 
 export interface HostEnvironment {
   readonly world: World;
@@ -65,6 +67,7 @@ interface RunningProcess extends Process {
   readonly roster: Roster;
   /** The incarnation of the last caller with each id, to which responses are sent. */
   readonly callers: Map<NodeId, string>;
+  readonly closeStores: () => Promise<void>;
 }
 
 /**
@@ -104,6 +107,8 @@ export class Host {
   #touched = true;
   #isJoining = false;
   #isStarting = false;
+  /** The node has stopped and closed its connections, but its process has not exited yet. */
+  #isClosing = false;
   #disks = 1;
 
   constructor(id: NodeId, environment: HostEnvironment, random: Random, membership: Membership) {
@@ -181,7 +186,7 @@ export class Host {
   /** Runs `task` for an incoming message or request, if the node is up. */
   arrive(task: (running: RunningProcess) => void): void {
     this.#run(this.#generation, () => {
-      if (this.#running !== undefined) task(this.#running);
+      if (this.#running !== undefined && !this.#isClosing) task(this.#running);
     });
   }
 
@@ -316,6 +321,7 @@ export class Host {
       callers,
       users: opened.users,
       state: opened.state,
+      closeStores: () => opened.logStore.close().then(() => opened.state.close()),
       methods: serveMethods(assembled, parts),
     };
     journal.note(
@@ -415,6 +421,10 @@ export class Host {
     if (running === undefined) return;
     const generation = this.#generation;
     await running.stop();
+    if (generation !== this.#generation) return;
+    this.#isClosing = true;
+    await running.closeStores();
+    await new Promise<void>((resolve) => void this.#environment.world.after(EXIT_MS, resolve));
     if (generation === this.#generation) this.crash();
   }
 
@@ -424,6 +434,7 @@ export class Host {
     this.#sending = undefined;
     this.#isJoining = false;
     this.#isStarting = false;
+    this.#isClosing = false;
     this.#generation += 1;
     this.#running?.node.stop();
     this.#running = undefined;

@@ -26,6 +26,8 @@ export interface Fault {
  */
 const SLOWEST_CLOCK = 0.955;
 const FASTEST_CLOCK = 1.045;
+/** About the longest that the snapshot of a small state takes. */
+const SMALL_SNAPSHOT_MS = 4;
 
 /** Each seed has its own mix: some kinds often, most never. */
 export function drawFaults(random: Random, untilMs: number): Fault[] {
@@ -323,8 +325,14 @@ function crashWhileSending({ cluster, victim, random, later }: Scene): void {
   });
 }
 
-function stopGracefully({ cluster, victim, durationMs }: Scene): void {
-  cluster.leave(victim, durationMs);
+/** Some stops meet a snapshot at one of its steps, which chance alone would hardly bring about. */
+function stopGracefully({ cluster, victim, durationMs, random, kind }: Scene): void {
+  const leave = (): void => cluster.leave(victim, durationMs);
+  if (kind !== 'graceful-stop' || random.chance(0.5)) leave();
+  else {
+    victim.takeSnapshot();
+    cluster.world.after(random.between(0, SMALL_SNAPSHOT_MS), leave);
+  }
 }
 
 function loseData({ cluster, victim, kind, later }: Scene): void {

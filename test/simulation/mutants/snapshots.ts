@@ -78,6 +78,13 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     original: 'if (progress.next <= state.log.base.index) {',
     replacement: 'if (progress.next < 0) {',
   },
+  {
+    name: 'compaction-after-the-stop',
+    breaks: 'a snapshot that ends after the stop of its node leaves the closed stores alone',
+    original: 'if (this.#stopped)\n            return undefined;\n        const { trailingLogBytes }',
+    replacement: 'const { trailingLogBytes }',
+    faults: ['graceful-stop'],
+  },
 ];
 
 const LOSS_MUTANTS: readonly Mutant[] = [
