@@ -12,6 +12,8 @@ export type * from './types/queues.js';
  * `KV-Stream` is the id of a stream of watches. `KV-Cluster` is the id of the node's cluster, and
  * in a request that of the cluster which it is meant for. `KV-Format` is the state format, which
  * says what the cluster can do. A node leaves it out until it serves (`served-format.ts`).
+ * `KV-Readable` comes with listings and watches from 0.9.0 on, and is equal for all clients that
+ * may read the same keys.
  */
 export const HEADERS = Object.freeze({
   cluster: 'KV-Cluster',
@@ -19,6 +21,7 @@ export const HEADERS = Object.freeze({
   revision: 'KV-Revision',
   leader: 'KV-Leader',
   members: 'KV-Members',
+  readable: 'KV-Readable',
   requestId: 'KV-Request-Id',
   session: 'KV-Session',
   stream: 'KV-Stream',

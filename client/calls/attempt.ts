@@ -12,7 +12,12 @@ import type { AttemptResult, AttemptLimits, Operation } from './operation.js';
 import type { RetryPolicy, Settings } from '../settings.js';
 import { withCallerTimeout } from '../transport/caller-timeout.js';
 import { ClusterIdentity, withIdentity } from '../transport/cluster-identity.js';
-import { calculateResponseMs, type Transport, withToken } from '../transport/transport.js';
+import {
+  calculateResponseMs,
+  type ResponseHeaders,
+  type Transport,
+  withToken,
+} from '../transport/transport.js';
 
 /** What every request needs; shared by all calls of a client. */
 export interface Channel {
@@ -82,14 +87,19 @@ export async function attempt<T>(
   const failure = 'failure' in result ? result.failure : undefined;
   // An attempt that was aborted says nothing about the node.
   if (failure === undefined || !signal.aborted) recordOutcome(nodes, origin, result, failure);
-  return resultOf(operation, result, origin);
+  return resultOf(operation, result, origin, 'headers' in exchange ? exchange.headers : undefined);
 }
 
 /** The result of the call; a failure if the response is invalid. */
-export function resultOf<T>(operation: Operation<T>, result: CallResponse, origin: string): AttemptResult<T> {
+export function resultOf<T>(
+  operation: Operation<T>,
+  result: CallResponse,
+  origin: string,
+  headers?: ResponseHeaders,
+): AttemptResult<T> {
   if ('failure' in result) return { origin, failure: result.failure };
   try {
-    return { value: operation.read(result.body, origin), body: result.body };
+    return { value: operation.read(result.body, origin, headers), body: result.body };
   } catch (error) {
     return { origin, failure: decodingFailure(`the response from ${origin}`, error) };
   }

@@ -15,7 +15,7 @@ import type { Consistency } from '../../api/types.js';
 import type { Route } from '../transport/nodes.js';
 import type { Failure } from '../transport/failure.js';
 import type { ResponseBody } from '../transport/response.js';
-import type { RequestLimits } from '../transport/transport.js';
+import type { RequestLimits, ResponseHeaders } from '../transport/transport.js';
 import type { KeyClaim } from './ordering/key-claims.js';
 import type { SequenceNumber } from './sequence-number.js';
 
@@ -41,7 +41,7 @@ export interface PipelineOperation {
 }
 
 /** Returns the result of a call; throws if the response is invalid. */
-export type ResponseReader<T> = (body: ResponseBody, origin: string) => T;
+export type ResponseReader<T> = (body: ResponseBody, origin: string, headers?: ResponseHeaders) => T;
 
 /** What the table can't know about a call. */
 interface CallTraits {

@@ -3,6 +3,7 @@
  * a prefix or a range.
  */
 
+import { createHash } from 'node:crypto';
 import type { AccessRule, RangeRule } from '../../api/types.js';
 import { decodeKey, encodeKey, rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
 
@@ -20,10 +21,13 @@ interface Part {
 /** Sorts after every key, since it is above every byte. */
 const END = '\u0100';
 
+const DIGEST_LENGTH = 16;
+
 export class KeyRights {
   /** Sorted, and neither overlapping nor adjacent. */
   readonly #readable: readonly Part[];
   readonly #writable: readonly Part[];
+  #readableDigest: string | undefined;
 
   /**
    * For each key, the rule with the longest prefix decides; among rules with the same prefix,
@@ -39,6 +43,14 @@ export class KeyRights {
   /** Whether these rights allow everything that `other` allows. */
   includes(other: KeyRights): boolean {
     return covers(this.#readable, other.#readable) && covers(this.#writable, other.#writable);
+  }
+
+  /** Equal for all rights that allow reading the same keys, on every node. */
+  get readableDigest(): string {
+    return (this.#readableDigest ??= createHash('sha256')
+      .update(JSON.stringify(this.#readable.map(({ start, end }) => [start, end])))
+      .digest('base64url')
+      .slice(0, DIGEST_LENGTH));
   }
 
   mayRead(key: string): boolean {

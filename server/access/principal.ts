@@ -34,6 +34,11 @@ export function haveSameRights(one: Principal | undefined, other: Principal | un
 const READS_ALL = new KeyRights([{ prefix: '', right: 'read' }]);
 const WRITES_ALL = new KeyRights([{ prefix: '', right: 'write' }]);
 
+/** The value of `KV-Readable`. Without a principal, the client needs no credentials. */
+export function digestReadable(principal: Principal | undefined): string {
+  return (principal === undefined || principal.isAdmin ? READS_ALL : principal.keys).readableDigest;
+}
+
 /** The principal for a token of the configuration file. */
 export function configuredPrincipal(name: string, level: Rights): Principal {
   return { name, level, keys: level === 'read' ? READS_ALL : WRITES_ALL, isAdmin: level === 'admin' };

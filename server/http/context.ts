@@ -22,7 +22,7 @@ export interface RequestState {
   /** The client, if it had to authenticate. */
   principal?: Principal | undefined;
   /** For a route that acts through another request's `service`. */
-  permit?: Pick<Permit, 'confirm' | 'end'> | undefined;
+  permit?: Pick<Permit, 'confirm' | 'end' | 'principal'> | undefined;
   /** Whether the client has closed its connection. */
   isGone?: () => boolean;
   /**

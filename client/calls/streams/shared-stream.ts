@@ -12,7 +12,7 @@ import { attempt, type Channel, recordOutcome } from '../attempt.js';
 import type { Failure } from '../../transport/failure.js';
 import { badResponse, bodyWith, failureOfResponse, hintsOf, interpret } from '../../transport/response.js';
 import { sleep } from '../../transport/signals.js';
-import type { Exchange } from '../../transport/transport.js';
+import type { Exchange, ResponseHeaders } from '../../transport/transport.js';
 import { EventReader } from './event-reader.js';
 import { KeepaliveTimer } from './keepalive-timer.js';
 import type { Subscription } from './subscription.js';
@@ -47,6 +47,7 @@ export class SharedStream {
   #onDemand: (() => void) | undefined;
   /** From `KV-Stream`. */
   #streamId: string | undefined;
+  #headers: ResponseHeaders | undefined;
   #isChanging = false;
 
   constructor(channel: Channel, origin: string, owner: StreamOwner) {
@@ -77,6 +78,7 @@ export class SharedStream {
       return;
     }
     nodes.recordResponse(this.#origin, hintsOf(exchange.headers), true);
+    this.#headers = exchange.headers;
     first.open();
     const streamId = exchange.headers[HEADERS.stream.toLowerCase()];
     if (typeof streamId === 'string') this.#streamId = streamId;
@@ -99,6 +101,7 @@ export class SharedStream {
     this.#nextId += 1;
     this.#subscriptions.set(id, subscription);
     subscription.publisher = {
+      headers: () => this.#headers,
       onDemand: () => {
         this.#demand.add(id);
         this.#onDemand?.();

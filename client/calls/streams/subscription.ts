@@ -3,6 +3,7 @@
 import type { EventSourceMessage } from 'eventsource-parser';
 import type { AddedWatch } from '../../../api/watch-stream.js';
 import type { Failure } from '../../transport/failure.js';
+import type { ResponseHeaders } from '../../transport/transport.js';
 
 /** A watch with this much unread leaves its stream, rather than hold up the other watches. */
 export const UNREAD_CHARS_MAX = 1 << 20;
@@ -20,6 +21,8 @@ export interface Publisher {
   /** The consumer has begun to wait for messages. */
   onDemand(): void;
   onEnd(): void;
+  /** The headers of its response, once it has one. */
+  headers(): ResponseHeaders | undefined;
 }
 
 export class Subscription {
@@ -29,6 +32,8 @@ export class Subscription {
   publisher: Publisher | undefined;
   /** How many streams have not let it join. */
   rejections = 0;
+  /** The headers of the stream that has accepted it. */
+  headers: ResponseHeaders | undefined;
   #settle: (isOpen: boolean) => void = () => undefined;
   #isOpen = false;
   #ending: Ending | undefined;
@@ -47,6 +52,7 @@ export class Subscription {
 
   open(): void {
     this.#isOpen = true;
+    this.headers ??= this.publisher?.headers();
     this.#settle(true);
   }
 

@@ -9,6 +9,7 @@ import type { Namespace } from '../../namespace.js';
 import type { CountOptions, ListOptions, PageOptions } from '../../options.js';
 import { checkOptions, checkCount, checkFlag } from '../../settings.js';
 import type { ResponseBody } from '../../transport/response.js';
+import type { ResponseHeaders } from '../../transport/transport.js';
 import type { KVFolder, KVKey, ListPage } from '../../types.js';
 import { checkRevision, entryOf, fullKey, innerKey, keyOf, tryDecode } from '../encoding.js';
 import { isRecord } from '../../json.js';
@@ -31,11 +32,17 @@ export async function* listEntries<V>(
     }
 }
 
-/** @param isUnordered it does not wait for the earlier writes of its client */
+interface ListingTraits {
+  /** The listing does not wait for the earlier writes of its client. */
+  readonly isUnordered?: boolean | undefined;
+  /** Gets the headers of each page. */
+  readonly onHeaders?: (headers: ResponseHeaders | undefined) => void;
+}
+
 export async function* listPages<V>(
   namespace: Namespace<V>,
   options: WithKeysOnly<PageOptions>,
-  isUnordered = false,
+  { isUnordered = false, onHeaders }: ListingTraits = {},
 ): AsyncGenerator<ListPage<KVKey>, void> {
   checkOptions('listPages', options);
   const { delimiter } = options;
@@ -59,7 +66,8 @@ export async function* listPages<V>(
   let offset = options.offset === 0 ? undefined : checkCount('offset', options.offset)?.toString();
   let cursor = options.cursor ?? null;
   let preferred: string | undefined;
-  const read = (body: ResponseBody, origin: string): ListPage<RawEntry> => {
+  const read = (body: ResponseBody, origin: string, headers?: ResponseHeaders): ListPage<RawEntry> => {
+    onHeaders?.(headers);
     preferred = origin;
     return decodePage(raw.prefix, body, readEntry);
   };

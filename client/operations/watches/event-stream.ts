@@ -10,6 +10,7 @@ import { replacedFailure } from '../../transport/known-cluster.js';
 import { type Failure, isThrottle } from '../../transport/failure.js';
 import { decodingFailure } from '../../transport/response.js';
 import { onAbort, sleep } from '../../transport/signals.js';
+import type { ResponseHeaders } from '../../transport/transport.js';
 import { bytesOf, entryOf, innerKey } from '../encoding.js';
 import { recordFailure } from '../../calls/streams/shared-stream.js';
 import { type Ending, Subscription, type WatchRequest } from '../../calls/streams/subscription.js';
@@ -19,11 +20,17 @@ import { isRecord } from '../../json.js';
 /** The longest `Retry-After` that is respected: a node may send a date, and clocks may be wrong. */
 const RETRY_AFTER_MS_MAX = 60_000;
 
+export interface StreamTraits {
+  readonly canStartOver: boolean;
+  /** Gets the headers of each connection, before its events. */
+  readonly onHeaders: (headers: ResponseHeaders | undefined) => void;
+}
+
 export class EventStream {
   readonly #namespace: Namespace<Uint8Array>;
   readonly #watch: Omit<WatchRequest, 'lastEventId'>;
   readonly #signal: AbortSignal;
-  readonly #canStartOver: boolean;
+  readonly #traits: StreamTraits;
   readonly #hasOwnLimit: boolean;
   /** The last refusal by a node whose history is too short, until another accepts the watch. */
   #miss: Failure | undefined;
@@ -38,12 +45,12 @@ export class EventStream {
     namespace: Namespace<Uint8Array>,
     target: WatchTarget,
     { fromRevision, previous, signal, timeoutMs }: StreamOptions,
-    canStartOver: boolean,
+    traits: StreamTraits,
   ) {
     this.#namespace = namespace;
     this.#watch = { ...target, ...(previous && { previous }), fromRevision: String(fromRevision) };
     this.#signal = signal;
-    this.#canStartOver = canStartOver;
+    this.#traits = traits;
     this.#last = { revision: fromRevision, n: 0 };
     this.#deadlineMs = namespace.clock.nowMs() + (timeoutMs ?? namespace.settings.timeoutMs);
     this.#hasOwnLimit = timeoutMs !== undefined;
@@ -75,7 +82,7 @@ export class EventStream {
       if (failure === 'cancelled' || this.#signal.aborted) break;
       if (failure === 'overflow' || cluster.isReplaced()) continue;
       if (failure.askAnotherNode === true) {
-        if (this.#canStartOver) throw createError(failure);
+        if (this.#traits.canStartOver) throw createError(failure);
         // The other node may be unreachable from here for good.
         this.#deadlineMs = Math.min(this.#deadlineMs, clock.nowMs() + settings.timeoutMs);
         this.#miss = failure;
@@ -123,6 +130,7 @@ export class EventStream {
         if (settings.pin !== undefined) settings.pin.cluster ??= cluster;
         this.#deadlineMs = Infinity;
         this.#miss = undefined;
+        this.#traits.onHeaders(subscription.headers);
         yield { type: 'connected' };
       }
       for (;;) {

@@ -1,5 +1,7 @@
 /** The source of watches and mirrors in the HTTP API. */
 
+import { HEADERS } from '../../../api/types.js';
+import type { ResponseReader } from '../../calls/operation.js';
 import { backoffMs } from '../../calls/retry-state.js';
 import { TimeLimit } from '../../calls/time-limit.js';
 import { codecs } from '../../codec.js';
@@ -8,17 +10,33 @@ import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { bodyWith, stringField, type ResponseBody } from '../../transport/response.js';
 import { sleep } from '../../transport/signals.js';
+import type { ResponseHeaders } from '../../transport/transport.js';
 import { listPages } from '../listings/list.js';
 import { EventStream } from './event-stream.js';
 import { fullTarget, type RawPage, type Summary, type WatchSource } from './watch-source.js';
 
-/**
- * @param canStartOver its user misses nothing if the history is gone, so a stream fails at the
- * first node that lacks it, and does not look for another
- */
-export function createWatchSource<V>(namespace: Namespace<V>, { canStartOver = false } = {}): WatchSource<V> {
+interface SourceOptions {
+  /**
+   * Its user misses nothing if the history is gone. So a stream fails at the first node that lacks
+   * the history, and does not look for another.
+   */
+  readonly canStartOver?: boolean;
+  readonly onRightsChange?: (() => void) | undefined;
+}
+
+export function createWatchSource<V>(
+  namespace: Namespace<V>,
+  { canStartOver = false, onRightsChange }: SourceOptions = {},
+): WatchSource<V> {
   const { codec, closed, context } = namespace;
   const raw = namespace.withCodec(codecs.bytes);
+  let firstReadable: unknown;
+  const onHeaders = (headers: ResponseHeaders | undefined): void => {
+    // Nodes before 0.9.0 send none.
+    const readable = headers?.[HEADERS.readable.toLowerCase()];
+    firstReadable ??= readable;
+    if (readable !== undefined && readable !== firstReadable) onRightsChange?.();
+  };
   return {
     codec,
     closed,
@@ -26,13 +44,16 @@ export function createWatchSource<V>(namespace: Namespace<V>, { canStartOver = f
     clock: context.clock,
     timeoutMs: namespace.settings.timeoutMs,
     startTimeLimit: (ms, isDefault) => new TimeLimit(context, ms, isDefault),
-    pinned: () => createWatchSource(namespace.pinned(), { canStartOver }),
+    pinned: (listener) => createWatchSource(namespace.pinned(), { canStartOver, onRightsChange: listener }),
     // Read from the leader, since the node that serves the watch may be behind.
     async nextRevision(target, limits) {
       const full = fullTarget(namespace.prefix, target);
       const prefix = 'key' in full ? full.key : full.prefix;
       const query = { limit: '1', keysOnly: 'true', prefix: prefix || undefined };
-      const read = (body: ResponseBody) => stringField(body, 'revision');
+      const read: ResponseReader<string> = (body, _, headers) => {
+        onHeaders(headers);
+        return stringField(body, 'revision');
+      };
       return BigInt(await namespace.request('list', { query }, read, limits)) + 1n;
     },
     holdWrites(read) {
@@ -41,7 +62,7 @@ export function createWatchSource<V>(namespace: Namespace<V>, { canStartOver = f
     },
     async readPage({ isUnordered, ...query }, limits) {
       const options = { ...query, ...limits, consistency: 'linearizable' } as const;
-      const first = await listPages(raw, options, isUnordered).next();
+      const first = await listPages(raw, options, { isUnordered, onHeaders }).next();
       // Every listing has a page, and without `keysOnly` its entries have values.
       return first.value as unknown as RawPage;
     },
@@ -54,7 +75,10 @@ export function createWatchSource<V>(namespace: Namespace<V>, { canStartOver = f
       }
     },
     stream: (target, options) =>
-      new EventStream(raw, fullTarget(namespace.prefix, target), options, canStartOver).items(),
+      new EventStream(raw, fullTarget(namespace.prefix, target), options, {
+        canStartOver,
+        onHeaders,
+      }).items(),
     backOff: (failures, signal) => sleep(context.clock, backoffMs(context, failures), signal),
   };
 }
@@ -96,7 +120,7 @@ async function summarizeListing(
   const options = { prefix, keysOnly: true, consistency: 'linearizable', ...limits } as const;
   let first: bigint | undefined;
   let count = 0;
-  for await (const { entries, revision } of listPages(namespace, options, true)) {
+  for await (const { entries, revision } of listPages(namespace, options, { isUnordered: true })) {
     first ??= BigInt(revision);
     count += entries.length;
     if (entries.some((entry) => BigInt(entry.revision) > since))

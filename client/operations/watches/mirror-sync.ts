@@ -18,6 +18,8 @@ export interface MirrorState {
   readonly revision: bigint;
   /** The number of keys, including those whose values can't be decoded. */
   readonly count: number;
+  /** Aborted once the client may read other keys than at the load, so that a reload follows. */
+  readonly rightsChanged: AbortSignal;
 }
 
 export interface SyncedMirror {
@@ -63,8 +65,7 @@ export class MirrorSync {
       const cause = this.#mirror.error();
       if (closed.aborted) throw cause ?? error;
       if (signal?.aborted === true) throw stopError({ closed: [], signal });
-      const why = cause === undefined ? '' : `: ${cause.message}`;
-      const message = `the mirror has not caught up within ${timeoutMs} ms${why}`;
+      const message = `the mirror has not caught up within ${timeoutMs} ms: ${cause?.message ?? this.#explainDelay()}`;
       throw createError({ code: 'timeout', message, retryable: true, cause });
     } finally {
       stopTimer();
@@ -72,10 +73,19 @@ export class MirrorSync {
     }
   }
 
+  #explainDelay(): string {
+    const state = this.#mirror.state();
+    if (state.rightsChanged.aborted)
+      return 'the rights of the client have changed, and the keys are being loaded again';
+    return state === this.#outdated
+      ? 'the cluster has other keys, and the watch has not reported the changes yet'
+      : 'the cluster has not answered';
+  }
+
   /** Resolves with false after a reload, whose revisions may belong to another cluster. */
   async #catchUp(limits: CallOptions & { readonly signal: AbortSignal }): Promise<boolean> {
     const mirror = this.#mirror;
-    const { source, revision: shown } = mirror.state();
+    const { source, revision: shown, rightsChanged } = mirror.state();
     let wanted: bigint | undefined;
     try {
       const current = (await source.nextRevision({ prefix: mirror.prefix }, limits)) - 1n;
@@ -86,6 +96,7 @@ export class MirrorSync {
     }
     for (let state = mirror.state(); state.source === source; state = mirror.state()) {
       limits.signal.throwIfAborted();
+      if (rightsChanged.aborted) wanted = undefined;
       if (wanted !== undefined && state.revision >= wanted) return true;
       if (wanted !== undefined && state !== this.#outdated && !this.#isComparing) void this.#compare(state);
       await this.#wait(limits.signal);

@@ -49,7 +49,7 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
   private constructor(source: WatchSource<V>, prefix: string, options: MirrorOptions) {
     super();
     this.#unpinned = source;
-    this.#state = { source, revision: 0n, count: 0 };
+    this.#state = { source, revision: 0n, count: 0, rightsChanged: new AbortController().signal };
     this.#target = { prefix };
     this.#options = options;
     const { closed } = source;
@@ -140,9 +140,9 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
     let mustLoad = false;
     while (!signal.aborted) {
       try {
-        if (mustLoad) await this.#load();
+        if (mustLoad || this.#state.rightsChanged.aborted) await this.#load();
         mustLoad = false;
-        await this.#follow();
+        await this.#followUntilRightsChange();
       } catch (cause) {
         if (this.#stop.signal.aborted) return;
         const error =
@@ -152,14 +152,15 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
         // After a restore, the revision is either before the history or one that never existed.
         mustLoad ||= error.code === 'revision-compacted' || error.code === 'bad-request';
         this.#setError(error);
-        this.#failures += 1;
-        await this.#unpinned.backOff(this.#failures, signal);
       }
+      this.#failures += 1;
+      await this.#unpinned.backOff(this.#failures, signal);
     }
   }
 
   async #load(): Promise<void> {
-    const source = this.#unpinned.pinned();
+    const rights = new AbortController();
+    const source = this.#unpinned.pinned(() => rights.abort());
     const limits = { signal: this.#stop.signal, timeoutMs: this.#options.timeoutMs };
     const updates: Updates = new Map();
     for (const key of this.#versions.keys()) updates.set(key, undefined);
@@ -168,12 +169,25 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
       revision = BigInt(page.revision);
       for (const entry of page.entries) updates.set(entry.key, entry);
     }
-    this.#apply(updates, revision, source);
+    // The pages of different rights don't fit together.
+    if (rights.signal.aborted) return this.#load();
+    this.#apply(updates, revision, { source, rightsChanged: rights.signal });
+  }
+
+  /** A watch has no events for the keys that new rights add or hide. */
+  async #followUntilRightsChange(): Promise<void> {
+    const stop = linkedController([this.#stop.signal, this.#state.rightsChanged]);
+    try {
+      await this.#follow(stop.signal);
+    } catch (error) {
+      if (!stop.signal.aborted) throw error;
+    } finally {
+      stop.abort();
+    }
   }
 
   /** Collects the events of a revision until it is known to have no more. */
-  async #follow(): Promise<void> {
-    const { signal } = this.#stop;
+  async #follow(signal: AbortSignal): Promise<void> {
     const timeoutMs = toMs('timeoutMs', this.#options.timeoutMs);
     const options = { fromRevision: this.#revision + 1n, previous: false, signal, timeoutMs };
     const updates: Updates = new Map();
@@ -216,7 +230,11 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
     this.#setError(undefined);
   }
 
-  #apply(updates: Updates, revision: bigint, source = this.#state.source): void {
+  #apply(
+    updates: Updates,
+    revision: bigint,
+    { source, rightsChanged }: Pick<MirrorState, 'source' | 'rightsChanged'> = this.#state,
+  ): void {
     this.#stop.signal.throwIfAborted();
     const { onDecodeError = warn } = this.#options;
     const report = (error: KVError, key: string) => callSafely(() => onDecodeError(error, key));
@@ -235,7 +253,7 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
       if (change.type === 'put') super.set(change.key, change.value);
       else super.delete(change.key);
     }
-    this.#state = { source, revision, count: this.#versions.size };
+    this.#state = { source, rightsChanged, revision, count: this.#versions.size };
     this.#sync.notify();
     if (changes.length > 0) this.#changeListeners.call(changes);
   }

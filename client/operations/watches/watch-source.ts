@@ -62,8 +62,13 @@ export interface WatchSource<V> {
   readonly timeoutMs: number;
   /** Starts the time limit of a method with several calls. */
   startTimeLimit(ms: number, isDefault: boolean): TimeLimit;
-  /** A source that stays with one cluster. Its streams end with that one's history. */
-  pinned(): WatchSource<V>;
+  /**
+   * A source that stays with one cluster. Its streams end with that one's history.
+   *
+   * @param onRightsChange is called when a listing or a stream was made for a client that may read
+   * other keys than at the source's first one
+   */
+  pinned(onRightsChange?: () => void): WatchSource<V>;
   /** The first revision that a watch returns if it starts now. */
   nextRevision(target: WatchTarget, limits: CallOptions): Promise<bigint>;
   /**

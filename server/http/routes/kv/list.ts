@@ -2,8 +2,9 @@
 
 import { isUtf8 } from 'node:buffer';
 import { LIST_LIMIT_MAX, keyError } from '../../../../api/limits.js';
-import type { ListResponse } from '../../../../api/types.js';
+import { HEADERS, type ListResponse } from '../../../../api/types.js';
 import type { ListQuery } from '../../../../store/queries.js';
+import { digestReadable } from '../../../access/principal.js';
 import { answerBody, answerValues, wireEntry, wireMetadata } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
@@ -50,6 +51,7 @@ export const listRoute = route('list', {
       query,
       consistency,
     );
+    ctx.set(HEADERS.readable, digestReadable(ctx.state.permit?.principal));
     const previews =
       previewBytes === undefined
         ? undefined

@@ -6,7 +6,7 @@ import { KEY_BYTES_MAX } from '../../../../api/limits.js';
 import { HEADERS } from '../../../../api/types.js';
 import { STREAM_CHANGES_MAX, STREAM_WATCHES_MAX } from '../../../../api/watch-stream.js';
 import type { WatchQuery } from '../../../../store/changes.js';
-import { haveSameRights, type Principal } from '../../../access/principal.js';
+import { digestReadable, haveSameRights, type Principal } from '../../../access/principal.js';
 import { ServiceError } from '../../../../api/service-error.js';
 import { ANSWERED } from '../../answer.js';
 import type { Exchange } from '../../context.js';
@@ -52,6 +52,7 @@ export const watchRoutes = [
         // The client may have left while the watch was opening.
         if (ctx.res.closed) close();
         ctx.set(HEADERS.stream, id);
+        ctx.set(HEADERS.readable, digestReadable(ctx.state.permit?.principal));
         ctx.body = stream.body;
       }
       ctx.status = 200;
