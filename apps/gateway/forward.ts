@@ -113,20 +113,10 @@ async function forward(
       }
       const origin = nodes.pick(state.nodeRequest());
       const sentMs = clock.nowMs();
-      const limits = calculateLimits(
-        channel,
-        endMs,
-        request.body,
-        kind.isStream || policy === 'at-most-once',
-      );
-      const exchange = await upstream.send({
-        ...request,
-        origin,
-        signal,
-        isStream: kind.isStream,
-        headers: addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence),
-        ...limits,
-      });
+      const { isStream } = kind;
+      const limits = calculateLimits(channel, endMs, request.body, isStream || policy === 'at-most-once');
+      const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
+      const exchange = await upstream.send({ origin, signal, isStream, headers: all, ...request, ...limits });
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);

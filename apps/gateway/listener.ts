@@ -67,25 +67,20 @@ export function createListener({
     const { method = 'GET', url = '/', headers } = request;
     const target = parseTarget(url);
     if (target === undefined) return problem('bad-request', 'the target of the request is not a URL');
-    const { pathname, path } = target;
-    if (pathname === PATHS.livez) return textReply(200, 'application/json', '{"status":"alive"}');
-    if (pathname === PATHS.metrics) return textReply(200, metrics.contentType, await metrics.text());
-    const localReply = await localRoutes?.(target, request);
-    if (localReply !== undefined) return localReply;
-    if (pathname === PATHS.rpc)
-      return problem('no-such-route', '/rpc is for nodes, which call each other directly');
+    const ownReply = await answerOwnRoute(target, request, { metrics, localRoutes });
+    if (ownReply !== undefined) return ownReply;
     if (pending.requests > 2 * REQUESTS_MAX) return OVERLOADED;
     const body = await readBody(request, bodyBytes, reserve);
     if (!Buffer.isBuffer(body)) return body;
     const callerTimeoutMs = parseCallerTimeout(headers[TIMEOUT_HEADER]);
     if (callerTimeoutMs === undefined) return BAD_TIMEOUT;
-    const operation = findOperation(method, pathname);
+    const operation = findOperation(method, target.pathname);
     const user = headers.authorization ?? request.socket.remoteAddress ?? '';
     return flows.run(user, isPriorityRequest(operation, body), async ({ slot, requests }) => {
       if (pending.requests > REQUESTS_MAX && requests > FEW_REQUESTS) return OVERLOADED;
       return forward({
         method,
-        path,
+        path: target.path,
         headers: { ...endToEnd(headers), ...forwardedHeaders(request), 'content-length': body.length },
         body,
         kind: kindOf(operation, { method, target, headers, body }),
@@ -124,6 +119,20 @@ export function createListener({
       response.destroy();
     });
   };
+}
+
+/** Resolves with undefined for a request that is to be forwarded. */
+async function answerOwnRoute(
+  target: Target,
+  request: IncomingMessage,
+  { metrics, localRoutes }: Pick<ListenerOptions, 'metrics' | 'localRoutes'>,
+): Promise<Reply | undefined> {
+  const { pathname } = target;
+  if (pathname === PATHS.livez) return textReply(200, 'application/json', '{"status":"alive"}');
+  if (pathname === PATHS.metrics) return textReply(200, metrics.contentType, await metrics.text());
+  const localReply = await localRoutes?.(target, request);
+  if (localReply !== undefined || pathname !== PATHS.rpc) return localReply;
+  return problem('no-such-route', '/rpc is for nodes, which call each other directly');
 }
 
 /**

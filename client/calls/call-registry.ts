@@ -107,7 +107,7 @@ export class CallRegistry {
     return this.#answeredMs + this.timeoutMs;
   }
 
-  /** A call that a limit has held back is about to be sent. What is left may be less than a round trip. */
+  /** For a call that is about to be sent. A limit may have left it less than a round trip. */
   restartIfThrottled(call: RegisteredCall): void {
     if (this.throttledForMs() > 0)
       call.deadlineMs = Math.max(call.deadlineMs, this.#clock.nowMs() + this.timeoutMs);

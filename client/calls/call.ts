@@ -198,7 +198,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     return this.#operation.isPriority;
   }
 
-  /** A result needs the lane only under a limit. Until then, it shares a request with the next claim. */
+  /** Until its client meets a limit, a result shares a request with the next claim. */
   get batcher(): Batcher {
     const { lanes, calls, resultBatcher } = this.#context;
     if (this.#operation.isResult !== true) return this.#lane.batchers[this.#operation.route];

@@ -71,8 +71,8 @@ export class SequenceNumber {
   }
 
   /**
-   * The same number, for a write that undoes this one, whose outcome is unknown. The session applies
-   * only the one that arrives first. So either this write never takes effect, or the other is
+   * The same number, for a write that undoes this one, whose outcome is unknown. The session
+   * applies only the first to arrive. So either this write never takes effect, or the other is
    * refused, and then follows it under a new number.
    */
   reuse(): SequenceNumber {

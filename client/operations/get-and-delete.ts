@@ -74,7 +74,7 @@ async function takeInTurn(
   }
 }
 
-/** For a key that others keep writing, such as a counter, and which a condition might never meet. */
+/** For a key that others keep writing, such as a counter, where a condition might never hold. */
 function takeAtOnce(
   namespace: Namespace<unknown>,
   key: string,

@@ -240,8 +240,8 @@ export class Admitter {
    * But if more writes wait than `limits.pendingRequests`, most would start too late. Those of the
    * flows with more than their share then give up after half of their time.
    *
-   * They also give up once a caller that has stated its time has left. That time alone is no reason:
-   * it may be that of one call in a pipeline, whose other calls still wait.
+   * They also give up once a caller that has stated its time has left. That time alone is no
+   * reason: it may be that of one call in a pipeline, whose other calls still wait.
    */
   write<T>({ commands, isPriority, deadline, start, refuse }: WriteWork<T>): Promise<T> {
     const { clock, writes, lane, contention, proposalsMax } = this.#parts;

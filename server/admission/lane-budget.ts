@@ -14,7 +14,7 @@ const BASE: RateLimits = { requestsPerSecond: 100, operationsPerSecond: 100, byt
 /** After a pause, the budget of this time may be spent at once. */
 const BURST_MS = 10_000;
 
-/** A call with more bytes leaves this many in the budget, so that results can't crowd renewals out. */
+/** A larger call leaves this much of the budget, so that results can't crowd renewals out. */
 const RESERVED_BYTES = 64 * 1024;
 
 const UNITS = ['requests', 'operations', 'bytes'] as const;

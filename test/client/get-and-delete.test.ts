@@ -58,7 +58,10 @@ test('it gets the latest value of a key that is written before each of its reque
   await kv.set('n', '0');
   let count = 0;
   node.script((...request) => {
-    void other.increment('n').then((counter) => ((count = counter), store.step(...request)));
+    void other.increment('n').then((counter) => {
+      count = counter;
+      store.step(...request);
+    });
   });
   t.is(await kv.getAndDelete('n'), String(count));
   t.false(await other.has('n'));

@@ -77,7 +77,7 @@ test('a write that waits for its turn is dropped if its caller has stated a time
   const { connect, leader, clock, run } = await start(t);
   const [stating, silent] = [connect('ann'), connect('ann')];
   stating.timeoutMs = 100;
-  const { writes } = leader.service.admission()!;
+  const { writes } = leader.service.admission();
   let finish = (): void => undefined;
   const long = () => new Promise<void>((resolve) => (finish = resolve));
   void writes.run({ flow: {}, connection: {}, cost: 1e6, start: long, refuse: long });

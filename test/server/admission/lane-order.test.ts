@@ -33,7 +33,10 @@ for (const autoPipeline of [true, false])
           events.push('completed');
           return answer;
         });
-        const worker = kv.queue('q').work((job) => (events.push(job.id), handle(job)));
+        const worker = kv.queue('q').work((job) => {
+          events.push(job.id);
+          handle(job);
+        });
         await clock.run(3000);
         await run(worker.close());
         t.deepEqual(events, ['urgent 1', 'completed', 'urgent 2', 'completed', 'low', 'completed']);
