@@ -53,14 +53,15 @@ export async function reclaim(
 
 function describeLosses(sizes: readonly string[], { keepHistory }: ReclaimFlags): string {
   const history = [
-    '- the history of changes, except its newest 8 MiB at most. Reads of older revisions then',
-    '  fail, and so do watches that start there. With --keep-history, it stays.',
+    '- the history of changes, except its newest 8 MiB at most. Reads of older',
+    '  revisions then fail, and so do watches that start there. With --keep-history,',
+    '  it stays.',
   ];
   return [
     `To free disk space on ${sizes.join(', ')}, each node gives up:`,
     ...(keepHistory === true ? [] : history),
-    '- its older snapshots, and the log before a new one. A member that is down or far behind',
-    '  then needs a whole snapshot.',
+    '- its older snapshots, and the log before a new one. A member that is down or',
+    '  far behind then needs a whole snapshot.',
     'Keys and backups stay, and the nodes go on serving.\n',
   ].join('\n');
 }
