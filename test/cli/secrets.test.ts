@@ -14,7 +14,7 @@ import { SETTINGS, variableOf } from '../../configs/sources/variables.js';
 import { readEncryptionKeys } from '../../persistence/encryption/key-file.js';
 import { initialStatus } from '../../server/backups/backups.js';
 import { startProxiedNode } from '../client/proxied-node.js';
-import { broken, problem, refusing, scripted } from '../client/scripted-server.js';
+import { broken, problem, scripted } from '../client/scripted-server.js';
 import { fileWith } from '../configs/fixture.js';
 import { bySize } from '../size.js';
 import { kv } from './kv.js';
@@ -35,6 +35,10 @@ const listUrls = (address: string): string[] => [
   `http://app:${SECRET.repeat(4)}@${address}`,
   `http://${address}/?token=${SECRET}`,
 ];
+
+async function startBrokenServer(t: ExecutionContext): Promise<string> {
+  return (await scripted(t, broken)).address;
+}
 
 /** An error as a logger prints it, with its fields and causes. Undefined if there is none. */
 async function describeFailure(attempt: () => unknown): Promise<string | undefined> {
@@ -58,7 +62,7 @@ async function checkRefusals(t: ExecutionContext, attempts: readonly (() => unkn
 }
 
 test('the SDK shows no secret of its options', async (t) => {
-  const { address } = await scripted(t, broken);
+  const address = await startBrokenServer(t);
   const refuses = await scripted(t, problem('unauthenticated'));
   const call = (options: object) => async () => {
     const defaults = { endpoints: address, auth: { token: SECRET }, retry: { attemptsMax: 1 } };
@@ -87,7 +91,7 @@ test('the SDK shows no secret of its options', async (t) => {
 });
 
 test('the refusal of credentials in an endpoint names the place for a token', async (t) => {
-  const url = `http://app:${SECRET}@${await refusing()}`;
+  const url = `http://app:${SECRET}@${await startBrokenServer(t)}`;
   t.throws(() => new KVClient(url), { message: /"http:\/\/\*+@127[\d.:]+".* auth\.token/ });
   t.throws(() => gatewaySettings({ endpoints: url }, {}, '/'), { message: /@127.* KV_TOKEN/ });
   t.regex((await kv(t, url, ['status'])).stderr, /@127.* KV_TOKEN/);
@@ -95,7 +99,7 @@ test('the refusal of credentials in an endpoint names the place for a token', as
 
 test('no setting, variable or option that refuses a URL shows its password', async (t) => {
   const names = [...SETTINGS.map(variableOf), 'PEER_URLS', 'HTTP_PORT', 'GATEWAY_ADDR', 'KV_ENDPOINTS'];
-  for (const url of listUrls(await refusing())) {
+  for (const url of listUrls(await startBrokenServer(t))) {
     const attempts = [
       // A node reports all of its problems at once, but only the first hundred.
       ...[names.slice(0, 60), names.slice(60)].map(
@@ -158,23 +162,23 @@ test('the effective settings and the status of the backups show no secret', (t) 
 });
 
 test('a backup target shows no secret of its address, its key or its proxy', async (t) => {
-  const closed = await refusing();
+  const server = await startBrokenServer(t);
   const key = { accessKeyId: 'id', secretAccessKey: SECRET, sessionToken: SECRET };
   const send =
     (env: NodeJS.ProcessEnv, settings: object = {}, to = 's3://bucket/kv') =>
     () => {
-      const all = { endpoint: `http://${closed}`, region: '', pathStyle: true, ...key, ...settings };
+      const all = { endpoint: `http://${server}`, region: '', pathStyle: true, ...key, ...settings };
       const requests = new S3Requests(resolveAddress(to, all, env), { idleMs: 60_000, retryDelaysMs: [] });
       return requests.send({ method: 'GET' }).finally(() => requests.close());
     };
   await checkRefusals(t, [
     send({}),
     send({}, {}, `s3://bucket/kv?AWS_SECRET_ACCESS_KEY=${SECRET}`),
-    ...listUrls(closed).map((url) => send({ AWS_ENDPOINT_URL: url }, { endpoint: '' })),
-    ...['http', 'socks5'].map((scheme) => send({ HTTP_PROXY: `${scheme}://app:${SECRET}@${closed}` })),
-    send({ HTTPS_PROXY: `http://app:${SECRET}@${closed}` }, { endpoint: `https://${closed}` }),
+    ...listUrls(server).map((url) => send({ AWS_ENDPOINT_URL: url }, { endpoint: '' })),
+    ...['http', 'socks5'].map((scheme) => send({ HTTP_PROXY: `${scheme}://app:${SECRET}@${server}` })),
+    send({ HTTPS_PROXY: `http://app:${SECRET}@${server}` }, { endpoint: `https://${server}` }),
     // It is no URL, so the chain fails before it asks a provider.
-    send({ AWS_ENDPOINT_URL_STS: `http://app:${SECRET}/@${closed}` }, { credentialChain: true }),
+    send({ AWS_ENDPOINT_URL_STS: `http://app:${SECRET}/@${server}` }, { credentialChain: true }),
   ]);
 });
 
@@ -191,7 +195,7 @@ test('kv shows no secret of its arguments', async (t) => {
     ]),
     `import --from-etcd "etcd://app:${SECRET}/${SECRET}@${address}"`,
     `export --to-etcd "http://app:${SECRET}/${SECRET}@${address}"`,
-    `debug bundle ${bundle} --profile app:${SECRET}@${await refusing()}`,
+    `debug bundle ${bundle} --profile app:${SECRET}@${await startBrokenServer(t)}`,
     `status --tokn=${SECRET}`,
     `status --token "Bearer ${SECRET}"`,
     `status --key="${PEM.replaceAll('\n', ' ')}"`,

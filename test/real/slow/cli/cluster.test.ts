@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import type { Step } from '../../../client/scripted-server.js';
-import { ok, problem, refusing, scripted, type Scripted } from '../../../client/scripted-server.js';
+import { broken, ok, problem, refusing, scripted, type Scripted } from '../../../client/scripted-server.js';
 import { directory, kv } from '../../../cli/kv.js';
 import { startProxiedNode } from '../../../client/proxied-node.js';
 
@@ -64,7 +64,8 @@ async function pair(
   ready?: Step,
 ): Promise<Scripted> {
   const first = await scripted(t, ok({}));
-  const other = second === undefined ? await refusing() : (await scripted(t, second)).address;
+  // A port that is only closed could go to another server meanwhile.
+  const other = (await scripted(t, second ?? broken)).address;
   const members = membersOf({ id: 'n1', http: first.address, role: 'leader' }, { id: 'n2', http: other });
   const hint = leader === null ? null : { id: leader, http: first.address };
   const report = {
@@ -112,7 +113,7 @@ test.serial('a node that the others refuse says why it has no leader', async (t)
 });
 
 test.serial('health: checks every node, and sets the exit code', async (t) => {
-  const ready = await pair(t, 'n1', ok({ status: 'ready' }));
+  const ready = await pair(t, 'n1', asNode('n2', {}));
   const well = await kv(t, ready.address, ['health', 'check']);
   t.is(well.code, 0, well.stderr);
   t.regex(well.stdout.toString(), /^n1\t.*\thealthy\t-\nn2\t.*\thealthy\t-\n$/);
@@ -247,7 +248,7 @@ test.serial('a critical alarm makes the cluster unhealthy', async (t) => {
     ['warning', 0],
     ['critical', 1],
   ] as const) {
-    const node = await pair(t, 'n1', ok({ status: 'ready' }), [{ ...alarm, level }]);
+    const node = await pair(t, 'n1', asNode('n2', {}), [{ ...alarm, level }]);
     const result = await kv(t, node.address, ['health', 'check']);
     t.is(result.code, code);
     t.true(
@@ -276,7 +277,10 @@ test('a bundle for troubleshooting reports what it lacks', async (t) => {
   const node = await pair(t, 'n1');
   const { code, stderr } = await kv(t, node.address, ['debug', 'bundle', file]);
   t.is(code, 0, stderr);
-  t.regex(stderr, /^kv: skipped status, readyz, events, metrics of 127\.0\.0\.1:\d+: .*ECONNREFUSED/m);
+  t.regex(
+    stderr,
+    /^kv: skipped status, readyz, events, metrics of 127\.0\.0\.1:\d+: .*(hang up|ECONNRESET)/m,
+  );
   const forbidden = await pair(t, 'n1', problem('forbidden'));
   const refused = await kv(t, forbidden.address, ['debug', 'bundle', file]);
   t.regex(refused.stderr, /^kv: skipped status, readyz, events, metrics of 127\.0\.0\.1:\d+: .+$/m);

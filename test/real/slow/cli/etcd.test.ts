@@ -57,7 +57,11 @@ test.serial('a move that cannot work says why, and changes no key', async (t) =>
   const refusals: readonly (readonly [url: string, args: string[], message: RegExp])[] = [
     [target.url, [...command, ADMIN], /^kv: the key "too-long" .*4096/],
     [target.url, [...command, WRITER, '--replace'], /needs the rights of an administrator/],
-    [target.url, ['import', '--from-etcd', 'me:secret@host'], /^kv: host is neither a file nor an etcd URL/],
+    [
+      target.url,
+      ['import', '--from-etcd', 'me:secret@host'],
+      /^kv: \*+@host is neither a file nor an etcd URL/,
+    ],
     [target.url, ['import', '--follow'], /--follow needs --from-etcd/],
     [
       source.url,
