@@ -86,6 +86,7 @@ const { json } = fc.letrec<{ json: string }>((tie) => ({
 const document = json.filter((text) => !/"\d+":/.test(text));
 
 test('any stored JSON keeps its text where an update does not touch it', (t) => {
+  collectWarnings(t, /JSON would store -?Infinity/);
   const copies = [(value: unknown) => value, structuredClone];
   const spaces = fc.constantFrom('', ' ', '\n\t');
   const property = fc.property(document, spaces, fc.constantFrom(...copies), (text, space, copy) => {

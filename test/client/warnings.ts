@@ -1,4 +1,4 @@
-/** Takes the warnings that a test expects out of the output, so that an unexpected one stands out. */
+/** Takes expected warnings out of the output, so that an unexpected one stands out. */
 
 import { setImmediate } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';

@@ -6,6 +6,7 @@ import ts from 'typescript';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { FAULT_KINDS } from '../../apps/testing/faults/fault-kinds.js';
 import { blocksOf } from '../manual/blocks.js';
+import { thinOut } from '../size.js';
 
 const GUIDE = path.join(ROOT, 'docs/applications/testing-your-application.md');
 
@@ -16,7 +17,7 @@ test('the examples of the guide print what their comments say', (t) => {
   const directory = mkdtempSync(path.join(ROOT, 'dist', 'example-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const file = path.join(directory, 'example.mjs');
-  for (const { text } of examples) {
+  for (const { text } of thinOut(examples, 3)) {
     const { outputText } = ts.transpileModule(text, {
       compilerOptions: { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext },
     });

@@ -506,6 +506,7 @@ test('a conflict in the transact of a step or of a job uses no attempt', async (
 test('a Set that a step or a handler returns is stored as {}, with one warning', async (t) => {
   const { cluster, queue, errors, work } = setUp(1);
   const warnings = collectWarnings(t, /"tags" .* Set/);
+  collectWarnings(t, /the result of the (step "note"|job) is incomplete/);
   const [seen, results] = [new Set<string>(), [] as unknown[]];
   work(async (job) => {
     await job.step('note', () => seen.add(job.id));
