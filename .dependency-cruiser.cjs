@@ -257,7 +257,7 @@ module.exports = {
     {
       name: 'one-file-imports-rocksdb-native',
       severity: 'error',
-      from: { pathNot: '^persistence/engine/rocksdb-native\\.ts$' },
+      from: { pathNot: '^(test/)?persistence/engine/rocksdb-native(\\.test)?\\.ts$' },
       to: { path: '(^|/)node_modules/rocksdb-native/' },
     },
     {
