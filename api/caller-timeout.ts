@@ -8,8 +8,19 @@ import { HEADERS } from './types.js';
 /** As Node.js names it. */
 export const TIMEOUT_HEADER = HEADERS.timeout.toLowerCase();
 
-/** Infinity without the header, and undefined if it is malformed. */
-export function parseCallerTimeout(value: string | readonly string[] | undefined): number | undefined {
+/**
+ * A web page may send a header of its own only if the node, or a proxy, has allowed that header by
+ * name. Nodes before 0.9.0 don't. So a page states its time in `Accept`, which needs no permission.
+ * Parameters behind `q` don't change which types are accepted.
+ */
+export const ACCEPT_WITH_TIMEOUT = `*/*;q=1;${TIMEOUT_HEADER}=`;
+
+type RequestHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
+
+/** Infinity if the request states no time, and undefined if that time is malformed. */
+export function readCallerTimeout({ [TIMEOUT_HEADER]: stated, accept }: RequestHeaders): number | undefined {
+  const isInAccept = typeof accept === 'string' && accept.startsWith(ACCEPT_WITH_TIMEOUT);
+  const value = stated ?? (isInAccept ? accept.slice(ACCEPT_WITH_TIMEOUT.length) : undefined);
   if (value === undefined) return Infinity;
   return typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : undefined;
 }

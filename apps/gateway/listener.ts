@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import type { Logger } from 'pino';
-import { parseCallerTimeout, TIMEOUT_HEADER } from '../../api/caller-timeout.js';
+import { readCallerTimeout } from '../../api/caller-timeout.js';
 import { ERRORS, PROBLEM_TYPE, problemOf } from '../../api/errors.js';
 import { findOperation } from '../../api/operations/match.js';
 import { PATHS } from '../../api/paths.js';
@@ -72,7 +72,7 @@ export function createListener({
     if (pending.requests > 2 * REQUESTS_MAX) return OVERLOADED;
     const body = await readBody(request, bodyBytes, reserve);
     if (!Buffer.isBuffer(body)) return body;
-    const callerTimeoutMs = parseCallerTimeout(headers[TIMEOUT_HEADER]);
+    const callerTimeoutMs = readCallerTimeout(headers);
     if (callerTimeoutMs === undefined) return BAD_TIMEOUT;
     const operation = findOperation(method, target.pathname);
     const user = headers.authorization ?? request.socket.remoteAddress ?? '';

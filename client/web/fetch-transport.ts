@@ -3,6 +3,7 @@
  * so every request that fails may have been sent.
  */
 
+import { ACCEPT_WITH_TIMEOUT } from '../../api/caller-timeout.js';
 import { OPERATIONS } from '../../api/operations/table.js';
 import { HEADERS } from '../../api/types.js';
 import type { Clock } from '../clock.js';
@@ -52,11 +53,11 @@ export function createFetchTransport({ tls, connect }: TransportOptions, clock: 
     let sent = false;
     try {
       const body = request.body?.();
-      const headers = { ...request.headers, ...contentType(body) };
+      const { [HEADERS.timeout]: timeout, ...others } = request.headers;
+      const accept = timeout === undefined ? {} : { accept: ACCEPT_WITH_TIMEOUT + timeout };
+      const headers = { ...accept, ...others, ...contentType(body) };
       // It would cost a preflight for each key. A read has no effect, and its answer is checked.
       if (method === 'GET') Reflect.deleteProperty(headers, HEADERS.cluster);
-      // The same goes for this header, unless a token needs the preflight anyway.
-      if (method === 'GET' && !('authorization' in headers)) Reflect.deleteProperty(headers, HEADERS.timeout);
       const { signal } = stop;
       signal.throwIfAborted();
       sent = true;

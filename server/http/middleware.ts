@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import type { Logger } from 'pino';
-import { parseCallerTimeout, TIMEOUT_HEADER } from '../../api/caller-timeout.js';
+import { readCallerTimeout } from '../../api/caller-timeout.js';
 import { PROBLEM_TYPE } from '../../api/errors.js';
 import { type PathMatch, matchPath } from '../../api/operations/match.js';
 import type { RequiredRights } from '../../api/operations/operation.js';
@@ -114,7 +114,7 @@ function computeInTurn<T>({ admitter }: Permit, work: () => T): T | Promise<T> {
 }
 
 function readTimeout({ headers }: Exchange['req']): number {
-  const timeoutMs = parseCallerTimeout(headers[TIMEOUT_HEADER]);
+  const timeoutMs = readCallerTimeout(headers);
   if (timeoutMs !== undefined) return timeoutMs;
   throw badField(HEADERS.timeout, 'must be a whole number of milliseconds');
 }

@@ -9,6 +9,7 @@ import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { build } from 'esbuild';
 import type * as Sdk from 'quorumkv-client';
+import { readCallerTimeout } from '../../api/caller-timeout.js';
 import { errorOf, QUICK, SHORT_ATTEMPTS } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { broken, hung, problem, redirect, scripted, written } from './scripted-server.js';
@@ -68,12 +69,12 @@ test('on fetch: a write whose response is lost is applied once', async (t) => {
 });
 
 test('on fetch: a request without a response may have been applied', async (t) => {
-  for (const [step, code] of [
-    [broken, 'unavailable'],
-    [hung, 'timeout'],
+  for (const [step, code, retry] of [
+    [broken, 'unavailable', QUICK],
+    [hung, 'timeout', SHORT_ATTEMPTS],
   ] as const) {
     const node = await scripted(t, step);
-    const { kv } = await webClient(t, node.address, { retry: { ...SHORT_ATTEMPTS, attemptsMax: 1 } });
+    const { kv } = await webClient(t, node.address, { retry: { ...retry, attemptsMax: 1 } });
     t.like(await errorOf(t, kv.set('k', 'v')), { code, outcome: 'unknown' });
   }
 });
@@ -90,6 +91,15 @@ test('on fetch: the client follows a redirect itself, with its token', async (t)
   const { kv } = await webClient(t, follower.address, { auth: { token: 'secret' } });
   await kv.set('k', 'v');
   t.is(leader.seen[0]!.headers.authorization, 'Bearer secret');
+});
+
+test('on fetch: the time limit is stated without a header that CORS would have to allow', async (t) => {
+  const node = await scripted(t, written());
+  const { kv } = await webClient(t, node.address);
+  await kv.set('k', 'v');
+  const { headers } = node.seen[0]!;
+  t.false('kv-timeout' in headers);
+  t.true(readCallerTimeout(headers)! <= 20_000);
 });
 
 test('on fetch: the options that need Node.js are refused', async (t) => {
