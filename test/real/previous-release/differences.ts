@@ -1,4 +1,6 @@
-/** The tests of earlier releases that this build does not pass, and why that breaks no program. */
+/** Where this build differs from earlier releases, and why that breaks no program. */
+
+import { RELEASES } from '../releases.js';
 
 /** Files that are not run. */
 export const NO_PROGRAMS: Readonly<Record<string, string>> = {
@@ -38,13 +40,32 @@ const OTHER_FAULTS = {
     'It expects that the faults of this seed hit the node of its mirror.',
 };
 
-/** By version and title, where `*` is any text: the wrong result that the test has expected. */
+const GETTER_TWICE = 'A write called the getters of its value twice, so one that works once failed it.';
+const REPEATED_GETTERS = {
+  'values: * and the field empty calls': GETTER_TWICE,
+  'values: * and the field set calls': GETTER_TWICE,
+  'values: update with the codec schema * calls': GETTER_TWICE,
+  'values: transact with the codec schema * calls': GETTER_TWICE,
+};
+
+/**
+ * The wrong result of a release, by its version, and by the title of its test or the label of a
+ * generated program's fact. `*` is any text.
+ */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   '0.8.0': {
     'queue: concurrent enqueues, claims and completions share requests, and keep their order': OWN_REQUEST,
     'queue: when a handler returns, its result has a request of its own': OWN_REQUEST,
+    ...REPEATED_GETTERS,
+    'values: * and the field null calls': GETTER_TWICE,
+    'jobs: the order with one slot, *':
+      'A claim passed the result before it, so a job of low priority passed an urgent one of its group.',
+    'exits: the earlier job that forgetsProgress gives':
+      'A job that had not awaited its progress stayed active while the next one ran in its slot.',
   },
   '0.7.0': {
+    ...REPEATED_GETTERS,
+    'keys: sync throws': 'A mirror had no sync yet.',
     ...OTHER_FAULTS,
     'a closing worker begins no step in the second half of its time limit': UNDONE_JOB,
     'a close with the limit 10000 during a step of 6000 ms reaches the finally': UNDONE_JOB,
@@ -80,3 +101,18 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
       'An error with the text of a caught one was taken for it, so a retry charged after the bill.',
   },
 };
+
+export function isListed(version: string, label: string): boolean {
+  const escape = (text: string): string => text.replaceAll(/[^\w\s]/g, '\\$&');
+  return Object.keys(DIFFERENCES[version] ?? {}).some((pattern) =>
+    new RegExp(`^${pattern.split('*').map(escape).join('.*')}$`).test(label),
+  );
+}
+
+/** The release that `RELEASE` names; by default the previous one. */
+export function chooseRelease(): { readonly version: string; readonly commit: string } {
+  const version = process.env['RELEASE'] ?? Object.keys(RELEASES).at(-1)!;
+  const commit = new Map(Object.entries(RELEASES)).get(version);
+  if (commit !== undefined && version in DIFFERENCES) return { version, commit };
+  throw new Error(`RELEASE must be one of ${Object.keys(DIFFERENCES).join(', ')}`);
+}
