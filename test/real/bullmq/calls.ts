@@ -14,6 +14,8 @@ const STATES: JobType[] = [
   'waiting-children',
 ];
 const TOKEN = 'token';
+/** Of ids. Each means something in a key, a URL, JSON or a pattern. */
+const ODD_ENDINGS = ['\n', '\r\nx', '\u2028', '\t', '/', '%2F', '/..', ' ?#', '"\\', '*[', 'é😀'];
 const FAILURE_OPTIONS = [
   'failParentOnFailure',
   'continueParentOnFailure',
@@ -107,7 +109,7 @@ function drawFlow(random: Dice, id: string, depth = 0): FlowJob {
 export async function makeCall(system: System, random: Dice, step: number): Promise<[string, unknown]> {
   const at = Number(random.chance(0.25));
   const [queue, worker] = [system.queues[at]!, system.workers[at]!];
-  const id = `j${step}`;
+  const id = `j${step}${random.vary('', ...ODD_ENDINGS)}`;
   const data = { step, text: 'x'.repeat(random.pick([0, 0, 800])) };
   /** Mostly one in the state that the call needs. */
   const onJob: OnJob = (state, call) => async () => {
@@ -174,6 +176,7 @@ export async function makeCall(system: System, random: Dice, step: number): Prom
       onJob('waiting-children', async (job) => [
         await job.getDependenciesCount(),
         await job.getChildrenValues(),
+        (await queue.getDependencies(job.id!, 'pending', 0, -1)).items.map((child) => child.id).sort(),
       ]),
     ],
     remove: [3, onJob(undefined, (job) => job.remove({ removeChildren: false }))],
