@@ -40,6 +40,10 @@ const OTHER_FAULTS = {
     'It expects that the faults of this seed hit the node of its mirror.',
 };
 
+const EMPTY_TOKEN = {
+  'a token may come from a file, with its line end': 'An empty token was refused for its characters.',
+};
+
 const GETTER_TWICE = 'A write called the getters of its value twice, so one that works once failed it.';
 const REPEATED_GETTERS = {
   'values: * and the field empty calls': GETTER_TWICE,
@@ -56,6 +60,9 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
   '0.8.0': {
     'queue: concurrent enqueues, claims and completions share requests, and keep their order': OWN_REQUEST,
     'queue: when a handler returns, its result has a request of its own': OWN_REQUEST,
+    'after a lost answer, the caller gets the value, and a newer one stays':
+      'It expects that getAndDelete is one transaction, which shared no request and refused large values.',
+    ...EMPTY_TOKEN,
     ...REPEATED_GETTERS,
     'values: * and the field null calls': GETTER_TWICE,
     'jobs: the order with one slot, *':
@@ -64,6 +71,7 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
       'A job that had not awaited its progress stayed active while the next one ran in its slot.',
   },
   '0.7.0': {
+    ...EMPTY_TOKEN,
     ...REPEATED_GETTERS,
     'keys: sync throws': 'A mirror had no sync yet.',
     ...OTHER_FAULTS,
