@@ -21,7 +21,7 @@ import { addQueueCommands } from './queues/commands.js';
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:8080, http://127.0.0.1:8090, http://127.0.0.1:8100';
 
-/** Commander's default is 40, which the long commands of `kv queue` don't leave of 80 columns. */
+/** Commander's default is 40, but the long commands of `kv queue` leave fewer of 80 columns. */
 const HELP_COLUMNS_MIN = 20;
 
 export interface ProgramOptions {

@@ -57,7 +57,10 @@ export interface Lane {
 export interface ClientContext extends BatchContext {
   readonly members: MemberDiscovery;
   readonly lanes: Readonly<Record<'ordinary' | 'priority', Lane>>;
-  /** For the results of jobs under a limit. Large ones may wait, so renewals have other batches. */
+  /**
+   * Batches the results of jobs while a limit holds the client back. Renewals have other batches,
+   * since large results may have to wait.
+   */
   readonly resultBatcher: Batcher;
   readonly throttle: Throttle;
   readonly orders: Orders;

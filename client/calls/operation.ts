@@ -65,7 +65,7 @@ export interface Operation<T> extends CallTraits {
   readonly isResult?: boolean;
   /** Gets the sequence number of a write that has failed, but may still arrive. */
   onUnknownOutcome?: (sequence: SequenceNumber) => void;
-  /** The number of such a write, which this one undoes. This one must be sent alone. */
+  /** The number of the failed write that this call undoes. This call must be sent alone. */
   undoes?: SequenceNumber | undefined;
   /** Including the query. */
   readonly path: string;

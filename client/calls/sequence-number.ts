@@ -8,7 +8,7 @@ export class Session {
   readonly clientId: number;
   /** The session lasts at least this long after each write that is applied. */
   readonly ttlMs: number;
-  /** In any other one, the same id is that of another client. */
+  /** In any other cluster, the same `clientId` belongs to another client. */
   readonly cluster: KnownCluster;
   #hasEnded = false;
   /** The lowest pending number; the next one if there is none. Never decreases. */
@@ -60,7 +60,7 @@ export class Session {
 export class SequenceNumber {
   readonly session: Session;
   readonly number: number;
-  /** It belongs to an earlier write; see `reuse`. */
+  /** True if the number belongs to an earlier write; see `reuse`. */
   readonly isReused: boolean;
   #holders = 1;
 

@@ -8,9 +8,11 @@ import type { Transport } from './transport.js';
 /** Members come and go, so the round trips are measured anew beyond this many nodes. */
 const ORIGINS_MAX = 256;
 
-/** The time that it states is without the round trip, which the node can't see. */
+/**
+ * Adds `KV-Timeout` to requests. The stated time excludes the round trip, which the node can't see.
+ */
 export function withCallerTimeout(transport: Transport, clock: Clock): Transport {
-  /** The shortest one to each node, since a longer one may include a delay by that node. */
+  /** The shortest round trip to each node, since a longer one may include a delay by that node. */
   const roundTripsMs = new Map<string, number>();
   return {
     async exchange(request) {

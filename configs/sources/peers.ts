@@ -33,7 +33,7 @@ export interface PeerList {
 
 /** Splits a comma-separated list, without blank items. */
 export function splitList(text: string): string[] {
-  // No address has credentials. In one piece, their refusal can hide all of them.
+  // An address with credentials is refused later. Unsplit, the error can hide all of them.
   if (hasCommaInCredentials(text)) return [text.trim()];
   return text
     .split(',')

@@ -56,10 +56,10 @@ export class Throttle {
   }
 
   /**
-   * Starts the work after this time, and after all that was delayed before.
+   * Starts the work after `waitMs`, and after all that was delayed before.
    *
-   * @param holdMs the work starts after this time at the latest. It is paid for, so the rate holds.
-   * To refuse it would starve its caller beside one that has more time.
+   * @param holdMs the work starts after this time at the latest. It still counts against the limit,
+   * so the rate holds. A refusal would let callers with longer timeouts starve this caller.
    */
   delay<T>(waitMs: number, holdMs: number, work: () => Promise<T>): Promise<T> {
     if (waitMs === 0 && this.#delayed.size === 0) return work();

@@ -36,7 +36,10 @@ export async function listQuotas({ client, format, signal }: Context, only?: str
   return EXIT.done;
 }
 
-/** The share of the nearer limit. It is rounded down, so that only a full quota looks full. */
+/**
+ * The used share of keys or of bytes, whichever is higher. It is rounded down, so that only a full
+ * quota looks full.
+ */
 function describeUse({ keys, keysMax = Infinity, bytes, bytesMax = Infinity }: Quota): string {
   const share = Math.max(keys / keysMax, bytes / bytesMax);
   return share >= 1 ? 'full' : `${Math.floor(share * 100)} %`;

@@ -66,8 +66,8 @@ async function tryToRead({ signal }: Context, answer: Promise<readonly Alarm[]>)
 }
 
 /**
- * Probes a member, and asks it for the alarms about itself. Another node does not learn those from
- * a member that is cut off from it, or of a release before 0.3.0.
+ * Probes a member, and asks it for the alarms about itself. Other nodes don't learn those alarms if
+ * the member is cut off from them, or runs a release before 0.3.0.
  */
 async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http'>) {
   const node = await probeNode(context, member);

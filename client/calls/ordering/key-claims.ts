@@ -31,7 +31,10 @@ export function claimRange(
   return { access, key: shared > prefix.length ? start.slice(0, shared) : prefix, isPrefix: true };
 }
 
-/** Orders the calls on one lease, whatever their keys. A key of the same name would only wait. */
+/**
+ * Orders the calls on one lease, whatever their keys. If a user's key has the same name as this
+ * made-up key, the calls on it only wait longer.
+ */
 export function claimLease(access: Access, id: string): KeyClaim {
   return { access, key: `\0lease ${id}`, passesPrefixes: true };
 }

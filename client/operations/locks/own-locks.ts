@@ -8,7 +8,7 @@ export class OwnLocks {
   /** The pending releases that have no place in the order of their key. */
   readonly #releases = new Map<string, Set<Promise<unknown>>>();
 
-  /** The result must be called when it is no longer held. */
+  /** Returns a function to call when the lock is no longer held. */
   addHold(key: string): () => void {
     return addTo(this.#holds, key, {});
   }
@@ -29,7 +29,7 @@ export class OwnLocks {
   }
 }
 
-/** The result removes the item. */
+/** Returns a function that removes the item. */
 function addTo<T>(sets: Map<string, Set<T>>, key: string, item: T): () => void {
   const set = sets.get(key) ?? new Set();
   sets.set(key, set.add(item));

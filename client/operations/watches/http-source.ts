@@ -17,8 +17,8 @@ import { fullTarget, type RawPage, type Summary, type WatchSource } from './watc
 
 interface SourceOptions {
   /**
-   * Its user misses nothing if the history is gone. So a stream fails at the first node that lacks
-   * the history, and does not look for another.
+   * The caller can start over, and so misses nothing if the history is gone. A stream then fails at
+   * the first node that lacks the history, and does not look for another node.
    */
   readonly canStartOver?: boolean;
   readonly onRightsChange?: (() => void) | undefined;

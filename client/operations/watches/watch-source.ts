@@ -63,10 +63,10 @@ export interface WatchSource<V> {
   /** Starts the time limit of a method with several calls. */
   startTimeLimit(ms: number, isDefault: boolean): TimeLimit;
   /**
-   * A source that stays with one cluster. Its streams end with that one's history.
+   * A source that stays with one cluster. Its streams end with that cluster's history.
    *
-   * @param onRightsChange is called when a listing or a stream was made for a client that may read
-   * other keys than at the source's first one
+   * @param onRightsChange is called when a listing or a stream shows that the set of keys that the
+   * client may read has changed since the source's first listing or stream
    */
   pinned(onRightsChange?: () => void): WatchSource<V>;
   /** The first revision that a watch returns if it starts now. */

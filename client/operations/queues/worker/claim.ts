@@ -48,7 +48,9 @@ export class Claim {
   /** Why the handler should stop. */
   #abortReason: Error | undefined;
   #goesOn = false;
-  /** Set once the cluster has ended the claim: whether it can't have run out or timed out. */
+  /**
+   * Set once the cluster has ended the claim. True if the claim can't have run out or timed out.
+   */
   #isEndedOnPurpose: boolean | undefined;
   /** Pending while the cluster is asked whether the job goes on. */
   #inquiry: Promise<void> | undefined;
@@ -59,7 +61,7 @@ export class Claim {
   #onCommitsEnded: (() => void)[] | undefined;
   /** The requests under way that end the run: its settlement, or commits that complete its job. */
   #endings = 0;
-  /** The age at which the latest of those was made. */
+  /** The age at which the latest request that ends the run was made. */
   #endedMs = Infinity;
   #deferredLoss: { readonly error: KVError; isQuiet: boolean } | undefined;
   #progress: string | undefined;

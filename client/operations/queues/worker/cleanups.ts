@@ -8,7 +8,7 @@ import type { Claim } from './claim.js';
 export class Cleanups {
   readonly #claim: Claim;
   readonly #pending: (() => unknown)[] = [];
-  /** A handler that was left may still end, and must not overtake the functions that have begun. */
+  /** The calls that have begun. A handler that hung may still end, and must not overtake them. */
   #called: Promise<unknown> | undefined;
   #runningCount = 0;
   #cancelTimer: (() => void) | undefined;
@@ -39,7 +39,7 @@ export class Cleanups {
 
   /** Calls the functions now, although the handler or one of them may hang. Never rejects. */
   force(): Promise<unknown> {
-    // What the handler goes on to do without them must not complete its job.
+    // The handler loses what it holds, so its further work must not complete the job.
     this.#claim.decide(this.#claim.createRelease());
     return (this.#called = Promise.all([this.#called, this.#callPending()]));
   }

@@ -32,7 +32,7 @@ const GRACE_MS = 5000;
 const TURN_FRACTION = 0.01;
 /** How long a job that was claimed ahead waits for a slot. It is then given back. */
 const HOLD_MS = 100;
-/** How long no commit takes a claim along after that. */
+/** Commits carry no claim for this long after a job has found no slot, unless it was prefetched. */
 const NOT_AHEAD_MS = 60_000;
 /** How often it asks for new jobs while suspects are ready, for which a poll would end at once. */
 const RECLAIM_MS = 250;

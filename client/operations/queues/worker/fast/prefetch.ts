@@ -8,14 +8,14 @@ import type { ClaimedJob } from '../../../../../api/types/queues.js';
 import type { QueueContext } from '../../context.js';
 import { readStats } from '../../listings.js';
 
-/** From one claim to the next, the jobs ahead grow to this multiple of the last ones at most. */
+/** A claim takes ahead at most this multiple of the jobs that the previous claim had. */
 const GROWTH_MAX = 2;
-/** How long no job is claimed ahead after one that a crash would harm. */
+/** How long prefetch pauses after a job that `isAtRisk`. */
 const PAUSE_MS = 1000;
-/** How often it reads whether the queue has a rate limit. An answer counts for twice as long. */
+/** How often the worker reads the queue's rate limit. An answer is valid for twice as long. */
 const RATE_CHECK_MS = 1000;
 
-/** A crash would make it dead, or a suspect. */
+/** Whether a crash of the worker would make the job dead, or a suspect. */
 const isAtRisk = ({ attempt, maxAttempts, wasLost }: ClaimedJob): boolean =>
   attempt >= maxAttempts || wasLost === true;
 
@@ -23,7 +23,7 @@ export class Prefetch {
   readonly #queue: QueueContext<unknown, unknown>;
   readonly #max: number;
   readonly #holdMs: number;
-  /** The jobs of the last claim, if it has left further ones, and when they arrived. */
+  /** How many jobs the last claim had (0 if no more were ready), and when they arrived. */
   #lastCount = 0;
   #lastMs = -Infinity;
   #pausedUntilMs = -Infinity;
