@@ -10,7 +10,7 @@ import { codecs, type Codec } from './codec.js';
 import { invalidArgument } from './errors.js';
 import type { AuthOptions, KVClientOptions, RetryOptions, TlsOptions } from './options.js';
 import type { ClusterPin } from './transport/known-cluster.js';
-import { originOf } from './transport/origin.js';
+import { hasBrokenScheme, originOf } from './transport/origin.js';
 import { checkToken } from './transport/transport.js';
 
 export type RetryPolicy = Readonly<Record<keyof RetryOptions, number>>;
@@ -266,8 +266,12 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
     const hidden = hideSecrets(endpoints.map(describeEndpoint).join(','));
     if (hidden.includes(HIDDEN))
       throw invalid(`have no credentials or query, unlike "${hidden}"; give a token as auth.token`);
-    const shown = typeof endpoint === 'string' ? JSON.stringify(endpoint) : describeEndpoint(endpoint);
-    throw invalid(`be strings of the form ${form}, not ${shown}`);
+    const text = describeEndpoint(endpoint);
+    // Here it is unclear which part is the secret, as in `token@host`.
+    if (/[@?]|%40/.test(text)) throw invalid('have no credentials or query; give a token as auth.token');
+    const shown = typeof endpoint === 'string' ? JSON.stringify(text) : text;
+    const cause = hasBrokenScheme(text) ? ', whose scheme is wrong' : '';
+    throw invalid(`be strings of the form ${form}, not ${shown}${cause}`);
   });
   if (new Set(origins.map((origin) => origin.split(':', 1)[0])).size > 1)
     throw invalid('be all http or all https: otherwise credentials would be sent unencrypted');

@@ -11,6 +11,7 @@ import { ConfigError, messageOf, withTokenVariable } from '../../configs/problem
 import { batchBodyBytesMax } from '../../api/limits.js';
 import type { KVClientOptions } from '../../client/options.js';
 import { DEFAULTS, settingsOf, type Settings } from '../../client/settings.js';
+import { originOf } from '../../client/transport/origin.js';
 
 export interface GatewayOptions {
   readonly listen?: string | undefined;
@@ -93,7 +94,7 @@ export function gatewaySettings(
   const token = findVariable(variables, 'KV_TOKEN')?.text;
   const isTls = ca !== undefined || config.tls.certFile !== '';
   const client = checkClientOptions({
-    endpoints: isTls ? addresses.map((endpoint) => endpoint.replace(/^(?!\w+:\/\/)/, 'https://')) : addresses,
+    endpoints: isTls ? addresses.map((endpoint) => originOf(endpoint, 'https') ?? endpoint) : addresses,
     discovery: options.discovery,
     ...(token !== undefined && { auth: { token } }),
     ...(ca !== undefined && { tls: { ca } }),

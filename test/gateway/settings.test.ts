@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { ConfigError } from '../../configs/problem.js';
 import { gatewaySettings, type GatewayOptions } from '../../apps/gateway/settings.js';
 import { fileWith } from '../configs/fixture.js';
+import { certificates } from '../integration/certificates.js';
 
 const of = (options: GatewayOptions, env: NodeJS.ProcessEnv = {}) => {
   const { listen, client } = gatewaySettings(options, env, '/nowhere');
@@ -30,6 +31,11 @@ test('the nodes come from options, a file, or variables', (t) => {
   const envFile = fileWith(t, 'CLUSTER_NODES=h:1 # one\nGATEWAY_ADDR=:2\n');
   t.deepEqual(of({ envFile }), [':2', 'http://h:1']);
   t.deepEqual(of({}, { PEER_URLS: 'http://h:1' }), ['127.0.0.1:8000', 'http://h:1']);
+});
+
+test('a mistyped scheme is refused, also where TLS is the default', async (t) => {
+  const options = { endpoints: 'htps:/x', ca: (await certificates(t)).caFile };
+  t.regex(refusal(t, options), /"htps:\/x", whose scheme is wrong/);
 });
 
 test('invalid settings are refused with the remedy', (t) => {
