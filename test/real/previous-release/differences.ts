@@ -1,7 +1,5 @@
 /** Where this build differs from earlier releases, and why that breaks no program. */
 
-import { RELEASES } from '../releases.js';
-
 /** Files that are not run. */
 export const NO_PROGRAMS: Readonly<Record<string, string>> = {
   'test/client/bursts.test.ts': 'It calls private functions of the SDK.',
@@ -72,8 +70,6 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
   },
   '0.7.0': {
     ...EMPTY_TOKEN,
-    ...REPEATED_GETTERS,
-    'keys: sync throws': 'A mirror had no sync yet.',
     ...OTHER_FAULTS,
     'a closing worker begins no step in the second half of its time limit': UNDONE_JOB,
     'a close with the limit 10000 during a step of 6000 ms reaches the finally': UNDONE_JOB,
@@ -115,12 +111,4 @@ export function isListed(version: string, label: string): boolean {
   return Object.keys(DIFFERENCES[version] ?? {}).some((pattern) =>
     new RegExp(`^${pattern.split('*').map(escape).join('.*')}$`).test(label),
   );
-}
-
-/** The release that `RELEASE` names; by default the previous one. */
-export function chooseRelease(): { readonly version: string; readonly commit: string } {
-  const version = process.env['RELEASE'] ?? Object.keys(RELEASES).at(-1)!;
-  const commit = new Map(Object.entries(RELEASES)).get(version);
-  if (commit !== undefined && version in DIFFERENCES) return { version, commit };
-  throw new Error(`RELEASE must be one of ${Object.keys(DIFFERENCES).join(', ')}`);
 }

@@ -1,20 +1,20 @@
 /**
  * The same generated programs see the same on the previous release and on this build.
- * `RELEASE=0.7.0` takes an earlier release, and `PROGRAMS=1000` searches for longer.
+ * `PROGRAMS=1000` searches for longer.
  */
 
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { shared } from '../../integration/shared-fixture.js';
 import { buildRelease, RELEASES } from '../releases.js';
-import { chooseRelease, isListed } from './differences.js';
+import { isListed } from './differences.js';
 import { compare, type CompareOptions, type Difference } from './generated/compare.js';
 import { loadSimulator, type Simulator } from './generated/simulator.js';
 
 const PROGRAMS = Number(process.env['PROGRAMS'] ?? 18);
 const RUN_MS_MAX = 3_600_000;
 
-const { version, commit } = chooseRelease();
+const [version, commit] = Object.entries(RELEASES).at(-1)!;
 const loadRelease = (one: string) =>
   shared(async (scope) => loadSimulator(scope, (await buildRelease(scope, one)).clone));
 const [earlier, current] = [loadRelease(commit), shared((scope) => loadSimulator(scope, ROOT))];

@@ -13,8 +13,9 @@ import { blocksOf } from '../../manual/blocks.js';
 import { Reader } from '../../manual/reader.js';
 import { needs, TERMINAL } from '../../needs.js';
 import { programIn, run } from '../programs.js';
+import { RELEASES } from '../releases.js';
 import { checkOut, TEST_FOLDERS, writeSuite } from './checkout.js';
-import { chooseRelease, DIFFERENCES } from './differences.js';
+import { DIFFERENCES } from './differences.js';
 
 const RUN_MS_MAX = 900_000;
 /** The pages whose examples none of the release's tests of the SDK runs. */
@@ -25,7 +26,10 @@ const PAGES = [
 /** The handler of the web application, and its unit test. */
 const SAVED_FILES = ['orders.mjs', 'orders.test.mjs'];
 
-const { version, commit } = chooseRelease();
+const version = process.env['RELEASE'] ?? Object.keys(RELEASES).at(-1)!;
+const commit = new Map(Object.entries(RELEASES)).get(version);
+if (commit === undefined || !(version in DIFFERENCES))
+  throw new Error(`RELEASE must be one of ${Object.keys(DIFFERENCES).join(', ')}`);
 const release = shared((scope) => checkOut(scope, commit));
 
 for (const tests of TEST_FOLDERS)

@@ -39,7 +39,12 @@ export class Observations {
   }
 
   toFacts(): Map<string, string> {
-    return new Map([...this.#values].map(([label, value]) => [label, JSON.stringify(value) ?? 'undefined']));
+    return new Map(
+      [...this.#values].map(([label, value]) => [
+        label,
+        value === undefined ? 'undefined' : JSON.stringify(value),
+      ]),
+    );
   }
 }
 

@@ -51,7 +51,7 @@ export async function loadSimulator(scope: Scope, clone: string): Promise<Simula
   const load = async <T>(file: string) => (await import(pathToFileURL(path.join(copy, file)).href)) as T;
   const { current } = await load<{ current: { limits: Limits } }>(SERVER);
   const { simulateCluster } = await load<{
-    simulateCluster(this: void, options: SimulationOptions): SimulatedCluster;
+    simulateCluster: (options: SimulationOptions) => SimulatedCluster;
   }>('apps/testing/index.js');
   return {
     codecs: (await load<Pick<Simulator, 'codecs'>>('client/codec.js')).codecs,
