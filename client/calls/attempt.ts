@@ -34,7 +34,7 @@ export function createChannel(settings: Settings<unknown>, platform = systemPlat
   const { clock } = platform;
   const nodes = new NodePool(endpoints, platform, discovery);
   const transport = withToken(
-    withCallerTimeout(platform.createTransport(settings, clock), clock),
+    withCallerTimeout(platform.createTransport(settings, clock), clock, settings.timeoutMs),
     auth,
     clock,
   );

@@ -65,9 +65,9 @@ export class CallRegistry {
     if (this.#new.push(call) === 1) void Promise.resolve().then(this.#startLimits);
   }
 
-  /** The loop that makes a burst may take seconds, during which nothing can be sent. */
+  /** Nothing can be sent during a pause, or during the loop of a burst, which may take seconds. */
   readonly #startLimits = (): void => {
-    const deadlineMs = this.#clock.nowMs() + this.timeoutMs;
+    const deadlineMs = Math.max(this.#clock.nowMs(), this.#answeredMs) + this.timeoutMs;
     for (const call of this.#new.splice(0)) if (call.isExtensible) call.deadlineMs = deadlineMs;
   };
 

@@ -10,15 +10,18 @@ const ORIGINS_MAX = 256;
 
 /**
  * Adds `KV-Timeout` to requests. The stated time excludes the round trip, which the node can't see.
+ *
+ * @param timeoutMs the client's time limit. It also bounds the stated time of a request that has
+ * more, since other calls may wait behind that request.
  */
-export function withCallerTimeout(transport: Transport, clock: Clock): Transport {
+export function withCallerTimeout(transport: Transport, clock: Clock, timeoutMs: number): Transport {
   /** The shortest round trip to each node, since a longer one may include a delay by that node. */
   const roundTripsMs = new Map<string, number>();
   return {
     async exchange(request) {
       const { origin, remainingMs, phaseMs, responseMs = phaseMs, deadlineMs = Infinity } = request;
       const sentMs = clock.nowMs();
-      const waitMs = Math.min(remainingMs, responseMs, deadlineMs - sentMs);
+      const waitMs = Math.min(remainingMs, responseMs, deadlineMs - sentMs, timeoutMs);
       const timeout = formatCallerTimeout(waitMs - (roundTripsMs.get(origin) ?? waitMs / 2));
       const headers = { [HEADERS.timeout]: timeout, ...request.headers };
       const exchange = await transport.exchange({ ...request, headers });

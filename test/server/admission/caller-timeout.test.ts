@@ -46,6 +46,26 @@ test('a client with a short time limit gets its turns beside one that keeps the 
   t.true(seconds < 15, `${seconds} s`);
 });
 
+test('a call with a short time limit that begins during a pause waits for its end', async (t) => {
+  const { clientOf, clock, run } = await start(t, LIMITED);
+  const kv = clientOf('ann', { timeoutMs: 100 });
+  addNetwork(kv);
+  await run(overdraw(kv));
+  const refused = kv.set('a', 'v');
+  await clock.run(200);
+  await t.notThrowsAsync(run(Promise.all([refused, kv.set('b', 'v')])));
+});
+
+test('a call with a short time limit is not held up by an earlier one that has more time', async (t) => {
+  const { clientOf, clock, run } = await start(t, LIMITED);
+  const kv = clientOf('ann', { timeoutMs: 100 });
+  addNetwork(kv);
+  await run(overdraw(kv));
+  const patient = kv.set('a', 'first', { timeoutMs: '1m' });
+  await clock.run(10);
+  await t.notThrowsAsync(run(Promise.all([patient, kv.set('a', 'second')])));
+});
+
 test('a call that shares a request is answered within its own time limit', async (t) => {
   const { clientOf, run } = await start(t, { limits: { operationsPerSecond: 500 } });
   const kv = clientOf('ann');
