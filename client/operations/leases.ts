@@ -9,7 +9,7 @@ import type { CallOptions, LeaseOptions } from '../options.js';
 import { checkTtl, checkOptions, toMs } from '../settings.js';
 import type { Lease, Leases } from '../types.js';
 import { bodyWith, fieldOf } from '../transport/response.js';
-import { linkedController, onAbort } from '../transport/signals.js';
+import { settlesBefore } from '../transport/signals.js';
 import { Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
 
@@ -55,24 +55,31 @@ function paramsOf(id: unknown): { id: string } {
  * Only the answer tells the id of a lease. So if its caller stops waiting, the request goes on, and
  * the lease is revoked.
  */
-function grantOrRevoke(namespace: Namespace<unknown>, ttlMs: number, options: CallOptions): Promise<string> {
-  const { settings, context, prefix, closed } = namespace;
+async function grantOrRevoke(namespace: Namespace<unknown>, ttlMs: number, options: CallOptions) {
+  const { closed, context } = namespace;
   const { signal, timeoutMs } = options;
   admit(context, namespace.limitsFor(options, undefined));
-  const leases = createLeases(new Namespace(settings, context, prefix, [context.destroyed.signal]));
+  const leases = createUnclosedLeases(namespace);
   const granted = leases.grant(ttlMs, { timeoutMs });
-  const stop = linkedController([signal, ...closed]);
-  return new Promise((resolve, reject) => {
-    const removeListener = onAbort(stop.signal, () => {
-      namespace.addCleanup(granted.then((id) => leases.revoke(id)));
-      reject(stopError({ closed, signal }, 'unknown'));
-    });
-    const unlink = (): void => {
-      removeListener();
-      stop.abort();
-    };
-    granted.finally(unlink).then(resolve, reject);
+  const isAwaited = settlesBefore(granted, [signal, ...closed]);
+  namespace.addCleanup(isAwaited.then(async (isKept) => isKept || leases.revoke(await granted)));
+  if (await isAwaited) return granted;
+  throw stopError({ closed, signal }, 'unknown');
+}
+
+/** Revokes a lease that its caller has never got, even if the client is being closed. */
+export function abandonLease<V>(namespace: Namespace<V>, lease: Lease<V>): Promise<unknown> {
+  const revoked = lease.revoke().catch(async (error: unknown) => {
+    if (error instanceof KVError && error.code === 'closed')
+      await ignoreKVError(createUnclosedLeases(namespace).revoke(lease.id));
   });
+  namespace.addCleanup(revoked);
+  return revoked;
+}
+
+/** Its calls go on for as long as `close` waits for them. */
+function createUnclosedLeases({ settings, context, prefix }: Namespace<unknown>): Leases {
+  return createLeases(new Namespace(settings, context, prefix, [context.destroyed.signal]));
 }
 
 /** Creates a lease, and keeps it alive until it is revoked or lost. */

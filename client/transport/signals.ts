@@ -56,6 +56,22 @@ export function linkedController(signals: readonly (AbortSignalLike | undefined)
   return controller;
 }
 
+/** Resolves with true once the promise is settled, or with false if a signal is aborted first. */
+export function settlesBefore(
+  promise: Promise<unknown>,
+  signals: readonly (AbortSignalLike | undefined)[],
+): Promise<boolean> {
+  const stop = linkedController(signals);
+  return new Promise((resolve) => {
+    const onSettled = (): void => {
+      resolve(true);
+      stop.abort();
+    };
+    onAbort(stop.signal, () => resolve(false));
+    promise.then(onSettled, onSettled);
+  });
+}
+
 /** Ends one request. An `AbortController` would take up to 8 µs, as much as a pipelined call. */
 export class RequestSignal implements AbortSignalLike {
   aborted = false;

@@ -7,9 +7,10 @@ import type { Namespace } from '../../namespace.js';
 import type { CampaignOptions, LeaseOptions } from '../../options.js';
 import { checkOptions } from '../../settings.js';
 import type { Election, Leadership, Lease } from '../../types.js';
+import { settlesBefore } from '../../transport/signals.js';
 import { fullKey } from '../encoding.js';
 import { readEntry } from '../keys.js';
-import { acquireLease } from '../leases.js';
+import { abandonLease, acquireLease } from '../leases.js';
 import { createWatchSource } from '../watches/http-source.js';
 import { interruptible, watch } from '../watches/watch.js';
 import { onAbort } from '../../transport/signals.js';
@@ -90,11 +91,11 @@ async function takeLead<V>(
     if (!(error instanceof ConflictError)) {
       // The key may have been set anyway. Revoking the lease deletes it; the caller, whose time
       // may be up, does not wait for that.
-      namespace.addCleanup(lease.revoke());
+      void abandonLease(namespace, lease);
       throw error;
     }
   }
-  await lease[Symbol.asyncDispose]();
+  await settlesBefore(abandonLease(namespace, lease), [limits.signal, ...namespace.closed]);
   return undefined;
 }
 

@@ -16,7 +16,7 @@ import { createError, invalidArgument, KVError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { LockOptions } from '../../options.js';
 import { checkOptions } from '../../settings.js';
-import { onAbort } from '../../transport/signals.js';
+import { onAbort, settlesBefore } from '../../transport/signals.js';
 import { fullKey } from '../encoding.js';
 import { Renewer, ignoreKVError, ttlMsOf } from '../renewer.js';
 import { type KeyChange, KeyWaiter, waitMsOf } from './key-waiter.js';
@@ -208,12 +208,18 @@ class Acquisition {
       return createLock(grant, renewer, requests);
     }
     // The response took so long that the lock may have expired.
-    const isGone = await requests.abandon();
+    const abandoned = requests.abandon();
+    const { signal } = this.#options;
+    if (!(await settlesBefore(abandoned, [signal, ...closed]))) {
+      this.abandoned = abandoned;
+      throw stopError({ closed, signal, key });
+    }
+    const isGone = await abandoned;
     this.#mayBeQueued = false;
     // With the same id, a release that is still under way would take the next lock away.
     this.#requests = new LockRequests(this.#namespace, this.#spec);
     if (this.#limit.leftMs() > 0 || askedMs === -Infinity) return undefined;
-    this.abandoned = Promise.resolve(isGone);
+    this.abandoned = abandoned;
     throw createError({
       code: 'timeout',
       message: `${this.#name} was free, but each response took longer than the lock lasts (ttlMs: ${ttlMs}); give it a longer ttlMs`,
