@@ -86,6 +86,11 @@ export class Replay {
   /** Writes that were reported as not applied. */
   readonly #notApplied = new Set<string>();
 
+  /** The committed state. */
+  get rows(): ReadonlyMap<Row, Buffer> {
+    return this.#rows;
+  }
+
   /** A client is about to set this value with a TTL. */
   expectTtl(value: string, ttlMs: number, askedMs: number): void {
     this.#lifetimes.set(value, { askedMs, ttlMs });

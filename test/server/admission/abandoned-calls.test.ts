@@ -38,7 +38,7 @@ for (const [name, call] of Object.entries(LATE_CALLS))
     const { clientOf, clock, run } = await start(t);
     const [kv, abort] = [clientOf('ann'), new AbortController()];
     let error: unknown;
-    let isGivingBack = false;
+    let isGivingBack = false as boolean;
     intercept(kv, async (request, send) => {
       const body = request.body?.();
       const text = `${request.method} ${request.url} ${Buffer.from(body ?? '').toString()}`;

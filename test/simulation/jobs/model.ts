@@ -58,11 +58,15 @@ export interface Job {
   /** When that claim was last given time, and the whole milliseconds that it had used by then. */
   renewedMs: number;
   ranMs: number;
+  /** Its worker waits to store something, so the run does not time out. */
+  needsRoom?: boolean;
   /** Its claims that have run out in a row. The one before its last attempt counts twice. */
   losses: number;
   /** When its state ends: a date if it is delayed, and otherwise a log time. */
   deadline: number;
   idFreeAtMs?: number;
+  /** When its result goes, if its id is kept for longer. */
+  resultUntilMs?: number | undefined;
   /** Since when it is ready: the revision, and its number among the jobs that this has enqueued. */
   place: { readonly revision: number; readonly number?: number };
   /** It was given back, and may be ahead of its place. */
@@ -280,6 +284,8 @@ export class QueueModel {
   step({ id, name, pending, waitMs = Infinity }: StepOp): 'stored' {
     const job = this.jobs.get(id);
     if (job !== undefined) job.hasSteps = true;
+    // Its time begins anew at its next extension.
+    if (job?.needsRoom === true) Object.assign(job, { needsRoom: false, ranMs: -Infinity });
     if (job?.timers.has(name) === false) job.timers.set(name, Math.floor(this.now.date) + waitMs);
     if (pending !== true) job?.finishedSteps.add(name);
     return 'stored';
@@ -305,9 +311,11 @@ export class QueueModel {
   expire(id: string): void {
     const job = this.jobs.get(id);
     invariant(job !== undefined && job.state !== 'waiting', `${id} had no deadline`);
-    const earlyMs = job.deadline - (job.state === 'delayed' ? this.now.date : this.now.logTimeMs);
+    const deadline = job.resultUntilMs ?? job.deadline;
+    const earlyMs = deadline - (job.state === 'delayed' ? this.now.date : this.now.logTimeMs);
     invariant(earlyMs <= ROUNDING_MS, `${id} should have been ${job.state} for another ${earlyMs} ms`);
-    if (hasEnded(job) || job.state === 'dead') this.jobs.delete(id);
+    if (job.resultUntilMs !== undefined) job.resultUntilMs = undefined;
+    else if (hasEnded(job) || job.state === 'dead') this.jobs.delete(id);
     else if (job.state === 'delayed') this.#append(job);
     else {
       const { losses } = job;
@@ -346,13 +354,16 @@ export class QueueModel {
       case 'fail':
         return this.#fail(job, action);
       case 'progress':
+        return 'active';
       case 'await-room':
+        job.needsRoom = true;
         return 'active';
       case 'extend':
         job.ranMs += Math.floor(Math.min(this.now.logTimeMs, job.deadline) - job.renewedMs);
+        job.ranMs = Math.max(0, job.ranMs);
         job.renewedMs = this.now.logTimeMs;
         job.deadline = this.now.logTimeMs + action.ttlMs;
-        if (job.ranMs < (job.input.runTimeoutMs ?? Infinity)) return 'active';
+        if (job.needsRoom === true || job.ranMs < (job.input.runTimeoutMs ?? Infinity)) return 'active';
         this.#reached('timed out');
         this.#fail(job, {});
         return 'lost';
@@ -411,6 +422,7 @@ export class QueueModel {
     job.claim = revision;
     job.renewedMs = logTimeMs;
     job.ranMs = 0;
+    job.needsRoom = false;
     job.deadline = logTimeMs + ttlMs;
     if (this.#settings.rate !== undefined) this.#starts.push(logTimeMs);
   }
@@ -453,6 +465,7 @@ export class QueueModel {
     this.#leaveGroup(job);
     job.deadline = this.now.logTimeMs + keepMs;
     job.idFreeAtMs = this.now.logTimeMs + keepIdMs;
+    if (keepResultMs > 0 && keepResultMs < keepMs) job.resultUntilMs = this.now.logTimeMs + keepResultMs;
     this.ends.push(`${state} ${job.id}`);
     if (keepMs === 0) this.jobs.delete(job.id);
     return (job.state = state);

@@ -8,7 +8,11 @@ import type { CallOptions } from '../../../client/options.js';
 import { DEFAULTS } from '../../../client/settings.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { Ledger, Write } from './checks/ledger.js';
-import type { Outages } from './checks/outages.js';
+import { type Outages, PROBE_MS, SHORT_LIMIT_MS } from './checks/outages.js';
+import type { ClientProcess } from './client-process.js';
+import { scheduleAbort } from './draws/aborts.js';
+import { RANGES } from './draws/options.js';
+import { drawNear, drawNumber } from './draws/ranges.js';
 import type { Draws, Plan } from './plan.js';
 import type { Servers } from './servers/servers.js';
 import type { Tenant, Tenants } from './tenants.js';
@@ -56,9 +60,11 @@ export interface CallRules {
 }
 
 /** How late a call may end after its own time limit, or its signal. */
-const LATE_MS_MAX = 50;
+export const LATE_MS_MAX = 50;
 /** No CPU time passes in a simulation, so a call takes milliseconds unless something holds it. */
 const PROMPT_MS_MAX = 1500;
+/** A call gives up this long before its own limit if its next attempt is due only after that. */
+const EARLY_MS_MAX = 6000;
 
 export class ActorContext {
   readonly swarm: Swarm;
@@ -67,6 +73,7 @@ export class ActorContext {
   /** The keys of this actor begin with it. */
   readonly prefix: string;
   /** Other actors use it too. */
+  readonly process: ClientProcess;
   readonly client: KVClient;
   /** Its namespace with that prefix. */
   readonly kv: KVClient;
@@ -82,7 +89,8 @@ export class ActorContext {
     const isApart = swarm.plan.has('several-clients');
     this.tenant = swarm.tenants.get(isApart ? random.choose('tenant', ['ann', 'bob']) : 'ann');
     this.prefix = `${this.tenant.name}/${name}/`;
-    this.client = this.tenant.client(isApart ? random.choose('client', [1, 2]) : 1);
+    this.process = this.tenant.process(isApart ? random.choose('client', [1, 2]) : 1);
+    this.client = this.process.kv;
     this.kv = this.client.namespace(this.prefix);
   }
 
@@ -126,12 +134,18 @@ export class ActorContext {
     }
   }
 
-  /** Waits for a condition. The report of a run that does not end names `what`. */
-  async until(what: string, holds: () => boolean): Promise<void> {
+  /** The report of a run that does not end names `what`. */
+  waitFor<T>(what: string, work: PromiseLike<T>): Promise<T> {
     const wait = { what };
     this.pending.add(wait);
-    while (!holds()) await this.sleep(50);
-    this.pending.delete(wait);
+    return Promise.resolve(work).finally(() => this.pending.delete(wait));
+  }
+
+  until(what: string, holds: () => boolean): Promise<void> {
+    const poll = async (): Promise<void> => {
+      while (!holds()) await this.sleep(50);
+    };
+    return this.waitFor(what, poll());
   }
 
   /** A value that no other write has. */
@@ -160,11 +174,9 @@ export class ActorContext {
     rules: CallRules = {},
   ): Promise<CallResult<T>> {
     const { calls, ledger } = this.swarm;
-    const { options, limitMs } = rules.isPatient === true ? NO_LIMIT : this.#drawLimit();
-    const call = { what, startMs: this.nowMs };
+    const limit = this.#drawLimit(rules);
     calls.started += 1;
-    this.pending.add(call);
-    const result = await send(options).then(
+    const result = await this.waitFor(what, send(limit.options)).then(
       (value): CallResult<T> => ({ outcome: 'applied', value }),
       (thrown: unknown): CallResult<T> => {
         const error = findCause(thrown);
@@ -172,15 +184,13 @@ export class ActorContext {
         return { outcome: error.outcome, error };
       },
     );
-    this.pending.delete(call);
-    const tookMs = this.nowMs - call.startMs;
-    invariant(
-      tookMs <= limitMs + LATE_MS_MAX,
-      () => `a call outlasts its own limit: ${what} took ${tookMs} of ${limitMs} ms`,
-    );
+    const lateMs = this.nowMs - limit.endMs;
+    invariant(lateMs <= LATE_MS_MAX, () => `a call outlasts its own limit: ${what}, by ${lateMs} ms`);
     if (result.outcome !== 'unknown') calls.answered += 1;
     for (const write of rules.writes ?? []) ledger.settle(write, result.outcome);
-    if ('error' in result) this.#checkError(what, result.error, rules, limitMs < Infinity);
+    // A call that starts over gives up as soon as it lacks the time for two more runs.
+    const isOver = lateMs >= -EARLY_MS_MAX || (rules.isContended === true && lateMs > -Infinity);
+    if ('error' in result) this.#checkError(what, result.error, rules, isOver);
     return result;
   }
 
@@ -235,25 +245,37 @@ export class ActorContext {
     if (!(error instanceof KVError)) throw error;
     if (rules.expected?.includes(error.code) === true) return;
     if (rules.readsHistory === true && error.code === 'revision-compacted' && this.mayLackHistory) return;
-    const { outages, plan } = this.swarm;
+    const { plan } = this.swarm;
     const isConflict = rules.isContended === true && error.name === 'ConflictError';
     const isTransient = error.retryable || error.name === 'SessionExpiredError' || isConflict;
-    // It starts over only with time for two more runs, so its first may take only a third.
-    const limitMs = DEFAULTS.timeoutMs / (isConflict ? 3 : 1);
     const isExcused =
       (hasOwnLimit && (isTransient || error.code === 'aborted')) ||
-      (isTransient && outages.excuses(limitMs, DEFAULTS.timeoutMs - limitMs)) ||
+      (isTransient && this.#excusesFailure(isConflict)) ||
       // No other session can tell whether an attempt of the expired one was applied.
       (error.code === 'session-expired' && error.outcome === 'unknown' && plan.has('short-sessions'));
     invariant(isExcused, () => `a call fails with ${error.code}: ${what} of ${this.#name}: ${error.message}`);
     this.reached(hasOwnLimit ? 'a call gave up' : 'a call failed in an outage');
   }
 
+  #excusesFailure(isConflict: boolean): boolean {
+    const { outages, plan } = this.swarm;
+    const { failFast } = this.process.namespace.settings;
+    const timeoutMs = Math.min(this.process.timeoutMs, DEFAULTS.timeoutMs);
+    // With `failFast`, calls fail until a probe is answered, which has a time limit of its own.
+    const windowMs = failFast ? 2 * timeoutMs + PROBE_MS : timeoutMs;
+    // A node that is full asks its client to wait for a second.
+    if (timeoutMs < SHORT_LIMIT_MS) return outages.measure(windowMs) > 0 || plan.has('small-buffers');
+    // It starts over only with time for two more runs, so its first may take only a third.
+    const limitMs = timeoutMs / (isConflict ? 3 : 1);
+    return outages.excuses(limitMs, windowMs - limitMs);
+  }
+
   /** For a call of a tenant that is within its limits, which has just ended. */
   checkPrompt(what: string, startMs: number): void {
     const tookMs = this.nowMs - startMs;
+    const { outages } = this.swarm;
     invariant(
-      tookMs <= PROMPT_MS_MAX || this.swarm.outages.measure(tookMs) > 0,
+      tookMs - outages.measure(tookMs) <= PROMPT_MS_MAX || outages.hadFault(tookMs),
       () => `a tenant within its limits is held up: ${what} took ${Math.round(tookMs)} ms`,
     );
   }
@@ -268,14 +290,24 @@ export class ActorContext {
     else signal.addEventListener('abort', onLoss);
   }
 
-  #drawLimit(): typeof NO_LIMIT {
+  /** `endMs` is when its caller gives the call up. That of a signal is known once it is aborted. */
+  #drawLimit({ isPatient = false }: CallRules): { readonly options: CallOptions; endMs: number } {
     const random = this.swarm.plan.find('impatience');
-    if (random?.chance(0.2) !== true) return NO_LIMIT;
-    const limitMs = random.pick([1, 3, 50, 500, 2500]);
-    if (random.chance(0.5)) return { options: { timeoutMs: limitMs }, limitMs };
+    const { limitsMs } = this.process;
+    if (isPatient || random?.chance(0.2) !== true) return { options: {}, endMs: Infinity };
+    if (random.chance(0.5)) {
+      const timeoutMs = random.chance(0.7)
+        ? drawNumber(random, RANGES.timeoutMs)
+        : Math.max(1, drawNear(random, limitsMs, SHORT_LIMIT_MS));
+      return { options: { timeoutMs }, endMs: this.nowMs + timeoutMs };
+    }
     const abort = new AbortController();
-    this.swarm.cluster.world.after(limitMs, () => abort.abort());
-    return { options: { signal: abort.signal }, limitMs };
+    const limit = { options: { signal: abort.signal }, endMs: Infinity };
+    scheduleAbort(this.swarm.cluster.world, random, limitsMs, () => {
+      limit.endMs = this.nowMs;
+      abort.abort();
+    });
+    return limit;
   }
 }
 
@@ -284,8 +316,3 @@ export function findCause(error: unknown): KVError | undefined {
   const cause = error instanceof Error && error.name === 'ConnectionClosedError' ? error.cause : error;
   return cause instanceof KVError ? cause : undefined;
 }
-
-const NO_LIMIT: { readonly options: CallOptions; readonly limitMs: number } = {
-  options: {},
-  limitMs: Infinity,
-};

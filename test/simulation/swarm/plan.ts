@@ -13,11 +13,13 @@ const SETTINGS = {
   users: 2,
   'operations-limit': 1.6,
   'requests-limit': 1,
-  'bytes-limit': 0.6,
+  'bytes-limit': 0.9,
   'several-clients': 0.9,
   gateway: 0.7,
   proxy: 1,
   impatience: 1,
+  'client-options': 1.4,
+  'late-messages': 1.5,
   bulk: 0.7,
   thrifty: 2.4,
   'unbatched-calls': 0.3,
@@ -57,8 +59,12 @@ export class Draws extends Random {
 
   /** Like `pick`, and the report of the run shows the choice. */
   choose<const T extends string | number | boolean>(name: string, values: readonly T[]): T {
-    const value = this.pick(values);
-    this.settings.push(`${name}=${String(value)}`);
+    return this.show(name, this.pick(values));
+  }
+
+  /** Adds a drawn value to the report of the run. */
+  show<T>(name: string, value: T): T {
+    this.settings.push(`${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
     return value;
   }
 }

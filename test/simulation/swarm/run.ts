@@ -15,6 +15,7 @@ import type { RunOptions, RunReport } from '../run.js';
 import { ActorContext, type Swarm } from './actor.js';
 import { ACTORS } from './actors/actors.js';
 import { Ledger } from './checks/ledger.js';
+import { checkExpiries, findLeftovers } from './checks/leftovers.js';
 import { Outages } from './checks/outages.js';
 import { Draws, Plan } from './plan.js';
 import { Servers } from './servers/servers.js';
@@ -27,6 +28,9 @@ const EPOCH_MS = Date.UTC(2030, 0, 1);
 const RECOVER_MS = 40_000;
 /** The time for the actors to finish, once there are neither faults nor limits. */
 const FINISH_MS = 40_000;
+/** The time for what they have given up to go. A client may still be pausing for a limit. */
+const CLEAN_UP_MS = 5000;
+const LOOK_EVERY_MS = 100;
 
 type ToFailure = (
   error: unknown,
@@ -40,15 +44,16 @@ export async function simulateSwarm(options: RunOptions, toFailure: ToFailure): 
   const faults = options.faults ?? plan.faults;
   const cluster = createCluster(plan, faults, new Draws(seed, 'nodes'));
   const { world, journal } = cluster;
-  const [ledger, servers, ended] = [new Ledger(), new Servers(plan, cluster), new AbortController()];
-  cluster.oracle.onCommitted = (entry, changes) => ledger.apply(entry, changes);
+  const [ledger, outages, ended] = [new Ledger(), new Outages(cluster, plan), new AbortController()];
+  const servers = new Servers(plan, cluster, outages);
+  cluster.oracle.onCommitted = (entry, changes) => ledger.apply(entry, changes, world.nowMs);
   const swarm: Swarm = {
     plan,
     cluster,
     servers,
     ledger,
-    tenants: new Tenants({ plan, cluster, servers, seed }),
-    outages: new Outages(cluster),
+    tenants: new Tenants({ plan, cluster, servers, outages, seed, ended: ended.signal }),
+    outages,
     cases: new Map(),
     calls: { started: 0, answered: 0 },
     ended: ended.signal,
@@ -128,6 +133,7 @@ async function run(swarm: Swarm, faults: readonly Fault[], ended: AbortControlle
   await recover();
   await finish('create the tenants', tenants.create());
   journal.note('the actors start');
+  checkExpiries(swarm);
   const running = startActors(swarm);
   outages.watch();
   const endMs = world.nowMs + plan.activeMs;
@@ -144,6 +150,16 @@ async function run(swarm: Swarm, faults: readonly Fault[], ended: AbortControlle
     () => running.size === 0,
     () => describeWaits(running),
   );
+  await checkLeftovers(swarm);
+}
+
+async function checkLeftovers(swarm: Swarm): Promise<void> {
+  const { cluster } = swarm;
+  const endMs = cluster.world.nowMs + CLEAN_UP_MS;
+  for (let left = findLeftovers(swarm); left.length > 0; left = findLeftovers(swarm)) {
+    invariant(cluster.world.nowMs < endMs, `nobody owns ${left.join('; ')}`);
+    await cluster.run(cluster.world.nowMs + LOOK_EVERY_MS, undefined, drainTicks);
+  }
 }
 
 /** Returns those that have not finished, by name. */

@@ -3,36 +3,35 @@
  * them, a tenant is an address, and the limits of the nodes' configuration hold for each.
  */
 
-import { createNamespace } from '../../../apps/testing/client.js';
-import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import { SimulatedTransport } from '../../../apps/testing/http/transport.js';
-import { KVClient } from '../../../client/client.js';
-import type { Namespace } from '../../../client/namespace.js';
+import type { KVClient } from '../../../client/client.js';
 import type { KVClientOptions } from '../../../client/options.js';
-import { Draws, type Plan } from './plan.js';
+
+import { ClientProcess, type ProcessParts } from './client-process.js';
+import { OPTIONS, drawOptions } from './draws/options.js';
 import { ADMIN_TOKEN, type Limits, NO_LIMITS } from './servers/node.js';
 import { GATEWAY, PROXY, type Servers } from './servers/servers.js';
 
 const NAMES = ['ann', 'bob', 'eve', 'guest'] as const;
 type TenantName = (typeof NAMES)[number];
 
-interface Parts {
-  readonly plan: Plan;
-  readonly cluster: SimulatedCluster;
+interface Parts extends ProcessParts {
   readonly servers: Servers;
-  readonly seed: number;
+}
+
+interface TenantParts extends Parts {
+  /** For each of its clients. */
+  readonly options: Partial<KVClientOptions>;
+  readonly processes: Map<string, ClientProcess>;
 }
 
 export class Tenant {
   readonly name: string;
   /** Undefined if the cluster has no users. */
   token: string | undefined;
-  readonly #parts: Parts;
-  readonly #shared = new Map<number, KVClient>();
-  /** Kept: a client that is garbage-collected stops its timers, which would change the run. */
-  readonly #namespaces: Namespace<string>[] = [];
+  readonly #parts: TenantParts;
 
-  constructor(name: string, parts: Parts) {
+  constructor(name: string, parts: TenantParts) {
     this.name = name;
     this.#parts = parts;
   }
@@ -43,31 +42,33 @@ export class Tenant {
     return hasLimits && (this.name === 'ann' || !plan.has('users'));
   }
 
-  /** The client of its application with this number. It may take the proxy or the gateway. */
   client(number: number): KVClient {
-    const { plan } = this.#parts;
+    return this.process(number).kv;
+  }
+
+  /** The process of its application with this number. It may take the proxy or the gateway. */
+  process(number: number): ClientProcess {
+    const { plan, processes } = this.#parts;
     const name = `${this.name}${number}`;
     const isDrawn = (feature: 'proxy' | 'gateway' | 'unbatched-calls'): boolean =>
       plan.find(feature)?.choose(name, name === 'ann1' ? [true] : [true, false]) === true;
-    const create = (): KVClient => {
+    const create = (): ClientProcess => {
       const ways = [...(isDrawn('proxy') ? [PROXY] : []), ...(isDrawn('gateway') ? [GATEWAY] : [])];
       const middle = ways.length === 0 ? undefined : plan.cluster.pick(ways);
       const route = middle === undefined ? {} : { endpoints: [middle], discovery: false };
-      return new KVClient(this.connect(name, { ...route, autoPipeline: !isDrawn('unbatched-calls') }));
+      return this.connect(name, { ...route, autoPipeline: !isDrawn('unbatched-calls') });
     };
-    const client = this.#shared.get(number) ?? create();
-    this.#shared.set(number, client);
-    return client;
+    return processes.get(name) ?? create();
   }
 
-  /** A further client, as of another process. */
-  connect(name: string, options: Partial<KVClientOptions> = {}): Namespace<string> {
-    const { cluster, servers, seed } = this.#parts;
+  /** Starts a further process. */
+  connect(name: string, options: Partial<KVClientOptions> = {}): ClientProcess {
+    const { servers, processes } = this.#parts;
     const auth = this.token === undefined ? {} : { auth: { token: () => this.token ?? '' } };
-    const all = { endpoints: servers.nodeOrigins, ...auth, ...options };
-    const namespace = createNamespace(name, cluster, new Draws(seed, name), all, servers.from(this.name));
-    this.#namespaces.push(namespace);
-    return namespace;
+    const all = { endpoints: servers.nodeOrigins, ...auth, ...this.#parts.options, ...options };
+    const process = new ClientProcess(name, all, servers.from(this.name), this.#parts);
+    processes.set(name, process);
+    return process;
   }
 
   /** For a program without the SDK. */
@@ -81,21 +82,29 @@ export class Tenants {
   readonly admin: KVClient;
   /** Those that the seed has drawn; 0 stands for none. */
   readonly limits: Limits;
+  /** By name. All are kept: a client that is garbage-collected stops its timers. */
+  readonly processes = new Map<string, ClientProcess>();
+
   readonly #parts: Parts;
   readonly #tenants: Readonly<Record<TenantName, Tenant>>;
 
-  constructor(parts: Parts) {
-    const { plan } = parts;
+  constructor(given: Parts) {
+    const { plan } = given;
+    const random = plan.find('client-options');
+    const options = random?.show('options', drawOptions(OPTIONS.KVClientOptions, random)) ?? {};
+    const parts = { ...given, options, processes: this.processes };
     this.#parts = parts;
+
     this.#tenants = {
       ann: new Tenant('ann', parts),
       bob: new Tenant('bob', parts),
       eve: new Tenant('eve', parts),
       guest: new Tenant('guest', parts),
     };
-    const admin = new Tenant('admin', parts);
+    // The operator has the default options, and none of its messages is late.
+    const admin = new Tenant('admin', { ...parts, options: {}, ended: AbortSignal.abort() });
     if (plan.has('users')) admin.token = ADMIN_TOKEN;
-    this.admin = new KVClient(admin.connect('admin'));
+    this.admin = admin.connect('admin').kv;
     this.limits = {
       operationsPerSecond: plan.find('operations-limit')?.choose('perSecond', [10, 10, 10, 100, 100]) ?? 0,
       requestsPerSecond: plan.find('requests-limit')?.choose('perSecond', [10, 10, 100]) ?? 0,

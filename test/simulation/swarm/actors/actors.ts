@@ -9,6 +9,7 @@ import { etcd } from './etcd.js';
 import { etcdWatcher } from './etcd-watcher.js';
 import { guest } from './guest.js';
 import { holder } from './holder.js';
+import { keys } from './keys.js';
 import { keyv } from './keyv.js';
 import { lister } from './lister.js';
 import { mirror } from './mirror.js';
@@ -19,6 +20,7 @@ import { partitioned } from './partitioned.js';
 import { plainHttp } from './plain-http.js';
 import { poller } from './poller.js';
 import { publisher } from './publisher.js';
+import { quitters } from './quitters.js';
 import { quota } from './quota.js';
 import { refusedConnections } from './refused-connections.js';
 import { results } from './results.js';
@@ -28,6 +30,7 @@ import { tickets } from './tickets.js';
 import { transfers } from './transfers.js';
 import { watcher } from './watcher.js';
 import { webSessions } from './web-sessions.js';
+import { prefetch, workers } from './workers/workers.js';
 
 export const ACTORS: readonly Actor[] = [
   holder,
@@ -39,6 +42,8 @@ export const ACTORS: readonly Actor[] = [
   tickets,
   transfers,
   lister,
+  keys,
+  quitters,
   watcher,
   mirror,
   publisher,
@@ -52,6 +57,8 @@ export const ACTORS: readonly Actor[] = [
   schedules,
   results,
   children,
+  workers,
+  prefetch,
   bullmq,
   contenders,
   orders,

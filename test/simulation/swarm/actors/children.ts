@@ -20,6 +20,7 @@ export const children: Actor = {
       kv.queue<string, never, string>('parts'),
     ];
     const ttlMs = random.choose('ttlMs', [1500, 10_000]);
+    context.process.ttlsMs.add(ttlMs);
     const options = {
       ttlMs,
       concurrency: random.choose('concurrency', [1, 4]),

@@ -4,12 +4,14 @@
  */
 
 import { encodeLockValue } from '../../../../api/types/locks.js';
-import { KVClient } from '../../../../client/client.js';
+import type { KVClient } from '../../../../client/client.js';
 import { KVError } from '../../../../client/errors.js';
 import type { Lock } from '../../../../client/operations/locks/lock-types.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 import { LockLedger } from '../checks/lock-ledger.js';
+import { OPTIONS, RANGES, drawOptions } from '../draws/options.js';
+import { drawNumber } from '../draws/ranges.js';
 
 const CLIENTS = 4;
 const CALLERS_PER_CLIENT = 2;
@@ -91,14 +93,16 @@ class Contention {
   #startClient(): void {
     const { random } = this.#context;
     const retry = { attemptTimeoutMs: random.pick([60, 400]), backoffBaseMs: 5, backoffMaxMs: 50 };
-    const options = { retry, timeoutMs: random.pick([150, 2000]), autoPipeline: random.chance(0.7) };
-    const namespace = this.#context.tenant.connect(`contender${(this.#names += 1)}`, options);
-    const root = new KVClient(namespace);
-    const kv = root.namespace(this.#context.prefix);
+    const limits = random.chance(0.8)
+      ? { retry, timeoutMs: random.pick([150, 2000]) }
+      : { retry: drawOptions(OPTIONS.RetryOptions, random), timeoutMs: drawNumber(random, RANGES.timeoutMs) };
+    const options = { ...limits, autoPipeline: random.chance(0.7) };
+    const process = this.#context.tenant.connect(`contender${(this.#names += 1)}`, options);
+    process.isUnreliable = true;
+    const kv = process.kv.namespace(this.#context.prefix);
     const kill = (): void => {
       if (!this.#killers.delete(kill)) return;
-      namespace.context.transport.destroy();
-      void root.close();
+      process.kill();
       if (this.#isStopped) return;
       this.#context.reached('a contender died');
       this.#startClient();

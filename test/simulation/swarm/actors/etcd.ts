@@ -14,6 +14,7 @@ import {
 import type { Transport } from '../../../../client/transport/transport.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
+import { FOREIGN_LEASE_ID } from '../checks/leftovers.js';
 import { etcdOriginOf } from '../servers/servers.js';
 import { sendHttp } from './plain-http.js';
 
@@ -108,7 +109,8 @@ async function get(context: ActorContext, client: EtcdClient): Promise<void> {
 
 async function holdLock(context: ActorContext, client: EtcdClient): Promise<void> {
   const { ledger, outages } = context.swarm;
-  const ID = (await client.call('etcdserverpb.Lease/LeaseGrant', { TTL: TTL_SECONDS })).response?.ID;
+  const ID = (await client.call('etcdserverpb.Lease/LeaseGrant', { ID: FOREIGN_LEASE_ID, TTL: TTL_SECONDS }))
+    .response?.ID;
   if (ID === undefined) return;
   const key = (
     await client.call('v3lockpb.Lock/Lock', { name: Buffer.from(`${context.prefix}lock`), lease: ID })

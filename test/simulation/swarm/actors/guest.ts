@@ -1,6 +1,5 @@
 /** A user whose right comes and goes. It is served while it has the right, and only then. */
 
-import { KVClient } from '../../../../client/client.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor } from '../actor.js';
 
@@ -12,7 +11,7 @@ export const guest: Actor = {
     const { plan, tenants, ledger } = swarm;
     if (!plan.has('users')) return;
     const { auth } = tenants.admin;
-    const kv = new KVClient(tenants.get('guest').connect('guest'));
+    const { kv } = tenants.get('guest').connect('guest');
     for (let isAllowed = false; context.isActive; isAllowed = !isAllowed) {
       const rules = [
         { prefix: 'guest/', right: isAllowed ? 'write' : random.pick(['deny', 'read'] as const) },

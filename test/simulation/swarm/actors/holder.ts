@@ -3,6 +3,8 @@
 import type { KVClient } from '../../../../client/client.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
+import { RANGES } from '../draws/options.js';
+import { drawNumber } from '../draws/ranges.js';
 
 interface Held {
   readonly signal: AbortSignal;
@@ -25,7 +27,10 @@ const KINDS: Readonly<Record<'lock' | 'leadership' | 'lease', Acquire>> = {
   },
   async lease(kv, key, ttlMs) {
     const lease = await kv.lease({ ttlMs });
-    await lease.set(key, 'mine');
+    await lease.set(key, 'mine').catch(async (error: unknown) => {
+      await lease[Symbol.asyncDispose]();
+      throw error;
+    });
     return { signal: lease.signal, isHeld: () => lease.isAlive(), release: () => lease.revoke() };
   },
 };
@@ -35,13 +40,15 @@ export const holder: Actor = {
   weight: 3,
   async run(context) {
     // A short one notices any delay, and a long one must also survive a brief outage.
-    await Promise.all([1000, 3000, 10_000].map((ttlMs) => hold(context, ttlMs)));
+    const ttlsMs = new Set([1000, 10_000, drawNumber(context.random, RANGES.ttlMs)]);
+    await Promise.all([...ttlsMs].map((ttlMs) => hold(context, ttlMs)));
   },
 };
 
 async function hold(context: ActorContext, ttlMs: number): Promise<void> {
   const { kv, random, swarm, prefix } = context;
   const key = `${ttlMs}ms`;
+  context.process.ttlsMs.add(ttlMs);
   const kind = random.choose(key, ['lock', 'lock', 'leadership', 'lease']);
   const rules = { isPatient: true, expected: ['lease-not-found'] } as const;
   const { value: held } = await context.call(kind, () => KINDS[kind](kv, key, ttlMs), rules);

@@ -1,6 +1,5 @@
 /** A tenant that stays within every limit. Its calls succeed promptly, whatever the others do. */
 
-import { KVClient } from '../../../../client/client.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor } from '../actor.js';
 import { GATEWAY } from '../servers/servers.js';
@@ -12,7 +11,7 @@ export const neighbour: Actor = {
     const { plan, tenants, ledger } = context.swarm;
     // Without users, all clients behind the gateway are one tenant.
     const route = plan.has('users') && plan.has('gateway') ? { endpoints: [GATEWAY], discovery: false } : {};
-    const kv = new KVClient(tenants.get('eve').connect('neighbour', route));
+    const { kv } = tenants.get('eve').connect('neighbour', route);
     const key = 'eve/neighbour';
     while (context.isActive) {
       const startMs = context.nowMs;

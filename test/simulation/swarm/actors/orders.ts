@@ -3,7 +3,6 @@
  * must commit exactly once, the model must agree throughout, and no worker may get stuck.
  */
 
-import { KVClient } from '../../../../client/client.js';
 import { KVError } from '../../../../client/errors.js';
 import type { Worker } from '../../../../client/operations/queues/worker/types.js';
 import { invariant } from '../../../../raft/invariant.js';
@@ -136,13 +135,10 @@ class Orders {
     const { random } = this.#context;
     const retry = { attemptTimeoutMs: random.pick([100, 400]), backoffBaseMs: 5, backoffMaxMs: 50 };
     const options = { retry, timeoutMs: random.pick([300, 2000]), autoPipeline: random.chance(0.7) };
-    const namespace = this.#context.tenant.connect(`shop${(this.#clients += 1)}`, options);
-    const kv = new KVClient(namespace);
-    const kill = (): void => {
-      namespace.context.transport.destroy();
-      void kv.close();
-    };
-    return { kv: kv.namespace(this.#context.prefix), kill, context: namespace.context };
+    const process = this.#context.tenant.connect(`shop${(this.#clients += 1)}`, options);
+    process.isUnreliable = true;
+    const kv = process.kv.namespace(this.#context.prefix);
+    return { kv, kill: () => process.kill(), context: process.namespace.context };
   }
 
   async #persist<T>(call: () => Promise<T>): Promise<T> {

@@ -4,7 +4,7 @@
  * must give up its lock before that expires.
  */
 
-import { KVClient } from '../../../../client/client.js';
+import type { KVClient } from '../../../../client/client.js';
 import { KVError } from '../../../../client/errors.js';
 import { ignoreKVError } from '../../../../client/operations/renewer.js';
 import type { Transport } from '../../../../client/transport/transport.js';
@@ -38,9 +38,10 @@ class PartitionedClient {
     this.#context = context;
     this.#cutFromMs = context.nowMs + random.between(0, 0.5 * swarm.plan.activeMs);
     this.#cutUntilMs = this.#cutFromMs + CUT_MS;
-    const namespace = tenant.connect('partitioned', { failFast: true, timeoutMs: TIMEOUT_MS });
-    this.#installCut(namespace.context.transport, random.choose('loses', ['requests', 'answers']));
-    this.#kv = new KVClient(namespace).namespace(prefix);
+    const process = tenant.connect('partitioned', { failFast: true, timeoutMs: TIMEOUT_MS, retry: {} });
+    process.isUnreliable = true;
+    this.#installCut(process.namespace.context.transport, random.choose('loses', ['requests', 'answers']));
+    this.#kv = process.kv.namespace(prefix);
   }
 
   #isCut(): boolean {

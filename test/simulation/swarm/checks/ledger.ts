@@ -9,7 +9,12 @@ export interface Change {
   /** Undefined if the key was deleted. */
   readonly value: string | undefined;
   readonly revision: number;
+  /** When it was committed. */
+  readonly atMs: number;
+  readonly isExpiry: boolean;
 }
+
+type Listener = (entry: Entry, changes: readonly Change[]) => void;
 
 export type WriteOutcome = 'pending' | 'applied' | 'not-applied' | 'unknown';
 
@@ -25,15 +30,17 @@ export interface Write {
 export class Ledger {
   readonly changes: Change[] = [];
   revision = 0;
-  readonly #entries: Entry[] = [];
-  readonly #listeners: ((entry: Entry) => void)[] = [];
+  readonly #entries: Parameters<Listener>[] = [];
+  readonly #listeners: Listener[] = [];
   readonly #versions = new Map<string, Change[]>();
   readonly #writes = new Map<string, Write>();
 
-  apply(entry: Entry, changes: readonly KeyChange[]): void {
+  apply(entry: Entry, changes: readonly KeyChange[], atMs: number): void {
     this.revision = entry.index;
-    for (const { key, value } of changes) {
-      const change = { key, value: value && Buffer.from(value).toString(), revision: entry.index };
+    const first = this.changes.length;
+    for (const { kind, key, value } of changes) {
+      const text = value && Buffer.from(value).toString();
+      const change = { key, value: text, revision: entry.index, atMs, isExpiry: kind === 'expired' };
       const versions = this.#versions.get(key) ?? [];
       this.#versions.set(key, versions);
       versions.push(change);
@@ -44,13 +51,14 @@ export class Ledger {
       write.position = position;
       check(write);
     }
-    this.#entries.push(entry);
-    for (const listener of this.#listeners) listener(entry);
+    const added = this.changes.slice(first);
+    this.#entries.push([entry, added]);
+    for (const listener of this.#listeners) listener(entry, added);
   }
 
   /** Gives the listener every committed entry, from the first one on. */
-  follow(listener: (entry: Entry) => void): void {
-    for (const entry of this.#entries) listener(entry);
+  follow(listener: Listener): void {
+    for (const [entry, changes] of this.#entries) listener(entry, changes);
     this.#listeners.push(listener);
   }
 
@@ -93,6 +101,13 @@ export class Ledger {
   hasHad(key: string, value: string | undefined, since: number): boolean {
     const later = this.versions(key).filter(({ revision }) => revision > since);
     return this.get(key, since) === value || later.some((change) => change.value === value);
+  }
+
+  /** The last change of each key that exists. */
+  listLatest(): Change[] {
+    return [...this.#versions.values()]
+      .flatMap((versions) => versions.slice(-1))
+      .filter(({ value }) => value !== undefined);
   }
 
   /** The keys with a prefix in order, without that prefix, and their values. */

@@ -6,7 +6,9 @@
 import type { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { isSettled } from '../../../../apps/testing/faults/member-faults.js';
+import { DEFAULTS } from '../../../../client/settings.js';
 import { invariant } from '../../../../raft/invariant.js';
+import type { Plan } from '../plan.js';
 
 const SAMPLE_MS = 25;
 /** A node that is further behind can't answer reads in time. */
@@ -22,16 +24,30 @@ const RECOVERY_MS = 2500;
  */
 const EXCUSING_SHARE = 0.45;
 
+/** Below this, one refusal and its `Retry-After`, or one backoff, may use up a time limit. */
+export const SHORT_LIMIT_MS = 5000;
+/** With `failFast`, calls fail for this much longer than an outage, until a probe is answered. */
+export const PROBE_MS = 200;
+
+/** With `small-buffers`, a call may wait for its turn for a good part of this time. */
+const SLOW_TURN_MS = 1000;
+
+/** In order, and without overlaps. */
+type Spans = { readonly fromMs: number; untilMs: number }[];
+
 export class Outages {
   /** A node that stays down. The others must serve as if it did not exist. */
   abandoned: Host | undefined;
   readonly #cluster: SimulatedCluster;
+  readonly #plan: Plan;
   /** The commit index at each of the last samples. */
   readonly #commits = Array<number>(LAG_SAMPLES_MAX).fill(0);
-  /** In order, and without overlaps. */
-  readonly #spans: { readonly fromMs: number; untilMs: number }[] = [];
+  readonly #faults: Spans = [];
+  /** The faults, and the times in which a message of a client was late or lost. */
+  readonly #all: Spans = [];
 
-  constructor(cluster: SimulatedCluster) {
+  constructor(cluster: SimulatedCluster, plan: Plan) {
+    this.#plan = plan;
     this.#cluster = cluster;
   }
 
@@ -40,7 +56,7 @@ export class Outages {
     this.#commits.push(this.#cluster.oracle.committed);
     this.#commits.shift();
     if (!this.isWhole) {
-      invariant(this.#spans.length > 0, 'the cluster falls apart without a fault');
+      invariant(this.#faults.length > 0, 'the cluster falls apart without a fault');
       this.add(SAMPLE_MS);
     }
     this.#cluster.world.after(SAMPLE_MS, () => this.watch());
@@ -62,24 +78,57 @@ export class Outages {
 
   /** A fault begins now. */
   add(durationMs: number): void {
-    const { nowMs } = this.#cluster.world;
-    const untilMs = nowMs + durationMs + RECOVERY_MS;
-    const last = this.#spans.at(-1);
-    if (last !== undefined && last.untilMs >= nowMs) last.untilMs = Math.max(last.untilMs, untilMs);
-    else this.#spans.push({ fromMs: nowMs, untilMs });
+    this.#extend(this.#faults, durationMs + RECOVERY_MS);
+    this.#extend(this.#all, durationMs + RECOVERY_MS);
+  }
+
+  /** A message of a client is held up from now on. That excuses no more than this time. */
+  addDelay(ms: number): void {
+    this.#extend(this.#all, ms);
   }
 
   /** The time in outages within the last `windowMs`. */
   measure(windowMs: number): number {
-    const { nowMs } = this.#cluster.world;
-    const overlaps = this.#spans.map(
-      ({ fromMs, untilMs }) => Math.min(untilMs, nowMs) - Math.max(fromMs, nowMs - windowMs),
-    );
-    return overlaps.reduce((sum, ms) => sum + Math.max(0, ms), 0);
+    return this.#measure(this.#all, windowMs);
+  }
+
+  /** Whether the cluster itself has had a fault within the last `windowMs`. */
+  hadFault(windowMs: number): boolean {
+    return this.#measure(this.#faults, windowMs) > 0;
   }
 
   /** Whether something that had this much time may have run out of it, up to `agoMs` before now. */
   excuses(limitMs: number, agoMs = 0): boolean {
+    if (limitMs < SLOW_TURN_MS && this.#plan.has('small-buffers')) return true;
     return this.measure(limitMs + agoMs) >= EXCUSING_SHARE * limitMs;
+  }
+
+  /** The same for any time since `sinceMs`. */
+  excusesSince(sinceMs: number, limitMs: number): boolean {
+    return this.excuses(limitMs, this.#cluster.world.nowMs - sinceMs - limitMs);
+  }
+
+  /** Whether a call with this time limit may have failed since `sinceMs`. */
+  excusesFailure(sinceMs: number, timeoutMs: number): boolean {
+    // No other session can tell whether an attempt of an expired one was applied.
+    if (this.#plan.has('short-sessions')) return true;
+    if (timeoutMs < SHORT_LIMIT_MS)
+      return this.#plan.has('small-buffers') || this.measure(this.#cluster.world.nowMs - sinceMs) > 0;
+    return this.excusesSince(sinceMs, Math.min(timeoutMs, DEFAULTS.timeoutMs));
+  }
+
+  #extend(spans: Spans, ms: number): void {
+    const { nowMs } = this.#cluster.world;
+    const last = spans.at(-1);
+    if (last !== undefined && last.untilMs >= nowMs) last.untilMs = Math.max(last.untilMs, nowMs + ms);
+    else spans.push({ fromMs: nowMs, untilMs: nowMs + ms });
+  }
+
+  #measure(spans: Spans, windowMs: number): number {
+    const { nowMs } = this.#cluster.world;
+    const overlaps = spans.map(
+      ({ fromMs, untilMs }) => Math.min(untilMs, nowMs) - Math.max(fromMs, nowMs - windowMs),
+    );
+    return overlaps.reduce((sum, ms) => sum + Math.max(0, ms), 0);
   }
 }

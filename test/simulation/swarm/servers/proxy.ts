@@ -8,13 +8,23 @@ import type { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.
 import type { Response, Server } from '../../../../apps/testing/http/server.js';
 import { originOf } from '../../../../apps/testing/http/transport.js';
 import type { Request, StreamExchange, Transport } from '../../../../client/transport/transport.js';
+import type { Outages } from '../checks/outages.js';
 import type { Draws } from '../plan.js';
 
 const TIMEOUT_MS = 120_000;
 /** So few connections break that a client which tries again gets through. */
 const BREAK_EVERY_MS = 1000;
+/** The longest first backoff of a client, and a round trip. */
+const RETRY_MS = 60;
+/** More than a request takes that no limit holds. */
+const HELD_MS_MIN = 20;
 
-export function createProxy(cluster: SimulatedCluster, transport: Transport, random: Draws): Server {
+export function createProxy(
+  cluster: SimulatedCluster,
+  outages: Outages,
+  transport: Transport,
+  random: Draws,
+): Server {
   const repeatedShare = random.choose('repeats', [0.1, 0.5, 0.5]);
   const brokenShare = random.choose('breaks', [0, 0.1]);
   const isSpreading = random.choose('spreads', [false, false, true]);
@@ -32,16 +42,22 @@ export function createProxy(cluster: SimulatedCluster, transport: Transport, ran
       const request = { ...limits, method, origin, url: origin + url, headers, body: () => body } as Request;
       return toResponse(await (method === 'GET' ? transport.stream(request) : transport.exchange(request)));
     };
+    const startMs = cluster.world.nowMs;
     const response = await send();
     if (response?.events !== undefined) return response;
     if (random.chance(brokenShare) && cluster.world.nowMs >= brokenMs + BREAK_EVERY_MS) {
       brokenMs = cluster.world.nowMs;
+      outages.addDelay(RETRY_MS);
       return undefined;
     }
     // Nothing promises that a write without a session survives its repetition.
     const isRepeatable =
       method === 'GET' || HEADERS.session.toLowerCase() in headers || url.startsWith('/pipeline');
-    return isRepeatable && random.chance(repeatedShare) ? send() : response;
+    if (!isRepeatable || !random.chance(repeatedShare)) return response;
+    // A node holds each copy for up to half of the client's time.
+    const tookMs = cluster.world.nowMs - startMs;
+    if (tookMs > HELD_MS_MIN) outages.addDelay(RETRY_MS);
+    return send();
   };
 }
 

@@ -12,6 +12,7 @@ import {
   originOf,
 } from '../../../../apps/testing/http/transport.js';
 import { onAbort } from '../../../../client/transport/signals.js';
+import type { Outages } from '../checks/outages.js';
 import type { Plan } from '../plan.js';
 import { createGateway } from './gateway.js';
 import { ADMIN_TOKEN, type Limits, NO_LIMITS, type NodePorts, createPorts } from './node.js';
@@ -51,13 +52,15 @@ export class Servers {
   isRefusing = false;
   readonly #plan: Plan;
   readonly #cluster: SimulatedCluster;
+  readonly #outages: Outages;
   /** By the service of each process. */
   readonly #ports = new WeakMap<object, NodePorts>();
   #limits = NO_LIMITS;
   #gateway: Server | undefined;
   #proxy: Server | undefined;
 
-  constructor(plan: Plan, cluster: SimulatedCluster) {
+  constructor(plan: Plan, cluster: SimulatedCluster, outages: Outages) {
+    this.#outages = outages;
     this.#plan = plan;
     this.#cluster = cluster;
     this.nodeOrigins = cluster.hostList.map(originOf);
@@ -131,6 +134,7 @@ export class Servers {
   #startProxy(): Server {
     return (this.#proxy ??= createProxy(
       this.#cluster,
+      this.#outages,
       new SimulatedTransport('proxy', this.#cluster, this.from('proxy')),
       this.#plan.find('proxy') ?? this.#plan.cluster,
     ));
