@@ -303,6 +303,11 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     else if (!this.#offer()) this.#proceedAlone();
   }
 
+  /** A later call may wait for the window of the session, which this call's number holds. */
+  get mayBeHeld(): boolean {
+    return this.#sequence === undefined;
+  }
+
   onHeld(): void {
     if (this.isListed || this.isPaused) this.#state = 'ready';
   }
@@ -379,7 +384,10 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     if (this.#operation.isResult === true)
       this.#sequence ??= this.#context.lanes.ordinary.sessions.take(clientId);
     const sequence = (this.#sequence ??= sessions.take(clientId));
-    if (sequence !== undefined) return clientId === undefined || clientId === sequence.session.clientId;
+    if (sequence !== undefined) {
+      this.#operation.onNumbered?.();
+      return clientId === undefined || clientId === sequence.session.clientId;
+    }
     // A write behind earlier calls on its keys must not take the last free number, which they need.
     if (this.#place?.isFree === false) return false;
     this.#state = 'unnumbered';
@@ -393,6 +401,9 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
       return;
     }
     this.#sequence = result;
+    // A call that was held meanwhile may wait for one that needs a number.
+    if (this.#place?.isFree === false) this.#dropNumber();
+    else this.#operation.onNumbered?.();
     this.#begin();
   }
 

@@ -63,6 +63,8 @@ export interface Operation<T> extends CallTraits {
   isPriority: boolean;
   /** It is the result of a job, which shares the batches of ordinary calls until a limit is met. */
   readonly isResult?: boolean;
+  /** Called when the write has its sequence number, and before each attempt. */
+  onNumbered?: () => void;
   /** Gets the sequence number of a write that has failed, but may still arrive. */
   onUnknownOutcome?: (sequence: SequenceNumber) => void;
   /** The number of the failed write that this call undoes. This call must be sent alone. */

@@ -87,7 +87,7 @@ export function jobOperation({ name, key, job }: JobCall): Operation<ResponseBod
 }
 
 /**
- * Its body is read only when it is sent. It follows the results whose slots it fills: they decide
+ * The first read of its `limit` fixes it. It follows the results whose slots it fills: they decide
  * which jobs are next, and must be stored before one of those can crash the process.
  */
 export function claimOperation<T>(body: ClaimRequest, read: ResponseReader<T>): Operation<T> {
@@ -96,6 +96,8 @@ export function claimOperation<T>(body: ClaimRequest, read: ResponseReader<T>): 
     JSON.stringify({ op: 'claim', session, ...body, key: undefined });
   const claims = [{ access: 'trail', key: resultsKey(key), passesPrefixes: true }] as const;
   const operation = createOperation('claim', { body, claims }, read);
+  // It follows no further results from then on, so it must not count their slots.
+  operation.onNumbered = () => void body.limit;
   operation.pipelined = { name: 'claim', kind: OP_KINDS.json, key, value: '', length: key.length, json };
   return operation;
 }

@@ -15,6 +15,8 @@ export interface Claimant {
   onFree(): void;
   /** Called when it trails a key, and has to wait for one more write. */
   onHeld?(): void;
+  /** False once it trails a key no longer, so that it waits only for the writes before it. */
+  readonly mayBeHeld?: boolean;
 }
 
 /** The request of a place for one key. */
@@ -164,14 +166,29 @@ export class Place {
   /** Makes the requests that trail the queue wait again, and returns the first of them. */
   static #holdTrailers(queue: LinkedList<KeyRequest>): ListNode<KeyRequest> | undefined {
     let first: ListNode<KeyRequest> | undefined;
-    for (let node = queue.last; node?.value.access === 'trail'; node = node.previous) {
-      const { value } = (first = node);
+    for (let next = queue.last; next?.value.access === 'trail';) {
+      const [node, { value }] = [next, next];
+      next = node.previous;
+      if (value.place.claimant.mayBeHeld === false) {
+        value.place.#stopTrailing(node);
+        continue;
+      }
+      first = node;
       if (!value.isGranted) continue;
       value.isGranted = false;
       value.place.#keyWaits += 1;
       value.place.claimant.onHeld?.();
     }
     return first;
+  }
+
+  /** Leaves the queue of the key, but goes on waiting for the writes that are in it now. */
+  #stopTrailing(request: ListNode<KeyRequest>): void {
+    request.value.queue.remove(request);
+    this.#requests.splice(this.#requests.indexOf(request), 1);
+    if (request.value.isGranted) return;
+    this.#keyWaits -= 1;
+    this.#search(this.#order.places.last);
   }
 
   /** False if the request has to wait, or was granted before. */

@@ -7,8 +7,8 @@
  *   other. Unlike a read, it may share a request with a later write.
  * - `follow` waits for earlier writes, but nothing waits for it. It is for calls that may take
  *   long, such as the count of a range, and for those that compete anyway, as for a lock.
- * - `trail` is like `follow`, but each of its attempts also waits for writes that were made later.
- *   It is for the claim of jobs, which counts the slots that are free when it is sent.
+ * - `trail` is like `follow`, but it also waits for later writes, until it has a sequence number.
+ *   It is for the claim of jobs, which counts the slots that are free at that moment.
  */
 export type Access = 'write' | 'read' | 'append' | 'follow' | 'trail';
 

@@ -1,6 +1,7 @@
 /** The priority lane passes no call of its client that concerns the same job, lock or lease. */
 
 import test from 'ava';
+import { SESSION_WINDOW } from '../../../api/limits.js';
 import type { Job } from '../../../client/operations/queues/worker/types.js';
 import { addNetwork, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 
@@ -167,3 +168,46 @@ test('a renewal of a lease does not wait for the writes of its keys', async (t) 
   t.true(lease.isAlive());
   await run(write);
 });
+
+for (const isLost of [true, false])
+  test(`a burst does not stall behind a claim that ${isLost ? 'is sent again' : 'has waited for its number'}`, async (t) => {
+    const { clientOf, clock, run } = await start(t);
+    const kv = clientOf('ann');
+    const queue = kv.queue('q');
+    await run(Promise.all(['first', 'second', 'third'].map((id) => queue.enqueue('', { id }))));
+    const ends: (() => void)[] = [];
+    const errors: unknown[] = [];
+    const worker = queue.work(
+      async (job) => {
+        if (job.id === 'third') return;
+        await new Promise<void>((resolve) => ends.push(resolve));
+        if (job.id === 'second') void job.progress(100);
+      },
+      { concurrency: 2, onError: (error) => errors.push(error) },
+    );
+    await clock.run(100);
+    // One request fails after 200 ms. Meanwhile, the writes behind it fill the session's window.
+    let hasFailed = false;
+    intercept(kv, async (request, send) => {
+      if (hasFailed || request.isLongPoll === true) return send(request);
+      hasFailed = true;
+      await new Promise<void>((resolve) => clock.after(200, resolve));
+      return { ...REFUSED_CONNECTION, sent: true };
+    });
+    const write = (prefix: string) =>
+      Array.from({ length: SESSION_WINDOW + 1 }, (_, at) => kv.set(`${prefix}${at}`, ''));
+    const writes = isLost ? [] : write('a');
+    await clock.run(10);
+    ends[0]!();
+    await clock.run(10);
+    writes.push(...write('b'));
+    await clock.run(10);
+    // Its report needs a number, and its result follows that report.
+    ends[1]!();
+    const outcomes = await run(Promise.allSettled(writes));
+    t.is(outcomes.filter(({ status }) => status === 'rejected').length, 0);
+    await clock.run(1000);
+    await run(worker.close());
+    t.deepEqual(errors, []);
+    t.like(await run(queue.stats()), { completed: 3, failed: 0 });
+  });
