@@ -14,7 +14,7 @@ import { abandonLease, acquireLease } from '../leases.js';
 import { createWatchSource } from '../watches/http-source.js';
 import { interruptible, watch } from '../watches/watch.js';
 import { onAbort } from '../../transport/signals.js';
-import { findOwnLocks } from './own-locks.js';
+import { findOwnLocks, followReleases } from './own-locks.js';
 import { KeyWaiter, waitMsOf } from './key-waiter.js';
 
 export function createElection<V>(namespace: Namespace<V>, key: string): Election<V> {
@@ -53,11 +53,11 @@ async function campaign<V>(
   const waiter = new KeyWaiter(namespace, { key }, signal);
   const own = findOwnLocks(namespace.context);
   try {
-    // A resignation names no key, so it has no place in the order of this one.
-    const resignations = own.findReleases(namespace.prefix + key);
-    if (resignations !== undefined && limit.leftMs() <= 0) await resignations;
     for (;;) {
-      const timeoutMs = waiter.calculateTimeoutMs(options, limit);
+      const limits = { signal, timeoutMs: waiter.calculateTimeoutMs(options, limit) };
+      // A resignation names no key, so it has no place in the order of this one.
+      const resignations = limit.leftMs() > 0 ? undefined : followReleases(namespace, key, limits);
+      const timeoutMs = resignations === undefined ? limits.timeoutMs : await resignations;
       const currentRevision = (await readEntry(namespace, key, { signal, timeoutMs }))?.revision;
       const isFree = currentRevision === undefined;
       const leadership = isFree

@@ -10,7 +10,7 @@ import type { CallOptions } from '../../options.js';
 import type { KnownCluster } from '../../transport/known-cluster.js';
 import { bodyWith, fieldOf } from '../../transport/response.js';
 import { keyUpdateOperation, setOperation } from '../keys.js';
-import { findOwnLocks } from './own-locks.js';
+import { findOwnLocks, followReleases } from './own-locks.js';
 
 export interface LockSpec {
   readonly key: string;
@@ -74,7 +74,7 @@ export class LockRequests {
   async ask(wait: boolean, limits: CallOptions, isHandedOver = false): Promise<Grant | Refusal> {
     this.#previous = this.#namespace;
     this.#namespace = this.#unpinned.pinned();
-    const { context, prefix } = this.#namespace;
+    const { prefix } = this.#namespace;
     const body = { ...this.#spec, id: this.#id, wait };
     const read = bodyWith<LockResponse>('acquired');
     const lock = keyUpdateOperation(
@@ -86,11 +86,11 @@ export class LockRequests {
     );
     lock.onUnknownOutcome = (sequence) => (this.#stray = sequence);
     // A request that waits gets the lock whichever arrives first.
-    const releases = wait ? undefined : findOwnLocks(context).findReleases(prefix + this.#spec.key);
-    if (releases !== undefined) await releases;
+    const releases = wait ? undefined : followReleases(this.#namespace, this.#spec.key, limits);
+    const left = releases === undefined ? limits : { ...limits, timeoutMs: await releases };
     const { key, token, revision, currentRevision, position, holdsData } = await this.#namespace.call(
       lock,
-      limits,
+      left,
     );
     if (key !== undefined && token !== undefined) return { key: key.slice(prefix.length), token, revision };
     this.#hasWaited = true;

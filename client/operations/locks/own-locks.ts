@@ -1,6 +1,10 @@
 /** What a client knows of its own locks, by their keys with the prefix of the namespace. */
 
-import type { ClientContext } from '../../calls/call.js';
+import { type ClientContext, stopError } from '../../calls/call.js';
+import { createError } from '../../errors.js';
+import type { Namespace } from '../../namespace.js';
+import type { CallOptions } from '../../options.js';
+import { withTimeout } from '../../transport/signals.js';
 
 export class OwnLocks {
   /** For each key, its locks, permits or leaderships that are held. */
@@ -23,10 +27,36 @@ export class OwnLocks {
   }
 
   /** Resolves when the pending releases have ended. Undefined if there is none. */
-  findReleases(key: string): Promise<unknown> | undefined {
+  findReleases(key: string): Promise<PromiseSettledResult<unknown>[]> | undefined {
     const pending = this.#releases.get(key);
     return pending && Promise.allSettled(pending);
   }
+}
+
+/**
+ * Waits for the client's pending releases of the key, within the limits of the call that follows
+ * them. Resolves with the time limit that is left for that call. Undefined if there is no release.
+ */
+export function followReleases(
+  namespace: Namespace<unknown>,
+  key: string,
+  { signal, timeoutMs }: CallOptions,
+): Promise<CallOptions['timeoutMs']> | undefined {
+  const { clock, closed, context, prefix } = namespace;
+  const releases = findOwnLocks(context).findReleases(prefix + key);
+  if (releases === undefined) return undefined;
+  const limitMs = namespace.limitsFor({ timeoutMs }, key).timeoutMs;
+  const endMs = clock.nowMs() + limitMs;
+  return withTimeout(clock, releases, limitMs, signal ?? new AbortController().signal).then((result) => {
+    if (signal?.aborted === true) throw stopError({ closed, signal, key });
+    if (!result.settled) {
+      const message = `this client's release of ${JSON.stringify(key)} has not ended within ${Math.round(limitMs)} ms`;
+      throw createError({ code: 'timeout', message, key, retryable: true, outcome: 'not-applied' });
+    }
+    // As in a burst, the client's own time limit starts anew when an earlier call is answered.
+    const isAnswered = result.value.every(({ status }) => status === 'fulfilled');
+    return timeoutMs === undefined && isAnswered ? undefined : Math.max(1, endMs - clock.nowMs());
+  });
 }
 
 /** Returns a function that removes the item. */

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { SESSION_WINDOW } from '../../../api/limits.js';
 import type { Job } from '../../../client/operations/queues/worker/types.js';
+import type { CallOptions } from '../../../client/options.js';
 import { addNetwork, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 
 const ignore = (): void => undefined;
@@ -211,3 +212,25 @@ for (const isLost of [true, false])
     t.deepEqual(errors, []);
     t.like(await run(queue.stats()), { completed: 3, failed: 0 });
   });
+
+test('a request that follows a release keeps its own signal and time limit', async (t) => {
+  const { clientOf, clock, run, time } = await start(t);
+  const kv = clientOf('ann');
+  const [lock, leadership] = [await run(kv.lock('lock')), await run(kv.election('e').campaign('a'))];
+  intercept(kv, () => Promise.resolve(REFUSED_CONNECTION));
+  // This request makes the release leave at once and by itself.
+  kv.lock('lock', { waitMs: 0 }).catch(ignore);
+  lock.release().catch(ignore);
+  leadership.resign().catch(ignore);
+  const stop = new AbortController();
+  clock.after(200, () => stop.abort());
+  const ask = (limits: CallOptions) =>
+    [
+      () => kv.lock('lock', { waitMs: 0, ...limits }),
+      () => kv.election('e').campaign('b', { waitMs: 0, ...limits }),
+    ].map((call) => t.throwsAsync(call));
+  const unlimited = ask({});
+  t.true((await time(() => Promise.all(ask({ signal: stop.signal })))) < 0.3);
+  t.true((await time(() => Promise.all(ask({ timeoutMs: 500 })))) < 0.6);
+  t.true((await time(() => Promise.all(unlimited))) < 10);
+});
