@@ -97,7 +97,7 @@ export function claimOperation<T>(body: ClaimRequest, read: ResponseReader<T>): 
   const claims = [{ access: 'trail', key: resultsKey(key), passesPrefixes: true }] as const;
   const operation = createOperation('claim', { body, claims }, read);
   // It follows no further results from then on, so it must not count their slots.
-  operation.onNumbered = () => void body.limit;
+  operation.onNumbered = () => body.limit;
   operation.pipelined = { name: 'claim', kind: OP_KINDS.json, key, value: '', length: key.length, json };
   return operation;
 }
