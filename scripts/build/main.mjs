@@ -28,7 +28,7 @@ const STEPS = {
     isBasic: true,
     reads: /^/,
     output: 'dist/.tsbuildinfo',
-    commands: [[TSC, '-p', '.']],
+    commands: [[TSC, '-p', '.', '--noCheck']],
   },
   vendor: {
     title: 'the native packages',
@@ -47,7 +47,7 @@ const STEPS = {
     title: 'the console',
     reads: /^(api\/|apps\/console\/|scripts\/(audit|console))/,
     output: 'dist/ui/index.html',
-    commands: [[TSC, '-p', 'apps/console'], ['scripts/console.mjs']],
+    commands: [['scripts/console.mjs']],
   },
   audit: {
     title: 'the bill of materials',

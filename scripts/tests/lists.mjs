@@ -10,11 +10,11 @@
  */
 export const SUITES = {
   testing: ['testing', 'simulation'],
-  client: ['client'],
   http: ['server/http', 'server/etcd', 'server/rpc', 'gateway', 'manager', 'fuzz', 'overload'],
   nodes: ['server/startup', 'server/backups', 'server/engine', 'integration', 'restore', 'embedded'],
-  service: ['server'],
   programs: ['cli', 'bullmq', 'identity', 'scripts', 'manual', 'configs', 'console', 'bench', 'style'],
+  service: ['server'],
+  client: ['client'],
   core: ['raft', 'membership', 'kv', 'queues', 'machine', 'store', 'linearizability'],
   storage: ['persistence', 'snapshot', 'backup'],
 };
