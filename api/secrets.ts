@@ -5,10 +5,10 @@ export const HIDDEN = '********';
 const PRIVATE_KEY = /(?<=-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----)[^]+/;
 const QUERY_VALUE = /(?<=[?#][\w.-]{1,100}=)[^]+/;
 /** A setting that has slipped into another one, as in `name: app token:abc`. */
-const NAMED_SECRET = /(?<=(?:token|password|secret)[:= ])[^]+/i;
+const NAMED_SECRET = /(?<=(?:token|password|passphrase|pwd|secret)[:= ])[^]+/i;
 /** What `openssl rand -hex 32` prints, unless it is a part of a path. */
 const HEX_KEY = /(?<![\w/\\.-])[0-9a-f]{64}(?![\w/\\.-])/gi;
-const SCHEME = /^[^@]*?:\/\//;
+const SCHEME = /^[^@:]*:\/\//;
 
 /**
  * Replaces what may be secret in one value: the credentials and the query of a URL, a key,

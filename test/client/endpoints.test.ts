@@ -32,6 +32,8 @@ test('a token in an endpoint is refused and not shown, also if it looks like a p
     's3cret@host',
     'http://app:s3cret%40host:1',
     'http://host:1?s3cret',
+    'host=a pwd=s3cret',
+    'app:s3cret://x@host:1',
   ]) {
     const { message } = t.throws(() => settingsOf({ endpoints }), { message: /as auth\.token$/ }, endpoints);
     t.notRegex(message, /s3cret/);
