@@ -155,7 +155,10 @@ interface JobFacts extends RunOptions {
   readonly wasLost?: boolean;
   /** Two of its claims ran out, so it may crash its workers. It is claimed alone. */
   readonly suspect?: boolean;
-  /** It is active, and waits for room in the store or in a quota, to store a step. */
+  /**
+   * It is active, and waits for room in the store or in a quota, to store a step. It is also set
+   * while a limit holds the result of a run for longer than `runTimeoutMs`.
+   */
   readonly needsRoom?: boolean;
 }
 
@@ -349,7 +352,7 @@ export interface QueueStats extends Readonly<Record<JobState, number>>, QueueSet
   readonly failed?: number;
   /** The workers that have lately asked for jobs. Absent if that is not known. */
   readonly workers?: number;
-  /** The active jobs that wait for room to store a step; absent if none does. */
+  /** The active jobs that have `needsRoom`; absent if none does. */
   readonly needRoom?: number;
   /** Most of its latest attempts have failed, and it has jobs left to run. Absent if false. */
   readonly failing?: boolean;

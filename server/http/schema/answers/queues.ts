@@ -92,7 +92,9 @@ const job = z.strictObject({
   children: uint.describe('The number of the children that it has called, if any').optional(),
   wasLost: flag('True if its last claim ran out'),
   suspect: flag('True if two of its claims ran out. It may crash its workers, so it is claimed alone'),
-  needsRoom: flag('True while its worker waits for room to store a step'),
+  needsRoom: flag(
+    'True while its worker waits for room to store a step, or waits with its result beyond runTimeoutMs',
+  ),
   ...value,
 });
 
@@ -192,7 +194,7 @@ const stats = z.strictObject({
   completed: uint.describe('The jobs that were completed in the life of the queue').optional(),
   failed: uint.describe('The attempts that have failed in the life of the queue').optional(),
   workers: uint.describe('The workers that have lately asked for jobs, if that is known').optional(),
-  needRoom: uint.describe('The active jobs that wait for room to store a step, if any do').optional(),
+  needRoom: uint.describe('The active jobs that have needsRoom, if any do').optional(),
   failing: z
     .boolean()
     .describe('Most of its latest attempts have failed, and it has jobs left to run')
