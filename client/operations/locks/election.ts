@@ -55,7 +55,7 @@ async function campaign<V>(
   try {
     for (;;) {
       const limits = { signal, timeoutMs: waiter.calculateTimeoutMs(options, limit) };
-      // A resignation names no key, so it has no place in the order of this one.
+      // A resignation names no key, so it has no place in the order of this key.
       const resignations = limit.leftMs() > 0 ? undefined : followReleases(namespace, key, limits);
       const timeoutMs = resignations === undefined ? limits.timeoutMs : await resignations;
       const currentRevision = (await readEntry(namespace, key, { signal, timeoutMs }))?.revision;

@@ -149,7 +149,13 @@ export const clusterAnswers = {
         bytesBefore: uint.describe('The size of the data directory when it began'),
         problems: z.array(text).describe('A sentence for each part of the space that was not given back'),
         kept: z
-          .array(z.strictObject({ part: z.enum(DATA_PARTS), bytes: uint, reason: text }))
+          .array(
+            z.strictObject({
+              part: z.enum(DATA_PARTS).describe('A part of the data directory'),
+              bytes: uint.describe('Its size on disk'),
+              reason: text.describe('A sentence on why the member keeps it'),
+            }),
+          )
           .optional()
           .describe('Once it is done: the parts of the data directory, and why each stays'),
       })
