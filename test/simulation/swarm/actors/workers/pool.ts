@@ -49,6 +49,15 @@ export interface Load extends Pick<WorkOptions, 'concurrency' | 'prefetch'> {
   readonly atOnce: number;
 }
 
+/** A handler has just ended a job of a group. */
+interface End {
+  readonly job: JobHistory;
+  readonly claim: ClaimRecord;
+  /** The waiting jobs of that group. */
+  readonly successors: readonly JobHistory[];
+  readonly isCommit: boolean;
+}
+
 interface Member {
   readonly process: ClientProcess;
   readonly worker: Worker;
@@ -61,8 +70,8 @@ interface Member {
   lastClaim: number;
   /** The jobs whose handlers have not returned. */
   readonly running: Map<JobHistory, ClaimRecord>;
-  /** The claim whose job its handler has just ended, and the waiting jobs of that group. */
-  lastEnd?: { readonly claim: ClaimRecord; readonly successors: readonly JobHistory[] } | undefined;
+
+  lastEnd?: End | undefined;
 }
 
 export class Pool {
@@ -198,15 +207,16 @@ export class Pool {
       () => member.running.get(history) === claim && member.running.delete(history),
     );
     const isLast = script.end !== 'throw' && script.end !== 'snooze';
-    if (isLast && claim !== undefined) this.#noteEnd(member, history, claim);
+    if (isLast && claim !== undefined) this.#noteEnd(member, history, claim, script.end.includes('commit'));
     return playEnd(run, script, ''.padEnd(this.resultBytes));
   }
 
-  #noteEnd(member: Member, { record, claims }: JobHistory, claim: ClaimRecord): void {
+  #noteEnd(member: Member, job: JobHistory, claim: ClaimRecord, isCommit: boolean): void {
+    const { record, claims } = job;
     const { group, state } = record;
     if (group === undefined || state !== 'active' || claim !== claims.at(-1)) return;
     const successors = this.ledger.list('waiting').filter((one) => one.record.group === group);
-    if (successors.length > 0) member.lastEnd = { claim, successors };
+    if (successors.length > 0) member.lastEnd = { job, claim, successors, isCommit };
   }
 
   #createRun(member: Member, job: Run['job'], history: JobHistory): Run {
@@ -298,9 +308,13 @@ export class Pool {
   }
 
   #checkUrgency(member: Member, { id, record }: JobHistory): void {
-    const { claim, successors = [] } = member.lastEnd ?? {};
+    const end = member.lastEnd;
     member.lastEnd = undefined;
-    if (claim === undefined || this.#isExcused(member, claim)) return;
+    if (end === undefined || !this.#needsSlot(member, end.claim)) return;
+    const { job, claim, successors, isCommit } = end;
+    const goesOn = claim !== job.claims.at(-1) || this.ledger.list('waiting', 'delayed').includes(job);
+    // A commit that finds its claim ended frees nothing.
+    if (goesOn || (isCommit && this.#isExcused(member, claim))) return;
     if (successors.some((one) => one.id === id))
       this.#context.reached('a job followed the last one of its group');
     const isPassed = (one: JobHistory): boolean =>
