@@ -15,6 +15,7 @@ import { MEMBER_MUTANTS } from './members.js';
 import { QUEUE_MUTANTS } from './queues.js';
 import { QUOTA_MUTANTS } from './quotas.js';
 import { RIGHTS_MUTANTS } from './rights.js';
+import { SDK_MUTANTS } from './sdk.js';
 import { SERVER_MUTANTS } from './server.js';
 import { SNAPSHOT_AND_KEY_MUTANTS } from './snapshots.js';
 import { THRIFTY_MUTANTS } from './thrifty.js';
@@ -48,6 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RIGHTS_MUTANTS,
   ...QUOTA_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...SDK_MUTANTS,
   ...LIFECYCLE_MUTANTS,
   ...CLOCK_MUTANTS,
 ];

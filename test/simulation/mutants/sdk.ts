@@ -1,0 +1,79 @@
+/** Mutants of the SDK's workers, locks and time limits, and of results and schedules. */
+
+import type { Mutant } from './mutants.js';
+
+const MUTANTS: readonly Mutant[] = [
+  {
+    name: 'result-waits-for-its-report',
+    breaks: 'a result leaves before the next job starts, so a death costs one job for each slot',
+    original: 'this.#withdrawUnderLimit(reports);',
+    replacement: 'await (this.#withdrawUnderLimit(reports), reports);',
+    features: ['workers'],
+  },
+  {
+    name: 'claim-precedes-result',
+    breaks: 'a worker claims its next job after the end of the last one, which may free a group',
+    original: "this.#operation.name === 'claim' ? 2 :",
+    replacement: "this.#operation.name === 'claim' ? -1 :",
+    features: ['workers'],
+  },
+  {
+    name: 'unlock-passes-its-request',
+    breaks: 'a request for a lock that was given up takes no effect after its unlock',
+    original: 'operation.undoes?.reuse()',
+    replacement: 'undefined',
+    features: ['quitters', 'operations-limit'],
+  },
+  {
+    name: 'end-guessed-from-age',
+    breaks: 'only the cluster knows whether a job is over, so no `catch` runs on a guess',
+    original: 'this.#goesOn = !(await isJobOver(this.queue, this.job, isOnPurpose));',
+    replacement:
+      'this.#goesOn = this.ageMs >= 0.9 * (this.job.runTimeoutMs ?? Infinity) && !this.#isLastAttempt; await 0;',
+    features: ['workers', 'late-messages'],
+  },
+  {
+    name: 'result-ends-the-renewals',
+    breaks: 'a claim is renewed until the cluster has acknowledged its end',
+    original: 'return this.#endings > 0;',
+    replacement: 'return false;',
+    features: ['workers', 'bulk', 'bytes-limit'],
+  },
+  {
+    name: 'node-outwaits-its-caller',
+    breaks: 'a node holds no call for longer than its caller waits',
+    original: 'Math.max(0, this.#callerLeftMs / 2)',
+    replacement: 'Infinity',
+    features: ['burst', 'client-options', 'operations-limit'],
+  },
+  {
+    name: 'hanging-handler-keeps-its-cleanups',
+    breaks: 'the functions of `defer` are called within a bound, even if the handler hangs',
+    original: 'return (this.#called = Promise.all([this.#called, this.#callPending()]));',
+    replacement: 'return Promise.resolve();',
+    features: ['workers'],
+  },
+  {
+    name: 'aborted-grant-stays',
+    breaks: 'a lease whose caller has stopped waiting is revoked',
+    original: 'isKept || leases.revoke(await granted)',
+    replacement: 'isKept',
+    features: ['quitters'],
+  },
+  {
+    name: 'put-skips-a-due-time',
+    breaks: 'a schedule that is put again keeps its next time',
+    original: '(isSame ? old.nextAt : undefined) ??',
+    replacement: '(isSame ? times.after(old.nextAt) : undefined) ??',
+    features: ['schedules'],
+  },
+  {
+    name: 'one-event-for-an-entry',
+    breaks: 'each of the jobs that one entry ends has an event',
+    original: 'Number(seen) : 0)',
+    replacement: 'Number(seen) : -1)',
+    features: ['results', 'bulk'],
+  },
+];
+
+export const SDK_MUTANTS = MUTANTS.map((mutant): Mutant => ({ ...mutant, workload: 'swarm' }));
