@@ -141,7 +141,7 @@ const FAULTS: readonly (readonly [
     /limit was exceeded/,
     Throttle.prototype,
     'delay',
-    () => (_: number, work: () => unknown) => work(),
+    () => (_waitMs: number, _holdMs: number, work: () => unknown) => work(),
   ],
 ];
 
