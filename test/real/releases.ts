@@ -48,11 +48,14 @@ const COMPILE = [path.join(ROOT, 'node_modules/typescript-7/bin/tsc'), '--noChec
 function listBuildCommands(commit: string): Command[] {
   // 0.1.0 has no bundles, and its own compiler is much slower.
   if (commit === RELEASES['0.1.0']) return ['client', '.'].map((project) => [...COMPILE, project]);
-  // From 0.6.0 on, the bundles come with copies of compiled declarations.
   const commits: readonly string[] = Object.values(RELEASES);
-  const hasDeclarations = commits.indexOf(commit) >= commits.indexOf(RELEASES['0.6.0']);
-  const declarations = hasDeclarations ? [[...COMPILE, '.']] : [];
-  return [['node', 'client/build.mjs'], ...declarations, ['node', 'scripts/bundle.mjs']];
+  const isFrom = (version: keyof typeof RELEASES): boolean =>
+    commits.indexOf(commit) >= commits.indexOf(RELEASES[version]);
+  // From 0.6.0 on, the bundles come with copies of compiled declarations.
+  const declarations = isFrom('0.6.0') ? [[...COMPILE, '.']] : [];
+  // Until 0.7.0, the script for the bundles also copied the native packages.
+  const native = isFrom('0.8.0') ? [['node', 'scripts/vendor.mjs']] : [];
+  return [['node', 'client/build.mjs'], ...declarations, ...native, ['node', 'scripts/bundle.mjs']];
 }
 
 export async function buildRelease(scope: Scope, commit: string): Promise<Release> {
