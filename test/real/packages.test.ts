@@ -35,8 +35,8 @@ const INSTALLED_BYTES_MAX = 133e6;
 const BUILD_TOOLS = ['cmake', 'make', 'ninja', 'cc', 'c++', 'gcc', 'g++'];
 
 const TOOLS = [
-  ...['npm10@npm:npm@10', 'pnpm@12', 'yarn@1', 'jest@30'],
-  ...(isFullMatrix ? ['npm11@npm:npm@11', '@yarnpkg/cli-dist@4', `${BUN_PACKAGE}@1.5.0`] : []),
+  ...['npm10@npm:npm@10', 'yarn@1', 'jest@30'],
+  ...(isFullMatrix ? ['pnpm@12', 'npm11@npm:npm@11', '@yarnpkg/cli-dist@4', `${BUN_PACKAGE}@1.5.0`] : []),
 ];
 
 const fixture = shared(async (scope) => {
@@ -167,8 +167,8 @@ interface Manager {
 const FROZEN = ['install', '--frozen-lockfile'];
 const MANAGERS: Readonly<Record<string, Manager>> = {
   'npm 10': { program: 'npm10', node: OLDEST_NODE, locked: ['ci'], triesSdk: true },
-  pnpm: { program: 'pnpm', node: '24', locked: FROZEN, triesSdk: true },
   ...(isFullMatrix && {
+    pnpm: { program: 'pnpm', node: '24', locked: FROZEN, triesSdk: true },
     'npm 11': { program: 'npm11', node: '24', locked: ['ci'] },
     // It refuses a dependency that does not support the running Node.js.
     'Yarn 1': { program: 'yarn1', node: OLDEST_NODE, locked: FROZEN },
@@ -214,10 +214,12 @@ function listFiles(folder: string): readonly string[] {
     .map((entry) => path.join(entry.parentPath, entry.name));
 }
 
-for (const [os, cpu] of [
+const OTHER_SYSTEMS = [
   ['darwin', 'arm64'],
   ['win32', 'x64'],
-] as const)
+] as const;
+
+for (const [os, cpu] of isFullMatrix ? OTHER_SYSTEMS : [])
   test.serial(
     `an installation for ${os} on ${cpu} compiles nothing, has its binaries, and is small`,
     async (t) => {
@@ -252,18 +254,16 @@ const FROM_GIT: Readonly<Record<string, GitInstallation>> = {
     ],
     node: '24',
   },
-  ...(isFullMatrix && {
-    'npm, under Node.js 20': { command: ({ gitUrl }) => [...NPM_INSTALL, gitUrl], node: OLDEST_NODE },
-    'npm, under Node.js 24': { command: ({ gitUrl }) => [...NPM_INSTALL, gitUrl], node: '24' },
-    // It ignores package-lock.json, and the newest tools of the build refuse Node.js 20.
-    'Yarn 1': {
-      command: ({ yarn1, gitUrl }, cache) => [...yarn1, 'add', '--cache-folder', cache, gitUrl],
-      node: '24',
-    },
-  }),
+  'npm, under Node.js 20': { command: ({ gitUrl }) => [...NPM_INSTALL, gitUrl], node: OLDEST_NODE },
+  'npm, under Node.js 24': { command: ({ gitUrl }) => [...NPM_INSTALL, gitUrl], node: '24' },
+  // It ignores package-lock.json, and the newest tools of the build refuse Node.js 20.
+  'Yarn 1': {
+    command: ({ yarn1, gitUrl }, cache) => [...yarn1, 'add', '--cache-folder', cache, gitUrl],
+    node: '24',
+  },
 };
 
-for (const [name, { command, node }] of Object.entries(FROM_GIT))
+for (const [name, { command, node }] of isFullMatrix ? Object.entries(FROM_GIT) : [])
   test.serial(`the package is installed from git by ${name}`, async (t) => {
     const folder = temporaryFolder(t);
     const { env } = (await fixture()).nodes[node];
