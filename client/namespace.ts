@@ -32,6 +32,9 @@ const LEAVE_MS = 1000;
 /** The close signals of namespaces that were closed with `release`. */
 const releasingSignals = new WeakSet<AbortSignal>();
 
+/** Gives up a lock or a lease, through a namespace that is still open. */
+type Release<V> = (open: Namespace<V>, options: CallOptions) => Promise<unknown>;
+
 /** Concurrent batches for the leader. */
 const LEADER_REQUESTS_MAX = 2;
 
@@ -109,10 +112,24 @@ export class Namespace<V> implements KVClientOptions<V> {
    * For the holder of a lock or a lease, when this namespace has been closed: calls `release` if
    * `close` was asked to, with a namespace that is still open.
    */
-  releaseIfAsked(release: (open: Namespace<V>, options: CallOptions) => Promise<unknown>): void {
-    if (!this.closed.some((signal) => releasingSignals.has(signal))) return;
+  releaseIfAsked(release: Release<V>): void {
+    const released = this.#callIfAsked(release);
+    if (released !== undefined) this.addCleanup(released);
+  }
+
+  /**
+   * `close` cancels a pending release like any other call. If `close` was asked to release, this
+   * method then calls `release` in its place.
+   */
+  followRelease(pending: Promise<unknown>, release: Release<V>): void {
+    if (this.closed.some(({ aborted }) => aborted)) return;
+    this.addCleanup(pending.catch(() => this.#callIfAsked(release)));
+  }
+
+  #callIfAsked(release: Release<V>): Promise<unknown> | undefined {
+    if (!this.closed.some((signal) => releasingSignals.has(signal))) return undefined;
     const open = new Namespace(this.settings, this.context, this.prefix);
-    this.addCleanup(release(open, { signal: this.context.destroyed.signal }));
+    return release(open, { signal: this.context.destroyed.signal });
   }
 
   /** Makes `close` wait a moment for this work, whose failure is ignored. */

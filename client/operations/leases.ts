@@ -96,13 +96,14 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
     const renewedMs = namespace.clock.nowMs();
     await ignoreKVError(leases.keepAlive(id, { signal, timeoutMs: ttlMs }).then(() => (sentMs = renewedMs)));
   }
+  const revokeAtClose = (open: Namespace<V>, limits: CallOptions) => createLeases(open).revoke(id, limits);
   const renewer = new Renewer(namespace.clock, {
     name: `the lease ${id}`,
     ttlMs,
     sentMs,
     closed: namespace.closed,
     cluster: namespace.cluster,
-    onClose: () => namespace.releaseIfAsked((open, limits) => createLeases(open).revoke(id, limits)),
+    onClose: () => namespace.releaseIfAsked(revokeAtClose),
     renew: (limits) =>
       leases.keepAlive(id, limits()).then(
         () => true,
@@ -113,7 +114,9 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
   const revoke = async (): Promise<number> => {
     void renewer.stop();
     // A restored cluster may have it too. Its id is random, and so not that of another lease.
-    return createLeases(unpinned).revoke(id);
+    const revoked = createLeases(unpinned).revoke(id);
+    unpinned.followRelease(revoked, revokeAtClose);
+    return revoked;
   };
   return {
     id,

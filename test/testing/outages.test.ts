@@ -122,3 +122,39 @@ test('close releases what a client or a namespace holds, if it is asked to', asy
   stop();
   t.true((await measureMs(() => other.close({ release: true }))) <= 2001);
 });
+
+type Client = ReturnType<typeof setUp>['kv'];
+
+/** Each takes something, and resolves with a function that gives it back. */
+const RELEASES: Record<string, (kv: Client) => Promise<() => PromiseLike<unknown>>> = {
+  lock: (kv) => kv.lock('l').then((lock) => () => lock.release()),
+  permit: async (kv) => {
+    const permit = await kv.semaphore('s', 2).acquire();
+    return () => permit[Symbol.asyncDispose]();
+  },
+  leadership: async (kv) => {
+    const leadership = await kv.election('e').campaign('me');
+    return () => leadership.resign();
+  },
+  lease: async (kv) => {
+    const lease = await kv.lease();
+    await lease.set('service', 'here');
+    return () => lease.revoke();
+  },
+};
+
+for (const [held, hold] of Object.entries(RELEASES))
+  for (const closed of ['client', 'namespace'])
+    test(`a ${closed} that closes with release frees a ${held} whose release is pending`, async (t) => {
+      const { cluster, kv, other } = setUp();
+      await cluster.until(async () => {
+        const holder = closed === 'client' ? kv : kv.namespace('app/');
+        const release = await hold(holder);
+        t.is(await other.count(), 1);
+        // The release of a lock waits for these writes, so `close` cancels it before it is sent.
+        const calls = Promise.allSettled([holder.delete('a'), holder.deletePrefix('b'), release()]);
+        await holder.close({ release: true });
+        t.is(await other.count(), 0);
+        await calls;
+      });
+    });

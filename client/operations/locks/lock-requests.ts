@@ -136,8 +136,10 @@ export class LockRequests {
         (call) => isPipelined(call) && call.pipelined.name === 'lock',
       );
     const released = this.#unlock(this.#namespace, isContended ? 'at-once' : undefined, {});
-    if (this.#stray === undefined) return released;
-    return released.finally(() => this.#namespace.addCleanup(this.abandon()));
+    const abandon = () => this.abandon();
+    if (this.#stray === undefined) this.#namespace.followRelease(released, abandon);
+    else this.#namespace.addCleanup(released.then(abandon, abandon));
+    return released;
   }
 
   /**

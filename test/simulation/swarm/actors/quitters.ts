@@ -109,10 +109,9 @@ async function quit(context: ActorContext, process: ClientProcess): Promise<void
     new AbortController(),
     random.chance(0.2),
   ];
-  let [quitMs, isGivingBack] = [Infinity, false];
+  let quitMs = Infinity;
   const hasQuit = new Promise<void>((resolve) =>
     scheduleAbort(swarm.cluster.world, random, process.limitsMs, () => {
-      if (isGivingBack) return;
       quitMs = context.nowMs;
       if (isClosing) void kv.close({ release: true });
       else abort.abort();
@@ -137,8 +136,6 @@ async function quit(context: ActorContext, process: ClientProcess): Promise<void
   );
   if (typeof held === 'object' && held !== null && Symbol.asyncDispose in held) {
     await Promise.race([hasQuit, context.sleep(random.pick([0, 30, 700]))]);
-    // A close would cancel the release, like any other call.
-    isGivingBack = true;
     await context.waitFor(`the end of a ${name}`, (held as AsyncDisposable)[Symbol.asyncDispose]());
     context.reached('a quitter gave back what it held');
   }
