@@ -30,7 +30,7 @@ const MUTANTS: readonly Mutant[] = [
     original: 'this.#goesOn = !(await isJobOver(this.queue, this.job, isOnPurpose));',
     replacement:
       'this.#goesOn = this.ageMs >= 0.9 * (this.job.runTimeoutMs ?? Infinity) && !this.#isLastAttempt; await 0;',
-    features: ['workers', 'late-messages'],
+    features: ['workers', 'late-claims'],
   },
   {
     name: 'result-ends-the-renewals',

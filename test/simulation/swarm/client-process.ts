@@ -2,7 +2,7 @@
 
 import { createNamespace } from '../../../apps/testing/client.js';
 import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
-import type { Server } from '../../../apps/testing/http/server.js';
+import type { Response, Server } from '../../../apps/testing/http/server.js';
 import type { FindPeer } from '../../../apps/testing/http/transport.js';
 import { KVClient } from '../../../client/client.js';
 import type { Namespace } from '../../../client/namespace.js';
@@ -14,6 +14,8 @@ import { Draws, type Plan } from './plan.js';
 /** The longest time for which a node holds a call that is over a limit. */
 const NODE_HOLD_MS = 1000;
 const LATE_MS_MAX = 4000;
+/** Only after a late answer to its claim do a worker and the cluster disagree on a run's age. */
+const LATE_CLAIMS_SHARE = 0.7;
 /** A late message may also cost a backoff, and a round trip. */
 const RETRY_MS = 60;
 
@@ -62,34 +64,44 @@ export class ClientProcess {
   }
 
   #withLateMessages(findPeer: FindPeer): FindPeer {
-    const { plan, cluster, outages, ended } = this.#parts;
-    const random = plan.find('late-messages');
-    if (random === undefined) return findPeer;
-    const share = random.choose(this.name, [0.02, 0.1, 0.2]);
-    const isLate = (): boolean => !ended.aborted && random.chance(share);
-    const delay = (what: string): Promise<void> => {
-      const ms = drawNear(
-        random,
-        this.ttlsMs.size > 0 && random.chance(0.6) ? this.ttlsMs : this.limitsMs,
-        LATE_MS_MAX,
-      );
-      cluster.journal.fault('late-message', `${what} of ${this.name}, by ${ms.toFixed(1)} ms`);
-      outages.addDelay(ms + RETRY_MS + (this.namespace.settings.failFast ? PROBE_MS : 0));
-      return new Promise((resolve) => void cluster.world.after(ms, resolve));
+    const { plan, ended } = this.#parts;
+    const [messages, claims] = [plan.find('late-messages'), plan.find('late-claims')];
+    if (messages === undefined && claims === undefined) return findPeer;
+    const share = messages?.choose(this.name, [0.02, 0.1, 0.2]) ?? 0;
+    const delayMessage = (what: string): Promise<void> | undefined => {
+      if (ended.aborted || messages?.chance(share) !== true) return undefined;
+      const limitsMs = this.ttlsMs.size > 0 && messages.chance(0.6) ? this.ttlsMs : this.limitsMs;
+      return this.#delay(what, drawNear(messages, limitsMs, LATE_MS_MAX));
+    };
+    const delayClaim = (response: Response | undefined): Promise<void> | undefined => {
+      if (ended.aborted || claims === undefined || response?.body.includes('"jobs":[{') !== true)
+        return undefined;
+      if (!claims.chance(LATE_CLAIMS_SHARE)) return undefined;
+      return this.#delay('an answer with jobs', drawNear(claims, this.ttlsMs, LATE_MS_MAX));
     };
     return (origin) => {
       const peer = findPeer(origin);
       if (peer === undefined) return undefined;
       const serve: Server = async (request, closed) => {
-        if (isLate()) await delay(`the request ${request.url}`);
+        const late = delayMessage(`the request ${request.url}`);
+        if (late !== undefined) await late;
         const response = await new Promise<Awaited<ReturnType<Server>>>((resolve) => {
           if (peer.isUp())
             peer.arrive((server) => resolve(peer.isUp() ? server(request, closed) : undefined));
         });
-        if (!closed.aborted && isLate()) await delay(`the answer to ${request.url}`);
+        if (closed.aborted) return response;
+        const lateAnswer = delayClaim(response) ?? delayMessage(`the answer to ${request.url}`);
+        if (lateAnswer !== undefined) await lateAnswer;
         return response;
       };
       return { ...peer, arrive: (task) => task(serve) };
     };
+  }
+
+  #delay(what: string, ms: number): Promise<void> {
+    const { cluster, outages } = this.#parts;
+    cluster.journal.fault('late-message', `${what} of ${this.name}, by ${ms.toFixed(1)} ms`);
+    outages.addDelay(ms + RETRY_MS + (this.namespace.settings.failFast ? PROBE_MS : 0));
+    return new Promise((resolve) => void cluster.world.after(ms, resolve));
   }
 }

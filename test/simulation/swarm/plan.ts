@@ -20,6 +20,7 @@ const SETTINGS = {
   impatience: 1,
   'client-options': 1.4,
   'late-messages': 1.5,
+  'late-claims': 0.5,
   bulk: 0.7,
   thrifty: 2.4,
   'unbatched-calls': 0.3,
