@@ -32,8 +32,9 @@ export class TimeLimit {
   /** The real time until the limit ends, unless the client is held back again. */
   leftMs(): number {
     const leftMs = this.#endMs - this.nowMs();
-    if (!this.isDefault || leftMs <= 0) return leftMs;
-    return Math.min(leftMs + this.#calls.throttledForMs(), TIMER_MS_MAX);
+    if (leftMs <= 0 || leftMs === Infinity) return leftMs;
+    // Rounding alone can take the longest limit beyond what a call or a timer accepts.
+    return Math.min(leftMs + (this.isDefault ? this.#calls.throttledForMs() : 0), TIMER_MS_MAX);
   }
 
   /** The option `timeoutMs` of the next call. */

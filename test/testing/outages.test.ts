@@ -158,3 +158,14 @@ for (const [held, hold] of Object.entries(RELEASES))
         await calls;
       });
     });
+
+test('the longest timeoutMs holds for the calls of a method, however the clock rounds', async (t) => {
+  const { cluster, kv } = setUp();
+  const longest = { timeoutMs: 2 ** 31 - 1 };
+  for (let round = 0; round < 8; round += 1)
+    await cluster.until(async () => {
+      await kv.transact(async (tx) => void tx.set('a', (await tx.get('a')) ?? 'x'), longest);
+      await kv.update('a', (value) => `${value}y`, longest);
+      t.is(await kv.getAndDelete('a', longest), 'xy');
+    });
+});

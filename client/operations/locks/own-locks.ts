@@ -46,7 +46,7 @@ export function followReleases(
   const releases = findOwnLocks(context).findReleases(prefix + key);
   if (releases === undefined) return undefined;
   const limitMs = namespace.limitsFor({ timeoutMs }, key).timeoutMs;
-  const endMs = clock.nowMs() + limitMs;
+  const startMs = clock.nowMs();
   return withTimeout(clock, releases, limitMs, signal ?? new AbortController().signal).then((result) => {
     if (signal?.aborted === true) throw stopError({ closed, signal, key });
     if (!result.settled) {
@@ -55,7 +55,8 @@ export function followReleases(
     }
     // As in a burst, the client's own time limit starts anew when an earlier call is answered.
     const isAnswered = result.value.every(({ status }) => status === 'fulfilled');
-    return timeoutMs === undefined && isAnswered ? undefined : Math.max(1, endMs - clock.nowMs());
+    if (timeoutMs === undefined && isAnswered) return undefined;
+    return Math.max(1, limitMs - (clock.nowMs() - startMs));
   });
 }
 
