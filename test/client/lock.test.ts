@@ -6,6 +6,7 @@ import { hostname } from 'node:os';
 import test from 'ava';
 import { ConflictError, KVClient } from 'quorumkv-client';
 import { decodeLockHolder } from '../../api/types/locks.js';
+import { waitFor } from '../integration/wait-for.js';
 import { postJson } from '../server/http/harness.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
@@ -113,13 +114,19 @@ test('without watches, a release is found by polling', async (t) => {
 test('it is renewed, and keeps its token', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
-  const lock = await clientOf(t, node.address).lock('job', { ttlMs: 2_000 });
+  const { kv, advance } = clientWithStoppedClock(t, node.address);
+  const lock = await kv.lock('job', { ttlMs: 6_000 });
   const { token } = lock;
+  const readRevision = async () => (await store.entries()).get('job')!.revision;
   // Longer than it would exist without renewals.
-  await node.arrived(5);
+  for (let renewals = 0; renewals < 4; renewals += 1) {
+    const revision = await readRevision();
+    await store.pass(2_100);
+    advance(2_100);
+    await waitFor('a renewal', async () => (await readRevision()) > revision);
+  }
   t.true(lock.isHeld());
   t.is(lock.token, token);
-  t.true((await store.entries()).get('job')!.revision > Number(token));
   t.true(await lock.release());
 });
 
