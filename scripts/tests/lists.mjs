@@ -15,8 +15,8 @@ export const SUITES = {
   programs: ['cli', 'bullmq', 'identity', 'scripts', 'manual', 'configs', 'console', 'bench', 'style'],
   service: ['server'],
   client: ['client'],
-  core: ['raft', 'membership', 'kv', 'queues', 'machine', 'store', 'linearizability'],
   storage: ['persistence', 'snapshot', 'backup'],
+  core: ['raft', 'membership', 'kv', 'queues', 'machine', 'store', 'linearizability'],
 };
 
 /**

@@ -9,6 +9,7 @@ import { LONG, REDUCED_SIZES, RELEASE, SUITES, WAITING } from './lists.mjs';
 const REAL = 'test/real/';
 
 const toName = (file) => file.replace(/^test\/(real\/)?/, '').replace(/\.test\.ts$/, '');
+const isIsolated = (file) => path.posix.dirname(file).endsWith('/isolated');
 const isReal = (file) => file.startsWith(REAL);
 
 export function findTestFiles(root) {
@@ -46,7 +47,7 @@ export function chooseEnvironment(list, file) {
 
 function nameRun(file, suiteByFile) {
   const folder = path.posix.dirname(file);
-  if (folder.endsWith('/isolated')) return toName(file);
+  if (isIsolated(file)) return toName(file);
   if (!isReal(file)) return suiteByFile.get(file);
   return folder.startsWith(`${REAL}slow/`) ? toName(folder) : toName(file);
 }
@@ -79,7 +80,8 @@ export function planRuns(root, list, names = []) {
     files.filter((file) => readFileSync(path.join(root, file), 'utf8').includes(`./${module}.js';`));
   const isNamed = (file) => names.some((name) => `${toName(file)}/`.startsWith(`${name}/`));
   const choose = {
-    short: () => short,
+    // The isolated files are quick, so they fill the CPUs while the last suites end.
+    short: () => [...short.filter((file) => !isIsolated(file)), ...short.filter(isIsolated)],
     long: () => [...importing(short, 'size'), ...selectFiles(real, LONG)],
     release: () => [...importing(real, 'matrix'), ...selectFiles(real, RELEASE)],
     real: () => (names.length === 0 ? real : real.filter(isNamed)),
