@@ -1,7 +1,7 @@
 /**
  * `WorkOptions.prefetch`: how many jobs a worker claims beyond its free slots. Without it, a worker
  * with one slot waits for a commit after each job. With it, up to that many quick jobs share one
- * request and one commit. docs/performance.md has the rates of both.
+ * request and one commit. `npm run bench -- queues` measures both.
  */
 
 import type { ClaimedJob } from '../../../../../api/types/queues.js';
