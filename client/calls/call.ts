@@ -208,7 +208,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     return calls.throttledForMs() > 0 ? resultBatcher : lanes.ordinary.batchers.leader;
   }
 
-  /** Results become one operation, which must follow all their reports, and precede the claims. */
+  /** The order within a request: progress reports, then results, then claims. */
   get stage(): number {
     return this.#operation.name === 'claim' ? 2 : Number(this.#operation.isResult === true);
   }

@@ -40,7 +40,7 @@ const LEFTOVERS: Readonly<Record<Leftover['cause'], (size: string) => string>> =
 export interface DataFiles {
   /** The size of each part of the data directory. */
   readonly measure: () => Promise<DataSizes>;
-  /** Drops the deleted rows of the state, and resolves with what had to stay. */
+  /** Drops the deleted rows of the state, and resolves with the space that was not freed. */
   readonly compactState: () => Promise<readonly Leftover[]>;
 }
 

@@ -234,7 +234,7 @@ export class QueueWorker implements Worker {
     await this.#giveBack(await this.#startRuns(runs, term, slots));
   }
 
-  /** Starts the runs in their order, and resolves with those that are left. */
+  /** Starts the runs in their order, and resolves with the runs that were not started. */
   async #startRuns(runs: readonly JobRun[], term: Term, slots: number): Promise<readonly JobRun[]> {
     const clock = this.#clock;
     const hasSlot = (): boolean => this.#slots.hasFree;
