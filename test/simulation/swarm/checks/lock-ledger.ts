@@ -3,7 +3,7 @@
  * own, and checks every handover against them.
  */
 
-import { PLACE_MS_MAX, decodeLockHolder, permitKeys } from '../../../../api/types/locks.js';
+import { PLACE_MS_MAX, decodeLockHolder, encodeLockValue, permitKeys } from '../../../../api/types/locks.js';
 import type { LockCommand, UnlockCommand } from '../../../../kv/commands/command.js';
 import { keyRow } from '../../../../kv/key-order.js';
 import { decodeHeader } from '../../../../kv/layout/records.js';
@@ -33,6 +33,8 @@ export class LockLedger {
   readonly #rows: Rows = new Map();
   /** By the name of the lock. */
   readonly #queues = new Map<string, Place[]>();
+  /** By key. A call that asks again after a late grant has the same holder, but another id. */
+  readonly #values = new Map<string, string>();
   readonly #expired = new Set<string>();
   #rightsChanges = 0;
   readonly #reached: (what: LedgerCase) => void;
@@ -57,7 +59,9 @@ export class LockLedger {
     const granted = applied.map((): string[] => []);
     for (const { kind, key, value, commandIndex = 0 } of changes) {
       if (!key.startsWith(this.#prefix)) continue;
-      const holder = value && decodeLockHolder(Buffer.from(value).toString());
+      const text = Buffer.from(value ?? '').toString();
+      const holder = decodeLockHolder(text);
+      this.#values.set(key, text);
       const owner = this.owners.get(key);
       if (kind === 'expired') this.#expired.add(key);
       if (holder === undefined) this.owners.delete(key);
@@ -91,7 +95,8 @@ export class LockLedger {
     if (queue.length < all.length) this.#reached('a place ended');
     if (command.op === 'lock') {
       const { id, holder = '', ttlMs } = command;
-      if (!granted.includes(holder) && keys.some((key) => this.owners.get(key)?.holder === holder)) return;
+      const value = encodeLockValue(id, command.holder);
+      if (!granted.includes(holder) && keys.some((key) => this.#values.get(key) === value)) return;
       const place = {
         id,
         holder,

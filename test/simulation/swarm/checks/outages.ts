@@ -32,6 +32,12 @@ export const PROBE_MS = 200;
 /** With `small-buffers`, a call may wait for its turn for a good part of this time. */
 const SLOW_TURN_MS = 1000;
 
+/**
+ * No renewal can pass the entries that are in the log already. A simulated node may need half of
+ * this time to apply a full window of writes.
+ */
+const BACKLOG_LIMIT_MS = 250;
+
 /** In order, and without overlaps. */
 type Spans = { readonly fromMs: number; untilMs: number }[];
 
@@ -45,6 +51,8 @@ export class Outages {
   readonly #faults: Spans = [];
   /** The faults, and the times in which a message of a client was late or lost. */
   readonly #all: Spans = [];
+  /** When the leader was last seen to need more than a sample's time to apply an entry. */
+  #backlogMs = -Infinity;
 
   constructor(cluster: SimulatedCluster, plan: Plan) {
     this.#plan = plan;
@@ -53,6 +61,8 @@ export class Outages {
 
   /** From now on, a cluster that is not whole counts as an outage too. */
   watch(): void {
+    const applied = this.#cluster.leader()?.service?.revision() ?? Infinity;
+    if (applied < (this.#commits.at(-1) ?? 0)) this.#backlogMs = this.#cluster.world.nowMs;
     this.#commits.push(this.#cluster.oracle.committed);
     this.#commits.shift();
     if (!this.isWhole) {
@@ -100,6 +110,8 @@ export class Outages {
   /** Whether something that had this much time may have run out of it, up to `agoMs` before now. */
   excuses(limitMs: number, agoMs = 0): boolean {
     if (limitMs < SLOW_TURN_MS && this.#plan.has('small-buffers')) return true;
+    const sinceMs = this.#cluster.world.nowMs - limitMs - agoMs;
+    if (limitMs < BACKLOG_LIMIT_MS && this.#backlogMs >= sinceMs) return true;
     return this.measure(limitMs + agoMs) >= EXCUSING_SHARE * limitMs;
   }
 
