@@ -107,6 +107,12 @@ export class CallRegistry {
     return this.#answeredMs + this.timeoutMs;
   }
 
+  /** Gives a call a later deadline, even if its present one has passed. */
+  postpone(call: RegisteredCall, deadlineMs: number): void {
+    call.deadlineMs = deadlineMs;
+    if (deadlineMs < this.#timerMs) this.#startTimer(deadlineMs);
+  }
+
   /** For a call that is about to be sent. A limit may have left it less than a round trip. */
   restartIfThrottled(call: RegisteredCall): void {
     if (this.throttledForMs() > 0)

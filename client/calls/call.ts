@@ -491,7 +491,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
 
   /** Waits until the next attempt is due. Throws the error of the call if there is none. */
   async #backOff(failed: FailedAttempt): Promise<void> {
-    const { clock } = this.#context;
+    const { calls, clock } = this.#context;
     const { failure, origin } = failed;
     const wasSent = origin !== undefined && this.#sequence !== undefined;
     this.#isNumberUsed ||= wasSent;
@@ -509,8 +509,13 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     if (isInTime) await this.#sleep(Math.max(0, nextMs - clock.nowMs()));
     if (this.#isCancelled) throw stopError(this.#limits, this.retryState.outcome);
     // A busy event loop may have delayed the timer.
-    if (!isInTime || clock.nowMs() >= this.deadlineMs)
-      throw this.retryState.toError(failure, this.#limits.key);
+    if (isInTime && clock.nowMs() < this.deadlineMs) return;
+    const error = this.retryState.toError(failure, this.#limits.key);
+    if (nextMs === undefined || error.outcome !== 'unknown' || this.#operation.shouldGoOn?.(error) !== true)
+      throw error;
+    calls.postpone(this, Math.max(nextMs, clock.nowMs()) + this.#limits.timeoutMs);
+    await this.#sleep(Math.max(0, nextMs - clock.nowMs()));
+    if (this.#isCancelled) throw stopError(this.#limits, error.outcome);
   }
 
   #slowDown(refusal: Failure): void {

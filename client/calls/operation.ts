@@ -12,6 +12,7 @@ import {
 import type { OpKind } from '../../api/pipeline-codec.js';
 import { isPriorityCall } from '../../api/priority-lane.js';
 import type { Consistency } from '../../api/types.js';
+import type { KVError } from '../errors.js';
 import type { Route } from '../transport/nodes.js';
 import type { Failure } from '../transport/failure.js';
 import type { ResponseBody } from '../transport/response.js';
@@ -67,6 +68,11 @@ export interface Operation<T> extends CallTraits {
   onNumbered?: () => void;
   /** Gets the sequence number of a write that has failed, but may still arrive. */
   onUnknownOutcome?: (sequence: SequenceNumber) => void;
+  /**
+   * Gets the error of a write whose time is up while its outcome is unknown. If it returns true,
+   * the write gets its time limit once more, and keeps its sequence number.
+   */
+  shouldGoOn?: (error: KVError) => boolean;
   /** The number of the failed write that this call undoes. This call must be sent alone. */
   undoes?: SequenceNumber | undefined;
   /** Including the query. */

@@ -6,6 +6,7 @@ import { isPriorityCall } from '../../api/priority-lane.js';
 import type { ClaimRequest } from '../../api/types/queues.js';
 import type { ResponseBody } from '../transport/response.js';
 import { createOperation, type Operation, type PipelineOperation, type ResponseReader } from './operation.js';
+import type { KeyClaim } from './ordering/key-claims.js';
 import { isRecord } from '../json.js';
 
 /**
@@ -49,6 +50,9 @@ export interface JobCall {
   readonly job: object;
 }
 
+/** The fields that name one run of a job. */
+type Run = { readonly id?: unknown; readonly claim?: unknown };
+
 /**
  * The keys that give a call its place among those of its client. The first also decides which jobs
  * share an operation.
@@ -57,11 +61,22 @@ export interface JobCall {
  * its progress, and a claim for the results. A renewal waits for neither, since it changes nothing
  * if it arrives after the result.
  */
-function chooseOrderKeys(key: string, job: object): readonly string[] {
-  if (!('claim' in job && 'action' in job && 'id' in job)) return [key];
-  if (job.action === 'extend' || job.action === 'await-room') return [`${key}extend/`];
-  const first = job.action === 'progress' ? `${key}progress/` : resultsKey(key);
-  return [first, `${key}claims/${String(job.claim)}/${String(job.id)}`];
+function claimJob(key: string, job: object, isPriority: boolean): readonly KeyClaim[] {
+  // A call on a range may wait for a limit or a burst, and the job's claim would run out behind it.
+  const write = (one: string): KeyClaim => ({ access: 'write', key: one, passesPrefixes: isPriority });
+  if (!('claim' in job && 'action' in job && 'id' in job)) return [write(key)];
+  if (job.action === 'extend' || job.action === 'await-room') return [write(`${key}extend/`)];
+  if (job.action === 'progress') return [write(`${key}progress/`), write(reportsKey(key, job))];
+  return [write(resultsKey(key)), followReports(key, job)];
+}
+
+function reportsKey(queue: string, { id, claim }: Run): string {
+  return `${queue}claims/${String(claim)}/${String(id)}`;
+}
+
+/** Makes a call that ends a run wait for the progress reports of that run. */
+export function followReports(queue: string, run: Run): KeyClaim {
+  return { access: 'follow', key: reportsKey(queue, run), passesPrefixes: true };
 }
 
 function resultsKey(queue: string): string {
@@ -79,10 +94,8 @@ export function jobOperation({ name, key, job }: JobCall): Operation<ResponseBod
     JSON.stringify({ op: name, session, jobs });
   const pipelined = { name, kind: OP_KINDS.json, key, value: '', length, job, json };
   const isPriority = isPriorityCall(name, body);
-  const keys = chooseOrderKeys(key, job);
-  const isResult = keys[0] === resultsKey(key);
-  // A call on a range may wait for a limit or a burst, and the job's claim would run out behind it.
-  const claims = keys.map((one) => ({ access: 'write', key: one, passesPrefixes: isPriority }) as const);
+  const claims = claimJob(key, job, isPriority);
+  const isResult = claims[0]?.key === resultsKey(key);
   return { name, spec, retry, route, isPriority, isResult, path, body, claims, pipelined, read: readJob };
 }
 

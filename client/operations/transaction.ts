@@ -2,6 +2,7 @@
 
 import { type Access, claimLease, claimRange, type KeyClaim } from '../calls/ordering/key-claims.js';
 import { stopError } from '../calls/call.js';
+import { followReports } from '../calls/pipelined.js';
 import { createError, invalidArgument, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
@@ -40,6 +41,9 @@ function claimsOf(conditions: readonly Part[], ops: readonly Part[]): KeyClaim[]
     ...conditions.map((part) => claim('read', part)),
     ...ordered.map((part) => claim(findAccess(part), part)),
     ...ops.flatMap(({ lease }) => (typeof lease === 'string' ? [claimLease('append', lease)] : [])),
+    ...ops
+      .filter(({ op }) => op === 'complete')
+      .map(({ key = '', id, claim }) => followReports(key, { id, claim })),
   ];
 }
 

@@ -12,6 +12,8 @@ import { bodyWith, fieldOf } from '../../transport/response.js';
 import { keyUpdateOperation, setOperation } from '../keys.js';
 import { findOwnLocks, followReleases } from './own-locks.js';
 
+const ABANDON_PAUSE_MS = 100;
+
 export interface LockSpec {
   readonly key: string;
   /** Absent for a lock. */
@@ -144,9 +146,10 @@ export class LockRequests {
 
   /**
    * Gives up its place, or a lock that it may have got, even if the client is being closed. False
-   * if they may still exist; then they expire.
+   * if they may still exist. They don't age in an outage, so it then goes on trying for as long as
+   * the lock lasts, but keeps no process alive for that.
    */
-  async abandon(): Promise<boolean> {
+  async abandon(endMs = this.#namespace.clock.nowMs() + this.#spec.ttlMs): Promise<boolean> {
     const isReplaced = this.cluster.isReplaced();
     // A restored cluster may have them too, under the id of this attempt.
     const { settings, context, prefix } = isReplaced ? this.#unpinned.pinned() : this.#namespace;
@@ -155,7 +158,9 @@ export class LockRequests {
     try {
       await this.#unlock(unclosed, this.#stray && 'at-once', limits, this.#stray);
       return true;
-    } catch {
+    } catch (error) {
+      if (error instanceof KVError && error.retryable && context.clock.nowMs() < endMs)
+        context.clock.after(ABANDON_PAUSE_MS, () => void this.abandon(endMs), true);
       return false;
     }
   }

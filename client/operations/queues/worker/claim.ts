@@ -424,12 +424,13 @@ export class Claim {
   /** Of the reports that are made while one is under way, only the last is sent. Never rejects. */
   setProgress(progress: string): Promise<void> {
     if (this.#progress === undefined || this.#progressSent === undefined)
-      this.#progressSent = Promise.resolve(this.#progressSent).then(() => this.#sendProgress());
+      this.#progressSent = Promise.resolve(this.#progressSent).then(() => this.sendProgress());
     this.#progress = progress;
     return this.#progressSent;
   }
 
-  async #sendProgress(): Promise<void> {
+  /** Sends the last report now, so that a call that ends the run can follow it. Never rejects. */
+  async sendProgress(): Promise<void> {
     const { id, claim } = this.job;
     const progress = this.#progress;
     this.#progress = undefined;
@@ -446,7 +447,7 @@ export class Claim {
   /** Sends the result, unless the claim has ended. Never rejects. */
   async end(): Promise<void> {
     invariant(!this.may('commit'), 'a run ends without a settlement');
-    const reports = this.#progressSent && Promise.all([this.#progressSent, this.#sendProgress()]);
+    const reports = this.#progressSent && Promise.all([this.#progressSent, this.sendProgress()]);
     const settlement = this.#settlement;
     if (!this.move('settle') || settlement === undefined) return;
     if (reports !== undefined) this.#withdrawUnderLimit(reports);

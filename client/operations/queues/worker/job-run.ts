@@ -288,6 +288,7 @@ export class JobRun {
     if (!claim.may('commit'))
       return new Promise((_, reject) => rejectQuietly(() => reject(createDecidedError(claim.reason))));
     const { signal = claim.limits.signal, timeoutMs = claim.limits.timeoutMs } = options;
+    void claim.sendProgress();
     const sent = send(claim.createOp('complete', result), { ...options, signal, timeoutMs });
     const commit = claim.track(sent, ({ ok }) => ok);
     this.#follow(commit);

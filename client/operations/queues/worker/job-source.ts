@@ -26,6 +26,7 @@ export interface Consumer {
   readonly ttlMs: number;
   /** Aborted when it takes no further jobs. */
   readonly stopped: AbortSignal;
+  onError(error: KVError): void;
   countSlots(): number;
   /** Whether it runs a suspect. */
   isBusy(): boolean;
@@ -95,7 +96,14 @@ export class JobSource implements Subscriber {
       const [jobs, more] = [readRecords<ClaimedJob>(response, 'jobs'), response['more'] === true];
       return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy, ...noteSent() };
     };
-    return namespace.call(claimOperation(body, read), {});
+    const claim = claimOperation(body, read);
+    // If it gave up, the jobs that it may have got would lose an attempt without a run.
+    claim.shouldGoOn = (error) => {
+      if (consumer.stopped.aborted) return false;
+      consumer.onError(error);
+      return true;
+    };
+    return namespace.call(claim, {});
   }
 
   /** Resolves with the worker's share of the jobs, which is infinite if it is not known. */

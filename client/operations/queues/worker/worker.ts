@@ -103,6 +103,7 @@ export class QueueWorker implements Worker {
       getConcurrency: () => this.concurrency,
       ttlMs: this.#ttlMs,
       stopped: this.#stop.signal,
+      onError: this.#host.onError,
       countSlots: () => this.#slots.claimable,
       isBusy: () => this.#suspect !== undefined,
       listClaims: () => [...this.#running].map(({ claim }) => claim),

@@ -1,0 +1,79 @@
+/** What a client leaves behind if answers take longer than its time limit. */
+
+import test from 'ava';
+import type { Job, KVError } from '../../client/index.js';
+import type { Exchange } from '../../client/transport/transport.js';
+import { isClaim, setUpWired } from './wired-queue.js';
+
+const OUTAGE_MS = 15_000;
+
+const BROKEN: Exchange = { kind: 'failed', sent: true, timedOutMs: undefined, cause: new Error('reset') };
+
+/** The first request that matches is applied. From then on, none is answered for `OUTAGE_MS`. */
+function setUpOutage(isLast: (text: string) => boolean) {
+  let over: Promise<unknown> | undefined;
+  let isDown = false;
+  let onDown = (): void => undefined;
+  const down = new Promise<void>((resolve) => (onDown = resolve));
+  const scene = setUpWired(async (text, send) => {
+    if (isDown) return BROKEN;
+    const answer = await send();
+    if (over !== undefined || !isLast(text)) return answer;
+    isDown = true;
+    over = scene.sleep(OUTAGE_MS).then(() => (isDown = false));
+    onDown();
+    return BROKEN;
+  });
+  return { ...scene, down };
+}
+
+test('a job whose claim is answered only after an outage keeps its attempt', async (t) => {
+  const { queue, kv, until } = setUpOutage(isClaim);
+  const { id } = await until(queue.enqueue('', { maxAttempts: 1, keepResultMs: '1h' }));
+  const errors: KVError[] = [];
+  kv.queue('jobs').work((job) => job.attempt, { onError: (error) => void errors.push(error as KVError) });
+  t.is(await until(queue.result(id, { timeoutMs: '1m' })), 1);
+  t.like(errors, [{ retryable: true, outcome: 'unknown' }]);
+});
+
+test("a close waits for an unanswered claim no longer than the client's time limit", async (t) => {
+  const { cluster, queue, kv, until, down } = setUpOutage(isClaim);
+  await until(queue.enqueue(''));
+  const worker = kv.queue('jobs').work(() => undefined, { onError: () => undefined });
+  await until(down);
+  const startMs = cluster.world.nowMs;
+  await until(worker.close());
+  t.true(cluster.world.nowMs - startMs <= 10_000);
+});
+
+test('a lock that an aborted request has taken is given back after an outage', async (t) => {
+  const { kv, until, sleep, down } = setUpOutage((text) => /\/lock|"op":"lock"/.test(text));
+  const stop = new AbortController();
+  void down.then(() => stop.abort());
+  await t.throwsAsync(until(kv.lock('l', { ttlMs: '5m', signal: stop.signal })), { code: 'aborted' });
+  await until(sleep(OUTAGE_MS + 3000));
+  t.false(await until(kv.has('l')));
+});
+
+const ENDINGS: Record<string, (job: Job) => unknown> = {
+  'a return': () => undefined,
+  'a commit': (job) => job.atomic().set('k', 'v').commit(),
+  'a transaction': (job) => job.transact((tx) => void tx.set('k', 'v')),
+};
+
+for (const [name, end] of Object.entries(ENDINGS))
+  test(`${name} that completes a job follows its last report, however slow the one before is`, async (t) => {
+    const { queue, kv, until, sleep } = setUpWired(async (text, send) => {
+      if (text.includes('"progress":"50"')) await sleep(300);
+      return send();
+    });
+    const { id } = await until(queue.enqueue('', { keepResultMs: '1h' }));
+    kv.queue('jobs').work(async (job) => {
+      void job.progress(50);
+      await sleep(10);
+      void job.progress(100);
+      await end(job);
+    });
+    await until(queue.result(id));
+    t.like(await until(queue.get(id)), { state: 'completed', progress: 100 });
+  });
