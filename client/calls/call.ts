@@ -1,22 +1,17 @@
 /** A call tries one node after another until it succeeds, fails for good, or times out. */
 
-import type { Outcome } from '../../api/errors.js';
 import type { Retry } from '../../api/operations/operation.js';
-import { createError, KVError } from '../errors.js';
-import type { AbortSignalLike } from '../options.js';
+import { createError } from '../errors.js';
 import { attempt, resultOf } from './attempt.js';
-import type { StreamPool } from './streams/stream-pool.js';
 import { createTimeout, type Failure, isThrottle } from '../transport/failure.js';
-import { type ClusterPin, type KnownCluster, replacedFailure } from '../transport/known-cluster.js';
-import type { MemberDiscovery } from './member-discovery.js';
-import type { NodeRequest, Route } from '../transport/nodes.js';
+import { type KnownCluster, replacedFailure } from '../transport/known-cluster.js';
+import type { NodeRequest } from '../transport/nodes.js';
 import type { CallResponse } from '../transport/response.js';
 import { onAbort, RequestSignal } from '../transport/signals.js';
-import type { BatchContext } from './batch.js';
 import type { Batcher } from './batcher.js';
 import type { RegisteredCall } from './call-registry.js';
 import { type CallState, isQueued } from './call-state.js';
-import type { CircuitBreaker } from './circuit-breaker.js';
+import type { CallLimits, ClientContext, Lane } from './context.js';
 import type {
   AttemptResult,
   AttemptLimits,
@@ -27,53 +22,12 @@ import type {
 import type { KeyClaim } from './ordering/key-claims.js';
 import type { QueuedCall, SharedOperation, SharedRequest } from './queued-call.js';
 import { Place } from './ordering/call-order.js';
-import { outcomeNote, RetryState } from './retry-state.js';
+import { RetryState } from './retry-state.js';
 import type { SequenceNumber } from './sequence-number.js';
-import type { Sessions, Waiter } from './session.js';
-import type { Orders } from './ordering/orders.js';
+import type { Waiter } from './session.js';
 import { attemptWithHedges } from './hedge.js';
-import type { StreamStarts } from './stream-starts.js';
-import { calculatePauseMs, type PausedCall, type Throttle } from './throttle.js';
-
-export interface CallLimits {
-  readonly timeoutMs: number;
-  /** The time limit is the client's, not one that was given for this call. */
-  readonly isDefault: boolean;
-  readonly signal?: AbortSignalLike | undefined;
-  /** Aborted when the client or the namespace is closed. */
-  readonly closed: readonly AbortSignal[];
-  /** The key that its errors name. */
-  readonly key?: string | undefined;
-  readonly pin?: ClusterPin | undefined;
-}
-
-/** What ordinary calls don't share with those of the priority lane (`api/priority-lane.ts`). */
-export interface Lane {
-  readonly sessions: Sessions;
-  readonly batchers: Readonly<Record<Route, Batcher>>;
-}
-
-/** Shared by all calls of a client. */
-export interface ClientContext extends BatchContext {
-  readonly members: MemberDiscovery;
-  readonly lanes: Readonly<Record<'ordinary' | 'priority', Lane>>;
-  /**
-   * Batches the results of jobs while a limit holds the client back. Renewals have other batches,
-   * since large results may have to wait.
-   */
-  readonly resultBatcher: Batcher;
-  readonly throttle: Throttle;
-  readonly orders: Orders;
-  /** Whether calls that are sent alone keep their place among the others. */
-  readonly isOrdered: boolean;
-  /** What `close` waits for: calls that may have a place in a lock's queue, and its releases. */
-  readonly cleanups: Set<Promise<unknown>>;
-  /** Aborted when `close` no longer waits for them. */
-  readonly destroyed: AbortController;
-  readonly streams: StreamPool;
-  readonly starts: StreamStarts;
-  readonly breaker: CircuitBreaker;
-}
+import { stopError } from './stop-error.js';
+import { calculatePauseMs, type PausedCall } from './throttle.js';
 
 /** Pending calls per client; further ones are refused. */
 export const CALLS_MAX = 250_000;
@@ -561,31 +515,4 @@ export function admit({ calls }: ClientContext, limits: CallLimits, isPriority =
   }
   if (limits.signal?.aborted === true || limits.closed.some(({ aborted }) => aborted))
     throw stopError(limits);
-}
-
-/** The error of an aborted call, or of one whose client was closed. */
-export function stopError(
-  { closed, signal, key }: Pick<CallLimits, 'closed' | 'signal' | 'key'>,
-  outcome: Outcome = 'not-applied',
-): KVError {
-  const note = outcomeNote(outcome);
-  const closing = closed.find(({ aborted }) => aborted);
-  if (closing !== undefined) {
-    const given: unknown = closing.reason;
-    // Without a cause, the signal makes up an `AbortError`.
-    if (!(given instanceof Error) || given.name === 'AbortError')
-      return createError({ code: 'closed', message: `the client is closed${note}`, outcome, key });
-    const message = `the client is closed: ${given.message}${note}`;
-    return createError({ code: 'closed', message, outcome, key, cause: given });
-  }
-  const cause: unknown = signal?.reason;
-  // The signal of a lock, a lease or a leadership that was lost.
-  const why = cause instanceof KVError ? `: ${cause.message}` : '';
-  return createError({
-    code: 'aborted',
-    message: `the call was aborted${why}${note}`,
-    outcome,
-    key,
-    cause,
-  });
 }

@@ -5,7 +5,7 @@
  * it exists only in the history. A subscription is a watch of that key.
  */
 
-import { stopError } from '../calls/call.js';
+import { stopError } from '../calls/stop-error.js';
 import type { WatchOptions } from '../options.js';
 import { checkDuration, checkKnownOptions, checkOptions, toMs } from '../settings.js';
 import { linkedController } from '../transport/signals.js';

@@ -1,7 +1,8 @@
 /** Leases: keys that are deleted together unless their client keeps the lease alive. */
 
 import type { DeletePrefixResponse, LeaseResponse } from '../../api/types.js';
-import { admit, stopError } from '../calls/call.js';
+import { admit } from '../calls/call.js';
+import { stopError } from '../calls/stop-error.js';
 import { claimLease } from '../calls/ordering/key-claims.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { Namespace } from '../namespace.js';

@@ -1,7 +1,7 @@
 /** Transactions: `atomic()` with checks and writes, and `transaction()` with compares. */
 
 import { type Access, claimLease, claimRange, type KeyClaim } from '../calls/ordering/key-claims.js';
-import { stopError } from '../calls/call.js';
+import { stopError } from '../calls/stop-error.js';
 import { followReports } from '../calls/pipelined.js';
 import { createError, invalidArgument, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';

@@ -2,7 +2,9 @@
 
 import { createError, type KVError } from '../../errors.js';
 import { onAbort } from '../../transport/signals.js';
-import { admit, type CallLimits, type ClientContext, stopError } from '../call.js';
+import { admit } from '../call.js';
+import type { CallLimits, ClientContext } from '../context.js';
+import { stopError } from '../stop-error.js';
 import type { RegisteredCall } from '../call-registry.js';
 import { type Claimant, CallOrder, Place } from './call-order.js';
 

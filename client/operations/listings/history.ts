@@ -2,7 +2,7 @@
 
 import { LIST_LIMIT_MAX } from '../../../api/limits.js';
 import type { CompactResponse } from '../../../api/types/history.js';
-import { stopError } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { createOperation } from '../../calls/operation.js';
 import { codecs } from '../../codec.js';
 import type { Namespace } from '../../namespace.js';

@@ -1,7 +1,7 @@
 /** Lists entries and folders page by page, and counts keys. */
 
 import { LIST_LIMIT_MAX } from '../../../api/limits.js';
-import { stopError } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { claimRange } from '../../calls/ordering/key-claims.js';
 import { createOperation } from '../../calls/operation.js';
 import { codecs } from '../../codec.js';

@@ -4,7 +4,7 @@
  */
 
 import { TIMER_MS_MAX } from '../../../api/limits.js';
-import type { ClientContext } from '../../calls/call.js';
+import type { ClientContext } from '../../calls/context.js';
 import type { TimeLimit } from '../../calls/time-limit.js';
 import { codecs } from '../../codec.js';
 import { CompactedError } from '../../errors.js';

@@ -10,7 +10,7 @@ import {
   permitKey,
   permitPrefix,
 } from '../../../api/types/locks.js';
-import { stopError } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { TimeLimit } from '../../calls/time-limit.js';
 import { createError, invalidArgument, KVError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';

@@ -1,6 +1,7 @@
 /** What a client knows of its own locks, by their keys with the prefix of the namespace. */
 
-import { type ClientContext, stopError } from '../../calls/call.js';
+import type { ClientContext } from '../../calls/context.js';
+import { stopError } from '../../calls/stop-error.js';
 import { createError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';

@@ -1,7 +1,7 @@
 /** Reads one job by its id, and waits for its result. */
 
 import type { JobDetails as WireJob } from '../../../api/types/queues.js';
-import { stopError } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { createOperation } from '../../calls/operation.js';
 import { createError, invalidArgument, KVError } from '../../errors.js';
 import type { CallOptions } from '../../options.js';

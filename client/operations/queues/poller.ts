@@ -5,7 +5,8 @@
 
 import { POLL_ITEMS_MAX } from '../../../api/queues.js';
 import type { PolledQueue, QueueUpdate } from '../../../api/types/queues.js';
-import { Call, type ClientContext } from '../../calls/call.js';
+import { Call } from '../../calls/call.js';
+import type { ClientContext } from '../../calls/context.js';
 import { createOperation } from '../../calls/operation.js';
 import type { KVError } from '../../errors.js';
 import { readRecords } from './encoding.js';

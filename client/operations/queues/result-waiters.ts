@@ -6,7 +6,7 @@
 
 import { endsKey, queueKey } from '../../../api/queues.js';
 import type { JobEnd, PolledQueue, QueueUpdate } from '../../../api/types/queues.js';
-import type { ClientContext } from '../../calls/call.js';
+import type { ClientContext } from '../../calls/context.js';
 import { codecs } from '../../codec.js';
 import type { KVError } from '../../errors.js';
 import { createWatchSource } from '../watches/http-source.js';

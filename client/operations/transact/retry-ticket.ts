@@ -3,7 +3,7 @@
  * a hundred of them on one key would take five thousand runs.
  */
 
-import type { ClientContext } from '../../calls/call.js';
+import type { ClientContext } from '../../calls/context.js';
 
 interface Turns {
   /** The end of the last turn that was asked for on each key. */

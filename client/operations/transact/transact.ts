@@ -3,7 +3,8 @@
  * checks every key that it has read. A run that only reads, or throws, took place at its snapshot.
  */
 
-import { ATTEMPT_MIN_MS, stopError } from '../../calls/call.js';
+import { ATTEMPT_MIN_MS } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
 import { codecs } from '../../codec.js';

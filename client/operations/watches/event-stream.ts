@@ -2,7 +2,8 @@
 
 import type { EventSourceMessage } from 'eventsource-parser';
 import { OPERATIONS } from '../../../api/operations/table.js';
-import { ATTEMPT_MIN_MS, stopError } from '../../calls/call.js';
+import { ATTEMPT_MIN_MS } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { RetryState } from '../../calls/retry-state.js';
 import { createError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';

@@ -4,7 +4,7 @@
  * its keys are unchanged.
  */
 
-import { stopError } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { createError, KVError } from '../../errors.js';
 import type { CallOptions } from '../../options.js';
 import { checkDuration, checkOptions } from '../../settings.js';

@@ -1,6 +1,6 @@
 /** Mirrors: a `Map` that is loaded at one revision, and then follows the changes. */
 
-import { stopError } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import { CompactedError, createError, KVError, messageOf } from '../../errors.js';
 import type { CallOptions, MirrorOptions } from '../../options.js';
 import { warn } from '../../platform.js';

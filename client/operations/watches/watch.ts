@@ -1,6 +1,6 @@
 /** Watches: the current entries if they are wanted, and then the changes, with decoded values. */
 
-import { stopError } from '../../calls/call.js';
+import { stopError } from '../../calls/stop-error.js';
 import type { Codec } from '../../codec.js';
 import { invalidArgument } from '../../errors.js';
 import type { WatchOptions } from '../../options.js';

@@ -1,7 +1,7 @@
 /** SIGSTOP and SIGCONT for a simulated client: its timers and responses wait, but time goes on. */
 
 import type { World } from '../../../apps/testing/world.js';
-import type { ClientContext } from '../../../client/calls/call.js';
+import type { ClientContext } from '../../../client/calls/context.js';
 
 export function makePausable({ clock, transport }: ClientContext, world: World) {
   let pausedUntilMs = 0;

@@ -1,6 +1,6 @@
 /** What the jobs of one claim request share: their times, and the renewals of their claims. */
 
-import { stopError } from '../../../calls/call.js';
+import { stopError } from '../../../calls/stop-error.js';
 import { onAbort, withTimeout } from '../../../transport/signals.js';
 import { RENEWAL_FRACTION, type RenewalLimits, Renewer } from '../../renewer.js';
 import type { QueueContext } from '../context.js';

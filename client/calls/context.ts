@@ -1,0 +1,54 @@
+/** What a call gets from its client. */
+
+import type { AbortSignalLike } from '../options.js';
+import type { ClusterPin } from '../transport/known-cluster.js';
+import type { Route } from '../transport/nodes.js';
+import type { BatchContext } from './batch.js';
+import type { Batcher } from './batcher.js';
+import type { CircuitBreaker } from './circuit-breaker.js';
+import type { MemberDiscovery } from './member-discovery.js';
+import type { Orders } from './ordering/orders.js';
+import type { Sessions } from './session.js';
+import type { StreamStarts } from './stream-starts.js';
+import type { StreamPool } from './streams/stream-pool.js';
+import type { Throttle } from './throttle.js';
+
+export interface CallLimits {
+  readonly timeoutMs: number;
+  /** The time limit is the client's, not one that was given for this call. */
+  readonly isDefault: boolean;
+  readonly signal?: AbortSignalLike | undefined;
+  /** Aborted when the client or the namespace is closed. */
+  readonly closed: readonly AbortSignal[];
+  /** The key that its errors name. */
+  readonly key?: string | undefined;
+  readonly pin?: ClusterPin | undefined;
+}
+
+/** What ordinary calls don't share with those of the priority lane (`api/priority-lane.ts`). */
+export interface Lane {
+  readonly sessions: Sessions;
+  readonly batchers: Readonly<Record<Route, Batcher>>;
+}
+
+/** Shared by all calls of a client. */
+export interface ClientContext extends BatchContext {
+  readonly members: MemberDiscovery;
+  readonly lanes: Readonly<Record<'ordinary' | 'priority', Lane>>;
+  /**
+   * Batches the results of jobs while a limit holds the client back. Renewals have other batches,
+   * since large results may have to wait.
+   */
+  readonly resultBatcher: Batcher;
+  readonly throttle: Throttle;
+  readonly orders: Orders;
+  /** Whether calls that are sent alone keep their place among the others. */
+  readonly isOrdered: boolean;
+  /** What `close` waits for: calls that may have a place in a lock's queue, and its releases. */
+  readonly cleanups: Set<Promise<unknown>>;
+  /** Aborted when `close` no longer waits for them. */
+  readonly destroyed: AbortController;
+  readonly streams: StreamPool;
+  readonly starts: StreamStarts;
+  readonly breaker: CircuitBreaker;
+}

@@ -1,0 +1,31 @@
+import type { Outcome } from '../../api/errors.js';
+import { createError, KVError } from '../errors.js';
+import type { CallLimits } from './context.js';
+import { outcomeNote } from './retry-state.js';
+
+/** The error of an aborted call, or of one whose client was closed. */
+export function stopError(
+  { closed, signal, key }: Pick<CallLimits, 'closed' | 'signal' | 'key'>,
+  outcome: Outcome = 'not-applied',
+): KVError {
+  const note = outcomeNote(outcome);
+  const closing = closed.find(({ aborted }) => aborted);
+  if (closing !== undefined) {
+    const given: unknown = closing.reason;
+    // Without a cause, the signal makes up an `AbortError`.
+    if (!(given instanceof Error) || given.name === 'AbortError')
+      return createError({ code: 'closed', message: `the client is closed${note}`, outcome, key });
+    const message = `the client is closed: ${given.message}${note}`;
+    return createError({ code: 'closed', message, outcome, key, cause: given });
+  }
+  const cause: unknown = signal?.reason;
+  // The signal of a lock, a lease or a leadership that was lost.
+  const why = cause instanceof KVError ? `: ${cause.message}` : '';
+  return createError({
+    code: 'aborted',
+    message: `the call was aborted${why}${note}`,
+    outcome,
+    key,
+    cause,
+  });
+}
