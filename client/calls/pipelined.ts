@@ -75,8 +75,17 @@ function reportsKey(queue: string, { id, claim }: Run): string {
 }
 
 /** Makes a call that ends a run wait for the progress reports of that run. */
-export function followReports(queue: string, run: Run): KeyClaim {
+function followReports(queue: string, run: Run): KeyClaim {
   return { access: 'follow', key: reportsKey(queue, run), passesPrefixes: true };
+}
+
+function commitKey(queue: string, run: Run): string {
+  return `${reportsKey(queue, run)}/commit`;
+}
+
+/** The place of the transaction that completes a job. */
+export function claimCommit(queue: string, run: Run): readonly KeyClaim[] {
+  return [followReports(queue, run), { access: 'write', key: commitKey(queue, run), passesPrefixes: true }];
 }
 
 function resultsKey(queue: string): string {
@@ -102,12 +111,20 @@ export function jobOperation({ name, key, job }: JobCall): Operation<ResponseBod
 /**
  * The first read of its `limit` fixes it. It follows the results whose slots it fills: they decide
  * which jobs are next, and must be stored before one of those can crash the process.
+ *
+ * @param commits it also follows the transactions that complete these runs
  */
-export function claimOperation<T>(body: ClaimRequest, read: ResponseReader<T>): Operation<T> {
+export function claimOperation<T>(
+  body: ClaimRequest,
+  read: ResponseReader<T>,
+  commits: readonly Run[] = [],
+): Operation<T> {
   const { key } = body;
   const json = (session: string | undefined) =>
     JSON.stringify({ op: 'claim', session, ...body, key: undefined });
-  const claims = [{ access: 'trail', key: resultsKey(key), passesPrefixes: true }] as const;
+  const claims: KeyClaim[] = [{ access: 'trail', key: resultsKey(key), passesPrefixes: true }];
+  for (const run of commits)
+    claims.push({ access: 'follow', key: commitKey(key, run), passesPrefixes: true });
   const operation = createOperation('claim', { body, claims }, read);
   // It follows no further results from then on, so it must not count their slots.
   operation.onNumbered = () => body.limit;

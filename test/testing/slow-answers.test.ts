@@ -77,3 +77,20 @@ for (const [name, end] of Object.entries(ENDINGS))
     await until(queue.result(id));
     t.like(await until(queue.get(id)), { state: 'completed', progress: 100 });
   });
+
+test('with one slot, a slow commit lets no job pass the next urgent one of its group', async (t) => {
+  const { queue, kv, until, sleep } = setUpWired(async (text, send) => {
+    if (text.includes('"op":"complete"')) await sleep(50);
+    return send();
+  });
+  for (const value of ['first', 'second']) await until(queue.enqueue(value, { group: 'g', priority: 1 }));
+  const { id } = await until(queue.enqueue('last', { keepResultMs: '1h' }));
+  const order: string[] = [];
+  kv.queue('jobs').work((job) => {
+    order.push(job.value);
+    // So large a transaction shares no request.
+    return job.atomic().set('k', 'v'.repeat(300_000)).commit();
+  });
+  await until(queue.result(id));
+  t.deepEqual(order, ['first', 'second', 'last']);
+});

@@ -96,7 +96,14 @@ export class JobSource implements Subscriber {
       const [jobs, more] = [readRecords<ClaimedJob>(response, 'jobs'), response['more'] === true];
       return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy, ...noteSent() };
     };
-    const claim = claimOperation(body, read);
+    // With further slots, any of them may take a job before the next one of a group is ready.
+    const commits =
+      consumer.getConcurrency() === 1 ? consumer.listClaims().filter((one) => one.isEnding) : [];
+    const claim = claimOperation(
+      body,
+      read,
+      commits.map(({ job }) => job),
+    );
     // If it gave up, the jobs that it may have got would lose an attempt without a run.
     claim.shouldGoOn = (error) => {
       if (consumer.stopped.aborted) return false;
