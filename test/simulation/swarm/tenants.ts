@@ -87,6 +87,7 @@ export class Tenants {
 
   readonly #parts: Parts;
   readonly #tenants: Readonly<Record<TenantName, Tenant>>;
+  #lastChange = Promise.resolve();
 
   constructor(given: Parts) {
     const { plan } = given;
@@ -127,7 +128,13 @@ export class Tenants {
     await this.setLimits(this.limits);
   }
 
-  async setLimits(limits: Limits = NO_LIMITS): Promise<void> {
+  /** A change that is being retried would otherwise undo a later one. */
+  setLimits(limits: Limits = NO_LIMITS): Promise<void> {
+    const apply = () => this.#applyLimits(limits);
+    return (this.#lastChange = this.#lastChange.then(apply, apply));
+  }
+
+  async #applyLimits(limits: Limits): Promise<void> {
     if (!this.#parts.plan.has('users')) {
       this.#parts.servers.reload(limits);
       return;
