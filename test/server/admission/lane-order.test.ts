@@ -234,3 +234,25 @@ test('a request that follows a release keeps its own signal and time limit', asy
   t.true((await time(() => Promise.all(ask({ timeoutMs: 500 })))) < 0.6);
   t.true((await time(() => Promise.all(unlimited))) < 10);
 });
+
+for (const isBurstFirst of [true, false])
+  test(`under a limit, a claim passes a burst on a few keys that ${isBurstFirst ? 'precedes' : 'follows'} it`, async (t) => {
+    const { clientOf, clock, run } = await start(t, { limits: { operationsPerSecond: 10 } });
+    const kv = clientOf('ann');
+    await run(clientOf('root').queue('q').enqueue(''));
+    const stop = new AbortController();
+    const write = (_: unknown, at: number) => kv.increment(`hits${at % 2}`, 1, { signal: stop.signal });
+    const burst = () => void Promise.allSettled(Array.from({ length: 400 }, write));
+    // The next call is due three seconds later.
+    await run(overdraw(kv, 40));
+    if (isBurstFirst) burst();
+    await clock.run(10);
+    let runs = 0;
+    const worker = kv.queue('q').work(() => void (runs += 1));
+    await clock.run(10);
+    if (!isBurstFirst) burst();
+    await clock.run(10_000);
+    t.is(runs, 1);
+    stop.abort();
+    await run(worker.close());
+  });

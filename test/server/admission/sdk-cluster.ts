@@ -94,10 +94,10 @@ export async function start(t: ExecutionContext, options: SharedClusterOptions =
   return { ...shared, clientOf, time };
 }
 
-/** At a limit of 10 operations, the next call is due 49 s later. */
-export function overdraw(kv: KVClient): Promise<unknown> {
+/** At a limit of 10 operations, the next call is due 49 s later by default. */
+export function overdraw(kv: KVClient, operations = 500): Promise<unknown> {
   const atomic = kv.atomic();
-  for (let at = 0; at < 500; at += 1) atomic.set(`k${at}`, 'v');
+  for (let at = 0; at < operations; at += 1) atomic.set(`k${at}`, 'v');
   return atomic.commit();
 }
 
