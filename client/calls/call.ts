@@ -445,7 +445,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
 
   /** Waits until the next attempt is due. Throws the error of the call if there is none. */
   async #backOff(failed: FailedAttempt): Promise<void> {
-    const { calls, clock } = this.#context;
+    const { clock } = this.#context;
     const { failure, origin } = failed;
     const wasSent = origin !== undefined && this.#sequence !== undefined;
     this.#isNumberUsed ||= wasSent;
@@ -457,19 +457,25 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     const nextMs = this.#isCancelled ? undefined : this.#nextAttemptMs(failed);
     // Only a time limit that was given for this call ends its wait for a limit of the cluster.
     const limitMs = isRefused && !this.#limits.isDefault ? clock.nowMs() + (failure.retryAfterMs ?? 0) : 0;
-    const isInTime = nextMs !== undefined && Math.max(nextMs, limitMs) + ATTEMPT_MIN_MS < this.deadlineMs;
+    const isInTime =
+      nextMs !== undefined && this.#hasTimeAt(Math.max(nextMs, limitMs) + ATTEMPT_MIN_MS, failure);
     // A refused call waits in the `Throttle`, unless it has to ask for a session first.
     if (isInTime && isRefused && this.#obeysPause && !this.#lacksNumber) return;
     if (isInTime) await this.#sleep(Math.max(0, nextMs - clock.nowMs()));
     if (this.#isCancelled) throw stopError(this.#limits, this.retryState.outcome);
     // A busy event loop may have delayed the timer.
-    if (isInTime && clock.nowMs() < this.deadlineMs) return;
-    const error = this.retryState.toError(failure, this.#limits.key);
-    if (nextMs === undefined || error.outcome !== 'unknown' || this.#operation.shouldGoOn?.(error) !== true)
-      throw error;
-    calls.postpone(this, Math.max(nextMs, clock.nowMs()) + this.#limits.timeoutMs);
-    await this.#sleep(Math.max(0, nextMs - clock.nowMs()));
-    if (this.#isCancelled) throw stopError(this.#limits, error.outcome);
+    if (!isInTime || !this.#hasTimeAt(clock.nowMs(), failure))
+      throw this.retryState.toError(failure, this.#limits.key);
+  }
+
+  /** Whether the call may still be pending then. Moves the deadline if the call is to go on. */
+  #hasTimeAt(atMs: number, failure: Failure): boolean {
+    if (atMs < this.deadlineMs) return true;
+    const { retryState } = this;
+    if (!retryState.isUncertain || this.#operation.shouldGoOn?.(retryState.toError(failure)) !== true)
+      return false;
+    this.#context.calls.postpone(this, atMs + this.#limits.timeoutMs);
+    return true;
   }
 
   #slowDown(refusal: Failure): void {
