@@ -37,6 +37,8 @@ export class ClientProcess {
   /** It is paused or cut off, or gives up so soon that it may lose whatever it holds. */
   isUnreliable = false;
   isAlive = true;
+  /** Called when it is killed. */
+  readonly onKill: (() => void)[] = [];
   readonly #parts: ProcessParts;
 
   constructor(name: string, options: Partial<KVClientOptions>, findPeer: FindPeer, parts: ProcessParts) {
@@ -61,6 +63,7 @@ export class ClientProcess {
     this.isAlive = false;
     this.namespace.context.transport.destroy();
     void this.kv.close();
+    for (const listener of this.onKill.splice(0)) listener();
   }
 
   #withLateMessages(findPeer: FindPeer): FindPeer {

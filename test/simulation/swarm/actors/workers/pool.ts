@@ -189,7 +189,11 @@ export class Pool {
 
   #close(member: Member, options = {}): Promise<void> {
     member.isClosed = true;
-    return member.worker.close(options);
+    // A handler may end its process meanwhile.
+    return new Promise((resolve, reject) => {
+      member.process.onKill.push(resolve);
+      member.worker.close(options).then(resolve, reject);
+    });
   }
 
   async #handle(member: Member, job: Job<string, string, string>): Promise<unknown> {
