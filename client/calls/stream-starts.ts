@@ -6,7 +6,9 @@
  * The calls of the priority lane wait for nothing, so the stream goes back to their revision.
  */
 
+import { settlesBefore } from '../transport/signals.js';
 import { LinkedList } from './linked-list.js';
+import { stopError } from './stop-error.js';
 
 /** Resolves with the revision of a write that has not waited; with undefined if it has failed. */
 type Overtaker = Promise<bigint | undefined>;
@@ -36,14 +38,17 @@ export class StreamStarts {
    * Resolves with the result of a read that was just added. If the result is the first revision of
    * a stream, it is moved back to include the writes that overtake the read. Any other result, such
    * as a page of entries, already shows the effects of those writes.
+   *
+   * @param signal ends the wait for those writes
    */
-  async backdate<T>(read: Promise<T>): Promise<T> {
+  async backdate<T>(read: Promise<T>, signal?: AbortSignal): Promise<T> {
     const overtakers = this.#pending.get(read) ?? [];
     const result = await read;
     if (typeof result !== 'bigint') return result;
+    const revisions = Promise.all(overtakers);
+    if (!(await settlesBefore(revisions, [signal]))) throw stopError({ closed: [], signal });
     let first: bigint = result;
-    for (const revision of await Promise.all(overtakers))
-      if (revision !== undefined && revision < first) first = revision;
+    for (const revision of await revisions) if (revision !== undefined && revision < first) first = revision;
     return first as T;
   }
 

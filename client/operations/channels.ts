@@ -79,7 +79,9 @@ async function* follow<V>(
   const limits = { signal: stop.signal, timeoutMs: toMs('timeoutMs', timeoutMs) };
   let connections = 0;
   try {
-    const fromRevision = BigInt(given ?? (await source.holdWrites(source.nextRevision(target, limits))));
+    const fromRevision = BigInt(
+      given ?? (await source.holdWrites(source.nextRevision(target, limits), stop.signal)),
+    );
     for await (const item of source.stream(target, { fromRevision, previous: false, ...limits })) {
       if (item.type === 'connected' && (connections += 1) === 1) yield 'open';
       if (item.type !== 'put') continue;

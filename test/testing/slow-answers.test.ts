@@ -1,7 +1,7 @@
 /** What a client leaves behind if answers take longer than its time limit. */
 
 import test from 'ava';
-import type { Job, KVError } from '../../client/index.js';
+import type { Job, KVClient, KVError } from '../../client/index.js';
 import type { Exchange } from '../../client/transport/transport.js';
 import { isClaim, setUpWired } from './wired-queue.js';
 
@@ -94,3 +94,26 @@ test('with one slot, a slow commit lets no job pass the next urgent one of its g
   await until(queue.result(id));
   t.deepEqual(order, ['first', 'second', 'last']);
 });
+
+for (const [name, open] of Object.entries({
+  watch: (kv: KVClient, signal: AbortSignal) => kv.watch({ prefix: '' }, { signal }).next(),
+  subscribe: (kv: KVClient, signal: AbortSignal) => kv.subscribe('news', { signal }),
+}))
+  test(`an aborted ${name} does not wait for a slow release that has passed its start`, async (t) => {
+    const { kv, until, sleep } = setUpWired(async (text, send) => {
+      if (text.includes('unlock')) await sleep(1500);
+      return send();
+    });
+    const lock = await until(kv.lock('l'));
+    const stop = new AbortController();
+    const ends: string[] = [];
+    const opened = t.throwsAsync(open(kv, stop.signal), { code: 'aborted' }).then(() => ends.push(name));
+    const released = sleep(0)
+      .then(() => lock.release())
+      .then(() => ends.push('release'));
+    await until(sleep(200));
+    stop.abort();
+    await until(sleep(10));
+    t.deepEqual(ends, [name]);
+    await until(Promise.all([opened, released]));
+  });

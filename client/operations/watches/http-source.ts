@@ -56,9 +56,9 @@ export function createWatchSource<V>(
       };
       return BigInt(await namespace.request('list', { query }, read, limits)) + 1n;
     },
-    holdWrites(read) {
+    holdWrites(read, signal) {
       context.starts.add(read);
-      return context.starts.backdate(read);
+      return context.starts.backdate(read, signal);
     },
     async readPage({ isUnordered, ...query }, limits) {
       const options = { ...query, ...limits, consistency: 'linearizable' } as const;

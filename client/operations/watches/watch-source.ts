@@ -75,7 +75,7 @@ export interface WatchSource<V> {
    * Makes the client's later writes wait for this read, by which a stream begins. The read must
    * wait for no other call: an earlier `update` ends only after a write that is held.
    */
-  holdWrites<T>(read: Promise<T>): Promise<T>;
+  holdWrites<T>(read: Promise<T>, signal?: AbortSignal): Promise<T>;
   readPage(query: PageQuery, limits: CallOptions): Promise<RawPage>;
   summarize(prefix: string, since: bigint, limits: CallOptions): Promise<Summary>;
   /** Has no gaps or duplicates. It never ends, but throws when aborted or refused for good. */

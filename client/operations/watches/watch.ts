@@ -124,7 +124,8 @@ class Watcher<V> {
     if (fromRevision !== undefined) return { next: BigInt(fromRevision), pages: [] };
     const { stop, limits } = this.#beginStep();
     try {
-      if (!initial) return { next: await source.holdWrites(source.nextRevision(target, limits)), pages: [] };
+      if (!initial)
+        return { next: await source.holdWrites(source.nextRevision(target, limits), stop.signal), pages: [] };
       const page = await source.holdWrites(readFirstPage(source, target, limits, { isUnordered: true }));
       return { next: BigInt(page.revision) + 1n, pages: [page] };
     } catch (error) {
