@@ -30,7 +30,7 @@ function probeOnNewConnection(address: string): Promise<void> {
 /** Opens all connections at once, and waits until each has the answer to its probe. */
 async function measureWait(cluster: Cluster, connections: number): Promise<Wait> {
   const { http } = await cluster.leader();
-  const kv = new KVClient({ endpoints: `http://${http}`, timeoutMs: 60_000 });
+  const kv = new KVClient({ endpoints: `http://${http}`, timeoutMs: 60_000, autoPipeline: false });
   const load = { writes: 0, isRunning: true };
   const write = async (writer: number): Promise<void> => {
     const transaction = kv.atomic();
@@ -39,14 +39,16 @@ async function measureWait(cluster: Cluster, connections: number): Promise<Wait>
     load.writes += 1;
   };
   const writers = Array.from({ length: WRITERS }, (_, writer) => writer);
-  // The writers get their connections first.
-  await Promise.all(writers.map(write));
-  const writing = writers.map(async (writer) => {
+  // The node is busy only once each writer has its connection, and sends its next write.
+  const firstWrites = writers.map(write);
+  const writing = firstWrites.map(async (first, writer) => {
+    await first;
     while (load.isRunning) await write(writer);
   });
-  const startMs = performance.now();
+  await Promise.all(firstWrites);
+  const [startMs, writesBefore] = [performance.now(), load.writes];
   const probing = Promise.all(Array.from({ length: connections }, () => probeOnNewConnection(http)))
-    .then(() => ({ ms: performance.now() - startMs, writes: load.writes - WRITERS }))
+    .then(() => ({ ms: performance.now() - startMs, writes: load.writes - writesBefore }))
     .finally(() => (load.isRunning = false));
   const [wait] = await Promise.all([probing, ...writing]).finally(() => kv.close());
   return wait;
