@@ -179,7 +179,9 @@ export class RetryState {
     this.#firstSentMs = Infinity;
     if (this.#renewals >= RENEWALS_MAX) return undefined;
     this.#renewals += 1;
-    const backoff = this.#renewals === 1 ? 0 : backoffMs(this.#channel, this.#attempts);
+    // A session may well expire while a limit holds its writes back.
+    const isExpected = this.#renewals === 1 || this.#throttles > 0;
+    const backoff = isExpected ? 0 : backoffMs(this.#channel, this.#attempts);
     return (this.attemptStartMs = this.#channel.clock.nowMs() + backoff);
   }
 
