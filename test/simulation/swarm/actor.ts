@@ -263,6 +263,7 @@ export class ActorContext {
     const timeoutMs = Math.min(this.process.timeoutMs, DEFAULTS.timeoutMs);
     // With `failFast`, calls fail until a probe is answered, which has a time limit of its own.
     const windowMs = failFast ? 2 * timeoutMs + PROBE_MS : timeoutMs;
+    if (outages.hadBacklog(timeoutMs, this.nowMs - windowMs)) return true;
     // A node that is full asks its client to wait for a second.
     if (timeoutMs < SHORT_LIMIT_MS) return outages.measure(windowMs) > 0 || plan.has('small-buffers');
     // It starts over only with time for two more runs, so its first may take only a third.

@@ -33,7 +33,7 @@ export const PROBE_MS = 200;
 const SLOW_TURN_MS = 1000;
 
 /**
- * No renewal can pass the entries that are in the log already. A simulated node may need half of
+ * No call can pass the entries that are in the log already. A simulated node may need half of
  * this time to apply a full window of writes.
  */
 const BACKLOG_LIMIT_MS = 250;
@@ -110,8 +110,7 @@ export class Outages {
   /** Whether something that had this much time may have run out of it, up to `agoMs` before now. */
   excuses(limitMs: number, agoMs = 0): boolean {
     if (limitMs < SLOW_TURN_MS && this.#plan.has('small-buffers')) return true;
-    const sinceMs = this.#cluster.world.nowMs - limitMs - agoMs;
-    if (limitMs < BACKLOG_LIMIT_MS && this.#backlogMs >= sinceMs) return true;
+    if (this.hadBacklog(limitMs, this.#cluster.world.nowMs - limitMs - agoMs)) return true;
     return this.measure(limitMs + agoMs) >= EXCUSING_SHARE * limitMs;
   }
 
@@ -124,9 +123,15 @@ export class Outages {
   excusesFailure(sinceMs: number, timeoutMs: number): boolean {
     // No other session can tell whether an attempt of an expired one was applied.
     if (this.#plan.has('short-sessions')) return true;
+    if (this.hadBacklog(timeoutMs, sinceMs)) return true;
     if (timeoutMs < SHORT_LIMIT_MS)
       return this.#plan.has('small-buffers') || this.measure(this.#cluster.world.nowMs - sinceMs) > 0;
     return this.excusesSince(sinceMs, Math.min(timeoutMs, DEFAULTS.timeoutMs));
+  }
+
+  /** Whether a backlog of the leader may have used up so short a time, since `sinceMs`. */
+  hadBacklog(limitMs: number, sinceMs: number): boolean {
+    return limitMs < BACKLOG_LIMIT_MS && this.#backlogMs >= sinceMs;
   }
 
   #extend(spans: Spans, ms: number): void {
