@@ -86,7 +86,8 @@ export class CallRegistry {
    * may take longer than the limit, but fails within it once the cluster stops answering.
    */
   recordAnswer({ number }: RegisteredCall): void {
-    this.#firstAnswered = Math.min(this.#firstAnswered, number);
+    // After a refusal, the calls that it has hit go first, even if they are later ones.
+    this.#firstAnswered = this.throttledForMs() > 0 ? 0 : Math.min(this.#firstAnswered, number);
     this.#answeredMs = Math.max(this.#answeredMs, this.#clock.nowMs());
     if (this.#answeredMs - this.#extendedMs >= this.timeoutMs / EXTENSIONS_PER_TIMEOUT) this.#extend();
   }

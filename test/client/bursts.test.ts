@@ -179,6 +179,18 @@ test("the time that it takes to make a burst does not count toward the client's 
   t.like(calls, [{ deadlineMs: 600 }, { deadlineMs: 100 }]);
 });
 
+test('after a refusal, the answer to a later call extends the time of an earlier one', async (t) => {
+  let nowMs = 0;
+  const registry = new CallRegistry({ ...systemClock, nowMs: () => nowMs, after: () => ignore }, 100);
+  const [earlier, later] = [pendingCall(100, true), pendingCall(100, true)];
+  for (const call of [earlier, later]) registry.add(call);
+  await Promise.resolve();
+  registry.recordThrottle(100);
+  nowMs = 150;
+  registry.recordAnswer(later);
+  t.is(earlier.deadlineMs, 250);
+});
+
 test('a call beyond the bound of pending calls is refused at once', (t) => {
   const context = createContext(settingsOf({ endpoints: '127.0.0.1:1' }));
   const [call, limits] = [pendingCall(Infinity, false), { timeoutMs: 1, isDefault: true, closed: [] }];
