@@ -75,8 +75,9 @@ async function writeRows(context: ActorContext): Promise<void> {
 
 function checkLoss(context: ActorContext, error: unknown, ttlMs: number): void {
   const { outages, cluster } = context.swarm;
+  // A worker reports it at its next renewal, or once a step that a limit holds back is answered.
+  const agoMs = context.tenant.isLimited ? context.nowMs : ttlMs;
   if (!(error instanceof KVError)) cluster.fail(error);
-  // A worker may learn of it as late as at its next renewal.
-  else if (error.code === 'job-lost' && !outages.excuses(ttlMs, ttlMs))
+  else if (error.code === 'job-lost' && !outages.excuses(ttlMs, agoMs))
     cluster.fail(new Error(`a claim is lost without an outage: ${error.message}`));
 }
