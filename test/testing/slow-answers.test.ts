@@ -55,6 +55,17 @@ test('a lock that an aborted request has taken is given back after an outage', a
   t.false(await until(kv.has('l')));
 });
 
+test('a job with a short runTimeoutMs keeps its attempt if its claim is answered late', async (t) => {
+  const { queue, kv, until, sleep } = setUpWired(async (text, send) => {
+    const answer = await send();
+    if (isClaim(text)) await sleep(1600);
+    return answer;
+  });
+  const { id } = await until(queue.enqueue('', { runTimeoutMs: 100, maxAttempts: 1, keepResultMs: '1h' }));
+  kv.queue('jobs').work(() => 'done', { ttlMs: 3000 });
+  t.is(await until(queue.result(id, { timeoutMs: '1m' })), 'done');
+});
+
 const ENDINGS: Record<string, (job: Job) => unknown> = {
   'a return': () => undefined,
   'a commit': (job) => job.atomic().set('k', 'v').commit(),
@@ -78,22 +89,26 @@ for (const [name, end] of Object.entries(ENDINGS))
     t.like(await until(queue.get(id)), { state: 'completed', progress: 100 });
   });
 
-test('with one slot, a slow commit lets no job pass the next urgent one of its group', async (t) => {
-  const { queue, kv, until, sleep } = setUpWired(async (text, send) => {
-    if (text.includes('"op":"complete"')) await sleep(50);
-    return send();
+for (const autoPipeline of [true, false])
+  test(`with one slot, a slow commit lets no job pass the next urgent one (pipelines: ${autoPipeline})`, async (t) => {
+    const { queue, kv, until, sleep } = setUpWired(
+      async (text, send) => {
+        if (text.includes('"op":"complete"')) await sleep(50);
+        return send();
+      },
+      { autoPipeline },
+    );
+    for (const value of ['first', 'second']) await until(queue.enqueue(value, { group: 'g', priority: 1 }));
+    const { id } = await until(queue.enqueue('last', { keepResultMs: '1h' }));
+    const order: string[] = [];
+    kv.queue('jobs').work((job) => {
+      order.push(job.value);
+      // So large a transaction shares no request.
+      return job.atomic().set('k', 'v'.repeat(300_000)).commit();
+    });
+    await until(queue.result(id));
+    t.deepEqual(order, ['first', 'second', 'last']);
   });
-  for (const value of ['first', 'second']) await until(queue.enqueue(value, { group: 'g', priority: 1 }));
-  const { id } = await until(queue.enqueue('last', { keepResultMs: '1h' }));
-  const order: string[] = [];
-  kv.queue('jobs').work((job) => {
-    order.push(job.value);
-    // So large a transaction shares no request.
-    return job.atomic().set('k', 'v'.repeat(300_000)).commit();
-  });
-  await until(queue.result(id));
-  t.deepEqual(order, ['first', 'second', 'last']);
-});
 
 for (const [name, open] of Object.entries({
   watch: (kv: KVClient, signal: AbortSignal) => kv.watch({ prefix: '' }, { signal }).next(),

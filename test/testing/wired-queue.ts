@@ -16,7 +16,7 @@ export type Wire = (text: string, send: () => Promise<Exchange>) => Promise<Exch
 
 export const isClaim = (text: string): boolean => /queue\/claim|"op":"claim"/.test(text);
 
-export function setUpWired(wire: Wire = (_, send) => send()) {
+export function setUpWired(wire: Wire = (_, send) => send(), { autoPipeline = true } = {}) {
   const cluster = new SimulatedCluster(1, new Random(1), { sessions: { ttlMs: 60_000, max: 8 } });
   const queue = new KVClient(createNamespace<string>('producer', cluster, new Random(2), {})).queue('jobs');
   const plain = createPlatform('worker', cluster, new Random(3));
@@ -39,7 +39,7 @@ export function setUpWired(wire: Wire = (_, send) => send()) {
       };
     },
   };
-  const settings = settingsOf<string>({ endpoints: cluster.hostList.map(originOf) });
+  const settings = settingsOf<string>({ endpoints: cluster.hostList.map(originOf), autoPipeline });
   const kv = new KVClient(new Namespace(settings, createContext(settings, platform)));
   return {
     cluster,

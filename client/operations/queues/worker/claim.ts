@@ -406,8 +406,12 @@ export class Claim {
     const [{ ageMs }, { ttlMs }] = [this, this.#term];
     const { id, claim } = this.job;
     if (!this.may('renew') && !this.isEnding) return;
-    // An extension that arrives after the timeout ends the claim at once. So a claim that outlasts
-    // the timeout by half of its time to live gets no more, unless its run has ended in time.
+    // An extension that arrives after the timeout ends the claim at once. So a job that has yet to
+    // start gets none if its whole run fits into the rest of its claim.
+    const isUnstarted = !this.isRunning && this.#state === 'running';
+    if (isUnstarted && ageMs + (this.job.runTimeoutMs ?? Infinity) <= this.settleByMs) return;
+    // Neither does a claim that outlasts the timeout by half of its time to live, unless its run
+    // has ended in time.
     if (this.#extendedMs + ttlMs / 2 >= this.timeoutAtMs) {
       if (!this.isEnding || this.#endedMs >= this.timeoutAtMs || ageMs < this.#extendedMs + ttlMs / 2) return;
       // The cluster times out no job that waits for room.
