@@ -153,7 +153,9 @@ class Operator {
       const resting = open.filter(
         (job) => job.record === before.get(job) && (job.record.state === 'delayed' || this.#pool.mayBeStuck),
       );
-      await Promise.all([...resting.map(({ id }) => this.#cancel(id)), this.#cancelEndless()]);
+      // So many jobs of one group can't all use up their attempts in the time that is left.
+      const claimsMax = this.#atOnce === BULK_JOBS ? CLAIMS_MAX / 2 : CLAIMS_MAX;
+      await Promise.all([...resting.map(({ id }) => this.#cancel(id)), this.#cancelEndless(claimsMax)]);
     }
   }
 
@@ -204,10 +206,10 @@ class Operator {
     if (ledger.retried.length > since + 1) context.reached('retried dead jobs in order');
   }
 
-  async #cancelEndless(): Promise<void> {
+  async #cancelEndless(claimsMax = CLAIMS_MAX): Promise<void> {
     const open = this.#pool.ledger.listOpen();
     await Promise.all(
-      open.filter(({ claims }) => claims.length > CLAIMS_MAX).map(({ id }) => this.#cancel(id)),
+      open.filter(({ claims }) => claims.length > claimsMax).map(({ id }) => this.#cancel(id)),
     );
   }
 
