@@ -114,6 +114,11 @@ export class CallRegistry {
     if (deadlineMs < this.#timerMs) this.#startTimer(deadlineMs);
   }
 
+  /** For a call that begins to wait for a limit. It may not have been queued at the refusal. */
+  extendOverPause(call: RegisteredCall): void {
+    if (call.isExtensible) call.deadlineMs = Math.max(call.deadlineMs, this.#answeredMs + this.timeoutMs);
+  }
+
   /** For a call that is about to be sent. A limit may have left it less than a round trip. */
   restartIfThrottled(call: RegisteredCall): void {
     if (this.throttledForMs() > 0)

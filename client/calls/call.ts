@@ -268,6 +268,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
 
   #pause(): void {
     this.#state = 'paused';
+    this.#context.calls.extendOverPause(this);
     this.#context.throttle.add(this);
   }
 

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { parseMetadata } from '../../../server/etcd/protocol/exchange.js';
-import { addNetwork, overdraw, start } from './sdk-cluster.js';
+import { addNetwork, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 import { codeOf, set } from './shared-cluster.js';
 
 const LIMITED = { limits: { operationsPerSecond: 100 } };
@@ -108,4 +108,18 @@ test('a write that waits for its turn is dropped if its caller has stated a time
   await clock.run(500);
   finish();
   t.deepEqual(await run(Promise.all(codes)), ['timeout', 'done']);
+});
+
+test('a call whose retry meets the pause after a refusal outlasts that pause', async (t) => {
+  const { clientOf, clock, run } = await start(t, LIMITED);
+  const kv = clientOf('ann', { timeoutMs: 200, autoPipeline: false });
+  await run(overdraw(kv));
+  let hasFailed = false;
+  intercept(kv, async (request, send) => {
+    if (hasFailed || !request.url.includes('retried')) return send(request);
+    hasFailed = true;
+    await new Promise<void>((resolve) => clock.after(120, resolve));
+    return REFUSED_CONNECTION;
+  });
+  t.deepEqual(await run(Promise.all([kv.get('retried'), kv.get('refused')])), [undefined, undefined]);
 });
