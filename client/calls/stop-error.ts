@@ -1,13 +1,16 @@
 import type { Outcome } from '../../api/errors.js';
 import { createError, KVError } from '../errors.js';
-import type { CallLimits } from './context.js';
+import type { AbortSignalLike } from '../options.js';
 import { outcomeNote } from './retry-state.js';
 
+interface Stoppable {
+  readonly closed: readonly AbortSignal[];
+  readonly signal?: AbortSignalLike | undefined;
+  readonly key?: string | undefined;
+}
+
 /** The error of an aborted call, or of one whose client was closed. */
-export function stopError(
-  { closed, signal, key }: Pick<CallLimits, 'closed' | 'signal' | 'key'>,
-  outcome: Outcome = 'not-applied',
-): KVError {
+export function stopError({ closed, signal, key }: Stoppable, outcome: Outcome = 'not-applied'): KVError {
   const note = outcomeNote(outcome);
   const closing = closed.find(({ aborted }) => aborted);
   if (closing !== undefined) {
