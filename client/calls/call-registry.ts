@@ -86,7 +86,7 @@ export class CallRegistry {
    * may take longer than the limit, but fails within it once the cluster stops answering.
    */
   recordAnswer({ number }: RegisteredCall): void {
-    // After a refusal, the calls that it has hit go first, even if they are later ones.
+    // Refused calls are sent again before older calls, so every answer then counts as progress.
     this.#firstAnswered = this.throttledForMs() > 0 ? 0 : Math.min(this.#firstAnswered, number);
     this.#answeredMs = Math.max(this.#answeredMs, this.#clock.nowMs());
     if (this.#answeredMs - this.#extendedMs >= this.timeoutMs / EXTENSIONS_PER_TIMEOUT) this.#extend();
@@ -108,13 +108,13 @@ export class CallRegistry {
     return this.#answeredMs + this.timeoutMs;
   }
 
-  /** Gives a call a later deadline, even if its present one has passed. */
+  /** Moves the deadline of a call, even if the old deadline has passed. */
   postpone(call: RegisteredCall, deadlineMs: number): void {
     call.deadlineMs = deadlineMs;
     if (deadlineMs < this.#timerMs) this.#startTimer(deadlineMs);
   }
 
-  /** For a call that begins to wait for a limit. It may not have been queued at the refusal. */
+  /** Extends a call that begins to wait for a limit, and was not queued at the refusal. */
   extendOverPause(call: RegisteredCall): void {
     if (call.isExtensible) call.deadlineMs = Math.max(call.deadlineMs, this.#answeredMs + this.timeoutMs);
   }

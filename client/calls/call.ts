@@ -469,7 +469,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
       throw this.retryState.toError(failure, this.#limits.key);
   }
 
-  /** Whether the call may still be pending then. Moves the deadline if the call is to go on. */
+  /** Whether `atMs` is before the deadline, which moves if the operation's `shouldGoOn` agrees. */
   #hasTimeAt(atMs: number, failure: Failure): boolean {
     if (atMs < this.deadlineMs) return true;
     const { retryState } = this;

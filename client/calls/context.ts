@@ -1,4 +1,4 @@
-/** What a call gets from its client. */
+/** The types of the limits and the shared state that a client gives to each call. */
 
 import type { AbortSignalLike } from '../options.js';
 import type { ClusterPin } from '../transport/known-cluster.js';
@@ -20,18 +20,18 @@ export interface CallLimits {
   readonly signal?: AbortSignalLike | undefined;
   /** Aborted when the client or the namespace is closed. */
   readonly closed: readonly AbortSignal[];
-  /** The key that its errors name. */
+  /** The key that the call's errors name. */
   readonly key?: string | undefined;
   readonly pin?: ClusterPin | undefined;
 }
 
-/** What ordinary calls don't share with those of the priority lane (`api/priority-lane.ts`). */
+/** The sessions and batchers of one lane: ordinary, or priority (`api/priority-lane.ts`). */
 export interface Lane {
   readonly sessions: Sessions;
   readonly batchers: Readonly<Record<Route, Batcher>>;
 }
 
-/** Shared by all calls of a client. */
+/** The state that all calls of a client share. */
 export interface ClientContext extends BatchContext {
   readonly members: MemberDiscovery;
   readonly lanes: Readonly<Record<'ordinary' | 'priority', Lane>>;
@@ -42,7 +42,7 @@ export interface ClientContext extends BatchContext {
   readonly resultBatcher: Batcher;
   readonly throttle: Throttle;
   readonly orders: Orders;
-  /** Whether calls that are sent alone keep their place among the others. */
+  /** Whether a call with its own request also waits for earlier calls on the same keys. */
   readonly isOrdered: boolean;
   /** What `close` waits for: calls that may have a place in a lock's queue, and its releases. */
   readonly cleanups: Set<Promise<unknown>>;

@@ -50,7 +50,7 @@ export interface JobCall {
   readonly job: object;
 }
 
-/** The fields that name one run of a job. */
+/** Identifies a run of a job, by the job's id and the token of its claim. */
 type Run = { readonly id?: unknown; readonly claim?: unknown };
 
 /**
@@ -74,7 +74,7 @@ function reportsKey(queue: string, { id, claim }: Run): string {
   return `${queue}claims/${String(claim)}/${String(id)}`;
 }
 
-/** Makes a call that ends a run wait for the progress reports of that run. */
+/** Makes a job's result or commit wait for the progress reports of the same run. */
 function followReports(queue: string, run: Run): KeyClaim {
   return { access: 'follow', key: reportsKey(queue, run), passesPrefixes: true };
 }
@@ -112,7 +112,7 @@ export function jobOperation({ name, key, job }: JobCall): Operation<ResponseBod
  * The first read of its `limit` fixes it. It follows the results whose slots it fills: they decide
  * which jobs are next, and must be stored before one of those can crash the process.
  *
- * @param commits it also follows the transactions that complete these runs
+ * @param commits the claim also follows the transactions that complete these runs
  */
 export function claimOperation<T>(
   body: ClaimRequest,

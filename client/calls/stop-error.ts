@@ -9,7 +9,7 @@ interface Stoppable {
   readonly key?: string | undefined;
 }
 
-/** The error of an aborted call, or of one whose client was closed. */
+/** The error of a call that was aborted, or whose client was closed. */
 export function stopError({ closed, signal, key }: Stoppable, outcome: Outcome = 'not-applied'): KVError {
   const note = outcomeNote(outcome);
   const closing = closed.find(({ aborted }) => aborted);

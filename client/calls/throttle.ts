@@ -61,7 +61,7 @@ export class Throttle {
   /** Whether the call has to wait: for the end of the pause, or for calls that go before it. */
   holds(call: PausedCall): boolean {
     if (!this.isActive) return false;
-    // A call that has given up holds no other.
+    // A paused call that has timed out or was aborted holds up no later call.
     while (this.#sorted.at(-1)?.isPaused === false) this.#sorted.pop();
     if (this.#sorted.length === 0 && this.#unsorted[0]?.isPaused === false) this.#sort();
     const next = this.#sorted.at(-1) ?? this.#unsorted[0];

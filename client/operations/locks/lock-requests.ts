@@ -146,8 +146,8 @@ export class LockRequests {
 
   /**
    * Gives up its place, or a lock that it may have got, even if the client is being closed. False
-   * if they may still exist. They don't age in an outage, so it then goes on trying for as long as
-   * the lock lasts, but keeps no process alive for that.
+   * if they may still exist. A lock does not age in an outage, so the unlock is then repeated for
+   * as long as the lock lasts. The process can end in the pause between two unlocks.
    */
   async abandon(endMs = this.#namespace.clock.nowMs() + this.#spec.ttlMs): Promise<boolean> {
     const isReplaced = this.cluster.isReplaced();

@@ -104,7 +104,7 @@ export class JobSource implements Subscriber {
       read,
       commits.map(({ job }) => job),
     );
-    // If it gave up, the jobs that it may have got would lose an attempt without a run.
+    // If the request gave up, any jobs that it has claimed would lose an attempt without a run.
     claim.shouldGoOn = (error) => {
       if (consumer.stopped.aborted) return false;
       consumer.onError(error);
