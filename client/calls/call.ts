@@ -99,17 +99,13 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
 
   /** Resolves with the result of the call. Rejects with a `KVError`. */
   async run(): Promise<T> {
-    const { calls, orders, isOrdered, starts, throttle } = this.#context;
+    const { calls, orders, starts, throttle } = this.#context;
     const { signal, pin } = this.#limits;
     admit(this.#context, this.#limits, this.isPriority);
     calls.add(this);
     const removeListener = signal && onAbort(signal, () => this.cancel());
     const { claims } = this;
-    if (
-      (isOrdered || this.pipelined !== undefined) &&
-      this.#operation.route === 'leader' &&
-      claims.length > 0
-    )
+    if (this.#operation.route === 'leader' && claims.length > 0)
       this.#place = new Place(orders.current, this, claims);
     const followsStart = starts.isPending && this.retry !== 'read';
     const reportRevision = followsStart && this.isPriority ? starts.overtake() : undefined;
@@ -167,8 +163,11 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     return this.#operation.name === 'claim' ? 2 : Number(this.#operation.isResult === true);
   }
 
+  /** Without pipelines, a call keeps its order only with those on the same lease or run of a job. */
   get claims(): readonly KeyClaim[] {
-    return this.#operation.claims ?? [];
+    const { claims = [] } = this.#operation;
+    if (this.#context.isOrdered || this.pipelined !== undefined) return claims;
+    return claims.filter(({ passesPrefixes }) => passesPrefixes === true);
   }
 
   get place(): Place | undefined {

@@ -73,21 +73,25 @@ const ENDINGS: Record<string, (job: Job) => unknown> = {
 };
 
 for (const [name, end] of Object.entries(ENDINGS))
-  test(`${name} that completes a job follows its last report, however slow the one before is`, async (t) => {
-    const { queue, kv, until, sleep } = setUpWired(async (text, send) => {
-      if (text.includes('"progress":"50"')) await sleep(300);
-      return send();
+  for (const autoPipeline of [true, false])
+    test(`${name} that completes a job follows its last report, however slow the one before is (pipelines: ${autoPipeline})`, async (t) => {
+      const { queue, kv, until, sleep } = setUpWired(
+        async (text, send) => {
+          if (text.includes('"progress":"50"')) await sleep(300);
+          return send();
+        },
+        { autoPipeline },
+      );
+      const { id } = await until(queue.enqueue('', { keepResultMs: '1h' }));
+      kv.queue('jobs').work(async (job) => {
+        void job.progress(50);
+        await sleep(10);
+        void job.progress(100);
+        await end(job);
+      });
+      await until(queue.result(id));
+      t.like(await until(queue.get(id)), { state: 'completed', progress: 100 });
     });
-    const { id } = await until(queue.enqueue('', { keepResultMs: '1h' }));
-    kv.queue('jobs').work(async (job) => {
-      void job.progress(50);
-      await sleep(10);
-      void job.progress(100);
-      await end(job);
-    });
-    await until(queue.result(id));
-    t.like(await until(queue.get(id)), { state: 'completed', progress: 100 });
-  });
 
 for (const autoPipeline of [true, false])
   test(`with one slot, a slow commit lets no job pass the next urgent one (pipelines: ${autoPipeline})`, async (t) => {
@@ -109,6 +113,19 @@ for (const autoPipeline of [true, false])
     await until(queue.result(id));
     t.deepEqual(order, ['first', 'second', 'last']);
   });
+
+test('without pipelines, the revocation of a lease follows a slow write with that lease', async (t) => {
+  const { kv, until, sleep } = setUpWired(
+    async (text, send) => {
+      if (text.includes('slow')) await sleep(300);
+      return send();
+    },
+    { autoPipeline: false },
+  );
+  const lease = await until(kv.lease());
+  await t.notThrowsAsync(until(Promise.all([lease.set('slow', 'v'), lease.revoke()])));
+  t.false(await until(kv.has('slow')));
+});
 
 for (const [name, open] of Object.entries({
   watch: (kv: KVClient, signal: AbortSignal) => kv.watch({ prefix: '' }, { signal }).next(),

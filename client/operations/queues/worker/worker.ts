@@ -89,9 +89,7 @@ export class QueueWorker implements Worker {
       onCommit: ({ claim }, isCompleting) => {
         // Such a handler waits for the cluster anyway, and its commit takes the next claim along.
         this.#prefetch?.reset();
-        // Without pipelines, the claim could pass the commit, and miss its group's next job.
-        const isInOrder = queue.namespace.settings.autoPipeline || this.concurrency > 1;
-        this.#slots.setCompleting(claim, isCompleting && isInOrder && clock.nowMs() >= this.#notAheadUntilMs);
+        this.#slots.setCompleting(claim, isCompleting && clock.nowMs() >= this.#notAheadUntilMs);
       },
       onEnd: (run) => {
         this.#running.delete(run);
