@@ -55,8 +55,8 @@ export interface Job {
   retries: number;
   /** The revision of its latest claim; 0 before the first. */
   claim: number;
-  /** When that claim was last given time, and the whole milliseconds that it had used by then. */
-  renewedMs: number;
+  /** The time that the claim was last given, and the whole milliseconds it had used by then. */
+  ttlMs: number;
   ranMs: number;
   /** Its worker waits to store something, so the run does not time out. */
   needsRoom?: boolean;
@@ -171,7 +171,7 @@ export class QueueModel {
       attempt: 0,
       retries: 0,
       claim: 0,
-      renewedMs: 0,
+      ttlMs: 0,
       ranMs: 0,
       losses: 0,
       deadline: 0,
@@ -359,9 +359,9 @@ export class QueueModel {
         job.needsRoom = true;
         return 'active';
       case 'extend':
-        job.ranMs += Math.floor(Math.min(this.now.logTimeMs, job.deadline) - job.renewedMs);
+        job.ranMs += job.ttlMs - Math.max(0, Math.ceil(job.deadline - this.now.logTimeMs));
         job.ranMs = Math.max(0, job.ranMs);
-        job.renewedMs = this.now.logTimeMs;
+        job.ttlMs = action.ttlMs;
         job.deadline = this.now.logTimeMs + action.ttlMs;
         if (job.needsRoom === true || job.ranMs < (job.input.runTimeoutMs ?? Infinity)) return 'active';
         this.#reached('timed out');
@@ -420,7 +420,7 @@ export class QueueModel {
     job.state = 'active';
     job.attempt += 1;
     job.claim = revision;
-    job.renewedMs = logTimeMs;
+    job.ttlMs = ttlMs;
     job.ranMs = 0;
     job.needsRoom = false;
     job.deadline = logTimeMs + ttlMs;
