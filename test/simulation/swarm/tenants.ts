@@ -29,6 +29,8 @@ export class Tenant {
   readonly name: string;
   /** Undefined if the cluster has no users. */
   token: string | undefined;
+  /** When the last change of its rights was acknowledged; infinite while one may be under way. */
+  rightsChangedMs = -Infinity;
   readonly #parts: TenantParts;
 
   constructor(name: string, parts: TenantParts) {

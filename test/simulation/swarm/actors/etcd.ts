@@ -18,7 +18,9 @@ import { FOREIGN_LEASE_ID } from '../checks/leftovers.js';
 import { etcdOriginOf } from '../servers/servers.js';
 import { sendHttp } from './plain-http.js';
 
-const [OK, NOT_FOUND, RESOURCE_EXHAUSTED] = ['0', '5', '8'];
+const [OK, NOT_FOUND, RESOURCE_EXHAUSTED, UNAVAILABLE] = ['0', '5', '8', '14'];
+/** Without an outage, a follower applies a change of rights within this time. */
+const LAG_MS = 500;
 const TTL_SECONDS = 6;
 const TIMEOUT_MS = 5000;
 
@@ -74,8 +76,9 @@ class EtcdClient {
       } as const;
     const isOutage = outages.measure(context.nowMs - startMs + 1) > 0;
     const mayBeRefused = (context.tenant.isLimited && !isPriority) || plan.has('small-buffers');
+    const isRevoked = code === UNAVAILABLE && context.tenant.rightsChangedMs > startMs - LAG_MS;
     invariant(
-      code === RESOURCE_EXHAUSTED ? mayBeRefused : isOutage || code === NOT_FOUND,
+      code === RESOURCE_EXHAUSTED ? mayBeRefused : isOutage || isRevoked || code === NOT_FOUND,
       () =>
         `a call of etcd's API fails with ${String(code)}: ${name}: ${Buffer.from(answer?.body ?? []).toString()}`,
     );

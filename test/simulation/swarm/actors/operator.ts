@@ -16,9 +16,12 @@ const TASKS: Readonly<Record<string, Task>> = {
   },
   /** It takes no right away, but ends the streams of the tenant. */
   async grant(context) {
-    const { plan, tenants } = context.swarm;
+    const { tenant, swarm } = context;
     const grant = [{ prefix: `${context.nextValue()}/`, right: 'read' }] as const;
-    if (plan.has('users')) await tenants.admin.auth.setRole(context.tenant.name, { grant });
+    if (!swarm.plan.has('users')) return;
+    tenant.rightsChangedMs = Infinity;
+    await swarm.tenants.admin.auth.setRole(tenant.name, { grant });
+    tenant.rightsChangedMs = context.nowMs;
   },
   async replaceToken({ tenant, swarm: { plan, tenants } }) {
     if (plan.has('users')) tenant.token = (await tenants.admin.auth.createToken(tenant.name)).token;
