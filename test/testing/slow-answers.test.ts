@@ -127,6 +127,27 @@ test('without pipelines, the revocation of a lease follows a slow write with tha
   t.false(await until(kv.has('slow')));
 });
 
+test('a close ends a request for a lock that waits for a slow release', async (t) => {
+  const { kv, until, sleep } = setUpWired(async (text, send) => {
+    if (text.includes('unlock')) await sleep(1500);
+    return send();
+  });
+  const [other, closing] = [kv.namespace('app/'), kv.namespace('app/')];
+  const first = await until(other.lock('l'));
+  const waiting = other.lock('l');
+  await until(sleep(100));
+  await until(first.release());
+  const second = await until(waiting);
+  const ends: string[] = [];
+  const released = second.release().then(() => ends.push('release'));
+  const locked = t
+    .throwsAsync(closing.lock('l', { waitMs: 0 }), { code: 'closed' })
+    .then(() => ends.push('lock'));
+  await until(sleep(200));
+  await until(Promise.all([closing.close(), locked, released]));
+  t.deepEqual(ends, ['lock', 'release']);
+});
+
 for (const [name, open] of Object.entries({
   watch: (kv: KVClient, signal: AbortSignal) => kv.watch({ prefix: '' }, { signal }).next(),
   subscribe: (kv: KVClient, signal: AbortSignal) => kv.subscribe('news', { signal }),

@@ -5,7 +5,7 @@ import { stopError } from '../../calls/stop-error.js';
 import { createError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
-import { withTimeout } from '../../transport/signals.js';
+import { linkedController, withTimeout } from '../../transport/signals.js';
 
 export class OwnLocks {
   /** For each key, its locks, permits or leaderships that are held. */
@@ -48,8 +48,10 @@ export function followReleases(
   if (releases === undefined) return undefined;
   const limitMs = namespace.limitsFor({ timeoutMs }, key).timeoutMs;
   const startMs = clock.nowMs();
-  return withTimeout(clock, releases, limitMs, signal ?? new AbortController().signal).then((result) => {
-    if (signal?.aborted === true) throw stopError({ closed, signal, key });
+  const stop = linkedController([signal, ...closed]);
+  return withTimeout(clock, releases, limitMs, stop.signal).then((result) => {
+    if (stop.signal.aborted) throw stopError({ closed, signal, key });
+    stop.abort();
     if (!result.settled) {
       const message = `this client's release of ${JSON.stringify(key)} has not ended within ${Math.round(limitMs)} ms`;
       throw createError({ code: 'timeout', message, key, retryable: true, outcome: 'not-applied' });
