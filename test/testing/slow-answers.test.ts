@@ -148,6 +148,26 @@ test('a close ends a request for a lock that waits for a slow release', async (t
   t.deepEqual(ends, ['lock', 'release']);
 });
 
+test('the token of a lock is that of its handover, although its key was written again since', async (t) => {
+  let asks = 0;
+  let handover;
+  const { kv, other, until, sleep } = setUpWired(async (text, send) => {
+    const answer = await send();
+    if (!text.includes('"holder":"waiter"') || (asks += 1) !== 2) return answer;
+    await first.release();
+    handover = await other.getEntry('l');
+    // As an earlier copy of the request does if it arrives now.
+    await other.set('l', handover.value, { ttlMs: 3000 });
+    await sleep(50);
+    return answer;
+  });
+  const first = await until(other.lock('l'));
+  const lock = await until(kv.lock('l', { holder: 'waiter', ttlMs: 3000, waitMs: '1m' }));
+  t.is(lock.token, handover.revision);
+  await until(sleep(10_000));
+  t.true(lock.isHeld());
+});
+
 for (const [name, open] of Object.entries({
   watch: (kv: KVClient, signal: AbortSignal) => kv.watch({ prefix: '' }, { signal }).next(),
   subscribe: (kv: KVClient, signal: AbortSignal) => kv.subscribe('news', { signal }),

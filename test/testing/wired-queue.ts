@@ -18,7 +18,7 @@ export const isClaim = (text: string): boolean => /queue\/claim|"op":"claim"/.te
 
 export function setUpWired(wire: Wire = (_, send) => send(), { autoPipeline = true } = {}) {
   const cluster = new SimulatedCluster(1, new Random(1), { sessions: { ttlMs: 60_000, max: 8 } });
-  const queue = new KVClient(createNamespace<string>('producer', cluster, new Random(2), {})).queue('jobs');
+  const other = new KVClient(createNamespace<string>('producer', cluster, new Random(2), {}));
   const plain = createPlatform('worker', cluster, new Random(3));
   const requests: string[] = [];
   const platform: Platform = {
@@ -43,7 +43,9 @@ export function setUpWired(wire: Wire = (_, send) => send(), { autoPipeline = tr
   const kv = new KVClient(new Namespace(settings, createContext(settings, platform)));
   return {
     cluster,
-    queue,
+    /** A client whose requests are not disturbed. */
+    other,
+    queue: other.queue('jobs'),
     kv,
     requests,
     sleep: (ms: number) => new Promise<void>((resolve) => cluster.world.after(ms, resolve)),

@@ -29,6 +29,8 @@ export interface KeyChange {
   /** With the prefix of the namespace. */
   readonly key: string;
   readonly revision: bigint;
+  /** The revision that has given the key this value. A renewal writes the same value again. */
+  readonly since: bigint;
   /** Undefined if the key was deleted. */
   readonly value: string | undefined;
 }
@@ -192,7 +194,9 @@ class SharedWatch {
       try {
         for await (const event of watch(source, target, { fromRevision: String(from), ...limits })) {
           const value = event.type === 'put' ? decoder.decode(event.value) : undefined;
-          this.latest.set(event.key, { key: event.key, revision: BigInt(event.revision), value });
+          const [revision, last] = [BigInt(event.revision), this.latest.get(event.key)];
+          const since = last !== undefined && last.value === value ? last.since : revision;
+          this.latest.set(event.key, { key: event.key, revision, since, value });
           if (value === undefined) this.releases += 1;
           else this.queued.get(value)?.listener(false);
           // A handover is a deletion and a put. Alone, the deletion would make every waiter ask.

@@ -185,9 +185,12 @@ class Acquisition {
     }
   }
 
-  #toGrant(handover: KeyChange): Grant {
-    const revision = String(handover.revision);
-    return { key: handover.key.slice(this.#namespace.prefix.length), token: revision, revision };
+  #toGrant({ key, since, revision }: KeyChange): Grant {
+    return {
+      key: key.slice(this.#namespace.prefix.length),
+      token: String(since),
+      revision: String(revision),
+    };
   }
 
   /** @param askedMs the start of the call that has set the key's deadline; -Infinity if unknown */
