@@ -10,23 +10,32 @@ import type { CallOptions } from '../options.js';
 import { ATTEMPT_MIN_MS } from './call.js';
 import type { CallRegistry } from './call-registry.js';
 
+/**
+ * A node may hold a call for half of the client's time limit, and does not say so. If all of that
+ * counted, a method would have no time to start over after a conflict.
+ */
+const CALL_SHARE_MAX = 0.05;
+
 export class TimeLimit {
   readonly isDefault: boolean;
   readonly #clock: Clock;
   readonly #calls: CallRegistry;
   /** When the limit ends, by the clock of `nowMs`. */
-  #endMs: number;
+  readonly #endMs: number;
+  readonly #callMsMax: number;
+  #skippedMs = 0;
 
   constructor({ clock, calls }: { clock: Clock; calls: CallRegistry }, ms: number, isDefault: boolean) {
     this.isDefault = isDefault;
     this.#clock = clock;
     this.#calls = calls;
     this.#endMs = this.nowMs() + ms;
+    this.#callMsMax = CALL_SHARE_MAX * calls.timeoutMs;
   }
 
   /** A clock that runs only while this limit does. */
   nowMs(): number {
-    return this.isDefault ? this.#calls.unthrottledNowMs() : this.#clock.nowMs();
+    return this.isDefault ? this.#calls.unthrottledNowMs() - this.#skippedMs : this.#clock.nowMs();
   }
 
   /** The real time until the limit ends, unless the client is held back again. */
@@ -42,17 +51,19 @@ export class TimeLimit {
     return this.isDefault ? undefined : Math.max(ATTEMPT_MIN_MS, this.leftMs());
   }
 
-  /** Adds time to a default limit. */
+  /** Turns the clock of a default limit back. */
   extend(ms: number): void {
-    if (this.isDefault) this.#endMs += ms;
+    this.#skippedMs += ms;
   }
 
-  /** A default limit does not count the time of this call. */
-  async exclude<T>(call: Promise<T>): Promise<T> {
+  /** A default limit counts no more than `msMax` of the time of this call. */
+  async count<T>(call: Promise<T>, msMax = this.#callMsMax): Promise<T> {
     const startMs = this.nowMs();
-    const result = await call;
-    this.extend(this.nowMs() - startMs);
-    return result;
+    try {
+      return await call;
+    } finally {
+      this.extend(Math.max(0, this.nowMs() - startMs - msMax));
+    }
   }
 
   /** Runs the task when the limit ends; the result cancels it. */

@@ -1,6 +1,7 @@
 /** `update`: reads a key, and writes it on condition that nobody else has meanwhile. */
 
 import { backoffMs } from '../calls/retry-state.js';
+import type { Operation } from '../calls/operation.js';
 import { Turn } from '../calls/ordering/turn.js';
 import { TimeLimit } from '../calls/time-limit.js';
 import { ConflictError, createError } from '../errors.js';
@@ -39,7 +40,8 @@ async function updateInTurn<V, R extends V | undefined>(
   const sending = settings.autoPipeline ? 'in-turn' : 'at-once';
   const { signal, ttlMs, expiresAt, keepTtl = (ttlMs ?? expiresAt) === undefined } = options;
   const limit = new TimeLimit(context, turn.deadlineMs - clock.nowMs(), turn.isExtensible);
-  const limits = () => ({ signal, timeoutMs: limit.callTimeoutMs() });
+  const call = <T>(operation: Operation<T>) =>
+    limit.count(namespace.call(operation, { signal, timeoutMs: limit.callTimeoutMs() }));
   for (let attempts = 1; ; attempts += 1) {
     const startMs = limit.nowMs();
     const read = getOperation(
@@ -49,7 +51,7 @@ async function updateInTurn<V, R extends V | undefined>(
       (body) => ({ body, entry: entryIfFound(namespace, body) }),
       sending,
     );
-    const { body, entry } = await namespace.call(read, limits());
+    const { body, entry } = await call(read);
     const codec = entry && namespace.codec.replacing?.(bytesOf(body));
     const writer = codec === undefined ? namespace : namespace.withCodec(codec);
     turn.recordAnswer();
@@ -57,15 +59,9 @@ async function updateInTurn<V, R extends V | undefined>(
     const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision };
     try {
       if (value !== undefined)
-        await namespace.call(
-          setOperation(writer, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending),
-          limits(),
-        );
+        await call(setOperation(writer, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending));
       else if (entry !== undefined)
-        await namespace.call(
-          deleteOperation(namespace, key, { ifRevision: entry.revision }, sending),
-          limits(),
-        );
+        await call(deleteOperation(namespace, key, { ifRevision: entry.revision }, sending));
       return value;
     } catch (error) {
       if (!(error instanceof ConflictError)) throw error;

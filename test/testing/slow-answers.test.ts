@@ -168,6 +168,33 @@ test('the token of a lock is that of its handover, although its key was written 
   t.true(lock.isHeld());
 });
 
+const UPDATES: Record<
+  string,
+  (kv: KVClient, change: (text?: string) => Promise<string>) => Promise<unknown>
+> = {
+  update: (kv, change) => kv.update('k', change),
+  transact: (kv, change) => kv.transact(async (tx) => void tx.set('k', await change(await tx.get('k')))),
+};
+
+for (const [name, update] of Object.entries(UPDATES))
+  test(`${name} outlasts a few conflicts while a node holds each call for half of its time limit`, async (t) => {
+    const { kv, other, until, sleep } = setUpWired(
+      async (text, send) => {
+        if (!text.includes('/sessions')) await sleep(450);
+        return send();
+      },
+      { timeoutMs: 1000 },
+    );
+    let runs = 0;
+    await until(
+      update(kv, async (text = '') => {
+        if ((runs += 1) <= 3) await other.set('k', `${text}other `);
+        return `${text}own`;
+      }),
+    );
+    t.is(await until(other.get('k')), 'other other other own');
+  });
+
 for (const [name, open] of Object.entries({
   watch: (kv: KVClient, signal: AbortSignal) => kv.watch({ prefix: '' }, { signal }).next(),
   subscribe: (kv: KVClient, signal: AbortSignal) => kv.subscribe('news', { signal }),

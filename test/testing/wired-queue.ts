@@ -7,6 +7,7 @@ import { originOf } from '../../apps/testing/http/transport.js';
 import { Random } from '../../apps/testing/random.js';
 import { KVClient } from '../../client/client.js';
 import { createContext, Namespace } from '../../client/namespace.js';
+import type { KVClientOptions } from '../../client/options.js';
 import type { Platform } from '../../client/platform.js';
 import { settingsOf } from '../../client/settings.js';
 import type { Exchange } from '../../client/transport/transport.js';
@@ -16,7 +17,7 @@ export type Wire = (text: string, send: () => Promise<Exchange>) => Promise<Exch
 
 export const isClaim = (text: string): boolean => /queue\/claim|"op":"claim"/.test(text);
 
-export function setUpWired(wire: Wire = (_, send) => send(), { autoPipeline = true } = {}) {
+export function setUpWired(wire: Wire = (_, send) => send(), options: Partial<KVClientOptions> = {}) {
   const cluster = new SimulatedCluster(1, new Random(1), { sessions: { ttlMs: 60_000, max: 8 } });
   const other = new KVClient(createNamespace<string>('producer', cluster, new Random(2), {}));
   const plain = createPlatform('worker', cluster, new Random(3));
@@ -39,7 +40,7 @@ export function setUpWired(wire: Wire = (_, send) => send(), { autoPipeline = tr
       };
     },
   };
-  const settings = settingsOf<string>({ endpoints: cluster.hostList.map(originOf), autoPipeline });
+  const settings = settingsOf<string>({ endpoints: cluster.hostList.map(originOf), ...options });
   const kv = new KVClient(new Namespace(settings, createContext(settings, platform)));
   return {
     cluster,

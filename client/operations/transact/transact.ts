@@ -55,7 +55,7 @@ export async function transact<V, R>(
     // A newcomer that overtook those who wait for their turn could starve them.
     const failed = run.updatedKeys.filter((key) => ticket.isTakenByOther(key));
     if (failed.length > 0) return { failed };
-    const commit = await run.commit(limits());
+    const commit = await limit.count(run.commit(limits()));
     return commit.ok ? { result: outcome.value } : commit;
   };
   const checkStopped = (): void => {
@@ -67,7 +67,7 @@ export async function transact<V, R>(
     for (let runs = 1, likelyKeys: string[] = []; ; runs += 1) {
       const startMs = limit.nowMs();
       // Without a conflict, only the function uses up the time: a node may delay each of its reads.
-      const send: SendRead = (read) => (runs === 1 ? limit.exclude(read(limits())) : read(limits()));
+      const send: SendRead = (read) => limit.count(read(limits()), runs === 1 ? 0 : undefined);
       const snapshot = new Snapshot(root, send, likelyKeys);
       const outcome = await attempt(snapshot);
       if ('result' in outcome) {
