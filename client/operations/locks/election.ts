@@ -105,7 +105,9 @@ function leadershipOf<V>(
   lease: Lease<V>,
   revision: string,
 ): Leadership {
+  // Not with `AbortSignal.any`: Node.js keeps such a signal for as long as it has a listener.
   const deposed = new AbortController();
+  onAbort(lease.signal, () => deposed.abort(lease.signal.reason));
   const resigned = new AbortController();
   const follow = async (): Promise<void> => {
     const fromRevision = String(BigInt(revision) + 1n);
@@ -122,14 +124,14 @@ function leadershipOf<V>(
   follow().catch(() => undefined);
   const own = findOwnLocks(namespace.context);
   const removeHold = own.addHold(namespace.prefix + key);
-  for (const signal of [deposed.signal, resigned.signal, lease.signal]) onAbort(signal, removeHold);
+  for (const signal of [deposed.signal, resigned.signal]) onAbort(signal, removeHold);
   const track = <T>(revocation: Promise<T>): Promise<T> => {
     own.addRelease(namespace.prefix + key, revocation);
     return revocation;
   };
   return Object.freeze<Leadership>({
     revision,
-    signal: AbortSignal.any([deposed.signal, lease.signal]),
+    signal: deposed.signal,
     isLeader: () => !deposed.signal.aborted && lease.isAlive(),
     async resign() {
       resigned.abort();
