@@ -163,7 +163,7 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     return this.#operation.name === 'claim' ? 2 : Number(this.#operation.isResult === true);
   }
 
-  /** Without pipelines, a call keeps its order only with those on the same lease or run of a job. */
+  /** Without pipelines, only the calls on one lease, or on one run of a job, keep their order. */
   get claims(): readonly KeyClaim[] {
     const { claims = [] } = this.#operation;
     if (this.#context.isOrdered || this.pipelined !== undefined) return claims;

@@ -4,12 +4,13 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
+import type { KVClient } from '../../client/client.js';
 import { setUpWired } from './wired-queue.js';
 
 setFlagsFromString('--expose-gc');
-const collectGarbage = runInNewContext('gc');
+const collectGarbage = runInNewContext('gc') as () => void;
 
-const HOLDS = {
+const HOLDS: Record<string, (kv: KVClient) => Promise<AsyncDisposable & { signal: AbortSignal }>> = {
   lock: (kv) => kv.lock('l'),
   lease: (kv) => kv.lease(),
   leadership: (kv) => kv.election('e').campaign('me'),
