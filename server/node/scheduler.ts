@@ -12,6 +12,7 @@
  *     5100 ms    it finds no deadline, and returns `UNTIL_CHANGE`
  */
 
+import { ServiceError } from '../../api/service-error.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE, type Task } from '../../store/host.js';
 import type { Clock } from '../common/ports.js';
 
@@ -19,6 +20,11 @@ export { NEXT_INTERVAL, UNTIL_CHANGE, type Task };
 
 /** A timer of Node.js fires at once if its delay is above 24 days. */
 export const SLEEP_MS_MAX = 24 * 60 * 60 * 1000;
+
+/** The reads of a task fail once its node has stopped. Any other error of a task is fatal. */
+export function ignoreShutdown(error: unknown): void {
+  if (!(error instanceof ServiceError && error.code === 'shutting-down')) throw error;
+}
 
 interface ScheduledTask {
   readonly intervalMs: number;
@@ -91,7 +97,7 @@ export class Scheduler {
     this.#upToDate.add(task);
     const result = task.run();
     if (typeof result === 'number') this.#finish(task, result);
-    else void result.then((idleMs) => this.#finish(task, idleMs));
+    else void result.then((idleMs) => this.#finish(task, idleMs), ignoreShutdown);
   }
 
   #finish(task: ScheduledTask, idleMs: number): void {

@@ -3,7 +3,7 @@
 import type { HistoryStatus } from '../../../api/types.js';
 import type { History } from '../../../store/store.js';
 import type { Node } from '../node.js';
-import { UNTIL_CHANGE } from '../scheduler.js';
+import { UNTIL_CHANGE, ignoreShutdown } from '../scheduler.js';
 import type { HistoryBound } from './bound.js';
 
 const EVERY_MS = 500;
@@ -18,7 +18,7 @@ export function trackHistory(
     extent = await node.store.history.extent();
     return UNTIL_CHANGE;
   };
-  void read();
+  read().catch(ignoreShutdown);
   node.schedule(EVERY_MS, read);
   return () => {
     if (extent === undefined) return undefined;

@@ -1,5 +1,12 @@
 import test from 'ava';
-import { NEXT_INTERVAL, Scheduler, UNTIL_CHANGE, type Task } from '../../../server/node/scheduler.js';
+import { shuttingDown } from '../../../api/service-error.js';
+import {
+  NEXT_INTERVAL,
+  Scheduler,
+  UNTIL_CHANGE,
+  ignoreShutdown,
+  type Task,
+} from '../../../server/node/scheduler.js';
 import { virtualClock } from '../virtual-clock.js';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -70,4 +77,14 @@ test('a task that is removed or stopped during its run does not run again', asyn
     t.is(clock.pendingTimers, 0);
     t.deepEqual(runs, [100]);
   }
+});
+
+test('a task whose read the stop cuts short leaves no unhandled rejection', async (t) => {
+  const { clock, scheduler, runs } = schedule(() => {
+    scheduler.stop();
+    return Promise.reject(shuttingDown());
+  });
+  await clock.run(5000);
+  t.deepEqual(runs, [100]);
+  t.throws(() => ignoreShutdown(new Error('a bug')), { message: 'a bug' });
 });

@@ -4,6 +4,7 @@
  */
 
 import '../v8-flags.js';
+import { setImmediate } from 'node:timers/promises';
 import type { RunOptions, RunReport } from '../run.js';
 import { simulate } from '../run.js';
 
@@ -32,7 +33,10 @@ function messageOf(error: unknown): string {
 
 async function run(request: SeedRequest): Promise<void> {
   try {
-    answer({ type: 'passed', run: await simulate(request) });
+    const report = await simulate(request);
+    // An unhandled rejection is reported only now, and must not be blamed on the next seed.
+    await setImmediate();
+    answer({ type: 'passed', run: report });
   } catch (error) {
     answer({ type: 'failed', message: messageOf(error) });
   }
