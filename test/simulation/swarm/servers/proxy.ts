@@ -34,6 +34,14 @@ export function createProxy(
     const host = isSpreading && ready.length > 0 ? random.pick(ready) : ready[0];
     return host && originOf(host);
   };
+  /** Claimed jobs age while a limit holds the copy, whose answer is thus late. */
+  const countAsDelay = (repeated: Promise<unknown>): void => {
+    const cancel = cluster.world.after(HELD_MS_MIN, () => {
+      outages.addDelay(HELD_MS_MIN);
+      countAsDelay(repeated);
+    });
+    repeated.then(cancel, cancel);
+  };
   return async ({ method, url, headers, body }, signal) => {
     const send = async (): Promise<Response | undefined> => {
       const origin = pickNode();
@@ -57,8 +65,14 @@ export function createProxy(
     // A node holds each copy for up to half of the client's time.
     const tookMs = cluster.world.nowMs - startMs;
     if (tookMs > HELD_MS_MIN) outages.addDelay(RETRY_MS);
-    return send();
+    const repeated = send();
+    if (hasClaimed(response)) countAsDelay(repeated);
+    return repeated;
   };
+}
+
+function hasClaimed(response: Response | undefined): boolean {
+  return Buffer.from(response?.body ?? []).includes('"jobs":[{"claim":');
 }
 
 function toResponse(exchange: StreamExchange): Response | undefined {
