@@ -5,7 +5,7 @@
 
 import type { ExecutionContext } from 'ava';
 import * as newest from 'bullmq';
-import { freePort } from '../../../scripts/launcher/loopback.js';
+import { LOOPBACK_HOST, freePort } from '../../../scripts/launcher/loopback.js';
 import { Daemon, STEP_MS_MAX } from '../daemon.js';
 import { Dice, makeCall } from './calls.js';
 import { abridge, type Setup, System } from './system.js';
@@ -14,7 +14,7 @@ export const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const STEPS = 120;
 
 async function startValkey(t: ExecutionContext) {
-  const [valkey, host, port] = [new Daemon(t), '127.0.0.1', await freePort()];
+  const [valkey, host, port] = [new Daemon(t), LOOPBACK_HOST, await freePort()];
   valkey.start(['valkey-server', '--bind', host, '--port', String(port), '--save', '']);
   await valkey.waitFor('Valkey listens', () => valkey.readLog().includes('Ready to accept'));
   return { host, port };
