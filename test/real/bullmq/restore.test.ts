@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import test from 'ava';
 import { KVClient } from 'quorumkv';
 import { startNode } from 'quorumkv/node';
-import { freePort } from '../../../scripts/launcher/loopback.js';
+import { LOOPBACK_HOST, freePort } from '../../../scripts/launcher/loopback.js';
 import { createFlow, createInstance, TOKEN } from '../../bullmq/instance.js';
 import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
 import { peersOf, testNodes, type TestNode } from '../../server/startup/nodes.js';
@@ -10,7 +10,7 @@ import { temporaryFolder } from '../programs.js';
 
 test('a running application goes on with its jobs and events after a restore', async (t) => {
   t.timeout(2 * WAIT_MS);
-  const [to, httpAddr] = [temporaryFolder(t), `127.0.0.1:${await freePort()}`];
+  const [to, httpAddr] = [temporaryFolder(t), `${LOOPBACK_HOST}:${await freePort()}`];
   const startEmpty = async (restore: 'never' | 'always') => {
     const node = await startNode({
       raft: { nodeID: 'a', dataDir: temporaryFolder(t) },

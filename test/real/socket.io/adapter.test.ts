@@ -16,7 +16,7 @@ import { createAdapter } from 'quorumkv-client/socket.io';
 import { Server } from 'socket.io';
 import { io as connect } from 'socket.io-client';
 import { ROOT, startCluster } from '../../../scripts/launcher/cluster.js';
-import { freePort } from '../../../scripts/launcher/loopback.js';
+import { LOOPBACK_HOST, freePort } from '../../../scripts/launcher/loopback.js';
 import { shared } from '../../integration/shared-fixture.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { needs, program } from '../../needs.js';
@@ -64,7 +64,7 @@ const GATEWAY = `
   class Application {}
   const app = await NestFactory.create(Application, { logger: ['error'] });
   app.useWebSocketAdapter(new QuorumIoAdapter(app));
-  await app.listen(Number(port), '127.0.0.1');`;
+  await app.listen(Number(port), '${LOOPBACK_HOST}');`;
 
 const setUp = shared(async (scope) => {
   const folder = await installPackages(scope, PACKAGES);
@@ -77,13 +77,13 @@ const setUp = shared(async (scope) => {
 /** Returns the same servers, but on Valkey. */
 async function onValkey(t: ExecutionContext, setups: readonly Setup[]): Promise<Setup[]> {
   const [valkey, port] = [new Daemon(t), await freePort()];
-  valkey.start(['valkey-server', '--bind', '127.0.0.1', '--port', String(port), '--save', '']);
+  valkey.start(['valkey-server', '--bind', LOOPBACK_HOST, '--port', String(port), '--save', '']);
   await valkey.waitFor('Valkey listens', () => valkey.readLog().includes('Ready to accept'));
   const { require } = await setUp();
   const redis = require('@socket.io/redis-adapter') as { createAdapter(...args: unknown[]): Setup[1] };
   return setups.map(([SocketServer]) => {
     // Each namespace adds its listeners.
-    const clients = [0, 1].map(() => new Redis(port, '127.0.0.1').setMaxListeners(0));
+    const clients = [0, 1].map(() => new Redis(port, LOOPBACK_HOST).setMaxListeners(0));
     t.teardown(() => Promise.all(clients.map((client) => client.quit())));
     return [
       SocketServer,
@@ -164,7 +164,7 @@ test.serial('a gateway of NestJS 11 reaches a second instance', async (t) => {
     endpoints.slice(0, 2).map(async (endpoint) => {
       const [daemon, port] = [new Daemon(t), await freePort()];
       daemon.start([process.execPath, file, endpoint, String(port)]);
-      const browser = connect(`http://127.0.0.1:${port}/chat`, { transports: ['websocket'] });
+      const browser = connect(`http://${LOOPBACK_HOST}:${port}/chat`, { transports: ['websocket'] });
       t.teardown(() => void browser.close());
       await daemon.waitFor('the browser is connected', () => browser.connected);
       return browser;
