@@ -163,7 +163,10 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
     return this.#operation.name === 'claim' ? 2 : Number(this.#operation.isResult === true);
   }
 
-  /** Without pipelines, only the calls on one lease, or on one run of a job, keep their order. */
+  /**
+   * The keys by which this call is ordered. Without pipelines, only the made-up keys of a lease or
+   * a job's run count, which are the keys with `passesPrefixes`.
+   */
   get claims(): readonly KeyClaim[] {
     const { claims = [] } = this.#operation;
     if (this.#context.isOrdered || this.pipelined !== undefined) return claims;
@@ -468,7 +471,10 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall, PausedCall {
       throw this.retryState.toError(failure, this.#limits.key);
   }
 
-  /** Whether `atMs` is before the deadline, which moves if the operation's `shouldGoOn` agrees. */
+  /**
+   * Whether `atMs` is before the call's deadline. If an attempt may have been applied, the
+   * operation's `shouldGoOn` can postpone the deadline.
+   */
   #hasTimeAt(atMs: number, failure: Failure): boolean {
     if (atMs < this.deadlineMs) return true;
     const { retryState } = this;

@@ -11,8 +11,8 @@ import { ATTEMPT_MIN_MS } from './call.js';
 import type { CallRegistry } from './call-registry.js';
 
 /**
- * A node may hold a call for half of the client's time limit, and does not say so. If all of that
- * counted, a method would have no time to start over after a conflict.
+ * The share of a default limit that one call may use up. A node may hold a call for half of the
+ * client's time limit without a refusal, which would leave no time to start over after a conflict.
  */
 const CALL_SHARE_MAX = 0.05;
 
@@ -51,12 +51,12 @@ export class TimeLimit {
     return this.isDefault ? undefined : Math.max(ATTEMPT_MIN_MS, this.leftMs());
   }
 
-  /** Turns the clock of a default limit back. */
+  /** Adds time to a default limit, by turning `nowMs` back. A caller's own limit is unchanged. */
   extend(ms: number): void {
     this.#skippedMs += ms;
   }
 
-  /** A default limit counts no more than `msMax` of the time of this call. */
+  /** Awaits `call`, and charges a default limit for at most `msMax` of the wait. */
   async count<T>(call: Promise<T>, msMax = this.#callMsMax): Promise<T> {
     const startMs = this.nowMs();
     try {

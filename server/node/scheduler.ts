@@ -21,7 +21,10 @@ export { NEXT_INTERVAL, UNTIL_CHANGE, type Task };
 /** A timer of Node.js fires at once if its delay is above 24 days. */
 export const SLEEP_MS_MAX = 24 * 60 * 60 * 1000;
 
-/** The reads of a task fail once its node has stopped. Any other error of a task is fatal. */
+/**
+ * Ignores the error with which a task's read fails after the node has stopped. Rethrows any other
+ * error, which is fatal.
+ */
 export function ignoreShutdown(error: unknown): void {
   if (!(error instanceof ServiceError && error.code === 'shutting-down')) throw error;
 }

@@ -29,7 +29,7 @@ export interface KeyChange {
   /** With the prefix of the namespace. */
   readonly key: string;
   readonly revision: bigint;
-  /** The revision that has given the key this value. A renewal writes the same value again. */
+  /** The revision at which the key got `value`. Renewals keep the value, so they don't count. */
   readonly since: bigint;
   /** Undefined if the key was deleted. */
   readonly value: string | undefined;
