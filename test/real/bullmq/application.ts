@@ -24,7 +24,7 @@ export const APPLICATION = `
   import { createAdapter } from 'quorumkv/socket.io';
   import { Server } from 'socket.io';
 
-  const { id, port, nodes, lockDuration } = JSON.parse(process.argv[2]);
+  const { id, host, port, nodes, lockDuration } = JSON.parse(process.argv[2]);
   const node = await startNode({ raft: { nodeID: id, dataDir: 'data' }, nodes }, { client: { timeoutMs: 60_000 } });
   await node.ready();
   setDefaultBackendFactory(bullmqBackend(node.kv));
@@ -73,4 +73,4 @@ export const APPLICATION = `
   createBullBoard({ queues, serverAdapter });
   app.use('/board', serverAdapter.getRouter());
   io.attach(app.getHttpServer());
-  await app.listen(port, '127.0.0.1');`;
+  await app.listen(port, host);`;

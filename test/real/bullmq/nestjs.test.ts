@@ -5,7 +5,7 @@ import path from 'node:path';
 import { transformSync } from 'esbuild';
 import { io } from 'socket.io-client';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import { freePort } from '../../../scripts/launcher/loopback.js';
+import { freePort, LOOPBACK_HOST } from '../../../scripts/launcher/loopback.js';
 import type { Scope } from '../../integration/shared-fixture.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { needs } from '../../needs.js';
@@ -50,12 +50,12 @@ async function installApplication(t: Scope): Promise<string> {
 
 async function createInstances(t: Scope, file: string) {
   const nodes = await Promise.all(
-    ['a', 'b', 'c'].map(async (id) => ({ id, rpcAddr: `127.0.0.1:${await freePort()}` })),
+    ['a', 'b', 'c'].map(async (id) => ({ id, rpcAddr: `${LOOPBACK_HOST}:${await freePort()}` })),
   );
   return Promise.all(
     nodes.map(async ({ id }) => {
       const [daemon, port] = [new Daemon(t), await freePort()];
-      const url = `http://127.0.0.1:${port}`;
+      const url = `http://${LOOPBACK_HOST}:${port}`;
       const call = async (route: string, body?: object): Promise<unknown> => {
         const post = body && {
           method: 'POST',
@@ -66,8 +66,9 @@ async function createInstances(t: Scope, file: string) {
         if (!response.ok) throw new Error(daemon.readLog().slice(-2000));
         return response.json();
       };
+      const settings = { id, host: LOOPBACK_HOST, port, nodes, lockDuration: LOCK_MS };
       const start = () => {
-        daemon.start([process.execPath, file, JSON.stringify({ id, port, nodes, lockDuration: LOCK_MS })]);
+        daemon.start([process.execPath, file, JSON.stringify(settings)]);
         return daemon.waitFor(`${id} answers`, () =>
           call('completed').then(
             () => true,
