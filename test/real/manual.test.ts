@@ -12,6 +12,7 @@ const PAGES_MS_MAX = 600_000;
 /** In reading order: they use the README's cluster, and what earlier pages have stored. */
 const AFTER_README = [
   'docs/applications/http-api.md',
+  'docs/applications/http-workers.md',
   'docs/operations/configuration.md',
   'docs/operations/security.md',
   'docs/operations/cli.md',

@@ -34,7 +34,7 @@ const SECTIONS = {
       'embedding',
     ),
     ...inFolder('docs/applications', 'web-application', 'runtimes', 'testing-your-application'),
-    ...inFolder('docs/applications', 'http-api', 'etcd'),
+    ...inFolder('docs/applications', 'http-api', 'http-workers', 'etcd'),
   ],
   'Operate a cluster': {
     'Set it up': inFolder(
@@ -69,6 +69,8 @@ const SECTIONS = {
       'metrics',
       'limits',
       'formats',
+      'jobs',
+      'http-rules',
       'start',
       'backups',
       'etcd',
