@@ -63,6 +63,13 @@ export function isSpaceGained({
   return gainBytes >= Math.max(gainBytesMin, expectedBytes / 2, (spareBytes - expectedBytes) / 2);
 }
 
+/**
+ * With less than `limits.freeBytes` on the disk, this share of `watch.historyBytes` is kept, and of
+ * the log for followers that lag: deleted values occupy both, so deleting keys would free no space.
+ * The share suffices for followers and watches that were interrupted for a moment.
+ */
+export const LOW_DISK_SHARE = 1 / 8;
+
 /** The trailing log saves transfers, which is worth at most a quarter of the spare disk space. */
 export function trailingBytesWithin(trailingLogBytes: number, spareBytes: number): number {
   return Math.max(0, Math.min(trailingLogBytes, spareBytes / 4));

@@ -15,7 +15,7 @@ import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import { hasLiveLeader } from '../node/log-clock.js';
 import type { Node } from '../node/node.js';
 import { UNTIL_CHANGE } from '../node/scheduler.js';
-import { LOW_DISK_SHARE } from '../snapshots/disk-space.js';
+import { LOW_DISK_SHARE } from '../../snapshot/policy.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
 import { Archiver } from './archiver.js';
 import type { ArchiverParts } from './parts.js';

@@ -8,13 +8,6 @@ import { snapshotsToRemove } from '../../snapshot/policy.js';
 import type { ReadSnapshot } from '../../snapshot/read.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 
-/**
- * With less than `limits.freeBytes` on the disk, this share of `watch.historyBytes` is kept, and of
- * the log for followers that lag: deleted values occupy both, so deleting keys would free no space.
- * The share suffices for followers and watches that were interrupted for a moment.
- */
-export const LOW_DISK_SHARE = 1 / 8;
-
 /** More than a snapshot grows between two checks. */
 const RESERVE_BYTES_MIN = 8 * 1024 * 1024;
 

@@ -1,15 +1,12 @@
-/** Creates snapshots when they are due, and truncates the log after them. */
+/** Creates snapshots when they are due, and removes the old ones. */
 
-import type { NodeId } from '../../membership/configuration.js';
-import type { Index, Position } from '../../raft/entry.js';
-import { isInactive } from '../../raft/reads.js';
-import { isSpare } from '../../raft/replication/thrifty.js';
 import type { CreationProgress } from '../../snapshot/create.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
+import type { LogCompactor } from '../../snapshot/log-compactor.js';
+import type { LogSizes } from '../../snapshot/log-sizes.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import {
   countKeptSnapshots,
-  retainedIndexes,
   isSnapshotDue,
   isSnapshotStale,
   isSpaceGained,
@@ -18,8 +15,7 @@ import {
   type Growth,
 } from '../../snapshot/policy.js';
 import { readSnapshot, sourceOf } from '../../snapshot/read.js';
-import { LOW_DISK_SHARE, freeUpSpace, spaceCheck } from './disk-space.js';
-import { LogSizes } from './log-sizes.js';
+import { freeUpSpace, spaceCheck } from './disk-space.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
 /** The random part of the interval between two checks. */
@@ -44,20 +40,14 @@ export class SnapshotCreator {
   readonly #parts: SnapshotsParts;
   readonly #host: SnapshotHost;
   readonly #sizes: LogSizes;
+  readonly #compactor: LogCompactor;
   #creation: Promise<SnapshotFile> | undefined;
   /** Ends the pause between two blocks of the snapshot that is being created. */
   #resume: () => void = () => undefined;
-  /** Snapshots that are being sent to followers, which continue with the log after them. */
-  readonly #transfers = new Set<{ readonly index: Index }>();
-  /** For members that have got a snapshot: the least that each has lagged since, in bytes. */
-  readonly #backlogs = new Map<NodeId, number>();
-  /** The log after this index is kept for the archive of backups. */
-  #retainedIndex: Index | undefined;
   /** The last one was cancelled for lack of space, which was logged. */
   #lacksSpace = false;
   /** Free space beyond `CreatorOptions.freeBytes` at the last check. */
-  #diskSpareBytes = Infinity;
-  #isReclaiming = false;
+  #spareBytes = Infinity;
   /** The total of the log, and the estimate of the state, at the last snapshot created here. */
   #last: { readonly logBytes: number; readonly estimate: number } | undefined;
   /** The estimate of the state if the last snapshot failed. */
@@ -71,38 +61,32 @@ export class SnapshotCreator {
   #watchedIndex = 0;
   #prunedBytes = 0;
   #syncsLeft = 0;
-  #compaction: Promise<void> | undefined;
   #stopped = false;
   #nextCheckMs = -Infinity;
   progress: CreationProgress | undefined;
   /** Size of the state in the last snapshot created here; its file may be much smaller. */
   #stateBytes: number | undefined;
 
-  constructor(parts: SnapshotsParts, host: SnapshotHost) {
-    const { log } = parts;
+  constructor(parts: SnapshotsParts, host: SnapshotHost, sizes: LogSizes, compactor: LogCompactor) {
     this.#parts = parts;
     this.#host = host;
-    this.#sizes = new LogSizes(log.base, log.last, log.bytes);
+    this.#sizes = sizes;
+    this.#compactor = compactor;
   }
 
-  applied({ index }: Position, bytes: number): void {
-    this.#sizes.add(index, bytes);
-  }
-
-  /** Size of the log's entries after `from`, up to `to`. */
-  logBytesBetween(from: Index, to: Index): number {
-    return this.#sizes.between(from, to);
-  }
-
-  /** The state machine was restored up to `index`; earlier entries of the log are not needed. */
-  restored(index: Index): void {
-    this.#sizes.reset(index);
+  /** The state machine was replaced by that of a snapshot. */
+  restored(): void {
     this.#last = undefined;
+    this.cleanUp();
   }
 
-  /** Negative if the log is to be kept as short as possible. */
-  get #spareBytes(): number {
-    return this.#isReclaiming ? -1 : this.#diskSpareBytes;
+  get spareBytes(): number {
+    return this.#spareBytes;
+  }
+
+  /** See `Growth.stateBytes`. */
+  get stateBytes(): number {
+    return this.#stateBytes ?? this.newest()?.bytes ?? 0;
   }
 
   /** Between two regular checks, only new entries or a short disk give something to watch. */
@@ -138,7 +122,7 @@ export class SnapshotCreator {
       : this.#failedEstimate === Infinity && this.#isDue(Math.max(thresholdBytes, BURST_BYTES_MIN));
     if (isDue || needsSpace) await this.take().catch(snapshotErrorOf);
     // A follower that the log was kept for may have caught up, or gone.
-    else if (isRegular) await this.#compact();
+    else if (isRegular) await this.#compactor.compact();
   }
 
   /** Frees what the disk has no room for; resolves with whether a snapshot should free more. */
@@ -158,7 +142,7 @@ export class SnapshotCreator {
     // Older snapshots give way to the next one, and to the log until then.
     const freeBytes = await freeUpSpace(store, 2 * reserveBytes + 3 * expectedBytes);
     const spareBytes = freeBytes - reserveBytes;
-    this.#diskSpareBytes = spareBytes;
+    this.#spareBytes = spareBytes;
     if (
       trailingBytesWithin(creator.trailingLogBytes, spareBytes) < creator.trailingLogBytes ||
       spareBytes < 0
@@ -216,9 +200,7 @@ export class SnapshotCreator {
     // A snapshot in progress is of no use, since it may include what was deleted after it began.
     await this.#creation?.catch(snapshotErrorOf);
     const { position } = await this.take();
-    await this.#compaction;
-    this.#isReclaiming = true;
-    await this.#compact().finally(() => (this.#isReclaiming = false));
+    await this.#compactor.reclaim();
     const older = this.#stopped ? [] : snapshotsToRemove(store.list(), 1, (id) => store.isPinned(id));
     await Promise.all(older.map((id) => store.remove(id)));
     return this.#sizes.between(this.#host.state.log.base.index, position.index);
@@ -297,36 +279,6 @@ export class SnapshotCreator {
   }
 
   /**
-   * Keeps the file, and the log after it, until the returned function is called. Undefined if the
-   * file is gone.
-   */
-  pinForFollower({ id, position: { index } }: SnapshotFile): (() => void) | undefined {
-    const unpin = this.#parts.store.pin(id);
-    if (unpin === undefined) return undefined;
-    const transfer = { index };
-    this.#transfers.add(transfer);
-    return () => {
-      this.#transfers.delete(transfer);
-      unpin();
-    };
-  }
-
-  /**
-   * The log that has grown while a member got the snapshot of `index` does not count as its lag.
-   * Without that log it would need another snapshot, which would leave it just as far behind.
-   */
-  allowBacklog(id: NodeId, index: Index): void {
-    this.#backlogs.set(id, this.#sizes.between(index, this.#host.state.log.applied));
-  }
-
-  /** Keeps the log after `index`; undefined releases it. */
-  retainLog(index: Index | undefined): void {
-    if (index === this.#retainedIndex) return;
-    this.#retainedIndex = index;
-    void this.#compact();
-  }
-
-  /**
    * To be called when a follower could not use this snapshot, so that the next transfer uses
    * another one.
    */
@@ -343,11 +295,11 @@ export class SnapshotCreator {
 
   /** Removes surplus snapshots, and the log that no other snapshot needs. */
   cleanUp(): void {
-    this.#removeSurplus();
-    void this.#compact();
+    this.removeSurplus();
+    void this.#compactor.compact();
   }
 
-  #removeSurplus(): void {
+  removeSurplus(): void {
     if (this.#stopped) return;
     const { store, creator, events } = this.#parts;
     const files = store.list();
@@ -370,76 +322,12 @@ export class SnapshotCreator {
 
   #measureGrowth(): Omit<Growth, 'thresholdBytes'> {
     const { log } = this.#host.state;
-    const last = this.newest();
-    const lastSnapshotIndex = last?.position.index ?? 0;
+    const lastSnapshotIndex = this.newest()?.position.index ?? 0;
     return {
       logBytes: this.#sizes.between(lastSnapshotIndex, log.applied),
-      stateBytes: this.#stateBytes ?? last?.bytes ?? 0,
+      stateBytes: this.stateBytes,
       appliedIndex: log.applied,
       lastSnapshotIndex,
     };
-  }
-
-  /**
-   * Compacts only up to what is durable in the state: a crash means that the rest is applied again.
-   */
-  async #compact(): Promise<void> {
-    if (this.#compaction === undefined && this.#compactionIndex(Infinity) === undefined) return;
-    await (this.#compaction ??= this.#compactDurably().finally(() => (this.#compaction = undefined)));
-  }
-
-  async #compactDurably(): Promise<void> {
-    const durable = await this.#parts.content.persist();
-    const index = this.#compactionIndex(durable.index);
-    if (index !== undefined) {
-      await new Promise<void>((resolve) => this.#host.compact(index, resolve));
-      this.#sizes.removeBefore(this.#host.state.log.base.index);
-      this.#removeSurplus();
-    }
-  }
-
-  /** The index to compact the log to; undefined if nothing can be removed. */
-  #compactionIndex(durableIndex: Index): Index | undefined {
-    // A snapshot, a restore or a transfer may end after the stop, when the stores are closed.
-    if (this.#stopped) return undefined;
-    const { trailingLogBytes } = this.#parts.creator;
-    const { log, pendingSnapshot } = this.#host.state;
-    const snapshotIndex = this.newest()?.position.index;
-    if (log.lacksState || pendingSnapshot !== undefined || snapshotIndex === undefined) return undefined;
-    const trailingBytes = trailingBytesWithin(trailingLogBytes, this.#spareBytes);
-    const index = Math.min(
-      this.#sizes.indexBefore(snapshotIndex, trailingBytes),
-      // A snapshot that was received but not installed may be ahead of the applied index.
-      Math.min(durableIndex, log.applied),
-      ...[...this.#transfers].map((transfer) => transfer.index),
-      ...this.#followerIndexes(),
-      this.#retainedIndex ?? Infinity,
-    );
-    return index > log.base.index ? index : undefined;
-  }
-
-  #followerIndexes(): readonly Index[] {
-    const { state } = this.#host;
-    const { current, log } = state;
-    if (current.role !== 'leader') return [];
-    const members = [...current.progress].map(([id, progress]) => ({
-      index: progress.match,
-      // A spare gets what it lacks with the next heartbeat, and must not need a snapshot for that.
-      bytesBehind: isSpare(progress, 'entries') ? 0 : this.#measureLag(id, progress.match),
-      isResponsive: !isInactive(state, current, id),
-    }));
-    const { trailingLogBytes } = this.#parts.creator;
-    return this.#spareBytes < 0
-      ? retainedIndexes(members, log.base.index, LOW_DISK_SHARE * trailingLogBytes, 0)
-      : retainedIndexes(members, log.base.index, trailingLogBytes, this.#measureGrowth().stateBytes);
-  }
-
-  /** The size of the log that a member lacks, less its backlog if the disk has room for that. */
-  #measureLag(id: NodeId, match: Index): number {
-    const bytes = this.#sizes.between(match, this.#host.state.log.applied);
-    const backlog = Math.min(bytes, this.#backlogs.get(id) ?? 0);
-    if (backlog > 0) this.#backlogs.set(id, backlog);
-    else this.#backlogs.delete(id);
-    return this.#spareBytes < 0 ? bytes : bytes - backlog;
   }
 }

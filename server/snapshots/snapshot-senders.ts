@@ -8,6 +8,7 @@ import type { InstallSnapshotResponse } from '../../raft/messages.js';
 import type { SnapshotTransfer } from '../../raft/ready.js';
 import { isInactive } from '../../raft/reads.js';
 import { snapshotErrorOf } from '../../snapshot/errors.js';
+import type { LogCompactor } from '../../snapshot/log-compactor.js';
 import type { SnapshotFile, SnapshotId } from '../../snapshot/snapshot-id.js';
 import type { SnapshotProgress } from '../../snapshot/read.js';
 import { SnapshotSender, type SendResult } from '../../snapshot/transfer/sender.js';
@@ -23,15 +24,17 @@ export class SnapshotSenders {
   readonly #parts: SnapshotsParts;
   readonly #host: SnapshotHost;
   readonly #creator: SnapshotCreator;
+  readonly #compactor: LogCompactor;
   readonly #transfers = new Map<NodeId, Transfer>();
   /** The snapshots of which members have received only a part. */
   readonly #interrupted = new Map<NodeId, SnapshotId>();
   #stopped = false;
 
-  constructor(parts: SnapshotsParts, host: SnapshotHost, creator: SnapshotCreator) {
+  constructor(parts: SnapshotsParts, host: SnapshotHost, creator: SnapshotCreator, compactor: LogCompactor) {
     this.#parts = parts;
     this.#host = host;
     this.#creator = creator;
+    this.#compactor = compactor;
   }
 
   async begin({ to, atLeast }: SnapshotTransfer): Promise<void> {
@@ -107,9 +110,11 @@ export class SnapshotSenders {
 
   #send(to: NodeId, file: SnapshotFile, term: Term): void {
     const { store, throttle, senders, events } = this.#parts;
-    const unpin = this.#creator.pinForFollower(file);
+    const unpin = store.pin(file.id);
+    const releaseLog = this.#compactor.retainForTransfer(file.position.index);
     this.#cancel(to);
     if (unpin === undefined) {
+      releaseLog();
       this.#reportEnd(to);
       return;
     }
@@ -124,7 +129,8 @@ export class SnapshotSenders {
         if (this.#leads(term)) this.#host.drive((core) => core.sendChunk(to, file.position, chunk));
       },
       done: (result) => {
-        if (result.type === 'received') this.#creator.allowBacklog(to, file.position.index);
+        if (result.type === 'received') this.#compactor.allowBacklog(to, file.position.index);
+        releaseLog();
         unpin();
         if (result.type === 'stalled' && sender.progress().bytes > 0) this.#interrupted.set(to, file.id);
         else if (result.type !== 'stalled') this.#interrupted.delete(to);

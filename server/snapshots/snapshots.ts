@@ -3,6 +3,8 @@
 import type { SnapshotProgress } from '../../api/types.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Index } from '../../raft/entry.js';
+import { LogCompactor } from '../../snapshot/log-compactor.js';
+import { LogSizes } from '../../snapshot/log-sizes.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { SnapshotCreator } from './snapshot-creator.js';
 import type { NodeSnapshots, SnapshotHost, SnapshotsParts } from './snapshot-host.js';
@@ -18,15 +20,16 @@ export interface Snapshots extends NodeSnapshots {
   list(): readonly SnapshotFile[];
   /** Size of the log's entries after `from`, up to `to`: an estimate. */
   logBytesBetween(from: Index, to: Index): number;
-  /** See `SnapshotCreator.retainLog`. */
+  /** See `LogCompactor.retainForBackups`. */
   retainLog(index: Index | undefined): void;
   /** The transfer to `member`; if undefined, what this node creates or receives itself. */
   progress(member: NodeId | undefined): SnapshotProgress | undefined;
 }
 
 export function createSnapshots(parts: SnapshotsParts, host: SnapshotHost): Snapshots {
-  const creator = new SnapshotCreator(parts, host);
-  const senders = new SnapshotSenders(parts, host, creator);
+  const sizes = new LogSizes(parts.log.base, parts.log.last, parts.log.bytes);
+  const { creator, compactor } = connectCompactor(parts, host, sizes);
+  const senders = new SnapshotSenders(parts, host, creator, compactor);
   const installer = new SnapshotInstaller(parts, host);
   return {
     handleReady({ chunks, chunkResponses, snapshotTransfers }) {
@@ -37,12 +40,12 @@ export function createSnapshots(parts: SnapshotsParts, host: SnapshotHost): Snap
     restore(snapshot, done) {
       void installer.restore(snapshot).then((applied) => {
         done(applied);
-        creator.restored(snapshot.index);
-        creator.cleanUp();
+        sizes.reset(snapshot.index);
+        creator.restored();
       });
     },
     applied(applied, bytes) {
-      creator.applied(applied, bytes);
+      sizes.add(applied.index, bytes);
       installer.applied(applied.index);
     },
     tick(nowMs) {
@@ -57,14 +60,15 @@ export function createSnapshots(parts: SnapshotsParts, host: SnapshotHost): Snap
     },
     stop() {
       creator.stop();
+      compactor.stop();
       senders.stop();
       installer.stop();
     },
     take: () => creator.take(),
     reclaim: () => creator.reclaim(),
     list: () => parts.store.list(),
-    logBytesBetween: (from, to) => creator.logBytesBetween(from, to),
-    retainLog: (index) => creator.retainLog(index),
+    logBytesBetween: (from, to) => sizes.between(from, to),
+    retainLog: (index) => compactor.retainForBackups(index),
     progress(member) {
       if (member !== undefined) {
         const sent = senders.progress(member);
@@ -76,4 +80,20 @@ export function createSnapshots(parts: SnapshotsParts, host: SnapshotHost): Snap
       return creator.progress && { phase: 'making', bytes: creator.progress.fileBytes, totalBytes: null };
     },
   };
+}
+
+/** A new snapshot lets the log shrink, and a shorter log makes old snapshots obsolete. */
+function connectCompactor(parts: SnapshotsParts, host: SnapshotHost, sizes: LogSizes) {
+  const compactor = new LogCompactor({
+    raft: host,
+    sizes,
+    trailingLogBytes: parts.creator.trailingLogBytes,
+    snapshotIndex: () => creator.newest()?.position.index,
+    stateBytes: () => creator.stateBytes,
+    spareBytes: () => creator.spareBytes,
+    persistState: () => parts.content.persist(),
+    onCompacted: () => creator.removeSurplus(),
+  });
+  const creator: SnapshotCreator = new SnapshotCreator(parts, host, sizes, compactor);
+  return { creator, compactor };
 }

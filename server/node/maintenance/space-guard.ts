@@ -6,7 +6,7 @@
 import type { Shortage, SpaceStatus } from '../../../api/types.js';
 import type { Command } from '../../../machine/command.js';
 import type { StoreMetadata } from '../../../store/store.js';
-import { LOW_DISK_SHARE } from '../../snapshots/disk-space.js';
+import { LOW_DISK_SHARE } from '../../../snapshot/policy.js';
 import type { Node } from '../node.js';
 import type { QuotaGuard } from '../proposals/quota-guard.js';
 import type { DiskState } from '../proposals/quota-ledger.js';

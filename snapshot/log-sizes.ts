@@ -3,7 +3,7 @@
  * truncate it.
  */
 
-import type { Index } from '../../raft/entry.js';
+import type { Index } from '../raft/entry.js';
 
 interface Sample {
   readonly index: Index;
