@@ -42,7 +42,7 @@ import { PAGE_BYTES as HISTORY_PAGE_BYTES } from '../../store/history/key-histor
 import { SEARCH_LIMITS } from '../../store/leases/lock-search.js';
 import { BACKUPS_MAX } from '../../server/service/snapshots-on-demand.js';
 import { REVISIONS_AHEAD_MAX } from '../../store/watches/dispatcher.js';
-import { blocks, page, type Block } from './markdown.js';
+import { blocks, code, link, page, type Block } from './markdown.js';
 
 interface Limit {
   /** What is limited to which value, and what happens beyond it. */
@@ -335,8 +335,11 @@ export function limitsPage(): string {
 
 /** The limits of one call or route, for its section. */
 export function limitsOf(target: Target, name: string): Block {
-  const own = LIMITS.filter((limit) => limit[target]?.includes(name));
-  return own.length === 0 ? undefined : blocks('Limits:', list(own));
+  const select = (one: string) => LIMITS.filter((limit) => limit[target]?.includes(one));
+  const own = select(name);
+  const first = own[0]?.[target]?.find((other) => list(select(other)) === list(own));
+  if (first === undefined) return undefined;
+  return first === name ? blocks('Limits:', list(own)) : `It has the limits of ${link(code(first))}.`;
 }
 
 /** Throws if a limit names a call or a route that does not exist. */

@@ -34,13 +34,16 @@ function escapeCell(text: string): string {
   return text.replace(/\s*\n\s*/g, ' ').replaceAll('|', '\\|');
 }
 
-/** A link to a heading, by the anchor that GitHub gives it. */
-export function link(heading: string, file = ''): string {
-  const anchor = heading
+/** The anchor that GitHub gives a heading. */
+export function toAnchor(heading: string): string {
+  return heading
     .toLowerCase()
     .replace(/[^\w\- ]/g, '')
     .replaceAll(' ', '-');
-  return `[${heading}](${file}#${anchor})`;
+}
+
+export function link(heading: string, file = ''): string {
+  return `[${heading}](${file}#${toAnchor(heading)})`;
 }
 
 /** Text from a help or a description as a sentence, in which nothing is taken for markup. */

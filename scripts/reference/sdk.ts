@@ -145,7 +145,11 @@ class Api {
   #describe(declared: Declaration, name: string): string {
     const hasMembers = ts.isClassDeclaration(declared) || ts.isInterfaceDeclaration(declared);
     const heritage = hasMembers ? (declared.heritageClauses ?? []) : [];
-    const fields = this.#membersOf(declared).filter(isField);
+    const inherited = this.#findInherited(declared);
+    const linked = [...inherited.values()].flat();
+    const fields = this.#membersOf(declared)
+      .filter(isField)
+      .filter((field) => !linked.includes(field));
     const isAlone = hasMembers
       ? heritage.length === 0 && declared.typeParameters === undefined
       : this.#membersOf(declared).length > 0;
@@ -158,9 +162,29 @@ class Api {
         ['Field', 'Type', 'Description'],
         fields.map((field) => [code(fieldName(field)), code(fieldType(field)), docCommentOf(field).text]),
       ),
-      this.#seeAlso(hasMembers || isAlone ? [...heritage, ...fields] : [declared], declared),
+      [...inherited]
+        .map(
+          ([base, members]) => `- From ${this.#link(base)}: ${members.map(fieldName).map(code).join(', ')}.`,
+        )
+        .join('\n'),
+      this.#seeAlso(
+        hasMembers || isAlone ? [...heritage, ...fields] : [declared],
+        declared,
+        ...inherited.keys(),
+      ),
       ...(name.includes('Error') ? [] : this.#methods(declared, name, '####')),
     );
+  }
+
+  /** The inherited fields that the section of another type describes, by that type. */
+  #findInherited(declared: Declaration): ReadonlyMap<Declaration, readonly Field[]> {
+    const inherited = new Map<Declaration, Field[]>();
+    for (const field of this.#membersOf(declared).filter(isField)) {
+      const { parent } = field;
+      if (parent !== declared && ts.isInterfaceDeclaration(parent) && this.#names.has(parent))
+        inherited.set(parent, [...(inherited.get(parent) ?? []), field]);
+    }
+    return inherited;
   }
 
   /** With those of base interfaces. A class that is not exported can't be constructed. */
@@ -176,11 +200,11 @@ class Api {
     if (!ts.isInterfaceDeclaration(declared)) return own;
     const inherited = (declared.heritageClauses?.[0]?.types ?? []).flatMap((base) => {
       const [parent] = referencesOf(base);
-      const omitted = base.expression.getText() === 'Omit' ? (base.typeArguments?.[1]?.getText() ?? '') : '';
       const members = parent === undefined ? [] : this.#membersOf(parent);
-      return members.filter((member) => !omitted.includes(`'${nameOf(member)}'`));
+      return members.filter((member) => isInherited(member, base));
     });
-    return [...new Set([...own, ...inherited])];
+    const overridden = own.filter(isField).map(nameOf);
+    return [...new Set([...own, ...inherited.filter((member) => !overridden.includes(nameOf(member)))])];
   }
 
   #methods(declared: Declaration, variable: string, level: string): string[] {
@@ -200,14 +224,24 @@ class Api {
     });
   }
 
-  #seeAlso(nodes: readonly ts.Node[], self: Declaration): Block {
-    const links = [...new Set(nodes.flatMap(referencesOf))].flatMap((declared) => {
-      const name = this.#names.get(declared);
-      if (name === undefined || declared === self) return [];
-      return link(this.#headings.get(declared) ?? code(name));
-    });
+  #seeAlso(nodes: readonly ts.Node[], ...except: readonly Declaration[]): Block {
+    const links = [...new Set(nodes.flatMap(referencesOf))]
+      .filter((declared) => this.#names.has(declared) && !except.includes(declared))
+      .map((declared) => this.#link(declared));
     return links.length === 0 ? undefined : `See ${links.join(', ')}.`;
   }
+
+  #link(declared: Declaration): string {
+    return link(this.#headings.get(declared) ?? code(this.#names.get(declared) ?? nameOf(declared)));
+  }
+}
+
+/** False for a member that `Omit` or `Pick` leaves out of a base type. */
+function isInherited(member: Member, base: ts.ExpressionWithTypeArguments): boolean {
+  const utility = base.expression.getText();
+  const isListed = base.typeArguments?.[1]?.getText().includes(`'${nameOf(member)}'`) ?? false;
+  if (utility === 'Pick') return isListed;
+  return utility !== 'Omit' || !isListed;
 }
 
 type Method = ts.MethodDeclaration | ts.MethodSignature | ts.ConstructorDeclaration;

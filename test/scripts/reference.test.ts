@@ -3,9 +3,15 @@ import path from 'node:path';
 import test from 'ava';
 import { KVClient } from '../../client/index.js';
 import { KNOWN_KEYS } from '../../configs/schema.js';
+import { sentence } from '../../scripts/reference/markdown.js';
 import { generatePages } from '../../scripts/reference/pages.js';
 
 const read = (file: string): string => readFileSync(file, 'utf8');
+
+const readSection = (file: string, heading: string): string =>
+  read(file)
+    .split(/^#+ /m)
+    .find((section) => section.startsWith(`${heading}\n`)) ?? '';
 
 test('the generated pages are up to date', async (t) => {
   const outdated = [...(await generatePages())].filter(([file, text]) => read(file) !== text);
@@ -35,6 +41,33 @@ test('every parameter and every field of the HTTP API has a description', (t) =>
   t.deepEqual(missing, [], 'describe these in server/http/schema/, and run npm run docs');
   t.true(described.includes('in components schemas StatusAnswer commitIndex'));
   t.true(described.includes('in paths /leases/{id} get id'));
+});
+
+test('the reference of the HTTP API has the description of every field', (t) => {
+  const descriptions = new Set<string>();
+  JSON.parse(read('docs/openapi.json'), (name, value: Record<string, { description: string }>) => {
+    if (name === 'properties') for (const field of Object.values(value)) descriptions.add(field.description);
+    return value;
+  });
+  const reference = read('docs/reference/http.md').replaceAll('\\|', '|');
+  t.true(descriptions.size > 100);
+  t.deepEqual(
+    [...descriptions].filter((text) => !reference.includes(sentence(text))),
+    [],
+  );
+});
+
+test('an operation of a pipeline has only its own fields, and links to its route', (t) => {
+  const section = readSection('docs/reference/http.md', '`lock` in `POST /pipeline`');
+  t.regex(section, /`permits\?`, `ttlMs`.*\(#post-lock\)/);
+  t.notRegex(section, /`value\??`/);
+});
+
+test('a type of the SDK links to the fields that it inherits, and to no others', (t) => {
+  t.deepEqual(readSection('client/REFERENCE.md', '`UpdateOptions`').match(/^- From .*/gm), [
+    '- From [`CallOptions`](#calloptions): `signal?`, `timeoutMs?`.',
+    '- From [`SetOptions`](#setoptions): `ttlMs?`, `expiresAt?`.',
+  ]);
 });
 
 test('the reference has every method of a client', async (t) => {
