@@ -30,7 +30,7 @@ import { configuredPeers } from './startup/cluster/configured-peers.js';
 import { addAdmin } from './startup/data/add-admin.js';
 import { forceNewCluster } from './startup/data/force-new-cluster.js';
 
-/** The exit codes, documented in `docs/operations/maintenance.md`. */
+/** The exit codes, documented in `docs/operations/troubleshooting.md`. */
 const EXIT = Object.freeze({
   clean: 0,
   /**

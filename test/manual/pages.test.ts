@@ -131,6 +131,28 @@ test('every alarm and every alert rule has its section in the guide to alarms', 
   t.deepEqual(explained.toSorted(), [...alarms, ...rules].toSorted());
 });
 
+test('the messages that the page for trouble quotes are in the source', (t) => {
+  const source = ['apps/cli', 'backup', 'configs', 'persistence', 'scripts', 'server', 'snapshot']
+    .flatMap((folder) =>
+      readdirSync(path.join(ROOT, folder), { recursive: true, encoding: 'utf8' })
+        .filter((name) => name.endsWith('.ts'))
+        .map((name) => readPage(path.join(folder, name))),
+    )
+    .join('\n');
+  const tables = readPage('docs/operations/troubleshooting.md').match(/^\| message .*\n(?:\|.*\n)+/gm) ?? [];
+  const quoted = [...tables.join('').matchAll(/^\| `([^`]+)`/gm)].flatMap(([, text = '']) => text.split('…'));
+  t.true(quoted.includes('is in use by a running process'));
+  t.deepEqual(
+    quoted.filter((part) => !source.includes(part.trim())),
+    [],
+  );
+});
+
+test('the heading that errors name exists, also on the page that released nodes name', (t) => {
+  for (const page of ['troubleshooting', 'maintenance'])
+    t.true(readAnchors(`docs/operations/${page}.md`).includes('an-entry-stops-every-node'), page);
+});
+
 test('the configurations of the manual are valid', (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-pages-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
@@ -167,7 +189,10 @@ function readReference(): ReadonlyMap<string, string> {
 test('the commands and options that the manual names exist, also where no test runs them', (t) => {
   const reference = readReference();
   const general = [...reference].filter(([title]) => !title.startsWith('kv')).map(([, text]) => text);
-  const written = pages.filter((page) => !/CHANGELOG|REFERENCE|reference\/|results\//.test(page));
+  const written = pages.filter(
+    (page) =>
+      !/CHANGELOG|upgrade-notes|results\//.test(page) && !readPage(page).startsWith('<!-- Generated '),
+  );
   const unknown = written.flatMap((page) => {
     const text = readPage(page).replaceAll('\\\n', ' ');
     const calls = [...text.matchAll(/(?:^|`|npx )(kv(?:-server|-gateway|-manager)? [^`|#\n]+)/gm)];

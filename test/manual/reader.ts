@@ -104,6 +104,11 @@ export class Reader {
     return this.screen(name).trim();
   }
 
+  /** Presses Ctrl-C where a page says so only in its text, and waits for the command to end. */
+  async interrupt(name: string): Promise<void> {
+    await this.#press(name, { attributes: new Map([['press', 'Ctrl-C']]), text: '' });
+  }
+
   /** The output of the last command in a terminal. */
   screen(name: string): string {
     return this.addresses.restore(this.machines.restore(this.#terminals.get(name)?.output ?? ''));
@@ -152,7 +157,10 @@ export class Reader {
     return differences;
   }
 
-  async #press(name: string, { attributes, text }: Block): Promise<readonly string[]> {
+  async #press(
+    name: string,
+    { attributes, text }: Pick<Block, 'attributes' | 'text'>,
+  ): Promise<readonly string[]> {
     const terminal = this.#terminals.get(name);
     const key = KEYS[attributes.get('press') ?? ''];
     if (terminal === undefined || terminal.isIdle || key === undefined) throw new Error("can't press that");

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { waitFor } from '../integration/wait-for.js';
 import { TERMINAL, needs, program } from '../needs.js';
-import { Reader } from '../manual/reader.js';
+import { Reader, type Part } from '../manual/reader.js';
 
 const PAGES_MS_MAX = 600_000;
 
@@ -39,6 +39,26 @@ test.serial('the README and the pages that use its cluster print what they show'
   const differences: string[] = [];
   for (const page of ['README.md', ...AFTER_README]) differences.push(...(await reader.follow(page)));
   t.deepEqual(differences, []);
+});
+
+test.serial('the guides for operators compact, restore, grow, repair and reset a cluster', async (t) => {
+  t.timeout(PAGES_MS_MAX);
+  const reader = new Reader(t);
+  await reader.enterClone();
+  const follow = async (page: string, part?: Part): Promise<void> =>
+    void t.deepEqual(await reader.follow(`docs/operations/${page}.md`, part), []);
+  const url = await reader.addresses.localize('http://localhost:8080');
+  const read = async (route: string): Promise<string> => (await fetch(url + route)).text();
+
+  await follow('snapshots', { until: 'Give disk space back' });
+  await waitFor('the log is compacted', async () => /"firstLogIndex":(?![01]\b)/.test(await read('/status')));
+  await follow('snapshots', { from: 'Give disk space back' });
+  await follow('backups', { until: 'Back up automatically' });
+  t.regex(await read('/get?key=colour'), /"blue"/);
+  await follow('maintenance');
+  await reader.interrupt('first');
+  await follow('troubleshooting');
+  t.is((await fetch(`${url}/get?key=colour`)).status, 404);
 });
 
 test.serial('the guide to production leads to a cluster on which the guide to alarms works', async (t) => {
