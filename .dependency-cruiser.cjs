@@ -1,4 +1,4 @@
-// Who may import whom (`npm run modules`, part of `npm test`).
+// Who may import whom (`npm run modules`, part of `npm run check`).
 
 /** The folders at the top, from the bottom up, as in the picture of docs/internals/architecture.md. */
 const FOLDERS = [

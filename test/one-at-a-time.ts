@@ -1,7 +1,6 @@
 /**
  * Imported first by each suite whose test files share a process. Otherwise ava would start all
- * their tests at once, and those with deadlines would wait for all the others. Its option `serial`
- * would also run only one process at a time.
+ * their tests at once, and those with deadlines would wait for all the others.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';

@@ -38,7 +38,7 @@ test('the faults that the guide suggests exist', (t) => {
 });
 
 test('the manual describes every kind of fault', (t) => {
-  const page = readFileSync(path.join(ROOT, 'docs/internals/testing.md'), 'utf8');
+  const page = readFileSync(path.join(ROOT, 'docs/reference/faults.md'), 'utf8');
   t.deepEqual(
     FAULT_KINDS.filter((kind) => !page.includes(`\`${kind}\``)),
     [],
