@@ -140,6 +140,7 @@ export interface Alarm {
     | 'versions-differ'
     | 'upgrade-pending'
     | 'node-unreachable'
+    | 'rpc-unreachable'
     | 'peers-unknown';
   readonly level: 'warning' | 'critical';
   /** The node concerned; absent: the whole cluster. */

@@ -18,6 +18,7 @@ import type { FileConfig } from './schema.js';
 import { readTextFile } from './system/text.js';
 import { deepFreeze, withValueAt } from './tree.js';
 import { validate } from './checks/validate.js';
+import { findAddressWarnings } from './checks/warnings.js';
 
 /** What to do if the file can't be read. In a clone, the sample files are in `configs/`. */
 function remedyFor(path: string): string {
@@ -191,7 +192,8 @@ function checkedConfig(source: Source, additions: Additions) {
   ].filter(({ path: at, compared }) => ![at, ...compared].some(hasProblem));
   if (problems.length + conflicts.length > 0)
     throw new ConfigError(render([...problems, ...conflicts], source));
-  return { config: deepFreeze(config), settings };
+  const allWarnings = [...warnings, ...findAddressWarnings(config, settings)];
+  return { config: deepFreeze({ ...config, warnings: allWarnings }), settings };
 }
 
 function expandPath(text: string): string {

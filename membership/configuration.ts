@@ -98,6 +98,14 @@ export function awaitsReplacement(config: Configuration, id: NodeId): boolean {
   );
 }
 
+/** How a disk has left: with its node, or for another disk under the same id. */
+export type Departure = 'removed' | 'replaced';
+
+/** For a disk of `id` that has departed. */
+export function classifyDeparture(config: Configuration, id: NodeId): Departure {
+  return memberOf(config, id) !== undefined || awaitsReplacement(config, id) ? 'replaced' : 'removed';
+}
+
 /** Whether this node is the only one that ever was a member. */
 export function isClusterOfOne({ members, departed = [] }: Configuration, id: NodeId): boolean {
   return members.every((member) => member.id === id) && departed.length === 0;

@@ -8,6 +8,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import { Command } from 'commander';
+import type { StatusResponse } from '../api/types.js';
 import { parsePath } from '../configs/sources/path-option.js';
 import { formatAddress, isWildcardHost, parseAddress } from '../configs/address.js';
 import type { Config } from '../configs/config.js';
@@ -96,7 +97,7 @@ async function main(): Promise<void> {
     return start(load(file, variables), variables, at, logs);
   });
   stopOnSignals(nodes);
-  const allExited = Promise.all(nodes.map(watchExit));
+  const allExited = Promise.all(nodes.map((node) => watchExit(node, nodes)));
   await Promise.race([allExited, Promise.all(nodes.map(waitUntilReady)).then(() => printOverview(nodes))]);
   await allExited;
   if (!stopping) throw new Error('every node has ended');
@@ -149,17 +150,20 @@ function start(config: Config, variables: Variables, position: number, printsLog
   return { id, config, variables, child, log };
 }
 
-async function watchExit({ id, config, variables, child, log }: RunningNode): Promise<void> {
+async function watchExit(node: RunningNode, nodes: readonly RunningNode[]): Promise<void> {
+  const { id, config, variables, child, log } = node;
   await child.ended;
-  const how = child.state;
-  if (stopping) console.log(`${id} stopped (${how})`);
-  else {
-    console.log(styleText('red', `${id} ended unexpectedly: ${how}; the others continue`));
+  const prefix = Object.entries(variables).map(([name, value]) => `${name}='${value}' `);
+  const command = `${prefix.join('')}npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`;
+  if (stopping) console.log(`${id} stopped (${child.state})`);
+  else if (log.isRemoved) {
+    console.log(`${id} was removed from the cluster, and has stopped; the others continue`);
+    const others = nodes.filter((other) => other !== node).map((other) => other.config.advertisedRpcAddr);
+    if (others.length > 0) console.log(`To add it again: ${command} --rejoin --join ${others.join(',')}`);
+  } else {
+    console.log(styleText('red', `${id} ended unexpectedly: ${child.state}; the others continue`));
     if (log.file !== undefined) console.log(`Its log is ${shorten(log.file)}.`);
-    const prefix = Object.entries(variables).map(([name, value]) => `${name}='${value}' `);
-    console.log(
-      `To start it again: ${prefix.join('')}npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`,
-    );
+    console.log(`To start it again: ${command}`);
   }
 }
 
@@ -215,17 +219,19 @@ function get(httpAddr: string, route: string): Promise<Response> {
   return fetch(`http://${localAddress(httpAddr)}${route}`, { signal: AbortSignal.timeout(2_000) });
 }
 
+async function readStatus({ httpAddr }: Config): Promise<Partial<StatusResponse>> {
+  const answer = await get(httpAddr, '/status').catch(() => undefined);
+  return (await answer?.json()) ?? {};
+}
+
 async function printOverview(nodes: readonly RunningNode[]): Promise<void> {
   const alive = nodes.filter(({ child }) => child.isRunning);
   const [first] = alive;
   if (stopping || first === undefined) return;
   const { httpAddr, source } = first.config;
   const address = localAddress(httpAddr);
-  const status = (await get(httpAddr, '/status').then(
-    (answer) => answer.json(),
-    () => undefined,
-  )) as { readonly leaderId?: string | null } | undefined;
-  const leader = status?.leaderId;
+  const statuses = await Promise.all(alive.map(({ config }) => readStatus(config)));
+  const leader = statuses[0]?.leaderId;
   // By default, kv connects to the nodes of the shipped files.
   const isDefault = FILES.includes(source) && Object.keys(first.variables).length === 0;
   const kv = isDefault ? 'npx kv' : `npx kv --endpoints ${address}`;
@@ -249,6 +255,11 @@ Try, in another terminal, in ${ROOT}:
 
 Ctrl-C stops all of them.
 `);
+  const { size } = new Set(statuses.flatMap(({ clusterId }) => clusterId ?? []));
+  if (size < 2) return;
+  const endpoints = alive.map(({ config }) => localAddress(config.httpAddr)).join(',');
+  console.log(styleText('yellow', `These nodes form ${size} different clusters, which share no data.`));
+  console.log(`This prints what their files lack: npx kv --endpoints ${endpoints} status`);
 }
 
 main().then(

@@ -88,7 +88,7 @@ function parseArguments(version: string): Options {
     .option('--data-dir <dir>', 'where this node keeps its data')
     .option(
       '--rejoin',
-      "set this node's data aside and rejoin its cluster: for a directory that was restored from a copy",
+      "set this node's data aside and rejoin its cluster: for a directory that is outdated, or was restored from a copy",
     )
     .option(
       '--force-new-cluster',
@@ -135,9 +135,11 @@ function runInProcess(config: Config, load: () => ReloadedConfig): NodeRunner {
     fatal,
     onOpened: (properties) => (engineProperties = properties),
     onStopping: () => (killTimer = setTimeout(() => kill(node.logger), STOP_MS_MAX)),
-    onStopped() {
+    onStopped(removal) {
       clearTimeout(killTimer);
-      return exit();
+      if (removal?.departure !== 'replaced') return exit(EXIT.clean);
+      printError(removal);
+      return exit(EXIT.dataDir);
     },
   });
   let signalMs = -Infinity;
@@ -175,9 +177,9 @@ const STOP_MS_MAX = 9000;
 /** How long to wait for a slow reader of the last log lines. */
 const FLUSH_MS_MAX = 500;
 
-async function exit(): Promise<never> {
+async function exit(code: number): Promise<never> {
   await output.flush(FLUSH_MS_MAX);
-  process.exit(EXIT.clean);
+  process.exit(code);
 }
 
 /** The properties of the open databases. */

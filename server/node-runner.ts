@@ -25,7 +25,7 @@ export interface NodeHost extends Pick<StartOptions, 'fatal' | 'onOpened' | 'emb
   /** The running node begins to stop; a disk that does not respond keeps it from finishing. */
   readonly onStopping?: () => void;
   /** Everything is closed. `removal` is set if the node has stopped because it was removed. */
-  readonly onStopped: (removal: Error | undefined, stopped?: Stopped) => Promise<void>;
+  readonly onStopped: (removal: DepartedError | undefined, stopped?: Stopped) => Promise<void>;
 }
 
 export class NodeRunner {
@@ -76,8 +76,10 @@ export class NodeRunner {
         events: this.#events,
         consoleDirectory: fileURLToPath(new URL('../ui/', import.meta.url)),
         onOpened,
-        onRemoved: () =>
-          this.#rejoinsAsPod() ? void this.#restart(true) : this.#leave(new DepartedError(this.#config)),
+        onRemoved: (departure) =>
+          this.#rejoinsAsPod()
+            ? void this.#restart(true)
+            : this.#leave(new DepartedError(this.#config, departure)),
         onWrongCluster: (addresses) => void this.#restart(addresses),
       });
       logger.info(
@@ -133,7 +135,8 @@ export class NodeRunner {
 
   #leave(why: DepartedError): void {
     if (this.isStopping) return;
-    this.logger.warn(why.message);
+    if (why.departure === 'removed') this.logger.warn({ event: 'node-removed' }, why.message);
+    else this.logger.fatal(why.message);
     this.#removal = why;
     this.stop();
   }

@@ -49,6 +49,14 @@ interface Limit {
   readonly index: Index;
 }
 
+/** How much of the log is kept, and what keeps its oldest entry. */
+export interface Retention {
+  readonly bytes: number;
+  readonly keptFor: Limit['keptFor'] | 'next-compaction';
+  /** The size of the trailing log for which the disk has room. */
+  readonly trailingBytes: number;
+}
+
 export class LogCompactor {
   readonly #parts: CompactorParts;
   /** Snapshots that are being sent to followers, which continue with the log after them. */
@@ -100,6 +108,15 @@ export class LogCompactor {
     this.#backlogs.set(id, this.#bytesAfter(index));
   }
 
+  retention(): Retention {
+    const { index } = this.#parts.raft.state.log.base;
+    return {
+      bytes: Math.round(this.#bytesAfter(index)),
+      keptFor: this.#listLimits().find((limit) => limit.index <= index)?.keptFor ?? 'next-compaction',
+      trailingBytes: this.#trailingBytes,
+    };
+  }
+
   stop(): void {
     this.#stopped = true;
   }
@@ -132,12 +149,11 @@ export class LogCompactor {
   }
 
   #listLimits(): readonly Limit[] {
-    const { sizes, trailingLogBytes } = this.#parts;
+    const { sizes } = this.#parts;
     const snapshotIndex = this.#parts.snapshotIndex() ?? 0;
-    const trailingBytes = trailingBytesWithin(trailingLogBytes, this.#spareBytes);
     return [
       { keptFor: 'next-snapshot', index: snapshotIndex },
-      { keptFor: 'trailing-log', index: sizes.indexBefore(snapshotIndex, trailingBytes) },
+      { keptFor: 'trailing-log', index: sizes.indexBefore(snapshotIndex, this.#trailingBytes) },
       ...this.#transfers,
       ...this.#followerIndexes().map((index): Limit => ({ keptFor: 'follower', index })),
       { keptFor: 'backups', index: this.#backupsIndex ?? Infinity },
@@ -177,6 +193,10 @@ export class LogCompactor {
 
   #bytesAfter(index: Index): number {
     return this.#parts.sizes.between(index, this.#parts.raft.state.log.applied);
+  }
+
+  get #trailingBytes(): number {
+    return trailingBytesWithin(this.#parts.trailingLogBytes, this.#spareBytes);
   }
 
   /** Negative if the log is to be kept as short as possible. */

@@ -31,10 +31,13 @@ const GROWTH_BYTES_MAX = 2 * 1024 ** 3;
  * the size of the state, or exceeds it by 2 GiB. The cost then stays in proportion to the written
  * data, for any size and threshold.
  */
+export function calculateDueBytes(thresholdBytes: number, stateBytes: number): number {
+  return Math.max(thresholdBytes, Math.min(GROWTH_FACTOR * stateBytes, stateBytes + GROWTH_BYTES_MAX));
+}
+
 export function isSnapshotDue(growth: Growth): boolean {
-  const { thresholdBytes, stateBytes } = growth;
-  const due = Math.max(thresholdBytes, Math.min(GROWTH_FACTOR * stateBytes, stateBytes + GROWTH_BYTES_MAX));
-  return growth.appliedIndex > growth.lastSnapshotIndex && growth.logBytes >= due;
+  const dueBytes = calculateDueBytes(growth.thresholdBytes, growth.stateBytes);
+  return growth.appliedIndex > growth.lastSnapshotIndex && growth.logBytes >= dueBytes;
 }
 
 export interface SpaceGain {

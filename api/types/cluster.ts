@@ -86,6 +86,16 @@ export interface HistoryStatus {
   readonly bytesMax: number;
 }
 
+/** How much of its log a node keeps, and why. */
+export interface LogStatus {
+  /** The approximate size of the entries. Their files are larger, since they go as a whole. */
+  readonly bytes: number;
+  /** What keeps the oldest entry from being removed. */
+  readonly keptFor: 'next-snapshot' | 'trailing-log' | 'follower' | 'backups' | 'next-compaction';
+  /** The same for people, such as `raft.trailingLog keeps 64 MiB`. */
+  readonly reason: string;
+}
+
 /** The answer of `GET /status`: the state of the node that answers. */
 export interface StatusResponse {
   /** The id of the node. */
@@ -132,6 +142,8 @@ export interface StatusResponse {
   readonly snapshot: SnapshotProgress | null;
   /** The snapshots on its disk, oldest first. */
   readonly snapshots: readonly SnapshotInfo[];
+  /** Absent while the node is starting, and before version 0.10.0. */
+  readonly log?: LogStatus;
   /** Configuration problems, such as peers unknown to the cluster; absent if there are none. */
   readonly warnings?: readonly string[];
   /** The space that it has for more data. */

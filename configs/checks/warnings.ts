@@ -1,7 +1,10 @@
 /** Settings that are valid, but probably not what was meant. */
 
+import { isIP } from 'node:net';
 import { formatDurationMs, readDurationMs } from '../../api/units.js';
+import { isWildcardHost, parseAddress } from '../address.js';
 import { DEFAULTS, type Config } from '../config.js';
+import type { FileConfig } from '../schema.js';
 import { describeLiteralPath } from './paths.js';
 
 /** Longer than any network needs: probably a wrong unit. */
@@ -40,4 +43,34 @@ function checkKeep({ backups: { to, keep, everyMs } }: Config): string | undefin
   return isShort
     ? `${keep} is ${every}, so only the two newest full backups are kept; is the unit right?`
     : undefined;
+}
+
+/**
+ * The addresses on which the node listens, although its entry among the peers leads elsewhere.
+ * Behind NAT that is right, which the file confirms by naming the advertised address as well.
+ */
+export function findAddressWarnings(config: Config, file: FileConfig): string[] {
+  const { cluster, raft } = config;
+  const own = cluster.peers.find(({ id }) => id === raft.nodeID);
+  if (own === undefined) return [];
+  const addresses = [
+    ['rpcAddr', config.rpcAddr, own.rpc, 'advertisedRpcAddr', file.advertisedRpcAddr],
+    ['httpAddr', config.httpAddr, own.http, 'advertisedHttpAddr', file.advertisedHttpAddr],
+    ['raft.bindAddr', raft.bindAddr, own.raft, 'raft.advertisedAddr', file.raft.advertisedAddr],
+  ] as const;
+  return addresses.flatMap(([key, bound, entry, advertisedKey, advertised]) =>
+    advertised === entry || mayLeadTo(entry, bound)
+      ? []
+      : `${key}: ${own.id} listens on ${bound}, but its entry in cluster.peers sends others to ${entry}; make them the same. If that address is forwarded to this one, set ${advertisedKey} to it`,
+  );
+}
+
+/** A name may resolve to any address, and a cloud maps public addresses to private ones. */
+function mayLeadTo(entry: string, bound: string): boolean {
+  if (entry === '' || bound === '') return true;
+  const [from, to] = [parseAddress(entry), parseAddress(bound)];
+  if (from.port !== to.port) return false;
+  const hosts = [from.host ?? '', to.host ?? ''];
+  if (from.host === to.host || isWildcardHost(to.host) || hosts.some((host) => isIP(host) === 0)) return true;
+  return !hosts.some((host) => host.startsWith('127.') || host === '::1');
 }

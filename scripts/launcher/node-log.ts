@@ -11,6 +11,8 @@ const [WARN, FATAL] = [40, 60];
 export class NodeLog {
   readonly #prefix: string;
   #target: { readonly file: string; readonly descriptor: number } | undefined;
+  /** Whether the node has said that its cluster has removed it. */
+  isRemoved = false;
 
   /** @param file is emptied first. Without one, the terminal gets every line. */
   constructor(prefix: string, file: string | undefined) {
@@ -29,6 +31,7 @@ export class NodeLog {
   }
 
   write(line: string): void {
+    this.isRemoved ||= line.includes('"event":"node-removed"');
     try {
       if (this.#target !== undefined) appendFileSync(this.#target.descriptor, `${line}\n`);
     } catch (error) {

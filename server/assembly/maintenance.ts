@@ -26,13 +26,13 @@ const TASKS = {
   upgrade: ({ node }, { peers, wallMs }) =>
     upgradeState(node, (id) => peers.addressBook.formatOf(id), wallMs),
   learners: ({ node }, { settings }) => promoteLearners(node, settings.config.raft.heartbeatIntervalMs),
-  membership: ({ node, service }, { peers: { roster, isRefusedBy }, events, logger }) =>
+  membership: ({ node, service }, { peers: { roster, askDeparture }, events, logger }) =>
     announceAddress({
       node,
       incarnation: roster.self().incarnation,
       addresses: roster.introduction().addresses,
       change: (request) => service.changeCluster(request),
-      isRefusedBy,
+      askDeparture,
       onRemoved: events.removed,
       failed: (error) => logger.debug({ err: error }, 'this node could not announce its addresses'),
     }),

@@ -4,7 +4,7 @@ import type { Logger } from 'pino';
 import type { ReplacedError } from '../../backup/ownership.js';
 import type { Target } from '../../backup/targets/target.js';
 import type { DEFAULTS } from '../../configs/config.js';
-import type { Member } from '../../membership/configuration.js';
+import type { Departure, Member } from '../../membership/configuration.js';
 import type { KeyRing } from '../../persistence/encryption/key-ring.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import type { SharedState } from '../../persistence/state/shared-state.js';
@@ -21,6 +21,7 @@ import type { VerificationParts } from '../node/maintenance/verification.js';
 import type { NodeEvents } from '../node/options.js';
 import type { ControlClient } from '../rpc/control-client.js';
 import type { Roster } from '../rpc/methods/identity.js';
+import type { RpcMonitor } from '../rpc/rpc-monitor.js';
 import type { ServiceParts } from '../service/store-service.js';
 import type { SnapshotHost } from '../snapshots/snapshot-host.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
@@ -71,14 +72,16 @@ export interface PeerParts extends Pick<MembersParts, 'handshake'> {
   readonly transport: Transport & { refusal?(): string | undefined };
   readonly control: Pick<ControlClient, 'call'>;
   readonly addressBook: Pick<AddressBook, 'introductionOf' | 'formatOf' | 'unreachableOf'>;
-  /** Calls a member: whether it refuses this node as removed. */
-  readonly isRefusedBy: (member: Member) => Promise<boolean>;
+  /** Calls a member: how this node has left, if the member refuses it for that. */
+  readonly askDeparture: (member: Member) => Promise<Departure | undefined>;
+  /** Absent on a network without addresses. */
+  readonly rpcMonitor?: Pick<RpcMonitor, 'listUnreachable'>;
 }
 
 /** After each of these, the process has to end. */
 export interface ExitEvents {
   /** The cluster has removed this node. */
-  readonly removed: () => void;
+  readonly removed: (departure: Departure) => void;
   readonly unusable: VerificationParts['events']['unusable'];
   /** With `backups.restore`: a restored cluster has taken the archive over. */
   readonly replaced: (error: ReplacedError) => void;

@@ -40,11 +40,7 @@ export function createServices(parts: NodeParts, node: Node, snapshots: Snapshot
     freeBytes: disk.freeBytes,
     shareOf: (bytes) => space.shareOf(bytes),
   });
-  const maxElectionMs = config.raft.electionTimeoutMs[1];
-  const leadership = new Leadership(node, {
-    leaderWaitMs: Math.min(LEADER_WAIT_TIMEOUTS * maxElectionMs, requestTimeoutMs),
-    retryMs: config.raft.heartbeatIntervalMs,
-  });
+  const leadership = createLeadership(parts, node);
   const link = createLeaderLink(control, clock);
   const readOptions = { node, clock, leadership, link, requestTimeoutMs };
   const readIndexes = new ReadIndexes(readOptions, false);
@@ -54,7 +50,8 @@ export function createServices(parts: NodeParts, node: Node, snapshots: Snapshot
     cluster: parts.clusterName ?? roster.clusterName,
     version,
     ...(disk.engine !== undefined && { engine: disk.engine }),
-    unreachableAfterMs: maxElectionMs,
+    unreachableAfterMs: config.raft.electionTimeoutMs[1],
+    explainUnreachable: () => leadership.explainUnreachable(),
     versionOf: (id) => addressBook.introductionOf(id)?.version,
     formatOf: (id) => addressBook.formatOf(id),
     etcdOf: (id) => (id === node.state.id ? etcd : addressBook.introductionOf(id)?.etcd),
@@ -93,6 +90,15 @@ export function createServices(parts: NodeParts, node: Node, snapshots: Snapshot
     timeOfDay,
     schedules,
   };
+}
+
+function createLeadership({ settings, peers }: NodeParts, node: Node): Leadership {
+  const { raft, http } = settings.config;
+  return new Leadership(node, {
+    leaderWaitMs: Math.min(LEADER_WAIT_TIMEOUTS * raft.electionTimeoutMs[1], http.requestTimeoutMs),
+    retryMs: raft.heartbeatIntervalMs,
+    isUnreachable: (leader) => peers.rpcMonitor?.listUnreachable().some(({ id }) => id === leader) === true,
+  });
 }
 
 export function onDemandParts({ disk }: NodeParts, creator: Snapshots): SnapshotsOnDemandParts {

@@ -1,7 +1,13 @@
 /** Keeps the member's entry in the configuration up to date, and detects that it was removed. */
 
 import type { Addresses } from '../../membership/change.js';
-import { isDeparted, memberOf, type Member } from '../../membership/configuration.js';
+import {
+  classifyDeparture,
+  isDeparted,
+  memberOf,
+  type Departure,
+  type Member,
+} from '../../membership/configuration.js';
 import { hasLiveLeader } from '../node/log-clock.js';
 import type { Node } from '../node/node.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../node/scheduler.js';
@@ -14,10 +20,10 @@ export interface AnnounceParts {
   readonly addresses: Addresses;
   /** Sends the change to the leader. */
   readonly change: (request: ClusterRequest) => Promise<ClusterAnswer>;
-  /** Calls another member: whether it refuses this node as removed. */
-  readonly isRefusedBy: (member: Member) => Promise<boolean>;
+  /** Calls another member: how this node has left, if the member refuses it for that. */
+  readonly askDeparture: (member: Member) => Promise<Departure | undefined>;
   /** Called once, when this node is no longer a member. */
-  readonly onRemoved: () => void;
+  readonly onRemoved: (departure: Departure) => void;
   readonly failed: (error: unknown) => void;
 }
 
@@ -29,17 +35,19 @@ const LEADERLESS_TIMEOUTS = 2;
 export function announceAddress(parts: AnnounceParts): void {
   const { node, incarnation, onRemoved, failed } = parts;
   let isBusy = false;
-  const leave = (): void => {
+  const leave = (departure: Departure): void => {
     stop();
-    onRemoved();
+    onRemoved(departure);
   };
   const stop = node.schedule(EVERY_MS, () => {
-    if (isDeparted(node.raftStatus.configuration, node.state.id, incarnation)) leave();
+    const { configuration } = node.raftStatus;
+    if (isDeparted(configuration, node.state.id, incarnation))
+      leave(classifyDeparture(configuration, node.state.id));
     else if (!isBusy) {
       isBusy = true;
-      (hasLostLeader(node) ? isRefused(parts) : announce(parts))
-        .then((isRemoved) => {
-          if (isRemoved === true && !node.isStopped) leave();
+      (hasLostLeader(node) ? askOthers(parts) : announce(parts))
+        .then((departure) => {
+          if (departure !== undefined && !node.isStopped) leave(departure);
         }, failed)
         .finally(() => (isBusy = false));
     }
@@ -55,9 +63,11 @@ export function hasLostLeader({ state }: Pick<Node, 'state'>): boolean {
 }
 
 /** The log of a removed node ends before the change; members that know refuse its calls. */
-async function isRefused({ node, isRefusedBy }: AnnounceParts): Promise<boolean> {
+async function askOthers({ node, askDeparture }: AnnounceParts): Promise<Departure | undefined> {
   const others = node.configuration.members.filter(({ id }) => id !== node.state.id);
-  return (await Promise.all(others.map(isRefusedBy))).includes(true);
+  const answers = await Promise.all(others.map(askDeparture));
+  // A member of an earlier release answers `removed` in both cases.
+  return answers.includes('replaced') ? 'replaced' : answers.find((answer) => answer !== undefined);
 }
 
 /** Whether the configuration has this node at other addresses. */
@@ -66,7 +76,7 @@ function isOutdated({ node, incarnation, addresses }: AnnounceParts): boolean {
   return own?.incarnation === incarnation && !isAt(own, addresses);
 }
 
-async function announce(parts: AnnounceParts): Promise<void> {
+async function announce(parts: AnnounceParts): Promise<undefined> {
   const { node, addresses, change } = parts;
   if (node.raftStatus.leader === undefined || !isOutdated(parts)) return;
   await change({ type: 'readdress', id: node.state.id, addresses });

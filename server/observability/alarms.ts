@@ -19,6 +19,12 @@ const CERTIFICATE_MS_MIN = 14 * 24 * 3_600_000;
 /** Above the error of a poll of the clocks, which may take a second. */
 const CLOCK_SKEW_MS_MAX = 2000;
 
+/** A member that takes part in Raft, but can't be reached at its RPC address. */
+export interface UnreachableRpc {
+  readonly id: string;
+  readonly reason: string;
+}
+
 /** What only a node itself knows. */
 export interface NodeFacts {
   readonly id: string;
@@ -28,6 +34,8 @@ export interface NodeFacts {
   readonly isDiskStalled: boolean;
   /** How far its clock is ahead of the cluster's time of day; absent without a leader. */
   readonly clockSkewMs?: number | undefined;
+  /** Absent before 0.10.0. */
+  readonly unreachableRpcs?: readonly UnreachableRpc[];
   /** Only of the leader. */
   readonly blockedSchedules?: BlockedSchedules | undefined;
   readonly fullQuotas?: FullQuotas | undefined;
@@ -67,6 +75,7 @@ export function detectAlarms(facts: AlarmFacts): readonly ActiveAlarm[] {
   const checks = [
     secretAlarms,
     quorumAlarms,
+    rpcAlarms,
     diskAlarms,
     quotaAlarms,
     versionAlarms,
@@ -107,13 +116,13 @@ function* quorumAlarms({ leader, members, unreachable }: AlarmFacts): Generator<
   }
   const voters = members.filter(({ voter }) => voter);
   const lost = members.filter(({ reachable }) => reachable === false);
-  for (const { id, http } of lost)
+  for (const { id, http, raft } of lost)
     yield {
       type: 'node-unreachable',
       level: 'warning',
       node: id,
       message: `${id} (${http}) does not answer its leader.`,
-      remedy: 'Check its process and its network; if it is permanently lost, remove it.',
+      remedy: `Check its process, and that its Raft address ${raft} leads to its raft.bindAddr; if it is permanently lost, remove it.`,
     };
   const up = voters.length - lost.filter(({ voter }) => voter).length;
   if (lost.length > 0 && up - 1 < Math.floor(voters.length / 2) + 1)
@@ -132,6 +141,25 @@ function* quorumAlarms({ leader, members, unreachable }: AlarmFacts): Generator<
         message: `${id} is ${lagEntries ?? 0} entries behind its leader.`,
         remedy: 'Check whether its disk or its network is slow (kv latency stats).',
       };
+}
+
+/** Critical for every voter, since any election may make it the leader. */
+function* rpcAlarms({ members, nodes }: AlarmFacts): Generator<Finding, void> {
+  const reports = nodes.flatMap(({ id: caller, unreachableRpcs = [] }) =>
+    unreachableRpcs.map((report) => ({ caller, ...report })),
+  );
+  for (const { id, rpc, voter } of members) {
+    const own = reports.filter((report) => report.id === id);
+    const reason = own[0]?.reason.replace(`${rpc}: `, '');
+    if (reason === undefined) continue;
+    yield {
+      type: 'rpc-unreachable',
+      level: voter ? 'critical' : 'warning',
+      node: id,
+      message: `${own.map(({ caller }) => caller).join(', ')} can't reach ${id} at its RPC address ${rpc} (${reason}). While ${id} leads, other nodes can't forward requests to it.`,
+      remedy: `Make rpcAddr of ${id} match that address and restart it, or open that port in the firewall.`,
+    };
+  }
 }
 
 function* diskAlarms(facts: AlarmFacts): Generator<Finding, void> {

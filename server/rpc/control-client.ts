@@ -1,5 +1,6 @@
 /** Calls to other nodes' control planes: forwarded requests, and questions about the cluster. */
 
+import { messageOf } from '../../configs/problem.js';
 import type { NodeId } from '../../membership/configuration.js';
 import { systemClock } from '../common/clock.js';
 import type { Credentials } from '../common/credentials.js';
@@ -10,13 +11,13 @@ import {
   ChannelError,
   isDepartedRefusal,
   isIdentityMismatch,
-  RPC_CODES,
-  RpcError,
+  isMethodNotFound,
   rpcToServiceError,
 } from './connection/errors.js';
 import type { Attached } from './connection/frames.js';
 import { connectChannel } from './connection/upgrade.js';
 import { envelopeTo, type Roster } from './methods/identity.js';
+import { KV_METHODS } from './methods/kv-wire.js';
 
 export interface ControlClientOptions {
   readonly roster: Roster;
@@ -38,10 +39,15 @@ export interface ControlClient {
    * `timeoutMs` begins once it is connected, since resolving and connecting have their own limits.
    */
   callAddress(address: string, method: string, params: object, timeoutMs: number): Promise<unknown>;
+  /** Why no call reaches the member; undefined if one does, or may. Never rejects. */
+  probe(id: NodeId): Promise<string | undefined>;
   close(): void;
 }
 
 const CONNECT_TIMEOUT_MS = 1000;
+
+/** Leaves time to resolve a name, and to try more than one address. */
+const PROBE_TIMEOUT_MS = 3000;
 
 /** Open connections; clusters have far fewer members. */
 const CONNECTIONS_MAX = 64;
@@ -86,7 +92,8 @@ export function createControlClient(options: ControlClientOptions): ControlClien
     }
   }
 
-  return {
+  const client: ControlClient = {
+    probe: (id) => client.call(id, KV_METHODS.time, {}, PROBE_TIMEOUT_MS).then(() => undefined, explainProbe),
     async callAddress(address, method, params, timeoutMs) {
       // Not shared: such a call may name no receiver, so that the wrong node would not refuse it.
       const connection = connect(address);
@@ -121,6 +128,13 @@ export function createControlClient(options: ControlClientOptions): ControlClien
       for (const one of connections) whenOpen(one, (channel) => channel.close('this node is shutting down'));
     },
   };
+  return client;
+}
+
+/** An answer that is late, or is an error of the member itself, shows no fault of its address. */
+function explainProbe(error: unknown): string | undefined {
+  if (isMethodNotFound(error)) return 'that is the Raft address of a node';
+  return isNotThere(error) ? messageOf(error) : undefined;
 }
 
 /** A connection that fails is reported to its calls. */
@@ -151,7 +165,7 @@ async function send(address: string, connection: Promise<Channel>, call: Call): 
  * to another cluster or to a port without these methods, or its credentials have ended.
  */
 function isWrongConnection(error: unknown): boolean {
-  return (error instanceof RpcError && error.code === RPC_CODES.methodNotFound) || isIdentityMismatch(error);
+  return isMethodNotFound(error) || isIdentityMismatch(error);
 }
 
 /** The call was not executed, since no node, or another one, listens there. */

@@ -1,6 +1,6 @@
 /** Tracks the leader, and makes requests wait while there is none. */
 
-import type { NodeId } from '../../membership/configuration.js';
+import { memberOf, type NodeId } from '../../membership/configuration.js';
 import type { Deadline } from '../common/deadline.js';
 import type { Node } from '../node/node.js';
 import { ServiceError, shuttingDown } from '../../api/service-error.js';
@@ -10,6 +10,8 @@ export interface LeadershipOptions {
   readonly leaderWaitMs: number;
   /** How long to wait for another leader before asking one again that turned out not to lead. */
   readonly retryMs: number;
+  /** Whether a member that runs can't be reached at its RPC address. */
+  readonly isUnreachable?: (id: NodeId) => boolean;
 }
 
 export class Leadership {
@@ -37,6 +39,19 @@ export class Leadership {
     const { leader } = this.#node.raftStatus;
     if (leader !== undefined) return leader;
     throw noLeader('no leader was elected in time; a majority of the voters may be down or unreachable');
+  }
+
+  /** Why this node can't forward requests to the leader that it follows; undefined if it can. */
+  explainUnreachable(): string | undefined {
+    const leader = this.known;
+    if (leader === undefined || this.#options.isUnreachable?.(leader) !== true) return undefined;
+    const address = memberOf(this.#node.configuration, leader)?.rpc ?? '';
+    return `this node can't reach its leader ${leader} at the RPC address ${address}; check rpcAddr of ${leader}, and the firewall`;
+  }
+
+  /** The error of a request that this node has tried to hand to a leader until its deadline. */
+  notTaken(what: 'write' | 'change'): ServiceError {
+    return noLeader(this.explainUnreachable() ?? `no leader took the ${what} in time`);
   }
 
   /** After a refusal: waits for a change of the leader, for a moment at most. */

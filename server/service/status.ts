@@ -36,7 +36,7 @@ export interface StatusOptions {
   /** A member counts as unreachable after this time without a message. */
   readonly unreachableAfterMs: number;
   /** Absent: no snapshots. */
-  readonly snapshots?: Pick<Snapshots, 'progress' | 'list' | 'logBytesBetween'>;
+  readonly snapshots?: Pick<Snapshots, 'progress' | 'list' | 'logBytesBetween' | 'logStatus'>;
   /** The version that another member has reported. */
   readonly versionOf: (id: NodeId) => string | undefined;
   /** The newest format of the state that another member supports. */
@@ -49,6 +49,8 @@ export interface StatusOptions {
   readonly members: Pick<Members, 'pendingChange'>;
   /** Why there may be no leader, such as which peer refuses this node. */
   readonly refusal?: () => string | undefined;
+  /** See `Leadership.explainUnreachable`. */
+  readonly explainUnreachable?: () => string | undefined;
 }
 
 export class StatusReport {
@@ -99,6 +101,7 @@ export class StatusReport {
       uptimeMs: Math.round(this.#clock.nowMs() - this.#startMs),
       snapshot: this.#options.snapshots?.progress(undefined) ?? null,
       snapshots: (this.#options.snapshots?.list() ?? []).map(infoOf),
+      ...(this.#options.snapshots && { log: this.#options.snapshots.logStatus() }),
       space: this.space(),
       ...(history !== undefined && { history }),
     };
@@ -175,6 +178,8 @@ export class StatusReport {
       const refusal = this.#options.refusal?.();
       return refusal === undefined ? 'no leader is known' : `no leader is known: ${refusal}`;
     }
+    const unreachable = this.#options.explainUnreachable?.();
+    if (unreachable !== undefined) return unreachable;
     if (!this.#node.hasServedFormat) return describeUnservedFormat(this.#node);
     return this.hasCaughtUp ? undefined : 'the node is still catching up with the leader';
   }

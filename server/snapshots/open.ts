@@ -81,6 +81,11 @@ export function connectSnapshots(
           onCreated(durationMs, bytes);
           logger.info({ event: 'snapshot-made', id, ...position, bytes, durationMs }, 'created a snapshot');
         },
+        compacted: (compaction) =>
+          logger.info(
+            { event: 'log-compacted', ...compaction },
+            `compacted the log up to index ${compaction.index}`,
+          ),
         sending: (to, { id, bytes }) =>
           logger.info({ event: 'snapshot-sent', to, id, bytes }, 'sending a snapshot'),
         sent: (to, result) =>

@@ -9,6 +9,7 @@ import type { Ready } from '../../raft/ready.js';
 import type { RaftState } from '../../raft/state.js';
 import type { Codec } from '../../snapshot/codec.js';
 import type { SnapshotError } from '../../snapshot/errors.js';
+import type { Compaction } from '../../snapshot/log-compactor.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { SenderOptions, SendResult, Throttle } from '../../snapshot/transfer/sender.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
@@ -52,6 +53,7 @@ export interface SnapshotsParts {
   readonly log: LogExtent;
   readonly events: {
     created(file: SnapshotFile, durationMs: number): void;
+    compacted?(compaction: Compaction): void;
     sending(to: NodeId, file: SnapshotFile): void;
     sent(to: NodeId, result: SendResult): void;
     received(file: SnapshotFile): void;

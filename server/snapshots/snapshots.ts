@@ -1,11 +1,13 @@
 /** All snapshot functions of a node, for its event loop. */
 
-import type { SnapshotProgress } from '../../api/types.js';
+import type { LogStatus, SnapshotProgress } from '../../api/types.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Index } from '../../raft/entry.js';
 import { LogCompactor } from '../../snapshot/log-compactor.js';
 import { LogSizes } from '../../snapshot/log-sizes.js';
+import { calculateDueBytes } from '../../snapshot/policy.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
+import { describeLog } from './log-status.js';
 import { SnapshotCreator } from './snapshot-creator.js';
 import type { NodeSnapshots, SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 import { SnapshotInstaller } from './snapshot-installer.js';
@@ -18,6 +20,7 @@ export interface Snapshots extends NodeSnapshots {
   reclaim(): Promise<number>;
   /** Oldest first. */
   list(): readonly SnapshotFile[];
+  logStatus(): LogStatus;
   /** Size of the log's entries after `from`, up to `to`: an estimate. */
   logBytesBetween(from: Index, to: Index): number;
   /** See `LogCompactor.retainForBackups`. */
@@ -67,6 +70,8 @@ export function createSnapshots(parts: SnapshotsParts, host: SnapshotHost): Snap
     take: () => creator.take(),
     reclaim: () => creator.reclaim(),
     list: () => parts.store.list(),
+    logStatus: () =>
+      describeLog(compactor.retention(), calculateDueBytes(parts.creator.thresholdBytes, creator.stateBytes)),
     logBytesBetween: (from, to) => sizes.between(from, to),
     retainLog: (index) => compactor.retainForBackups(index),
     progress(member) {
@@ -92,7 +97,10 @@ function connectCompactor(parts: SnapshotsParts, host: SnapshotHost, sizes: LogS
     stateBytes: () => creator.stateBytes,
     spareBytes: () => creator.spareBytes,
     persistState: () => parts.content.persist(),
-    onCompacted: () => creator.removeSurplus(),
+    onCompacted(compaction) {
+      parts.events.compacted?.(compaction);
+      creator.removeSurplus();
+    },
   });
   const creator: SnapshotCreator = new SnapshotCreator(parts, host, sizes, compactor);
   return { creator, compactor };

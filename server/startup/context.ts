@@ -25,6 +25,7 @@ import type { Roster } from '../rpc/methods/identity.js';
 import type { SkipReport } from '../rpc/methods/skip-methods.js';
 import { keepaliveTimeoutMs } from '../rpc/peer-link.js';
 import { createPeerTransport } from '../rpc/peer-transport.js';
+import { RpcMonitor } from '../rpc/rpc-monitor.js';
 import type { ScheduleRunner } from '../service/queues/schedule-runner.js';
 import { OtherClusters } from './cluster/other-clusters.js';
 import type { OpenedData } from './data/open-data.js';
@@ -178,5 +179,6 @@ function createPeerConnections(
     credentials,
     addressesOf: (id) => knownAddresses(id).map(({ rpc }) => rpc),
   });
-  return { roster, addressBook, otherClusters, transport, control, events, calls };
+  const rpcMonitor = new RpcMonitor(control, logger);
+  return { roster, addressBook, otherClusters, transport, control, rpcMonitor, events, calls };
 }

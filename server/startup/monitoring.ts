@@ -65,6 +65,7 @@ export function startMonitoring(context: NodeContext): Monitoring {
       certificateEndMs: certificateEndMs(settings.credentials),
       isDiskStalled: local.running?.node.state.stalled ?? false,
       clockSkewMs: await local.running?.timeOfDay.measureSkewMs(),
+      unreachableRpcs: context.rpcMonitor.listUnreachable(),
       blockedSchedules: local.running?.schedules.blocked,
       fullQuotas: await local.running?.space.quotas?.findFull(),
     }),

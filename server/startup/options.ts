@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream';
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import type { Addresses } from '../../membership/change.js';
+import type { Departure } from '../../membership/configuration.js';
 import type { Storage } from '../../persistence/storage.js';
 import type { Position } from '../../raft/entry.js';
 import type { Services } from '../assembly/services.js';
@@ -31,7 +32,7 @@ export interface StartOptions {
   /** Called once the storage is open, with a function that reads the engine's properties. */
   readonly onOpened: (properties: Storage['properties']) => void;
   /** The cluster has removed this node: the process should exit. */
-  readonly onRemoved: () => void;
+  readonly onRemoved: (departure: Departure) => void;
   /**
    * This node serves an empty cluster of its own, but is a member of another one at these RPC
    * addresses: it should be restarted with them as `rejoin`. Absent: the operator has to do that.

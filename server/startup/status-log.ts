@@ -52,6 +52,15 @@ export function warnAboutPeers(options: LogOptions, configuration: Configuration
   );
 }
 
+/** At every start, since nothing else tells three such nodes from a cluster of three. */
+export function logIfAlone(options: LogOptions, configuration: Configuration): void {
+  const { config, logger } = options;
+  if (configuredPeers(config).length > 0 || hasOthers(options, configuration)) return;
+  logger.info(
+    `${config.raft.nodeID} runs alone, as a single-node cluster: no other node has a copy of its data. For several nodes, list all of them in cluster.peers on each`,
+  );
+}
+
 const SECRET_CHECK_INTERVAL_MS = 1000;
 
 /** Logs whenever `auth.peerSecret` starts to be missing, also if another node enables `auth`. */

@@ -17,7 +17,7 @@ export function addClusterCommands(program: KVCommand): void {
   program
     .add(
       'status',
-      'Print the members of the cluster as its leader sees them, or one node in detail.',
+      'Print the members of the cluster with their snapshots and logs, or one node in detail.',
       (context, id?: string) => (id === undefined ? status.status(context) : status.nodeStatus(context, id)),
     )
     .argument('[id]', 'the node to print in detail')
@@ -44,8 +44,12 @@ export function addClusterCommands(program: KVCommand): void {
     .option('--profile <list>', 'the pprofAddr of nodes; adds the settings and a 5 s CPU profile of each')
     .examples('\n  kv debug bundle fault.json.gz --profile 10.0.0.1:6061');
   program
-    .add('snapshot', 'Take a snapshot of the leader’s state now.', members.snapshot)
-    .examples('\n  kv snapshot');
+    .add('snapshot', 'Take a snapshot now, on the one node that answers.', members.snapshot)
+    .addHelpText(
+      'after',
+      '\nThat node then compacts its log, but keeps raft.trailingLog of it.\n`kv status` shows the last snapshot and the log of each node.',
+    )
+    .examples('\n  kv snapshot\n  kv snapshot --endpoints 127.0.0.1:8090');
   addReclaim(program);
   program
     .add(

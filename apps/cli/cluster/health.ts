@@ -67,7 +67,8 @@ async function tryToRead({ signal }: Context, answer: Promise<readonly Alarm[]>)
 
 /**
  * Probes a member, and asks it for the alarms about itself. Other nodes don't learn those alarms if
- * the member is cut off from them, or runs a release before 0.3.0.
+ * the member is cut off from them, or runs a release before 0.3.0. A member that is cut off
+ * does not learn from the leader that it is, so those alarms are taken from any member.
  */
 async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http'>) {
   const node = await probeNode(context, member);
@@ -78,7 +79,9 @@ async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http
     : { alarms: [] };
   const unknown =
     node.ready && failure !== undefined ? `the alarms of ${node.id} are unknown: ${failure}` : undefined;
-  return { node, alarms: alarms.filter((alarm) => alarm.node === member.id), unknown };
+  const isTaken = (alarm: Alarm): boolean =>
+    alarm.node === member.id || alarm.type === 'node-unreachable' || alarm.type === 'rpc-unreachable';
+  return { node, alarms: alarms.filter(isTaken), unknown };
 }
 
 /** Exits with 1 unless all nodes are ready and agree, and no alarm is critical or unknown. */
@@ -96,10 +99,8 @@ export async function checkHealth(context: Context): Promise<number> {
       tryEndpoints(own, 'the alarms of the cluster are unknown', (http, ms) => readAlarms(own, http, ms)),
     ),
   ]);
-  const alarms = [
-    ...shared.alarms,
-    ...examined.flatMap((one) => one.alarms).filter(({ id }) => !shared.alarms.some((one) => one.id === id)),
-  ];
+  const reported = [...shared.alarms, ...examined.flatMap((one) => one.alarms)];
+  const alarms = reported.filter(({ id }, at) => reported.findIndex((one) => one.id === id) === at);
   const unknown = [shared.failure, ...examined.map((one) => one.unknown)].flatMap((text) => text ?? []);
   const nodes = [...examined.map(({ node }) => node), ...strangers];
   const unready = examined.map(({ node }) => node).filter(({ ready }) => !ready);
@@ -132,5 +133,5 @@ export async function checkHealth(context: Context): Promise<number> {
 
 function describeStrangers(self: string, strangers: readonly { readonly http: string }[]): string {
   const list = strangers.map(({ http }) => http).join(', ');
-  return `the endpoints are in different clusters: that of ${self} lacks ${list}. A node whose file lists no peers forms a cluster of its own; to merge them, put the same cluster.peers into every file, and restart the nodes`;
+  return `the endpoints are in different clusters: that of ${self} lacks ${list}. A node whose file lists no peers forms a cluster of its own; to merge them, put the same cluster.peers into every file, and restart the nodes. kv status prints that list`;
 }

@@ -8,14 +8,20 @@ import { EXIT, type Context } from '../context.js';
 import { describeAnswer, getFrom } from '../http.js';
 import { print, printLine, printable, warn, write } from '../output.js';
 import { probeNode } from './health.js';
+import { LOG_HEAD, logCells, printLogs } from './logs.js';
+import { warnOfSeparateClusters } from './separate-clusters.js';
 
 export async function status(context: Context): Promise<number> {
   const report = await fetchStatus(context);
-  const { cluster, leader, term, commitIndex, id, members } = report;
+  const { cluster, leader, term, commitIndex, id, members, clusterId } = report;
   const leading = leader === null ? 'no leader' : `leader ${leader.id} (${leader.http})`;
   const summary = `cluster ${cluster}: ${leading}, term ${term}, commit index ${commitIndex}; seen by ${id}`;
   if (context.format === 'table') await write(process.stdout, `${printable(summary)}\n`);
   await printMembers(context, report, members);
+  const ids = members.map((member) => member.id);
+  if (context.format === 'table' && ids.length > 0) await printLogs({ ...context, clusterId }, ids);
+  for (const warning of report.warnings ?? []) warn(warning);
+  await warnOfSeparateClusters(context);
   return checkLeader(context, report);
 }
 
@@ -101,9 +107,9 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
     context.signal.throwIfAborted();
     problem = `${id} does not respond at ${member.http}: ${messageOf(error)}`;
   }
-  const cells = memberRow(member);
+  const [cells, ownCells] = [memberRow(member), logCells(own)];
   const rows = [
-    ...MEMBER_HEAD.map((name, index) => [name, cells[index]]),
+    ...MEMBER_HEAD.map((name, index) => [name, cells[index]]).filter(isShown(context, [member])),
     ['raft', member.raft],
     ['rpc', member.rpc],
     ['term', own.term],
@@ -111,6 +117,7 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
     ['applied', own.lastApplied],
     ['last log index', own.lastLogIndex],
     ['uptime', own.uptimeMs === undefined ? undefined : `${Math.round(own.uptimeMs / 1000)}s`],
+    ...LOG_HEAD.map((name, index) => [name, ownCells[index]]),
   ];
   // The table's header already shows the id.
   await print(
@@ -125,14 +132,24 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
 }
 
 export function printMembers(
-  { format }: Context,
+  context: Context,
   document: object,
   members: readonly MemberStatus[],
 ): Promise<void> {
-  const hasSnapshots = members.some(({ snapshot }) => snapshot !== null);
-  const optional = ['lag bytes', 'match index', 'last contact', 'http', 'version', 'voter'];
-  const ordered = hasSnapshots ? [...optional, 'snapshot'] : ['snapshot', ...optional];
-  return print(format, [document], MEMBER_HEAD, members.map(memberRow), ordered);
+  const shown = isShown(context, members);
+  const head = MEMBER_HEAD.filter(shown);
+  const rows = members.map((member) => memberRow(member).filter(shown));
+  const optional = ['lag bytes', 'match index', 'last contact', 'http', 'version', 'voter', 'snapshot'];
+  return print(context.format, [document], head, rows, optional);
+}
+
+/**
+ * A filter for the columns of `MEMBER_HEAD`. People see `snapshot` only while one is in progress,
+ * since an empty cell would look as if the node had none.
+ */
+function isShown({ format }: Context, members: readonly MemberStatus[]) {
+  const showsAll = format !== 'table' || members.some(({ snapshot }) => snapshot !== null);
+  return (_: unknown, at: number): boolean => showsAll || MEMBER_HEAD[at] !== 'snapshot';
 }
 
 export const MEMBER_HEAD = [

@@ -6,7 +6,7 @@ import type { Users } from '../../../server/access/users.js';
 import type { AssembledNode } from '../../../server/assembly/assemble-node.js';
 import type { NodeConfig, NodeParts, PeerParts } from '../../../server/assembly/parts.js';
 import type { FormatOf } from '../../../server/node/maintenance/state-upgrade.js';
-import { isDepartedRefusal } from '../../../server/rpc/connection/errors.js';
+import { readDeparture } from '../../../server/rpc/connection/errors.js';
 import type { Methods } from '../../../server/rpc/connection/rpc-server.js';
 import { controlMethods, type ControlMethodsOptions } from '../../../server/rpc/methods/control-methods.js';
 import { CLUSTER_STATUS_METHOD } from '../../../server/rpc/methods/kv-wire.js';
@@ -56,8 +56,8 @@ export function peersWithoutHello(
     },
     // New nodes ask to join by themselves.
     handshake: () => Promise.reject(new Error('nobody listens there')),
-    isRefusedBy: ({ id }: Member) =>
-      peers.control.call(id, CLUSTER_STATUS_METHOD, {}, CALL_TIMEOUT_MS).then(() => false, isDepartedRefusal),
+    askDeparture: ({ id }: Member) =>
+      peers.control.call(id, CLUSTER_STATUS_METHOD, {}, CALL_TIMEOUT_MS).then(() => undefined, readDeparture),
   };
 }
 

@@ -5,6 +5,7 @@
 import { JSONRPCErrorException as RpcError } from 'json-rpc-2.0';
 import { z } from 'zod';
 import { ERRORS, type ErrorCode, type Outcome } from '../../../api/errors.js';
+import type { Departure } from '../../../membership/configuration.js';
 import { errorCode } from '../../../persistence/files.js';
 import { ServiceError } from '../../../api/service-error.js';
 
@@ -141,8 +142,22 @@ export function isIdentityMismatch(error: unknown): error is RpcError {
 
 /** True if the other node answered that this one was removed from the cluster. */
 export function isDepartedRefusal(error: unknown): boolean {
-  if (!(error instanceof RpcError) || error.code !== RPC_CODES.replacedSender) return false;
-  return z.object({ departed: z.literal(true) }).safeParse(error.data).success;
+  return readDeparture(error) !== undefined;
+}
+
+/** Releases before 0.10.0 don't send `replaced`. */
+const departedData = z.object({ departed: z.literal(true), replaced: z.boolean().optional() });
+
+/** How this node's disk has left the cluster, if the other node answered that it has. */
+export function readDeparture(error: unknown): Departure | undefined {
+  if (!(error instanceof RpcError) || error.code !== RPC_CODES.replacedSender) return undefined;
+  const { data } = departedData.safeParse(error.data);
+  return data && (data.replaced === true ? 'replaced' : 'removed');
+}
+
+/** True if the port serves other methods, as a Raft address does for the control plane's. */
+export function isMethodNotFound(error: unknown): boolean {
+  return error instanceof RpcError && error.code === RPC_CODES.methodNotFound;
 }
 
 const REFUSALS: ReadonlySet<number> = new Set([

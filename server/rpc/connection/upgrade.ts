@@ -3,6 +3,7 @@
 import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { PATHS } from '../../../api/paths.js';
+import { HEADERS } from '../../../api/types.js';
 import { readAddress } from '../../../configs/address.js';
 import { messageOf } from '../../../configs/problem.js';
 import { bearer } from '../../common/bearer.js';
@@ -107,5 +108,7 @@ function refusalIn({ statusCode = 0, headers }: IncomingMessage, { tls }: Creden
   }
   if (isOurProtocol(headers.upgrade))
     return `speaks ${headers.upgrade ?? ''}, not ${RPC_PROTOCOL}: run the same release on both`;
-  return `does not speak ${RPC_PROTOCOL} (answered ${statusCode})`;
+  if ([HEADERS.cluster, HEADERS.revision].some((name) => name.toLowerCase() in headers))
+    return 'is the HTTP address of a node (httpAddr), which serves only clients; nodes join and forward requests at its rpcAddr';
+  return `does not speak ${RPC_PROTOCOL} (answered ${statusCode}), as the rpcAddr and raft.bindAddr of a running node do`;
 }

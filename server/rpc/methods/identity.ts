@@ -7,7 +7,7 @@
 
 import { z } from 'zod';
 import { isPlainObject } from '../../../configs/tree.js';
-import type { NodeId } from '../../../membership/configuration.js';
+import { classifyDeparture, type NodeId } from '../../../membership/configuration.js';
 import type { ConfigurationAt } from '../../../raft/entry.js';
 import type { Identity, Introduction } from '../../members/address-book.js';
 import type { CallContext, Method } from '../connection/rpc-server.js';
@@ -95,9 +95,11 @@ export function checkSender(
       from.id === self.id
         ? 'uses the id of this node'
         : 'was removed from the cluster, or its disk was replaced';
+    const committed = roster.committedConfiguration?.()?.configuration;
+    const isReplaced = committed !== undefined && classifyDeparture(committed, from.id) === 'replaced';
     throw new RpcError(`the sender ${from.id} (${from.incarnation}) ${why}`, RPC_CODES.replacedSender, {
       field: 'from',
-      ...(from.id !== self.id && { departed: true }),
+      ...(from.id !== self.id && { departed: true, ...(isReplaced && { replaced: true }) }),
     });
   }
 }

@@ -110,17 +110,24 @@ export class FreshReads {
 
   /** Resolves with `index` once it is applied here. */
   applied(index: Index | undefined, deadline: Deadline): Promise<Index> {
-    return waitForIndex(this.#parts.node, index, deadline);
+    return waitForIndex(this.#parts, index, deadline);
   }
 }
 
-async function waitForIndex(node: Node, index: Index | undefined, deadline: Deadline): Promise<Index> {
+async function waitForIndex(
+  { node, leadership }: FreshReadsParts,
+  index: Index | undefined,
+  deadline: Deadline,
+): Promise<Index> {
   if (index !== undefined && index <= node.appliedIndex) return index;
   const isApplied = index !== undefined && (await node.whenApplied(index, deadline.remainingMs()));
   if (node.isStopped) throw shuttingDown();
   checkReadable(node.state);
   if (isApplied) return index;
-  throw new ServiceError('no-quorum', 'the node could not catch up with the leader in time');
+  throw new ServiceError(
+    'no-quorum',
+    leadership.explainUnreachable() ?? 'the node could not catch up with the leader in time',
+  );
 }
 
 /**

@@ -69,7 +69,8 @@ export class ReadIndexes {
       if (deadline.remainingMs() === 0)
         throw new ServiceError(
           'no-quorum',
-          'no majority confirmed the leader in time; try consistency=stale for an answer that may be old',
+          leadership.explainUnreachable() ??
+            'no majority confirmed the leader in time; try consistency=stale for an answer that may be old',
         );
     }
   }

@@ -3,7 +3,6 @@
 import { deadlineAfter, type Deadline } from '../../common/deadline.js';
 import type { Members } from '../../members/members.js';
 import type { ClusterAnswer, ClusterOutcome, ClusterRequest } from '../../members/request.js';
-import { noLeader } from '../leadership.js';
 import type { FreshReads } from '../reads/fresh-reads.js';
 import { ServiceError, shuttingDown } from '../../../api/service-error.js';
 import type { Authorize } from '../call-context.js';
@@ -49,7 +48,7 @@ export async function changeCluster(
       if (outcome.status === 'unresolved') isUncertain = true;
       if (node.isStopped) throw shuttingDown();
       await leadership.settle(deadline);
-      if (deadline.remainingMs() === 0) throw noLeader('no leader took the change in time');
+      if (deadline.remainingMs() === 0) throw leadership.notTaken('change');
     }
   } catch (error) {
     if (!isUncertain || !(error instanceof ServiceError)) throw error;

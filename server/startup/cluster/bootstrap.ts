@@ -15,7 +15,7 @@ import {
 } from '../../../persistence/directory/start-notes.js';
 import { TIMING } from '../../backups/parts.js';
 import type { Recovered } from '../../node/options.js';
-import { isDepartedRefusal } from '../../rpc/connection/errors.js';
+import { isDepartedRefusal, readDeparture } from '../../rpc/connection/errors.js';
 import type { ReplayedArchive } from '../auto-restore/replayed-archive.js';
 import type { NodeContext } from '../context.js';
 import { currentKeys } from '../data/claim-data.js';
@@ -81,9 +81,7 @@ export async function bootstrap(
   const recovered = await writeFirstEntry(log, configuration);
   logger.info(
     { clusterId, members, dataDir: path.resolve(config.raft.dataDir) },
-    members.length === 1
-      ? 'starting a new single-node cluster; for several nodes, list all of them in cluster.peers on each'
-      : 'starting a new cluster',
+    members.length === 1 ? 'starting a new single-node cluster' : 'starting a new cluster',
   );
   return recovered;
 }
@@ -129,7 +127,7 @@ async function search(
       },
     });
   } catch (error) {
-    throw isDepartedRefusal(error) ? new DepartedError(config) : error;
+    throw isDepartedRefusal(error) ? new DepartedError(config, readDeparture(error)) : error;
   }
 }
 

@@ -1,10 +1,11 @@
 /** How a node with an empty disk joins a cluster: it asks the members until they have added it. */
 
+import path from 'node:path';
 import type { Config } from '../../../configs/config.js';
 import { messageOf } from '../../../configs/problem.js';
-import type { Configuration } from '../../../membership/configuration.js';
+import type { Configuration, Departure } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
-import { isDepartedRefusal } from '../../rpc/connection/errors.js';
+import { isDepartedRefusal, isMethodNotFound, readDeparture } from '../../rpc/connection/errors.js';
 import { CLUSTER_METHODS, readJoinAnswer } from '../../rpc/methods/membership-wire.js';
 import { addressesOf, type StartOptions } from '../options.js';
 import type { JoinAnswer } from '../../members/join.js';
@@ -47,7 +48,7 @@ export async function retry<T>(
     try {
       return await attempt();
     } catch (error) {
-      if (isDepartedRefusal(error)) throw new DepartedError(config);
+      if (isDepartedRefusal(error)) throw new DepartedError(config, readDeparture(error));
       if (isFinal(error) || signal.aborted) throw error;
       report(describe(messageOf(error)));
       await sleep(search.clock, RETRY_MS, signal);
@@ -109,7 +110,7 @@ export async function findLeader(
   try {
     await askLeader({ ...search, roster }, addresses, { returning: true, probe: true });
   } catch (error) {
-    throw isDepartedRefusal(error) ? new DepartedError(config) : error;
+    throw isDepartedRefusal(error) ? new DepartedError(config, readDeparture(error)) : error;
   }
 }
 
@@ -155,7 +156,9 @@ async function askLeader(
       else queue.unshift(answer.rpc);
     } catch (error) {
       if (isFinal(error)) throw error;
-      noteError(error);
+      if (isMethodNotFound(error))
+        failures.push(`${address}: is the Raft address of a node (raft.bindAddr); nodes join at its rpcAddr`);
+      else noteError(error);
     }
   }
   throw new Error(failures.length === 0 ? 'no address of a member is known' : failures.join('; '));
@@ -166,12 +169,19 @@ export function isFinal(error: unknown): boolean {
   return error instanceof DepartedError || error instanceof StorageError || isDepartedRefusal(error);
 }
 
-/** The cluster has removed this node permanently: the process exits without an error. */
+/**
+ * The cluster has removed this node's disk permanently. That is a failure only if the disk was
+ * replaced, since the cluster then still counts on a node with this id.
+ */
 export class DepartedError extends Error {
   override readonly name = 'DepartedError';
-  constructor({ raft: { nodeID, dataDir } }: Config) {
+  readonly departure: Departure;
+  constructor({ raft: { nodeID, dataDir } }: Config, departure: Departure = 'removed') {
     super(
-      `${nodeID} was removed from the cluster and stops; its data directory ${dataDir} is not needed any more, and can be deleted`,
+      departure === 'removed'
+        ? `${nodeID} was removed from the cluster and stops; its data directory ${dataDir} is not needed any more, and can be deleted`
+        : `the data directory ${path.resolve(dataDir)} is outdated: ${nodeID} has since been started with another one, perhaps from another working directory. Unless ${nodeID} runs elsewhere, the cluster lacks it: start it once with --rejoin, which sets this data aside and gets all data from the leader`,
     );
+    this.departure = departure;
   }
 }

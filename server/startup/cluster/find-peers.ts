@@ -3,14 +3,14 @@
 import { JSONRPCErrorException } from 'json-rpc-2.0';
 import { z } from 'zod';
 import type { Peer } from '../../../configs/config.js';
-import type { Member, NodeId } from '../../../membership/configuration.js';
+import type { Departure, Member, NodeId } from '../../../membership/configuration.js';
 import { addressesOf } from '../options.js';
 import type { HelloResponse } from './first-configuration.js';
 import { deriveAddressToken } from '../../common/credentials.js';
 import { createControlClient } from '../../rpc/control-client.js';
 import { askStatus } from '../../rpc/ask-status.js';
 import { ATTEMPT_TIMEOUT_MS, retry, type Search } from './find-cluster.js';
-import { isDepartedRefusal } from '../../rpc/connection/errors.js';
+import { readDeparture } from '../../rpc/connection/errors.js';
 import { HELLO_METHOD, helloParams } from '../../rpc/methods/hello.js';
 import type { AddressBook } from '../../members/address-book.js';
 import { describePeerWait } from '../decision/describe-wait.js';
@@ -99,11 +99,11 @@ export async function sendHello(
   return helloSchema.parse(await control.callAddress(raft, HELLO_METHOD, params, ATTEMPT_TIMEOUT_MS));
 }
 
-/** Whether a member, at any of its known addresses, refuses this node because it was removed. */
-export async function isRefusedBy(
+/** How this node has left, if a member refuses it for that at any of its known addresses. */
+export async function askDeparture(
   search: Search & { readonly addressBook: AddressBook },
   member: Member,
-): Promise<boolean> {
+): Promise<Departure | undefined> {
   const { addressBook } = search;
   const addresses = [...new Set(addressBook.addressesOf(member.id).map(({ raft }) => raft))];
   const answers = await Promise.allSettled(addresses.map((address) => sendHello(search, member.id, address)));
@@ -115,5 +115,5 @@ export async function isRefusedBy(
     member.id,
     refusals.length < answers.length || refusals.some((why) => why instanceof JSONRPCErrorException),
   );
-  return refusals.some(isDepartedRefusal);
+  return refusals.map(readDeparture).find((departure) => departure !== undefined);
 }

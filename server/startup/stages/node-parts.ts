@@ -12,7 +12,7 @@ import { raftOptions } from '../../node/raft-options.js';
 import { fileTrace } from '../../node/trace-file.js';
 import { connectSnapshots } from '../../snapshots/open.js';
 import { describeReplacement } from '../auto-restore/guards.js';
-import { isRefusedBy, sendHello } from '../cluster/find-peers.js';
+import { askDeparture, sendHello } from '../cluster/find-peers.js';
 import type { NodeContext } from '../context.js';
 import { currentKeys } from '../data/claim-data.js';
 import { flagSuspectState } from '../data/suspect-state.js';
@@ -48,7 +48,8 @@ export function createNodeParts(
       control,
       addressBook,
       handshake: (id, raft) => sendHello(context, id, raft),
-      isRefusedBy: (member) => isRefusedBy(context, member),
+      askDeparture: (member) => askDeparture(context, member),
+      rpcMonitor: context.rpcMonitor,
     },
     target,
     // A cluster that begins with a backup has no log from the first index on.

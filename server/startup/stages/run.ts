@@ -26,9 +26,9 @@ import type { NodeContext } from '../context.js';
 import type { Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';
 import type { Services } from '../../assembly/services.js';
-import { logMissingSecret, warnAboutPeers } from '../status-log.js';
+import { logIfAlone, logMissingSecret, warnAboutPeers } from '../status-log.js';
 import { stopServer } from '../stop.js';
-import { isClusterOfOne } from '../../../membership/configuration.js';
+import { isClusterOfOne, type Departure } from '../../../membership/configuration.js';
 import type { OtherCluster, OtherClusters } from '../cluster/other-clusters.js';
 import { watchAdminFile } from '../data/add-admin.js';
 import { recordEndedTerms } from '../failed-entry/skip-failed-entry.js';
@@ -70,14 +70,17 @@ export async function run(
   followUsers(state, users);
   state.listen(metrics.stores.state);
   let isRemoved = false;
-  const removed = (): void => {
+  const removed = (departure: Departure): void => {
     isRemoved = true;
-    void redirectClients(settings.credentials, node, running.service).then(options.onRemoved);
+    void redirectClients(settings.credentials, node, running.service).then(() =>
+      options.onRemoved(departure),
+    );
   };
   const parts = createNodeParts(context, recovered, { logTime, target, removed });
   const running = assembleNode(parts, recovered);
   const { node, backups } = running;
   warnAboutPeers(options, node.raftStatus.configuration);
+  logIfAlone(options, node.configuration);
   storage.releaseTail();
   await loadUsers(state, users);
   await running.start();
@@ -148,7 +151,8 @@ function serve(context: NodeContext, services: Services): void {
 const CERTIFICATE_CHECK_INTERVAL_MS = 24 * 60 * 60 * 1000;
 
 /** The background tasks that only a real process has. */
-function maintainProcess({ options, settings, data }: NodeContext, node: Node): void {
+function maintainProcess({ options, settings, data, rpcMonitor }: NodeContext, node: Node): void {
+  rpcMonitor.start(node, options.config.raft.heartbeatIntervalMs);
   node.every(CERTIFICATE_CHECK_INTERVAL_MS, () => settings.checkCertificateExpiry());
   // Trimming blocks every thread that allocates, which an application has not asked for.
   const trimming = options.embedding && { trimMalloc: () => Promise.resolve() };

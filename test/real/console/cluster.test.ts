@@ -91,10 +91,16 @@ needs(BROWSER).serial('an election is shown, and keys and members can be edited'
   await row('alice').getByRole('button', { name: 'Revoke' }).waitFor({ state: 'detached' });
 
   await page.goto(`${cluster.url(other)}/ui/#/members`);
+  const ownLog = page.getByRole('table', { name: 'Snapshots and logs' }).getByRole('row', { name: other });
+  await ownLog.getByText('none yet').waitFor();
+  await page.getByRole('button', { name: 'Take a snapshot' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Take snapshot' }).click();
+  await ownLog.getByText('at index').waitFor();
+  t.regex(await ownLog.innerText(), /\s1 to \d+\s.*raft\.trailingLog keeps/s);
   await page.getByRole('row', { name: leader }).getByRole('button', { name: 'Remove' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click();
   await page.getByText('Done.').waitFor();
-  await page.getByRole('row', { name: leader }).waitFor({ state: 'detached' });
+  await page.getByRole('row', { name: leader }).first().waitFor({ state: 'detached' });
 
   const [raft = '', rpc = '', http = ''] = await freeAddresses(3);
   const file = path.join(cluster.folder, 'n4.yaml');
@@ -117,5 +123,5 @@ needs(BROWSER).serial('an election is shown, and keys and members can be edited'
     await page.getByLabel(label, { exact: true }).fill(text);
   await page.getByRole('button', { name: 'Add' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Add' }).click();
-  await page.getByRole('row', { name: 'n4' }).waitFor();
+  await page.getByRole('row', { name: 'n4' }).first().waitFor();
 });

@@ -43,7 +43,8 @@ class Bench {
   constructor() {
     const indexes = { get: () => this.#asked.promise };
     const report = { hasCaughtUp: true };
-    const parts = { node: this.node, readIndexes: indexes, leaseIndexes: indexes, report };
+    const leadership = { explainUnreachable: () => undefined };
+    const parts = { node: this.node, leadership, readIndexes: indexes, leaseIndexes: indexes, report };
     this.#reads = new FreshReads(parts as never);
   }
 

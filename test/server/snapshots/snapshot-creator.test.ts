@@ -117,3 +117,17 @@ test('nodes that started together do not create their snapshots together', async
   );
   for (const [at, ms] of times.slice(1).entries()) t.true(ms - times[at]! > 500, times.join());
 });
+
+test('the status names what keeps the oldest entry of the log', async (t) => {
+  const node = await oneNode();
+  const keptFor = () => node.snapshots.logStatus().keptFor;
+  t.is(keptFor(), 'next-snapshot');
+  node.follow('n2', 0);
+  node.snapshots.retainLog(0);
+  await node.take(2);
+  t.like(node.snapshots.logStatus(), { keptFor: 'follower', bytes: 20 });
+  node.follow('n2', 2);
+  t.is(keptFor(), 'backups');
+  node.snapshots.retainLog(undefined);
+  t.is(keptFor(), 'next-compaction');
+});

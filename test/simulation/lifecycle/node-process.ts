@@ -17,7 +17,7 @@ import { stopMethods } from '../../../server/rpc/methods/stop-methods.js';
 import { resumeArchive } from '../../../server/startup/auto-restore/guards.js';
 import { isJoining } from '../../../server/startup/cluster/configured-peers.js';
 import { askToJoin, findLeader, retry, type Search } from '../../../server/startup/cluster/find-cluster.js';
-import { askNode, isRefusedBy, sendHello } from '../../../server/startup/cluster/find-peers.js';
+import { askNode, askDeparture, sendHello } from '../../../server/startup/cluster/find-peers.js';
 import { writeFirstEntry } from '../../../server/startup/data/recovery.js';
 import { restoreBackup } from '../../../server/startup/data/restore-backup.js';
 import type { ArchivePorts } from '../../../server/startup/decision/archive-survey.js';
@@ -236,7 +236,7 @@ export class NodeProcess {
       peers: {
         ...{ roster, transport, control, addressBook },
         handshake: (id, raft) => sendHello(search, id, raft),
-        isRefusedBy: (member) => isRefusedBy({ ...search, addressBook }, member),
+        askDeparture: (member) => askDeparture({ ...search, addressBook }, member),
       },
       events: {
         changed: ({ role, term, leader }) =>

@@ -58,7 +58,7 @@ export function takeSnapshot(node: string): Prompt {
   return {
     action: 'Take snapshot',
     title: 'Take a snapshot',
-    effect: `${node} writes its state to a file, without interrupting service, and truncates its log.`,
+    effect: `${node} writes its state to a file, without interrupting service. It then removes only the part of its log that exceeds raft.trailingLog, and that no follower or backup needs.`,
     async work() {
       const signal = AbortSignal.timeout(CHANGE_TIMEOUT_MS);
       const taken = await call<Partial<SnapshotResponse>>('snapshot', { method: 'POST', signal });

@@ -5,6 +5,7 @@ import { Field, submitTo } from '../components.js';
 import { PromptButton, PromptDialog, type Prompts, usePrompts } from '../prompt.js';
 import { useRights } from '../rights.js';
 import { actionsFor, addMember, takeSnapshot } from './changes.js';
+import { LogTable } from './logs.js';
 
 /** Lists the members; an administrator also adds, removes and changes them. */
 export function Members({ status }: StatusProps) {
@@ -28,10 +29,15 @@ export function Members({ status }: StatusProps) {
             Or add a waiting node here:
           </p>
           <AddForm prompts={prompts} />
-          <h2>Snapshots</h2>
-          <p class="muted">Nodes take snapshots by themselves as their logs grow.</p>
-          <PromptButton prompts={prompts} prompt={takeSnapshot(status.id)} label="Take a snapshot" />
         </>
+      )}
+      <h2>Snapshots and logs</h2>
+      <p class="muted">Each node takes snapshots by itself as its log grows, and then compacts the log.</p>
+      <LogTable status={status} />
+      {isAdmin && (
+        <div class="buttons">
+          <PromptButton prompts={prompts} prompt={takeSnapshot(status.id)} label="Take a snapshot" />
+        </div>
       )}
     </>
   );

@@ -15,6 +15,7 @@ import { linkTo, usePolled, useRoute } from '../hooks.js';
 import { PromptButton, PromptDialog, usePrompts } from '../prompt.js';
 import { useRights } from '../rights.js';
 import { actionsFor } from './changes.js';
+import { describeLogRange } from './logs.js';
 
 const EVENTS_POLL_MS = 3_000;
 /** Of all nodes together. */
@@ -128,7 +129,9 @@ function NodeFacts({ member, vitals }: FactsProps) {
           : `${count(lagEntries)} ${lagEntries === 1 ? 'entry' : 'entries'}`}
       </Fact>
       <Fact name="Applied index">{status && count(status.lastApplied)}</Fact>
-      <Fact name="Log">{status && `${count(status.firstLogIndex)} to ${count(status.lastLogIndex)}`}</Fact>
+      <Fact name="Log" note={status?.log && `${bytes(status.log.bytes)}; ${status.log.reason}`}>
+        {status && describeLogRange(status)}
+      </Fact>
       <Fact name="History">{history && `${bytes(history.bytes)} of ${bytes(history.bytesMax)}`}</Fact>
       <Fact name="State format">{status?.stateFormat}</Fact>
       <Fact name="HTTP address">{breakAtPort(member.http)}</Fact>

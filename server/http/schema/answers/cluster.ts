@@ -52,6 +52,16 @@ const history = z.strictObject({
   bytesMax: uint.describe('The size beyond which the oldest ones are dropped (`watch.historyBytes`)'),
 });
 
+const log = z.strictObject({
+  bytes: uint.describe(
+    'The approximate size of the entries. Their files are larger, since they go as a whole',
+  ),
+  keptFor: z
+    .enum(['next-snapshot', 'trailing-log', 'follower', 'backups', 'next-compaction'])
+    .describe('What keeps the oldest entry from being removed'),
+  reason: text.describe('The same for people, such as `raft.trailingLog keeps 64 MiB`'),
+});
+
 /** Loose, since the status may get further fields. */
 export const status = z.looseObject({
   id: text.describe('The id of the node'),
@@ -80,6 +90,7 @@ export const status = z.looseObject({
   uptimeMs: uint.describe('The milliseconds since it started'),
   snapshot: progress.describe('The snapshot that it is creating, receiving or restoring, or null'),
   snapshots: z.array(snapshot).describe('The snapshots on its disk, the oldest first'),
+  log: log.describe('How much of its log it keeps, and why; absent while it is starting').optional(),
   warnings: z
     .array(text)
     .describe('Problems of its configuration, such as peers that the cluster does not know')

@@ -1,0 +1,38 @@
+/** The last snapshot and the log of each node, for `kv status`. */
+
+import type { VitalsResponse } from '../../../api/observability.js';
+import { PATHS } from '../../../api/paths.js';
+import type { StatusResponse } from '../../../api/types.js';
+import { messageOf } from '../../../configs/problem.js';
+import type { Context } from '../context.js';
+import { getFromAny } from '../http.js';
+import { print, warn, write, type Cell } from '../output.js';
+
+/** For each endpoint. A node waits a second for a member that does not answer. */
+const VITALS_MS_MAX = 2_000;
+
+export const LOG_HEAD = ['last snapshot', 'snapshot size', 'log entries', 'log size', 'kept because'];
+
+/** A node before 0.10.0 reports neither the size of its log nor a reason. */
+export function logCells(status: Partial<StatusResponse> = {}): readonly Cell[] {
+  const { snapshots, firstLogIndex: first, lastLogIndex: last, log } = status;
+  if (snapshots === undefined || first === undefined || last === undefined) return LOG_HEAD.map(() => null);
+  const snapshot = snapshots.at(-1);
+  const range = first > last ? 'none' : `${first}-${last}`;
+  return [snapshot?.index ?? 'none', { bytes: snapshot?.bytes }, range, { bytes: log?.bytes }, log?.reason];
+}
+
+/** One node asks the others, since a client may reach only a gateway or a load balancer. */
+export async function printLogs(context: Context, ids: readonly string[]): Promise<void> {
+  const timeoutMs = Math.min(context.timeoutMs, VITALS_MS_MAX * context.endpoints.length);
+  const path = `${PATHS.vitals}?since=${Date.now()}`;
+  const answer = await getFromAny({ ...context, timeoutMs }, path).catch((error: unknown) => {
+    context.signal.throwIfAborted();
+    warn(`the snapshots and logs are unknown: ${messageOf(error)}`);
+  });
+  const { nodes } = (answer ?? {}) as Partial<VitalsResponse>;
+  if (nodes === undefined) return;
+  const rows = ids.map((id) => [id, ...logCells(nodes.find((node) => node.id === id)?.status)]);
+  await write(process.stdout, '\n');
+  await print('table', [], ['id', ...LOG_HEAD], rows, ['snapshot size', 'log size']);
+}
