@@ -19,25 +19,39 @@ export function toDeadJob({ id, group, enqueuedAt, startedAt, failedAt, revision
 
 /**
  * Returns the ids in the order in which the jobs were enqueued. A dead job has lost its place, so
- * those of one millisecond are ordered by their deaths. The jobs of a group die in their order.
+ * those of one millisecond are ordered by their deaths. Ids that the cluster has chosen tell the
+ * order better, except within a group, whose jobs die in their order.
  */
 export function sortByEnqueue(jobs: readonly DeadJob[]): string[] {
+  const byDeath = sortByRanks(jobs, rankByDeath);
+  const chosen = sortByRanks(jobs.filter(hasChosenId), rankById).reverse();
+  const groups = new Map<string | undefined, DeadJob[]>();
+  for (const job of [...byDeath].reverse()) {
+    if (job.group !== undefined && !groups.has(job.group)) groups.set(job.group, []);
+    groups.get(job.group)?.push(job);
+  }
+  // The jobs with chosen ids swap places among themselves, and then those of each group do.
+  return byDeath
+    .map((job) => (hasChosenId(job) ? (chosen.pop() ?? job) : job))
+    .map((job) => (groups.get(job.group)?.pop() ?? job).id);
+}
+
+function sortByRanks(jobs: readonly DeadJob[], listRanks: (job: DeadJob) => number[]): DeadJob[] {
   return jobs
-    .map((job) => ({ id: job.id, ranks: listRanks(job) }))
+    .map((job) => ({ job, ranks: listRanks(job) }))
     .sort((a, b) => a.ranks.reduce((order, rank, at) => order || rank - (b.ranks[at] ?? 0), 0))
-    .map(({ id }) => id);
+    .map(({ job }) => job);
+}
+
+function hasChosenId({ id }: DeadJob): boolean {
+  return CHOSEN_ID.test(id);
+}
+
+function rankById({ id, enqueuedAt }: DeadJob): number[] {
+  return [enqueuedAt, ...(CHOSEN_ID.exec(id) ?? []).slice(1).map(Number)];
 }
 
 /** Nodes before release 0.9.0 list no `revision`. */
-function listRanks({
-  id,
-  group,
-  enqueuedAt,
-  startedAt = 0,
-  failedAt = 0,
-  revision = '0',
-}: DeadJob): number[] {
-  const chosen = group === undefined ? CHOSEN_ID.exec(id) : null;
-  if (chosen !== null) return [enqueuedAt, 0, Number(chosen[1]), Number(chosen[2])];
+function rankByDeath({ enqueuedAt, startedAt = 0, failedAt = 0, revision = '0' }: DeadJob): number[] {
   return [enqueuedAt, failedAt, Number(revision), startedAt];
 }

@@ -47,6 +47,26 @@ test('retryDead keeps the order of more jobs than a page has', async (t) => {
   t.deepEqual(await retry(250, fill, 50), values);
 });
 
+for (const [name, options] of Object.entries<JobOptions>({ 'a group': { group: 'g' }, 'an id': { id: 'a' } }))
+  test(`retryDead keeps the order of jobs with and without ${name} that were enqueued at once`, async (t) => {
+    const fill = addAll(EVENTS, (value) => ({ maxAttempts: 1, ...(value === 'paid' && options) }));
+    t.deepEqual(await retry(4, fill), EVENTS);
+  });
+
+test('chosen ids order dead jobs across groups, and deaths order them within a group', (t) => {
+  const jobs = [
+    { id: '@5-0', group: 'a', failedAt: 30 },
+    { id: '@5-1', failedAt: 20 },
+    { id: 'own', group: 'a', failedAt: 40 },
+    { id: '@5-3', group: 'a', failedAt: 50 },
+    { id: '@5-10', failedAt: 10 },
+  ].map((job) => ({ ...job, enqueuedAt: 7 }));
+  t.deepEqual(
+    sortByEnqueue(jobs),
+    jobs.map(({ id }) => id),
+  );
+});
+
 test('the times of their failures order the jobs that an older node lists', (t) => {
   const jobs = EVENTS.map((id, at) => ({ id, group: 'order', enqueuedAt: 7, failedAt: 8 + at }));
   t.deepEqual(sortByEnqueue(jobs.toReversed()), EVENTS);
