@@ -10,7 +10,7 @@ import type { CallOptions, LeaseOptions } from '../options.js';
 import { checkTtl, checkOptions, toMs } from '../settings.js';
 import type { Lease, Leases } from '../types.js';
 import { bodyWith, fieldOf } from '../transport/response.js';
-import { settlesBefore } from '../transport/signals.js';
+import { onAbort, settlesBefore } from '../transport/signals.js';
 import { Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
 
@@ -98,33 +98,40 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
     await ignoreKVError(leases.keepAlive(id, { signal, timeoutMs: ttlMs }).then(() => (sentMs = renewedMs)));
   }
   const revokeAtClose = (open: Namespace<V>, limits: CallOptions) => createLeases(open).revoke(id, limits);
+  let isRevoked = false;
   const renewer = new Renewer(namespace.clock, {
     name: `the lease ${id}`,
     ttlMs,
     sentMs,
     closed: namespace.closed,
     cluster: namespace.cluster,
-    onClose: () => namespace.releaseIfAsked(revokeAtClose),
+    onClose: () => (isRevoked ? undefined : namespace.releaseIfAsked(revokeAtClose)),
+    // Unlike `leases.keepAlive`, this call does not wait for a pending revocation.
     renew: (limits) =>
-      leases.keepAlive(id, limits()).then(
-        () => true,
-        (error: unknown) =>
-          error instanceof KVError && error.code === 'lease-not-found' && 'it has expired or was revoked',
-      ),
+      namespace
+        .request('keepAlive', { params: { id } }, fieldOf<LeaseResponse, 'ttlMs'>('ttlMs'), limits())
+        .then(
+          () => true,
+          (error: unknown) =>
+            error instanceof KVError && error.code === 'lease-not-found' && 'it has expired or was revoked',
+        ),
   });
+  const lost = new AbortController();
+  onAbort(renewer.lost, () => (isRevoked ? undefined : lost.abort(renewer.lost.reason)));
   const revoke = async (): Promise<number> => {
-    void renewer.stop();
+    isRevoked = true;
     // A restored cluster may have it too. Its id is random, and so not that of another lease.
     const revoked = createLeases(unpinned).revoke(id);
     unpinned.followRelease(revoked, revokeAtClose);
-    return revoked;
+    // The revocation follows the pending writes of the lease, which need the lease until then.
+    return revoked.finally(() => void renewer.stop());
   };
   return {
     id,
     ttlMs,
-    signal: renewer.lost,
+    signal: lost.signal,
     revoke,
-    isAlive: () => renewer.isHeld(),
+    isAlive: () => !isRevoked && renewer.isHeld(),
     set: async (key, value, setOptions = {}) =>
       namespace.call(setOperation(namespace, key, value, { ...setOptions, lease: id }), setOptions),
     [Symbol.asyncDispose]: () => ignoreKVError(revoke()),
