@@ -88,6 +88,35 @@ test('a caller that will not wait at all is still held to the rate', async (t) =
   t.true(passed >= 60 && passed <= 72, `${passed} writes: two seconds' worth at once, and then the rate`);
 });
 
+test('large writes in turn are all served within their own time limits', async (t) => {
+  const { clientOf, time } = await start(t, { limits: { bytesPerSecond: 100_000 } });
+  const kv = clientOf('ann');
+  addNetwork(kv);
+  const seconds = await time(async () => {
+    for (let at = 0; at < 15; at += 1) await kv.set('k', 'x'.repeat(70_000), { timeoutMs: 1000 });
+  });
+  t.true(seconds > 8, `the limit holds: ${seconds} s`);
+});
+
+test('callers that never ask again are all served if their turns come within their deadlines', async (t) => {
+  const { connect, run } = await start(t, { limits: { operationsPerSecond: 10 } });
+  const codes = new Set<string>();
+  const call = async (): Promise<void> => {
+    const connection = Object.assign(connect('ann'), { timeoutMs: 1000 });
+    for (let at = 0; at < 20; at += 1) codes.add(await codeOf(connection.request().update(set('k'))));
+  };
+  await run(times(7, call));
+  t.deepEqual([...codes], ['done']);
+});
+
+test("a limit leaves half of the client's time limit for a network whose delay varies", async (t) => {
+  const { clientOf, run } = await start(t, { limits: { bytesPerSecond: 100_000 } });
+  const kv = clientOf('ann', { timeoutMs: 1000 });
+  let requests = 0;
+  addNetwork(kv, () => ((requests += 1) % 3 === 0 ? 300 : 0));
+  for (let at = 0; at < 15; at += 1) await t.notThrowsAsync(run(kv.set('k', 'x'.repeat(110_000))));
+});
+
 test("the deadline of a call of etcd's API is its time limit", (t) => {
   t.like(parseMetadata({ 'grpc-timeout': '500m' }), { timeoutMs: 500 });
   t.is(parseMetadata({}).timeoutMs, undefined);
