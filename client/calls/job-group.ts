@@ -72,19 +72,19 @@ export function mayShareOperation(earlier: BatchedCall, call: BatchedCall): bool
 /** The calls of a batch, by the operations that they are sent in. */
 export function groupByOperation(calls: readonly BatchedCall[]): BatchedCall[][] {
   const operations: BatchedCall[][] = [];
-  /** The last operation on a key, if it has jobs. */
-  const open = new Map<string, BatchedCall[]>();
+  /** The position of the last operation on each key, from the first job on. */
+  const positions = new Map<string, number>();
   for (const call of calls) {
-    const orderKey = call.pipelined.job && call.claims[0]?.key;
-    const last = orderKey === undefined ? undefined : open.get(orderKey);
-    if (last?.[0] !== undefined && mayShareOperation(last[0], call)) {
-      last.push(call);
+    if (call.pipelined.job === undefined && positions.size === 0) {
+      operations.push([call]);
       continue;
     }
-    const operation = [call];
-    operations.push(operation);
-    if (orderKey !== undefined) open.set(orderKey, operation);
-    else if (open.size > 0) for (const { key } of call.claims) open.delete(key);
+    // A job may join only the last operation on any of its keys, or it would pass that one.
+    let at = call.claims.reduce((last, { key }) => Math.max(last, positions.get(key) ?? -1), -1);
+    const last = at < 0 ? undefined : operations[at];
+    if (last?.[0] !== undefined && mayShareOperation(last[0], call)) last.push(call);
+    else at = operations.push([call]) - 1;
+    for (const { key } of call.claims) positions.set(key, at);
   }
   return operations;
 }

@@ -5,6 +5,8 @@ import type { Job, JobOptions, Worker } from 'quorumkv-client';
 import { never, setUp } from './simulated-queue.js';
 
 const TTL_MS = 3000;
+const FORCED =
+  'the run has not ended after its signal was aborted, so it loses what it has deferred, such as a lock; stop its work when job.signal is aborted';
 
 type Scene = ReturnType<typeof setUp> & { readonly worker: Worker };
 
@@ -32,7 +34,7 @@ for (const group of [undefined, 'g'])
     const { cluster, log, errors, stats } = await hang({ runTimeoutMs: 1000, group });
     await cluster.run(1000 + TTL_MS);
     t.deepEqual(log, ['locked', 'released', 'locked', 'released']);
-    t.deepEqual(errors, ['the handler has not ended within its runTimeoutMs of 1000 ms']);
+    t.deepEqual(errors, ['the handler has not ended within its runTimeoutMs of 1000 ms', FORCED]);
     t.like(await stats(), { completed: 1, failed: 1 });
   });
 
@@ -55,6 +57,29 @@ for (const [name, stop] of Object.entries(STOPS))
     t.deepEqual(scene.log, ['locked']);
     await scene.cluster.run(TTL_MS);
     t.deepEqual(scene.log, ['locked', 'released']);
+    t.deepEqual(scene.errors, [FORCED]);
+  });
+
+for (const cause of ['its runTimeoutMs', 'the time limit of a close'])
+  test(`the functions of a handler that has succeeded keep their order beyond ${cause}`, async (t) => {
+    const { cluster, queue, work, runUntil, stats, errors } = setUp(1);
+    const runTimeoutMs = cause === 'its runTimeoutMs' ? 1000 : undefined;
+    await cluster.until(() => queue.enqueue('', { runTimeoutMs }));
+    const log: string[] = [];
+    const worker = work(
+      (job) => {
+        job.defer(() => log.push('unlocked'));
+        job.defer(() => cluster.sleep(25_000).then(() => log.push('flushed')));
+        log.push('ran');
+      },
+      { ttlMs: TTL_MS },
+    );
+    await runUntil(() => log.length > 0);
+    if (runTimeoutMs === undefined) await cluster.until(() => worker.close({ timeoutMs: 100 }));
+    await cluster.run(26_000);
+    t.deepEqual(log, ['ran', 'flushed', 'unlocked']);
+    t.false(errors.includes(FORCED));
+    t.like(await stats(), { completed: 1, failed: 0 });
   });
 
 test('a function of defer that hangs holds back neither the others nor the job', async (t) => {

@@ -55,6 +55,9 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  '0.9.0': {
+    'the retry of a hanging job * finds its lock free': 'A handler lost its lock, and onError was not told.',
+  },
   '0.8.0': {
     'queue: concurrent enqueues, claims and completions share requests, and keep their order': OWN_REQUEST,
     'queue: when a handler returns, its result has a request of its own': OWN_REQUEST,

@@ -6,15 +6,15 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'result-waits-for-its-report',
     breaks: 'a result leaves before the next job starts, so a death costs one job for each slot',
-    original: 'this.#withdrawUnderLimit(reports);',
-    replacement: 'await (this.#withdrawUnderLimit(reports), reports);',
+    original: 'await this.#renewDuring(() => this.#send(settlement));',
+    replacement: 'await this.#renewDuring(async () => (await this.#reports?.ended, this.#send(settlement)));',
     features: ['workers'],
   },
   {
     name: 'claim-precedes-result',
     breaks: 'a worker claims its next job after the end of the last one, which may free a group',
-    original: "this.#operation.name === 'claim' ? 2 :",
-    replacement: "this.#operation.name === 'claim' ? -1 :",
+    original: 'const sendClaim = this.#prepareClaim?.();',
+    replacement: 'const sendClaim = void this.#prepareClaim?.()([]);',
     features: ['workers'],
   },
   {
@@ -27,9 +27,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'end-guessed-from-age',
     breaks: 'only the cluster knows whether a job is over, so no `catch` runs on a guess',
-    original: 'this.#goesOn = !(await isJobOver(this.queue, this.job, isOnPurpose));',
-    replacement:
-      'this.#goesOn = this.ageMs >= 0.9 * (this.job.runTimeoutMs ?? Infinity) && !this.#isLastAttempt; await 0;',
+    original: 'await isJobOver(this.queue, this.job, isOnPurpose);',
+    replacement: 'await (this.ageMs < 0.9 * (this.job.runTimeoutMs ?? Infinity) || this.#isLastAttempt);',
     features: ['workers', 'late-claims'],
   },
   {

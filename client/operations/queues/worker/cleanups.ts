@@ -3,17 +3,21 @@
  * a handler that hangs, so they are also called one `ttlMs` after the run was asked to stop.
  */
 
+import { createError } from '../../../errors.js';
 import type { Claim } from './claim.js';
 
 export class Cleanups {
   readonly #claim: Claim;
+  readonly #hasEndedInTime: () => boolean;
   readonly #pending: (() => unknown)[] = [];
   /** The calls that have begun. A handler that hung may still end, and must not overtake them. */
   #called: Promise<unknown> | undefined;
   #runningCount = 0;
   #cancelTimer: (() => void) | undefined;
 
-  constructor(claim: Claim) {
+  /** @param hasEndedInTime whether the handler has ended before it was asked to stop */
+  constructor(claim: Claim, hasEndedInTime: () => boolean) {
+    this.#hasEndedInTime = hasEndedInTime;
     this.#claim = claim;
     claim.onAbort = () => this.restartTimer();
   }
@@ -37,8 +41,17 @@ export class Cleanups {
     return (this.#called = this.#called?.then(() => this.#callPending()) ?? this.#callPending());
   }
 
-  /** Calls the functions now, although the handler or one of them may hang. Never rejects. */
+  /**
+   * Calls the functions now, although the handler or one of them may hang. But after a handler that
+   * has ended in time they keep their order, so no unlock passes a slow flush. Never rejects.
+   */
   force(): Promise<unknown> {
+    if (this.#hasEndedInTime()) return this.call();
+    if (this.hasPending) {
+      const message =
+        'the run has not ended after its signal was aborted, so it loses what it has deferred, such as a lock; stop its work when job.signal is aborted';
+      this.#claim.report(createError({ code: 'timeout', message }));
+    }
     // The handler loses what it holds, so its further work must not complete the job.
     this.#claim.decide(this.#claim.createRelease());
     return (this.#called = Promise.all([this.#called, this.#callPending()]));

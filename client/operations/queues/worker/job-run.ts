@@ -48,6 +48,8 @@ export class JobRun {
   /** Created on demand, since most jobs have no steps. */
   #steps: Steps | undefined;
   #isStarting = true;
+  /** The handler has ended or was suspended, before anything asked it to stop. */
+  #hasEndedInTime = false;
   /** The handler's commits. It never rejects. */
   #commits: Promise<unknown> | undefined;
   /** Why the job is not completed, once the handler has added a write or called `commit`. */
@@ -100,6 +102,7 @@ export class JobRun {
 
   /** The next run finds free what this one has held. Never rejects. */
   async #finish(): Promise<void> {
+    this.#hasEndedInTime ||= this.claim.isHeld || this.claim.isSnoozed;
     if (this.claim.isSnoozed) await this.#steps?.failures.onSnooze();
     if (this.#steps?.isAtWork === true)
       this.claim.abort(createError({ code: 'aborted', message: 'the handler has ended' }));
@@ -208,7 +211,7 @@ export class JobRun {
       },
       defer: (cleanup) => {
         checkFunction('cleanup', cleanup);
-        (this.#cleanups ??= new Cleanups(claim)).add(cleanup);
+        (this.#cleanups ??= new Cleanups(claim, () => this.#hasEndedInTime)).add(cleanup);
       },
       snooze: (time) => {
         const reason = createError({
@@ -288,7 +291,7 @@ export class JobRun {
     if (!claim.may('commit'))
       return new Promise((_, reject) => rejectQuietly(() => reject(createDecidedError(claim.reason))));
     const { signal = claim.limits.signal, timeoutMs = claim.limits.timeoutMs } = options;
-    void claim.sendProgress();
+    claim.flushProgress();
     const sent = send(claim.createOp('complete', result), { ...options, signal, timeoutMs });
     const commit = claim.track(sent, ({ ok }) => ok);
     this.#follow(commit);

@@ -16,6 +16,8 @@ interface Member {
 
 export class Term {
   readonly sentMs: number;
+  /** The claims' first time to live counts from this time. */
+  readonly renewedMs: number;
   readonly receivedMs: number;
   readonly ttlMs: number;
   readonly #namespace: QueueContext<unknown, unknown>['namespace'];
@@ -24,14 +26,27 @@ export class Term {
   #isStopped = false;
 
   /** @param sentMs when the request was sent, whose answer has just arrived */
-  constructor({ namespace }: QueueContext<unknown, unknown>, sentMs: number, ttlMs: number) {
+  constructor(
+    { namespace }: QueueContext<unknown, unknown>,
+    sentMs: number,
+    ttlMs: number,
+    renewedMs = sentMs,
+  ) {
     const { clock, closed, cluster } = namespace;
     this.sentMs = sentMs;
+    this.renewedMs = renewedMs;
     this.receivedMs = clock.nowMs();
     this.ttlMs = ttlMs;
     this.#namespace = namespace;
     const renew = (limits: () => RenewalLimits) => this.#renew(limits());
-    this.#renewer = new Renewer(clock, { name: 'the claim', ttlMs, sentMs, closed, cluster, renew });
+    this.#renewer = new Renewer(clock, {
+      name: 'the claim',
+      ttlMs,
+      sentMs: renewedMs,
+      closed,
+      cluster,
+      renew,
+    });
     onAbort(this.#renewer.lost, () => {
       for (const claim of this.#claims) claim.onExpired(this.#isClosed ? stopError({ closed }) : undefined);
       void this.#renewEnding();

@@ -75,7 +75,8 @@ export interface Job<J = string, V = string, R = unknown> {
    * Calls `cleanup` when this run of the handler ends. Unlike a `finally`, that includes a run
    * whose job goes on later, as after a `sleep`, a close or a lost claim. The last one is called
    * first, each is awaited, and errors go to `onError`. If the handler still hangs one `ttlMs`
-   * after `signal` was aborted, they are called without waiting for it.
+   * after `signal` was aborted, they are called without waiting for it, and `onError` is told.
+   * Another handler can then take a lock that this one still relies on.
    */
   defer(cleanup: () => unknown): void;
   /**
@@ -185,7 +186,9 @@ export interface WorkOptions {
    * slots, and gives back those that it has not started within 100 ms. That has costs. A crash
    * repeats the finished jobs whose results had not left, and takes an attempt from those that had
    * not started. A claimed job can start after a pause or a cancel, or before a more urgent one.
-   * Jobs on their last attempt and queues with a `rate` get no prefetch. Default: 0.
+   * A handler that blocks the event loop holds up all claimed jobs, and if it does so for longer
+   * than `ttlMs`, the finished ones run again. Jobs on their last attempt and queues with a `rate`
+   * get no prefetch. Default: 0.
    */
   prefetch?: number | undefined;
   /**
