@@ -49,3 +49,28 @@ test('secrets are recognized by their names and by their values', (t) => {
   for (const text of ['http://db:5432', '{"url":"http://db:5432","to":"a@b"}', 'reset your password', ''])
     t.false(looksSecret('k', text), text);
 });
+
+test('indentation changes no number, escape, order or repeated name', (t) => {
+  const fields = [
+    '"ratio": 1.0',
+    '"2": -0',
+    '"1": 1E+400',
+    '"1": 9007199254740993',
+    String.raw`"\u00fc": "\/ ,{\\"`,
+  ];
+  const { kind, text } = formatValue({ value: ` {${fields.join(' ,\r\n')},"none"\t:[ ]}\n` });
+  t.is(kind, 'json');
+  t.is(text, `{\n  ${fields.join(',\n  ')},\n  "none": []\n}`);
+  t.like(splitJson('[1E+400]')[1], { kind: 'literal', text: '1E+400' });
+  for (const value of ['{"a":1,}', '[1 2]', '[01]', '{"a'])
+    t.like(formatValue({ value }), { kind: 'text', text: value });
+  t.is(formatValue({ value: JSON.stringify(['\n'.repeat(1_000_000)]) }).kind, 'json');
+});
+
+test('JSON is indented as JSON.stringify indents it, whatever white space it had', (t) => {
+  const json = fc.jsonValue({ stringUnit: fc.constantFrom(...'a1 "\\,:[]{}\n\u2028\u00a0'.split('')) });
+  const property = fc.property(json, fc.constantFrom('', '\t', ' \r'), (value, space) => {
+    t.is(formatValue({ value: JSON.stringify([value], null, space) }).text, JSON.stringify([value], null, 2));
+  });
+  fc.assert(property, { numRuns: 200 });
+});

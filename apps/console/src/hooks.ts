@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, apiErrorOf } from './api.js';
+import { confirmDiscard } from './unsaved.js';
 
 /**
  * Polls `intervalMs` after each response while the page is visible, and keeps the last value when
@@ -49,10 +50,15 @@ function parseRoute(hash: string): Route {
   return { page: page === '' ? 'overview' : page, params: new URLSearchParams(query) };
 }
 
+/** Follows the URL, unless that would drop input and the user prefers to stay. */
 export function useRoute(): Route {
   const [route, setRoute] = useState(() => parseRoute(location.hash));
   useEffect(() => {
-    const onChange = (): void => setRoute(parseRoute(location.hash));
+    const onChange = ({ oldURL }: HashChangeEvent): void => {
+      if (confirmDiscard('form')) setRoute(parseRoute(location.hash));
+      // The event can't be cancelled. After Back, `replaceState` would overwrite the earlier page.
+      else history.pushState(null, '', oldURL);
+    };
     addEventListener('hashchange', onChange);
     return () => removeEventListener('hashchange', onChange);
   }, []);

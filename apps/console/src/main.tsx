@@ -1,8 +1,9 @@
 import { Fragment, render } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
 import type { ClusterStatusResponse } from '../../../api/types.js';
 import type { WhoamiResponse } from '../../../api/types/whoami.js';
 import { createRights, type Rights, UNRESTRICTED } from './access/create-rights.js';
+import { type NewToken, NewTokens, ShowTokenContext } from './access/new-tokens.js';
 import { type ApiError, call, setToken, token } from './api.js';
 import { StatusContext, usePolledStatus } from './cluster/status.js';
 import { Field, submitTo } from './components.js';
@@ -10,6 +11,7 @@ import { type Route, useRoute, usePolled } from './hooks.js';
 import { escapeKey } from './keys/escapes.js';
 import { type PageProps, PAGES } from './pages.js';
 import { RightsContext } from './rights.js';
+import { confirmDiscard, guardUnload } from './unsaved.js';
 import './style.css';
 
 const RIGHTS_POLL_MS = 3_000;
@@ -24,12 +26,16 @@ function App() {
   const { status, error, refresh } = usePolledStatus();
   const { rights, refresh: refreshRights } = usePolledRights();
   const [signIns, setSignIns] = useState(0);
+  const [newTokens, setNewTokens] = useState<readonly NewToken[]>([]);
+  const showToken = useCallback((added: NewToken) => setNewTokens((before) => [...before, added]), []);
   // Pages may be long, so they aren't rendered again for every status update.
   const page = useMemo(
     () =>
       rights && (
         <RightsContext.Provider value={rights}>
-          <CurrentPage route={route} signIns={signIns} rights={rights} />
+          <ShowTokenContext.Provider value={showToken}>
+            <CurrentPage route={route} signIns={signIns} rights={rights} />
+          </ShowTokenContext.Provider>
         </RightsContext.Provider>
       ),
     [route, signIns, rights],
@@ -45,6 +51,11 @@ function App() {
     refresh();
     refreshRights();
   };
+  const signOut = (): void => {
+    if (!confirmDiscard('*')) return;
+    setNewTokens([]);
+    changeToken('');
+  };
   return (
     <>
       <header>
@@ -52,9 +63,10 @@ function App() {
           <strong>{PRODUCT}</strong> <span class="muted">{cluster}</span>
         </a>
         {!isRefused && rights && <Navigation current={route.page} rights={rights} />}
-        {!isRefused && rights && <User rights={rights} onSignOut={() => changeToken('')} />}
+        {!isRefused && rights && <User rights={rights} onSignOut={signOut} />}
       </header>
       <main class={error ? 'outdated' : undefined}>
+        <NewTokens tokens={newTokens} viewer={isRefused ? undefined : rights?.name} onChange={setNewTokens} />
         {isRefused ? (
           <SignIn error={error} onToken={changeToken} />
         ) : (
@@ -194,5 +206,6 @@ function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken
   );
 }
 
+addEventListener('beforeunload', guardUnload);
 const root = document.getElementById('app');
 if (root !== null) render(<App />, root);

@@ -226,6 +226,7 @@ test('what was typed survives a revoked token, but not signing out', async (t) =
   await signIn('second');
   await page.getByRole('link', { name: 'new' }).waitFor();
   t.is(await page.getByLabel('Value').inputValue(), 'a long text');
+  page.once('dialog', (dialog) => void dialog.accept());
   await page.getByRole('button', { name: 'Sign out' }).click();
   await page.getByLabel('Token').waitFor();
   t.is(await page.getByLabel('Value').count(), 0);
@@ -319,6 +320,7 @@ test('a form asks before it drops a role, a rule or a limit', async (t) => {
   await page.getByRole('button', { name: 'Remove' }).click();
   await submit(users, { User: 'shpo' });
   await page.getByText('Created the user shpo.').waitFor();
+  for (const label of ['Role', 'Prefix']) await roles.getByLabel(label).clear();
   await page.goto(`${NODE}/ui/#/quotas`);
   await page.getByRole('button', { name: 'Remove' }).waitFor();
   await submit(page.locator('form'), { Prefix: 'shop/', 'Keys at most': '20' });

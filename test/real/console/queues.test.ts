@@ -99,6 +99,11 @@ needs(BROWSER)(
     );
     t.is(await page.locator('img').count(), 0);
     t.regex((await readRows(page, '.facts')).join(), /Failed attempts 1 of 10/i);
+    await page.getByLabel('Message shipped').fill('"draft"');
+    const asked = page.waitForEvent('dialog');
+    await page.goBack();
+    t.is((await asked).message(), 'Discard the message that you have entered?');
+    await page.goForward();
     for (const text of ['{"tracking": mistyped}', '{"tracking": "1Z99"}']) {
       await page.getByLabel('Message shipped').fill(text);
       await click('Send');

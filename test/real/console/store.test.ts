@@ -289,3 +289,27 @@ test('a user finds a key by a part of its name, and exports and deletes its fold
   t.deepEqual(await readRows(page, '.rows a'), ['shopping']);
   t.is(await button(page, 'Delete folder').count(), 0, 'this prefix is no folder');
 });
+
+test('a list says at its top that folders may be missing, and splits at the chosen separator', async (t) => {
+  const { call, open } = await useStore();
+  const names = [...Array.from({ length: 130 }, (_, at) => `sess:${at}`), 'users/ada'];
+  const ops = names.map((name) => ({ op: 'set', key: `redis:${name}`, value: '{"ratio": 1.0}' }));
+  await call('POST', '/txn', { ops });
+  t.teardown(() => call<undefined>('DELETE', '/kv?prefix=redis:'));
+  const page = await open(t, 'admin', 'keys?prefix=redis:');
+  const notice = page.getByText('Folders and keys may be missing');
+  await notice.waitFor();
+  await button(page, 'More').click();
+  await notice.waitFor({ state: 'detached' });
+  t.is((await readRows(page, '.rows a'))[0], 'redis:users/');
+  t.is(await button(page, 'Delete folder').count(), 0);
+
+  await page.getByLabel('Separator').selectOption(':');
+  t.deepEqual(await readRows(page, '.rows a'), ['sess:', 'users/ada']);
+  await page.reload();
+  await page.getByRole('link', { name: 'sess:', exact: true }).click();
+  await page.getByRole('link', { name: '0', exact: true }).click();
+  t.is(await page.locator('pre.value').innerText(), '{\n  "ratio": 1.0\n}');
+  t.deepEqual(await readRows(page, '.breadcrumbs a'), ['all keys', 'redis:', 'sess:']);
+  t.is(await button(page, 'Delete folder').count(), 1);
+});

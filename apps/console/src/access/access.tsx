@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useContext } from 'preact/hooks';
 import {
   TENANTS_LIMIT_MAX,
   type TenantsResponse,
@@ -12,7 +12,6 @@ import { call } from '../api.js';
 import { type Action, useAction, usePolled } from '../hooks.js';
 import {
   ActionButton,
-  CopyButton,
   Field,
   type FieldReader,
   Outcome,
@@ -21,11 +20,12 @@ import {
   Table,
 } from '../components.js';
 import { dateTime } from '../format.js';
-import { escapeKey } from '../keys/escapes.js';
 import { Escaped } from '../keys/parts.js';
 import { useRights } from '../rights.js';
 import { type Column, Records } from '../store/tables.js';
 import { LIMITS_NAME, LimitUses } from '../store/tenants.js';
+import { ShowTokenContext } from './new-tokens.js';
+import { askAboutRoles, askAboutRule, describeRule } from './questions.js';
 
 const POLL_MS = 2_000;
 const USAGE_POLL_MS = 5_000;
@@ -52,7 +52,7 @@ export function Access() {
         {describeRequirement(auth, isSecured)}{' '}
         <ActionButton
           action={action}
-          {...(auth.required && { question: OPEN_QUESTION })}
+          question={auth.required ? OPEN_QUESTION : askToRequire(isSecured)}
           work={() => change('PATCH', 'auth', { required: !auth.required })}
         >
           {auth.required
@@ -75,6 +75,13 @@ function describeRequirement({ required }: AuthResponse, isSecured: boolean): st
     : 'Nodes without auth.clients in their configuration require no credentials.';
 }
 
+function askToRequire(isSecured: boolean): string {
+  const question = 'Require credentials on every node? Every client without them is refused at once';
+  return isSecured
+    ? `${question}.`
+    : `${question}, including this console. You then need a token to sign in.`;
+}
+
 async function change(method: 'PUT' | 'PATCH' | 'DELETE', path: string, body?: object): Promise<string> {
   await call(path, { method, ...(body && { body }) });
   return 'Done.';
@@ -86,30 +93,26 @@ interface SectionProps {
 }
 
 /** The form replaces all roles of a user, and creates one that does not exist. */
-async function saveUser({ users }: AuthResponse, field: FieldReader): Promise<string> {
+async function saveUser(auth: AuthResponse, field: FieldReader): Promise<string> {
   const name = field('name');
   const roles: readonly string[] = field('roles').match(/[^\s,]+/g) ?? [];
-  const before = users.find((user) => user.name === name);
+  const before = auth.users.find((user) => user.name === name);
   const lost = before?.roles.filter((role) => !roles.includes(role)).join(', ') ?? '';
-  if (lost !== '' && !confirm(`Also take these roles from ${name}: ${lost}? To keep them, enter them too.`))
-    return UNCHANGED;
+  const question = askAboutRoles(auth, name, roles);
+  if (question !== undefined && !confirm(question)) return UNCHANGED;
   await change('PUT', pathOf('users', name), { roles });
   if (before === undefined) return `Created the user ${name}.`;
   return lost === '' ? 'Done.' : `Took these roles from ${name}: ${lost}.`;
 }
 
 /** A role has one rule for a prefix, and its first rule creates it. */
-async function addRule({ roles }: AuthResponse, field: FieldReader): Promise<string> {
-  const [name, prefix, right] = [field('name'), field('prefix'), field('right')];
-  const role = roles.find((one) => one.name === name);
-  const old = role?.rules.find((rule) => rule.prefix === prefix && rule.right !== right);
-  if (old !== undefined && !confirm(`Replace the rule ${describeRule(old)} of ${name}?`)) return UNCHANGED;
-  await change('PUT', pathOf('roles', name), { grant: [{ prefix, right }] });
-  return role === undefined ? `Created the role ${name}.` : 'Done.';
-}
-
-function describeRule({ right, prefix }: AccessRule): string {
-  return `"${right}" for ${prefix === '' ? 'every key' : escapeKey(prefix)}`;
+async function addRule(auth: AuthResponse, field: FieldReader): Promise<string> {
+  const name = field('name');
+  const rule = { prefix: field('prefix'), right: field('right') as AccessRule['right'] };
+  const question = askAboutRule(auth, name, rule);
+  if (question !== undefined && !confirm(question)) return UNCHANGED;
+  await change('PUT', pathOf('roles', name), { grant: [rule] });
+  return auth.roles.some((role) => role.name === name) ? 'Done.' : `Created the role ${name}.`;
 }
 
 function Users({ auth, action }: SectionProps) {
@@ -144,7 +147,7 @@ function Users({ auth, action }: SectionProps) {
     <>
       <h2>Users</h2>
       {auth.users.length > 0 && <Records columns={columns} rows={auth.users} identify={({ name }) => name} />}
-      <ChangeForm button="Save" action={action} send={(field) => saveUser(auth, field)}>
+      <ChangeForm subject="user" button="Save" action={action} send={(field) => saveUser(auth, field)}>
         <Field label="User" name="name" required />
         <Field label="Roles" name="roles" placeholder="app, admin" />
       </ChangeForm>
@@ -165,17 +168,16 @@ const TOKEN_COLUMNS: readonly Column<Token>[] = [
 ];
 
 function Tokens({ auth, action }: SectionProps) {
-  const [created, setCreated] = useState<TokenResponse & { readonly user: string }>();
+  const showToken = useContext(ShowTokenContext);
+  const creator = useRights().name;
   const tokens = auth.users.flatMap(({ name, tokens: own }) =>
     own.map((token) => ({ ...token, user: name })),
   );
   const create = async (field: FieldReader): Promise<string> => {
     const [user, label] = [field('user'), field('label').trim()];
     const query = label === '' ? {} : { label };
-    setCreated({
-      user,
-      ...(await call<TokenResponse>(`${pathOf('users', user)}/tokens`, { method: 'POST', query })),
-    });
+    const { token } = await call<TokenResponse>(`${pathOf('users', user)}/tokens`, { method: 'POST', query });
+    showToken({ user, label, token, creator });
     return 'Done.';
   };
   const renderRevoke = ({ user, id, label = id }: Token) => (
@@ -198,7 +200,7 @@ function Tokens({ auth, action }: SectionProps) {
           identify={({ user, id }) => `${user} ${id}`}
         />
       )}
-      <ChangeForm button="New token" action={action} send={create}>
+      <ChangeForm subject="label" button="New token" action={action} send={create}>
         <label>
           User
           <select name="user">
@@ -209,12 +211,6 @@ function Tokens({ auth, action }: SectionProps) {
         </label>
         <Field label="Label" name="label" placeholder="what it is for" maxLength={TOKEN_LABEL_LENGTH_MAX} />
       </ChangeForm>
-      {created && (
-        <p class="notice" role="status">
-          The token of {created.user}, which will not be shown again: <code>{created.token}</code>{' '}
-          <CopyButton text={created.token} />
-        </p>
-      )}
     </section>
   );
 }
@@ -257,7 +253,7 @@ function Roles({ auth, action }: SectionProps) {
           )),
         )}
       </Table>
-      <ChangeForm button="Add" action={action} send={(field) => addRule(auth, field)}>
+      <ChangeForm subject="rule" button="Add" action={action} send={(field) => addRule(auth, field)}>
         <Field label="Role" name="name" required />
         <label>
           Right
@@ -274,6 +270,8 @@ function Roles({ auth, action }: SectionProps) {
 }
 
 interface FormProps {
+  /** What is entered in it. */
+  readonly subject: string;
   readonly button: string;
   readonly action: Action;
   readonly send: (field: FieldReader) => Promise<string>;
@@ -281,7 +279,7 @@ interface FormProps {
 }
 
 /** A form that is cleared after a successful change. */
-function ChangeForm({ button, action, send, children }: FormProps) {
+function ChangeForm({ subject, button, action, send, children }: FormProps) {
   const submit = submitTo((field, form) =>
     action.run(async () => {
       const message = await send(field);
@@ -290,7 +288,7 @@ function ChangeForm({ button, action, send, children }: FormProps) {
     }),
   );
   return (
-    <form class="fields" onSubmit={submit}>
+    <form class="fields" onSubmit={submit} data-unsaved={`the ${subject} that you have entered`}>
       {children}
       <button type="submit" disabled={action.isBusy}>
         {button}

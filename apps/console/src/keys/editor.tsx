@@ -1,6 +1,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Field, submitTo } from '../components.js';
+import { confirmDiscard } from '../unsaved.js';
 import { type Entry, keepExpiry, type KeyExpiry, type Replacement } from './entry.js';
+import { escapeKey } from './escapes.js';
 import { findJsonLoss, withLineBreaksOf } from './value.js';
 
 interface EditorProps {
@@ -40,8 +42,15 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
     if (error === undefined) save();
     else setHeld({ error, save });
   });
+  const cancel = (): void => {
+    if (!confirmDiscard('form')) return;
+    // Otherwise, leaving the page of a new key would ask again.
+    form.current?.reset();
+    onCancel();
+  };
+  const subject = name === undefined ? 'the new key' : `your changes to ${escapeKey(name)}`;
   return (
-    <form ref={form} onSubmit={submit} onInput={() => setHeld(undefined)}>
+    <form ref={form} data-unsaved={subject} onSubmit={submit} onInput={() => setHeld(undefined)}>
       {name === undefined && <Field label="Key" name="key" defaultValue={suggestedKey} required />}
       {isBinary && <p class="muted">The value is binary. Saving replaces it with the text below.</p>}
       <label>
@@ -68,7 +77,7 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
         <button type="submit" disabled={isBusy}>
           Save
         </button>
-        <button type="button" onClick={onCancel}>
+        <button type="button" onClick={cancel}>
           Cancel
         </button>
         {held && (

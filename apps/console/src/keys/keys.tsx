@@ -6,7 +6,9 @@ import { Detail } from './detail.js';
 import { LiveChanges } from './changes.js';
 import { FolderActions } from './folder/folder-actions.js';
 import { KeyList } from './list/key-list.js';
+import type { ListScope } from './list/listing.js';
 import { SearchResults } from './list/search-results.js';
+import { readSeparator, SeparatorField } from './list/separator.js';
 import { useListing } from './list/use-listing.js';
 import { Escaped } from './parts.js';
 
@@ -21,7 +23,8 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
   const reload = (): void => setReloads((before) => before + 1);
   // Another user may see other keys.
   const round = reloads + signIns;
-  const loaded = useListing(prefix, round, contains === '');
+  const [separator, setSeparator] = useState(readSeparator);
+  const loaded = useListing({ prefix, separator }, round, contains === '');
   const showList = (): void => {
     reload();
     goTo('keys', { prefix, contains });
@@ -43,13 +46,12 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
       <form class="fields" role="search" onSubmit={search}>
         <Field label="Keys with prefix" name="prefix" defaultValue={prefix} key={`prefix ${prefix}`} />
         <Field label="Name contains" name="text" defaultValue={contains} key={`contains ${contains}`} />
+        <SeparatorField separator={separator} onChange={setSeparator} />
         <button type="submit">Show</button>
       </form>
       <div class="folder-head">
-        <Breadcrumbs prefix={prefix} />
-        {contains === '' && (
-          <FolderActions key={prefix} prefix={prefix} listing={loaded.listing} onDeleted={showList} />
-        )}
+        <Breadcrumbs prefix={prefix} separator={separator} />
+        {contains === '' && <FolderActions key={prefix} loaded={loaded} onDeleted={showList} />}
       </div>
       <div class="columns">
         <section class="key-list" aria-label="Keys">
@@ -83,8 +85,11 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
 }
 
 /** Links to each part of the prefix. */
-function Breadcrumbs({ prefix }: { readonly prefix: string }) {
-  const parts = prefix.match(/[^/]*\/|[^/]+$/g) ?? [];
+function Breadcrumbs({ prefix, separator }: ListScope) {
+  const parts = prefix
+    .split(separator)
+    .map((name, at, all) => (at < all.length - 1 ? name + separator : name))
+    .filter((part) => part !== '');
   return (
     <nav class="breadcrumbs" aria-label="Prefix">
       <a href="#/keys">all keys</a>

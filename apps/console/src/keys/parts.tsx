@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks';
 import { count } from '../format.js';
 import { linkTo } from '../hooks.js';
 import { splitEscapes } from './escapes.js';
+import { findFolder, readSeparator } from './list/separator.js';
 import { looksSecret } from './secrets.js';
 import './keys.css';
 
@@ -58,7 +59,7 @@ export function Concealed({ name, text = '', children }: ConcealedProps) {
 /** Opens the key in its folder. */
 export function KeyLink({ name, text = name }: { readonly name: string; readonly text?: string }) {
   return (
-    <a href={linkTo('keys', { prefix: name.slice(0, name.lastIndexOf('/') + 1), key: name })}>
+    <a href={linkTo('keys', { prefix: findFolder(name, readSeparator()), key: name })}>
       <Escaped text={text} />
     </a>
   );

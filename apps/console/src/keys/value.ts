@@ -20,7 +20,7 @@ export function formatValue(value: WireValue): FormattedValue {
     return { kind: 'binary', text: hexDump(binary), bytes: binary.length };
   }
   const bytes = sizeOfValue(value);
-  const json = prettyJson(value.value);
+  const json = indentJson(value.value);
   return json === undefined
     ? { kind: 'text', text: value.value, bytes }
     : { kind: 'json', text: json, bytes };
@@ -58,22 +58,30 @@ function findJsonError(text: string): string | undefined {
   }
 }
 
-/** Only objects and arrays; numbers and strings are shown as they were written. */
-function prettyJson(text: string): string | undefined {
-  if (!JSON_START.test(text)) return undefined;
-  try {
-    const parsed: unknown = JSON.parse(text);
-    const pretty = JSON.stringify(parsed, null, 2);
-    if (pretty.length > INDENTED_LENGTH_MAX) return undefined;
-    // JavaScript changes large numbers and drops duplicate names: then the original text is shown.
-    return withoutSpaces(pretty) === withoutSpaces(text) ? pretty : undefined;
-  } catch {
-    return undefined;
+/** In valid JSON: a string, an empty object or array, a punctuation mark, or any other value. */
+const LAYOUT_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[[{]\s*[\]}]|[[\]{},:]|[^\s\]},]+/g;
+
+/**
+ * Changes only the white space of an object or an array. `JSON.stringify` would also change numbers
+ * and escapes, sort names that are integers, and drop repeated ones.
+ */
+function indentJson(text: string): string | undefined {
+  if (!JSON_START.test(text) || findJsonError(text) !== undefined) return undefined;
+  let [indented, depth] = ['', 0];
+  const breakLine = (levels: number): string => `\n${'  '.repeat((depth += levels))}`;
+  for (const [token] of text.matchAll(LAYOUT_TOKEN)) {
+    if (token === '{' || token === '[') indented += token + breakLine(1);
+    else if (token === '}' || token === ']') indented += breakLine(-1) + token;
+    else if (token === ',') indented += token + breakLine(0);
+    else if (token === ':') indented += ': ';
+    else indented += token.startsWith('"') ? token : token.replace(/\s+/, '');
+    if (indented.length > INDENTED_LENGTH_MAX) return undefined;
   }
+  return indented;
 }
 
 /** A string with or without the colon of a name, a literal, or a number. */
-const JSON_TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*":?|true|false|null|-?\d[\d.e+-]*)/;
+const JSON_TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*":?|true|false|null|-?\d[\d.eE+-]*)/;
 
 export interface JsonPart {
   /** Absent for punctuation and white space. */
@@ -88,8 +96,6 @@ export function splitJson(json: string): readonly JsonPart[] {
     return { kind: text.endsWith(':') ? 'name' : text.startsWith('"') ? 'string' : 'literal', text };
   });
 }
-
-const withoutSpaces = (text: string): string => text.replace(/\s+/g, '');
 
 /**
  * Text areas turn all line breaks into line feeds. An unchanged text keeps those of the original

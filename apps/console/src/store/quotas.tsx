@@ -32,6 +32,22 @@ function askAboutDropped(before: Quota, after: Pick<Quota, 'keysMax' | 'bytesMax
   return after.bytesMax === 0 && before.bytesMax !== undefined ? ask(bytes(before.bytesMax)) : undefined;
 }
 
+/** The usage of a prefix is known only once it has a quota. A limit of 0 is none. */
+function askAboutRoom(
+  before: Quota | undefined,
+  after: Pick<Quota, 'prefix' | 'keysMax' | 'bytesMax'>,
+): string | undefined {
+  const { prefix, keysMax = 0, bytesMax = 0 } = after;
+  const mayBeFull = (max: number, used = Infinity): boolean => max > 0 && used >= max;
+  const limits = [
+    ...(mayBeFull(keysMax, before?.keys) ? [plural(keysMax, 'key')] : []),
+    ...(mayBeFull(bytesMax, before?.bytes) ? [bytes(bytesMax)] : []),
+  ];
+  if (limits.length === 0) return undefined;
+  const reason = before === undefined ? 'If it has that much already,' : 'It has that much already, so';
+  return `Limit ${escapeKey(prefix)} to ${limits.join(' and ')}? ${reason} writes that need more room are refused at once.`;
+}
+
 export function Quotas() {
   const polled = usePolled((signal) => call<QuotasResponse>('auth/quotas', { signal }), POLL_MS);
   const { value, error, refresh } = polled;
@@ -61,8 +77,8 @@ export function Quotas() {
       if (keysMax === 0 && bytesMax === 0) return 'Nothing was changed: enter at least one of the limits.';
       const limits = { prefix: field('prefix'), keysMax, bytesMax };
       const before = value?.quotas.find(({ prefix }) => prefix === limits.prefix);
-      const question = before && askAboutDropped(before, limits);
-      if (question !== undefined && !confirm(question)) return 'Nothing was changed.';
+      for (const question of [before && askAboutDropped(before, limits), askAboutRoom(before, limits)])
+        if (question !== undefined && !confirm(question)) return 'Nothing was changed.';
       const message = await setQuota(limits);
       form.reset();
       return message;
@@ -78,7 +94,7 @@ export function Quotas() {
         <Records columns={columns} rows={value.quotas} identify={({ prefix }) => prefix} />
       )}
       <h2 class="quota-title">Set a quota</h2>
-      <form class="fields" onSubmit={submit}>
+      <form class="fields" onSubmit={submit} data-unsaved="the quota that you have entered">
         <Field label="Prefix" name="prefix" placeholder="app/" required />
         <Field label="Keys at most" name="keys" type="number" min="1" placeholder="no limit" />
         <Field label="MiB at most" name="mib" type="number" min="0.001" step="any" placeholder="no limit" />

@@ -8,6 +8,7 @@ import { type Prompt, PromptButton, PromptDialog, usePrompts } from '../../promp
 import { useRights } from '../../rights.js';
 import { escapeKey } from '../escapes.js';
 import { countListed, type Listing } from '../list/listing.js';
+import type { LoadedListing } from '../list/use-listing.js';
 import { plural } from '../parts.js';
 import { exportKeys, nameFile } from './export.js';
 
@@ -15,12 +16,11 @@ import { exportKeys, nameFile } from './export.js';
 const DELETE_TIMEOUT_MS = 60_000;
 
 interface FolderActionsProps {
-  readonly prefix: string;
-  readonly listing: Listing | undefined;
+  readonly loaded: LoadedListing;
   readonly onDeleted: () => void;
 }
 
-export function FolderActions({ prefix, listing, onDeleted }: FolderActionsProps) {
+export function FolderActions({ loaded: { prefix, separator, listing }, onDeleted }: FolderActionsProps) {
   const { mayWriteAll } = useRights();
   const prompts = usePrompts();
   const { exported, save, stop } = useExport(prefix);
@@ -37,8 +37,8 @@ export function FolderActions({ prefix, listing, onDeleted }: FolderActionsProps
               Stop the export ({plural(exported, 'key')})
             </button>
           )}
-          {/* Without the slash, "app" would take "apple" with it. */}
-          {prefix.endsWith('/') && mayWriteAll(prefix) && (
+          {/* Without the separator, "app" would take "apple" with it. */}
+          {prefix.endsWith(separator) && mayWriteAll(prefix) && (
             <PromptButton prompts={prompts} prompt={deleteFolder(prefix, listing, onDeleted)} />
           )}
         </div>

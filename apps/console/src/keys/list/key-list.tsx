@@ -7,7 +7,8 @@ import { linkTo } from '../../hooks.js';
 import { Concealed, Escaped, Loading, plural } from '../parts.js';
 import { toHex } from '../value.js';
 import { countListed, type Listing } from './listing.js';
-import { type FolderRow, pathOf, sizeOf } from './rows.js';
+import { type FolderRow, pathOf, type Row, sizeOf } from './rows.js';
+import { findFolder } from './separator.js';
 import type { LoadedListing } from './use-listing.js';
 
 const HEX_BYTES_MAX = 16;
@@ -18,7 +19,7 @@ interface KeyListProps {
 }
 
 export function KeyList({ loaded, selected }: KeyListProps) {
-  const { prefix, listing, isLoading = false, error } = loaded;
+  const { prefix, separator, listing, isLoading = false, error } = loaded;
   if (listing === undefined && error === undefined) return <Loading what="keys" />;
   // A user with rights to some prefixes is refused any other one.
   if (listing === undefined)
@@ -29,20 +30,34 @@ export function KeyList({ loaded, selected }: KeyListProps) {
       </>
     );
   const { rows, next } = listing;
+  // A prefix may end within a name, which is shown whole: `app/db` lists `db-url`, not `-url`.
+  const toName = (row: Row): string => pathOf(row).slice(findFolder(prefix, separator).length);
   const largest = rows.reduce((max, row) => Math.max(max, sizeOf(row)), 1);
   return (
     <>
       <PolledAlert error={error} />
+      {next !== undefined && (
+        <p class="notice">
+          <strong>Folders and keys may be missing.</strong> The list is loaded in the order of the names, and
+          has {plural(rows.length, 'row')} so far. Click More, enter a prefix, or choose another separator.
+        </p>
+      )}
       <ul class="rows" aria-busy={isLoading}>
         {rows.map((row) =>
           row.kind === 'folder' ? (
-            <FolderItem key={pathOf(row)} row={row} prefix={prefix} share={row.bytes / largest} />
+            <FolderItem key={pathOf(row)} row={row} name={toName(row)} share={row.bytes / largest} />
           ) : (
-            <KeyItem key={pathOf(row)} entry={row} prefix={prefix} isSelected={row.key === selected} />
+            <KeyItem
+              key={pathOf(row)}
+              entry={row}
+              name={toName(row)}
+              prefix={prefix}
+              isSelected={row.key === selected}
+            />
           ),
         )}
       </ul>
-      {rows.length === 0 && (
+      {rows.length === 0 && next === undefined && (
         <p class="empty">
           No keys with this prefix. <SearchLink text={prefix} />
         </p>
@@ -72,23 +87,18 @@ function describeTotal(listing: Listing): string {
   return `${plural(keys, 'key')}, ${bytes(size)} ${isWhole ? 'in all' : 'so far'}.`;
 }
 
-/** A prefix may end within a name, which is shown whole: `app/db` lists `db-url`, not `-url`. */
-function nameWithin(prefix: string, path: string): string {
-  return path.slice(prefix.lastIndexOf('/') + 1);
-}
-
 interface FolderItemProps {
   readonly row: FolderRow;
-  readonly prefix: string;
+  readonly name: string;
   /** Its size, as a part of that of the largest row. */
   readonly share: number;
 }
 
-function FolderItem({ row, prefix, share }: FolderItemProps) {
+function FolderItem({ row, name, share }: FolderItemProps) {
   return (
     <li class="folder">
       <a href={linkTo('keys', { prefix: row.prefix })}>
-        <Escaped text={nameWithin(prefix, row.prefix)} />
+        <Escaped text={name} />
       </a>
       <span class="about">
         <span>{plural(row.count, 'key')}</span>
@@ -101,13 +111,13 @@ function FolderItem({ row, prefix, share }: FolderItemProps) {
 
 interface KeyItemProps {
   readonly entry: PreviewEntry;
+  readonly name: string;
   readonly prefix: string;
   readonly isSelected: boolean;
 }
 
-function KeyItem({ entry, prefix, isSelected }: KeyItemProps) {
+function KeyItem({ entry, name, prefix, isSelected }: KeyItemProps) {
   const { key, ttlMs, valueBytes } = entry;
-  const name = nameWithin(prefix, key);
   return (
     <li>
       <a href={linkTo('keys', { prefix, key })} aria-current={isSelected ? 'true' : undefined}>

@@ -1,13 +1,18 @@
-/** Lists keys like directories, split at slashes. */
+/** Lists keys like directories, split at a separator. */
 
 import type { PreviewListResponse } from '../../../../../api/inspection/previews.js';
 import { call, withTimeout } from '../../api.js';
-import { pathOf, type Row, toRows } from './rows.js';
+import { type Row, toRows } from './rows.js';
 
 export const ROWS = 100;
 const PREVIEW_BYTES = 160;
 /** Limits what one click costs the node. */
 const REQUESTS_MAX = 40;
+
+export interface ListScope {
+  readonly prefix: string;
+  readonly separator: string;
+}
 
 export interface Listing {
   readonly rows: readonly Row[];
@@ -26,7 +31,7 @@ export function countListed({ rows, next }: Listing) {
 /** At the latest revision, since the user may ask for more rows much later. */
 function listPage(query: object, signal: AbortSignal): Promise<PreviewListResponse> {
   return call('kv', {
-    query: { delimiter: '/', previewBytes: PREVIEW_BYTES, latest: true, ...query },
+    query: { previewBytes: PREVIEW_BYTES, latest: true, ...query },
     signal: withTimeout(signal),
   });
 }
@@ -34,16 +39,15 @@ function listPage(query: object, signal: AbortSignal): Promise<PreviewListRespon
 /** Adds rows until there are `rowsMin`, and yields the listing after each request. */
 export async function* addRows(
   listing: Listing,
-  prefix: string,
+  { prefix, separator }: ListScope,
   rowsMin: number,
   signal: AbortSignal,
 ): AsyncGenerator<Listing> {
   let { rows, next } = listing;
   for (let requests = 0; requests < REQUESTS_MAX && rows.length < rowsMin && next; requests += 1) {
-    const page = await listPage({ prefix, limit: Math.min(ROWS, rowsMin - rows.length), ...next }, signal);
-    // A folder that has got further keys since the previous page comes again.
-    const known = new Set(rows.filter(({ kind }) => kind === 'folder').map(pathOf));
-    rows = [...rows, ...toRows(page).filter((row) => !known.has(pathOf(row)))];
+    const limit = Math.min(ROWS, rowsMin - rows.length);
+    const page = await listPage({ prefix, delimiter: separator, limit, ...next }, signal);
+    rows = toRows(page, rows);
     next = page.cursor === null ? undefined : { cursor: page.cursor };
     yield { rows, next };
   }

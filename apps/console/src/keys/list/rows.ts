@@ -12,10 +12,20 @@ export type Row = FolderRow | (PreviewEntry & { readonly kind: 'key' });
 /** The whole key of a row, or the prefix of its folder. */
 export const pathOf = (row: Row): string => (row.kind === 'folder' ? row.prefix : row.key);
 
-/** Folders come first, as in a file manager. */
-export function toRows({ entries, folders = [] }: PreviewListResponse): readonly Row[] {
+/** Adds a page to the rows of earlier ones. Folders come first, as in a file manager. */
+export function toRows(
+  { entries, folders = [] }: PreviewListResponse,
+  earlier: readonly Row[] = [],
+): readonly Row[] {
+  const earlierFolders = earlier.filter(({ kind }) => kind === 'folder');
+  // A folder that has got further keys since the previous page comes again.
+  const known = new Set(earlierFolders.map(pathOf));
   return [
-    ...folders.map((folder): Row => ({ kind: 'folder', ...folder })),
+    ...earlierFolders,
+    ...folders
+      .filter(({ prefix }) => !known.has(prefix))
+      .map((folder): Row => ({ kind: 'folder', ...folder })),
+    ...earlier.filter(({ kind }) => kind === 'key'),
     ...entries.map((entry): Row => ({ kind: 'key', ...entry })),
   ];
 }

@@ -1,10 +1,9 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type ApiError, apiErrorOf } from '../../api.js';
-import { addRows, EMPTY_LISTING, type Listing, ROWS } from './listing.js';
+import { addRows, EMPTY_LISTING, type Listing, type ListScope, ROWS } from './listing.js';
 
-interface ListingState {
-  /** Rows are named relative to it, and must never be shown under another one. */
-  readonly prefix: string;
+/** Rows are named relative to their scope, and must never be shown under another one. */
+interface ListingState extends ListScope {
   readonly listing: Listing | undefined;
   readonly isLoading?: boolean;
   readonly error?: ApiError;
@@ -16,10 +15,11 @@ export type LoadedListing = ReturnType<typeof useListing>;
  * @param round a change reloads the list
  * @param isShown nothing is loaded without it
  */
-export function useListing(prefix: string, round: number, isShown: boolean) {
-  const loading: ListingState = { prefix, listing: undefined, isLoading: true };
+export function useListing(scope: ListScope, round: number, isShown: boolean) {
+  const { prefix, separator } = scope;
+  const loading: ListingState = { ...scope, listing: undefined, isLoading: true };
   const [stored, setState] = useState(loading);
-  const state = stored.prefix === prefix ? stored : loading;
+  const state = stored.prefix === prefix && stored.separator === separator ? stored : loading;
   /** Aborts the requests of a listing when another one replaces it. */
   const stop = useRef(new AbortController());
   const shownRows = state.listing?.rows.length ?? 0;
@@ -30,11 +30,11 @@ export function useListing(prefix: string, round: number, isShown: boolean) {
     const { signal } = stop.current;
     let [listing, shown] = [from, state.listing];
     const show = (more: Pick<ListingState, 'isLoading' | 'error'>): void => {
-      if (!signal.aborted) setState({ prefix, listing: shown, ...more });
+      if (!signal.aborted) setState({ ...scope, listing: shown, ...more });
     };
     try {
       show({ isLoading: true });
-      for await (listing of addRows(from, prefix, rowsMin, signal)) {
+      for await (listing of addRows(from, scope, rowsMin, signal)) {
         // A list that is reloaded keeps its rows, and its scroll position, until it is as long.
         if (listing.rows.length >= shownRows) shown = listing;
         show({ isLoading: true });
@@ -49,7 +49,7 @@ export function useListing(prefix: string, round: number, isShown: boolean) {
   useEffect(() => {
     if (isShown) void load(EMPTY_LISTING, Math.max(shownRows, ROWS));
     return () => stop.current.abort();
-  }, [prefix, round, isShown]);
+  }, [prefix, separator, round, isShown]);
   return {
     ...state,
     more: () => void load(state.listing ?? EMPTY_LISTING, shownRows + ROWS),

@@ -20,12 +20,18 @@ interface MessageFormProps {
 }
 
 export function MessageForm({ queue, id, name, action }: MessageFormProps) {
-  const send = async (text: string): Promise<string> => {
+  const send = async (text: string, form: HTMLFormElement): Promise<string> => {
     const body = { key: queue, id, name, value: text === '' ? 'null' : text };
-    return OUTCOMES[(await call<SendResponse>('queue/send', { method: 'POST', body })).state];
+    const { state } = await call<SendResponse>('queue/send', { method: 'POST', body });
+    if (state === 'sent') form.reset();
+    return OUTCOMES[state];
   };
   return (
-    <form class="fields job-message" onSubmit={submitTo((field) => action.run(() => send(field('value'))))}>
+    <form
+      class="fields job-message"
+      data-unsaved="the message that you have entered"
+      onSubmit={submitTo((field, form) => action.run(() => send(field('value'), form)))}
+    >
       <Field
         label={`Message ${escapeKey(name)}, as JSON`}
         name="value"
