@@ -25,7 +25,7 @@ interface Environment {
 
 const REMEDY = 'give --env-file a file with a line NAME=value for each variable';
 const CUT_OFF =
-  'the value ends before its #, but systemd and shells read all of it; put it in single quotes, or a space before a comment';
+  'the value ends before its #, but systemd and shells read all of it; put it in single quotes, or give the comment a line of its own';
 const isKnown = (name: string): boolean => VARIABLES.has(name);
 
 function lineProblem(name: string, text: string | undefined): string | undefined {

@@ -2,7 +2,8 @@ import test, { type ExecutionContext } from 'ava';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Config } from '../../configs/config.js';
-import { configuresNode } from '../../configs/sources/env-file.js';
+import { configuresNode, readVariables } from '../../configs/sources/env-file.js';
+import { readSystemdFile } from '../../configs/sources/systemd-file.js';
 import { loadNodeConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
 import { fileWith } from './fixture.js';
@@ -139,4 +140,16 @@ test('a value that is cut off at a # gets a warning, if the node uses it', (t) =
   t.deepEqual(load('FOLDER=/srv/disk#2\n', { FOLDER: '/other' }), ['/other']);
   t.deepEqual(load("FOLDER='/srv/disk#2'\n"), ['/srv/disk#2']);
   t.deepEqual(load('FOLDER=/srv/disk # the second\n'), ['/srv/disk']);
+});
+
+test('the advice about a # and the sample file hold under systemd too', (t) => {
+  const envFile = fileWith(t, 'NODE_ID=n1\nKV_DATA_DIR=/srv/disk#2\n', 'x.env');
+  t.regex(
+    loadNodeConfig({ envFile }, {}, '/').warnings.join(),
+    /single quotes, or give the comment a line of its own/,
+  );
+  t.deepEqual(
+    readSystemdFile('.env.example').map(({ name, value }) => [name, value]),
+    readVariables('.env.example').map(({ name, text }) => [name, text]),
+  );
 });
