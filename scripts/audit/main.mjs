@@ -16,6 +16,17 @@ const read = (...names) => readFileSync(path.join(ROOT, ...names), 'utf8');
 const toPurl = ({ name, version }) => `pkg:npm/${name.replace('@', '%40')}@${version}`;
 const MANIFEST = JSON.parse(read('package.json'));
 
+/** Rolldown has taken the helpers that it puts into bundles, such as `__toESM`, from esbuild. */
+const ESBUILD_HELPERS = {
+  name: 'esbuild',
+  repository: 'evanw/esbuild',
+  license: 'MIT',
+  copyright: 'Copyright (c) 2020 Evan Wallace',
+  description: 'The helpers that Rolldown puts into the bundles are derived from those of esbuild.',
+  text: read('scripts/audit/licenses/MIT.txt'),
+  inFiles: /\.c?js$/,
+};
+
 function describePackage(folder, files) {
   const { name, version, license } = JSON.parse(read(folder, 'package.json'));
   const texts = readdirSync(path.join(ROOT, folder))
@@ -23,16 +34,12 @@ function describePackage(folder, files) {
     .sort()
     .map((file) => read(folder, file));
   const purl = toPurl({ name, version });
-  const native = NATIVE_CODE[name]?.parts ?? [];
-  const parts = native.map((part) => describeNativePart(part, purl, files));
+  const included = name === 'rolldown' ? [ESBUILD_HELPERS] : (NATIVE_CODE[name]?.parts ?? []);
+  const parts = included.map((part) => describePart(part, purl, files));
   return { ref: purl, purl, name, version, license, text: texts.join('\n'), files, parts };
 }
 
-function describeNativePart(
-  { repository, tagPrefix = '', product, inFiles = /\.node$/, ...part },
-  parent,
-  all,
-) {
+function describePart({ repository, tagPrefix = '', product, inFiles = /\.node$/, ...part }, parent, all) {
   const tag = part.version === undefined ? '' : `@${tagPrefix}${part.version}`;
   const purl = `pkg:github/${repository.toLowerCase()}${tag}`;
   // A CPE without a version would match every advisory that the product has ever had.

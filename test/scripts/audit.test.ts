@@ -155,3 +155,17 @@ test('a package that was bundled into a vendored file has a component of its own
     [],
   );
 });
+
+test('the notices name esbuild for the helpers that Rolldown has taken from it', (t) => {
+  const esbuild = readComponents().find(({ name }) => name === 'esbuild');
+  const withHelpers = listBuiltFiles().filter(
+    (file) => /\.[cm]?js$/.test(file) && /^var __(defProp|commonJS)/m.test(read(file)),
+  );
+  t.not(withHelpers.length, 0);
+  for (const file of withHelpers) t.true(esbuild !== undefined && filesOf(esbuild).includes(file), file);
+  t.regex(read(NOTICES), /^esbuild \(MIT\)\n +Copyright .* Evan Wallace$/m);
+});
+
+test('a scheduled workflow audits the development dependencies, which include the copied packages', (t) => {
+  t.regex(read('.github/workflows/audit.yml'), /schedule:.*run: npm audit .*--include=dev/s);
+});
