@@ -8,7 +8,7 @@ import { prepare, ROOT } from './prepare.mjs';
 await prepare();
 
 // Imported only now, since they have to be compiled first.
-const { configuresNode } = await import('../dist/configs/sources/env-file.js');
+const { chooseDevSettings } = await import('../dist/scripts/launcher/dev-settings.js');
 const { Subprocess } = await import('../dist/scripts/launcher/subprocess.js');
 const { printLog } = await import('../dist/scripts/print-log.js');
 
@@ -17,7 +17,7 @@ const start = (args, output) =>
   new Subprocess([process.execPath, ...args], { cwd: ROOT, detached: true, ...output });
 
 const TSC = 'node_modules/typescript-7/bin/tsc';
-const settings = configuresNode(process.env, ROOT) ? [] : ['--config', 'configs/dev.yaml'];
+const settings = chooseDevSettings(process.env, ROOT);
 const children = [
   start([TSC, '-p', '.', '--watch', '--preserveWatchOutput'], { inheritsOutput: true }),
   start(['--watch', '--watch-preserve-output', 'dist/server/main.js', ...settings], {

@@ -61,17 +61,21 @@ export async function prepare() {
   }
 }
 
-/** Commands that are started in several terminals at once must not install concurrently. */
-async function withLock(action) {
+/** Commands that are started in several terminals at once must not install or build at once. */
+export async function withLock(action) {
   const lock = path.join(ROOT, '.preparing');
   for (let tries = 0; !tryLock(lock); tries += 1) {
-    if (tries === 0) console.log('Waiting for another process that installs or builds here ...');
+    // Not on stdout, where `npm pack` prints its result.
+    if (tries === 0) console.error('Waiting for another process that installs or builds here ...');
     await delay(LOCK_POLL_MS);
   }
+  const release = () => rmSync(lock, { force: true });
+  process.once('exit', release);
   try {
-    await action();
+    return await action();
   } finally {
-    rmSync(lock, { force: true });
+    process.off('exit', release);
+    release();
   }
 }
 
@@ -186,4 +190,4 @@ export function removeOrphans(outputs) {
 
 // npm's `prepare` script, run at each `npm install` and `npm pack`, and at the first `npx kv` in a
 // clone. It only builds after a change, since a cluster may be running from `dist/`.
-if (process.argv[1] === import.meta.filename) await ensureBuilt();
+if (process.argv[1] === import.meta.filename) await withLock(ensureBuilt);

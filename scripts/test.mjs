@@ -7,7 +7,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT } from './prepare.mjs';
+import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT, withLock } from './prepare.mjs';
 import { Checkpoint } from './tests/checkpoint.mjs';
 import { capture, TRACKED } from './tests/commands.mjs';
 import { chooseEnvironment, chooseSizes, planRuns } from './tests/plan.mjs';
@@ -56,11 +56,12 @@ async function check(name, action) {
   return failure === undefined;
 }
 
-async function prepare(testFiles = []) {
+function prepare(testFiles = []) {
   rmSync(COMPILE_CACHE, { recursive: true, force: true });
-  return (
-    (await check('install', () => ensureInstalled(TRACKED))) &&
-    (await check('build', () => ensureBuilt(TRACKED, testFiles)))
+  return withLock(
+    async () =>
+      (await check('install', () => ensureInstalled(TRACKED))) &&
+      (await check('build', () => ensureBuilt(TRACKED, testFiles))),
   );
 }
 

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { INSTALLED, OUTPUTS, removeOrphans, ROOT, run } from '../prepare.mjs';
+import { INSTALLED, OUTPUTS, removeOrphans, ROOT, run, withLock } from '../prepare.mjs';
 import { reachesPrograms } from './reaches-programs.mjs';
 
 const TSC = 'node_modules/typescript-7/bin/tsc';
@@ -81,10 +81,8 @@ function describeInputs() {
 
 const [flag, ...testFiles] = process.argv.slice(2);
 const isForced = flag !== '--outdated';
-// Taken first, so that a file which is edited during a step leaves that step outdated.
-const inputs = describeInputs();
 
-async function runIfOutdated(name, { title, reads, output, commands }) {
+async function runIfOutdated(name, { title, reads, output, commands }, inputs) {
   const stamp = path.join(ROOT, 'dist/built', `${name}.stamp`);
   const read = inputs.filter((line) => reads.test(line) || EVERY_STEP_READS.test(line));
   const digest = createHash('sha256').update(read.join('\n')).digest('hex');
@@ -98,8 +96,15 @@ async function runIfOutdated(name, { title, reads, output, commands }) {
   writeFileSync(stamp, digest);
 }
 
-for (const folder of OUTPUTS) removeOrphans(folder);
-const steps = Object.entries(STEPS);
-for (const [name, step] of steps) if (step.isBasic) await runIfOutdated(name, step);
-if (testFiles.length === 0 || reachesPrograms(ROOT, testFiles))
-  for (const [name, step] of steps) if (!step.isBasic) await runIfOutdated(name, step);
+async function build() {
+  // Taken first, so that a file which is edited during a step leaves that step outdated.
+  const inputs = describeInputs();
+  for (const folder of OUTPUTS) removeOrphans(folder);
+  const steps = Object.entries(STEPS);
+  for (const [name, step] of steps) if (step.isBasic) await runIfOutdated(name, step, inputs);
+  if (testFiles.length === 0 || reachesPrograms(ROOT, testFiles))
+    for (const [name, step] of steps) if (!step.isBasic) await runIfOutdated(name, step, inputs);
+}
+
+// Whoever passes `--outdated` holds the lock already.
+await (isForced ? withLock(build) : build());

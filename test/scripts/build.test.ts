@@ -14,6 +14,7 @@ const PREPARE = `
   export const INSTALLED = 'node_modules/.package-lock.json';
   export const OUTPUTS = [];
   export const removeOrphans = () => false;
+  export const withLock = (action) => action();
   export const run = () => Number(existsSync('fails'));`;
 
 const STEPS = ['sdk', 'compile', 'vendor', 'bundle', 'console', 'audit'];

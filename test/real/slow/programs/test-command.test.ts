@@ -8,7 +8,7 @@ import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { temporaryFolder } from '../../programs.js';
 
 const PREPARE = `
-  export { PrepareError, ROOT, npmCommand, run } from './real-prepare.mjs';
+  export { PrepareError, ROOT, npmCommand, run, withLock } from './real-prepare.mjs';
   export const ensureInstalled = () => {};
   export const ensureBuilt = (_, files) => console.log('built for', files.join() || 'all');`;
 const LISTS = `
