@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Command } from 'commander';
 import { createProgram } from '../../apps/cli/program.js';
-import { scripted, hung, ok } from '../client/scripted-server.js';
+import { scripted, ok } from '../client/scripted-server.js';
 import { startKv } from './kv.js';
 import { twoMembers } from './two-members.js';
 
@@ -12,7 +12,7 @@ async function linesAt80Columns(t: ExecutionContext, address: string, args: read
 }
 
 test('kv status has a line for each member at 80 columns', async (t) => {
-  const { address } = await scripted(t, twoMembers(hung));
+  const { address } = await scripted(t, twoMembers(ok({})));
   const [, ...lines] = await linesAt80Columns(t, address, ['status']);
   t.true(lines.length <= 5 && lines.every(({ length }) => length <= 80), lines.join('\n'));
   t.regex(
@@ -23,7 +23,7 @@ test('kv status has a line for each member at 80 columns', async (t) => {
 
 test('kv status has a line for each member with the long addresses of pods, too', async (t) => {
   const pod = 'quorumkv-1.quorumkv-nodes.payments.svc.cluster.local:8080';
-  const { address } = await scripted(t, twoMembers(hung, pod));
+  const { address } = await scripted(t, twoMembers(ok({}), pod));
   const [, ...lines] = await linesAt80Columns(t, address, ['status']);
   t.regex(lines.join('\n'), /^n1 +leader .* 1\.2\.3 *\nn2 +unknown .* no .*\n\(not shown: .*http/m);
 });

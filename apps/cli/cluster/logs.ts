@@ -8,9 +8,6 @@ import type { Context } from '../context.js';
 import { getFromAny } from '../http.js';
 import { print, warn, write, type Cell } from '../output.js';
 
-/** For each endpoint. A node waits a second for a member that does not answer. */
-const VITALS_MS_MAX = 2_000;
-
 export const LOG_HEAD = ['last snapshot', 'snapshot size', 'log entries', 'log size', 'kept because'];
 
 /** A node before 0.10.0 reports neither the size of its log nor a reason. */
@@ -24,9 +21,8 @@ export function logCells(status: Partial<StatusResponse> = {}): readonly Cell[] 
 
 /** One node asks the others, since a client may reach only a gateway or a load balancer. */
 export async function printLogs(context: Context, ids: readonly string[]): Promise<void> {
-  const timeoutMs = Math.min(context.timeoutMs, VITALS_MS_MAX * context.endpoints.length);
   const path = `${PATHS.vitals}?since=${Date.now()}`;
-  const answer = await getFromAny({ ...context, timeoutMs }, path).catch((error: unknown) => {
+  const answer = await getFromAny(context, path).catch((error: unknown) => {
     context.signal.throwIfAborted();
     warn(`the snapshots and logs are unknown: ${messageOf(error)}`);
   });

@@ -6,8 +6,8 @@ import type { Context } from '../context.js';
 import { getFrom, stringIn } from '../http.js';
 import { printable, warn, write } from '../output.js';
 
-/** Short, since an endpoint that is down delays the command by this. */
-const STATUS_MS_MAX = 1_500;
+/** Short, since an endpoint that hangs delays the command by this. */
+const STATUS_MS_MAX = 3_000;
 
 export async function warnOfSeparateClusters(context: Context): Promise<void> {
   if (context.endpoints.length < 2) return;

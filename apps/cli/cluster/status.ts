@@ -109,7 +109,7 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
   }
   const [cells, ownCells] = [memberRow(member), logCells(own)];
   const rows = [
-    ...MEMBER_HEAD.map((name, index) => [name, cells[index]]).filter(isShown(context, [member])),
+    ...headFor(context.format).map((name, index) => [name, cells[index]]),
     ['raft', member.raft],
     ['rpc', member.rpc],
     ['term', own.term],
@@ -132,24 +132,21 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
 }
 
 export function printMembers(
-  context: Context,
+  { format }: Context,
   document: object,
   members: readonly MemberStatus[],
 ): Promise<void> {
-  const shown = isShown(context, members);
-  const head = MEMBER_HEAD.filter(shown);
-  const rows = members.map((member) => memberRow(member).filter(shown));
-  const optional = ['lag bytes', 'match index', 'last contact', 'http', 'version', 'voter', 'snapshot'];
-  return print(context.format, [document], head, rows, optional);
+  const hasSnapshots = members.some(({ snapshot }) => snapshot !== null);
+  const optional = ['lag bytes', 'match index', 'last contact', 'http', 'version', 'voter'];
+  const ordered = hasSnapshots ? [...optional, PROGRESS_HEAD] : [PROGRESS_HEAD, ...optional];
+  return print(format, [document], headFor(format), members.map(memberRow), ordered);
 }
 
-/**
- * A filter for the columns of `MEMBER_HEAD`. People see `snapshot` only while one is in progress,
- * since an empty cell would look as if the node had none.
- */
-function isShown({ format }: Context, members: readonly MemberStatus[]) {
-  const showsAll = format !== 'table' || members.some(({ snapshot }) => snapshot !== null);
-  return (_: unknown, at: number): boolean => showsAll || MEMBER_HEAD[at] !== 'snapshot';
+const PROGRESS_HEAD = 'snapshot progress';
+
+/** Scripts know this field as `snapshot`, which people would take for the last snapshot. */
+function headFor(format: Context['format']): readonly string[] {
+  return MEMBER_HEAD.map((name) => (name === 'snapshot' && format === 'table' ? PROGRESS_HEAD : name));
 }
 
 export const MEMBER_HEAD = [

@@ -135,7 +135,10 @@ test.serial('nodes: list, show, add and remove', async (t) => {
   t.regex((await run('nodes', 'list')).stdout.toString(), /^n1\tleader.*\nn2\tfollower/);
   const one = await run('node', 'status', 'n1');
   t.is(one.code, 0, one.stderr);
-  t.regex(one.stdout.toString(), /^id\tn1\nrole\tleader\n[^]*\nmatch index\t100\n[^]*\nuptime\t61s\n$/);
+  t.regex(
+    one.stdout.toString(),
+    /^id\tn1\nrole\tleader\n[^]*\nmatch index\t100\n[^]*\nuptime\t61s\nlast snapshot\t/,
+  );
   t.regex((await run('node', 'status', 'n2')).stderr, /^kv: n2 does not respond at 127\.0\.0\.1:\d+: /);
   t.deepEqual(await run('status', 'n1'), one);
   const none = await run('node', 'status', 'n9');
