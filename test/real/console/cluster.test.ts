@@ -124,5 +124,9 @@ needs(BROWSER).serial('an election is shown, and keys and members can be edited'
     await page.getByLabel(label, { exact: true }).fill(text);
   await page.getByRole('button', { name: 'Add' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Add' }).click();
+  await waitFor(
+    'the form is cleared',
+    async () => (await page.getByLabel('RPC address').inputValue()) === '',
+  );
   await page.getByRole('row', { name: 'n4' }).first().waitFor();
 });

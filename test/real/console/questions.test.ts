@@ -67,6 +67,7 @@ test('the forms of other pages ask before their input is dropped', async (t) => 
     ['Access', 'User', 'the user'],
     ['Access', 'Role', 'the rule'],
     ['Quotas', 'Prefix', 'the quota'],
+    ['Members', 'Id', 'the node'],
   ] as const) {
     await link(page, name).click();
     await page.getByLabel(label, { exact: true }).fill('x');

@@ -44,12 +44,18 @@ export function Members({ status }: StatusProps) {
 }
 
 function AddForm({ prompts }: { readonly prompts: Prompts }) {
-  const add = submitTo((field) => {
+  const add = submitTo((field, form) => {
     const fields = ['id', 'raft', 'rpc', 'http'].map((name) => [name, field(name).trim()] as const);
-    prompts.ask(addMember(Object.fromEntries(fields)));
+    const prompt = addMember(Object.fromEntries(fields));
+    const work = async (): Promise<string> => {
+      const message = await prompt.work();
+      form.reset();
+      return message;
+    };
+    prompts.ask({ ...prompt, work });
   });
   return (
-    <form class="fields" onSubmit={add}>
+    <form class="fields" onSubmit={add} data-unsaved="the node that you have entered">
       <Field label="Id" name="id" placeholder="node4" required />
       <Field label="Raft address" name="raft" placeholder="host4:8082" required />
       <Field label="RPC address" name="rpc" placeholder="host4:8081" required />
