@@ -33,7 +33,8 @@ async function seenAfterMs(page: Page, url: string, leader: string): Promise<num
 }
 
 needs(BROWSER).serial('an election is shown, and keys and members can be edited', async (t) => {
-  const cluster = await startCluster(t);
+  // Otherwise, a slow run would see an automatic snapshot before the one that it takes.
+  const cluster = await startCluster(t, { raft: { snapshotThreshold: '1GiB' } });
   const browser = await launch();
   t.teardown(() => browser.close());
   const page = await pageOf(t, browser);
