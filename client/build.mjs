@@ -4,7 +4,7 @@
  * Another copy serves browsers and edge runtimes: in it, `web/NAME.ts` replaces `NAME.ts`.
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 
@@ -37,6 +37,12 @@ try {
 } catch (error) {
   process.exit(error.status ?? 1);
 }
+// CommonJS has no `import.meta`.
+const sender = path.join(DIST, 'cjs/client/transport/send.js');
+writeFileSync(
+  sender,
+  readFileSync(sender, 'utf8').replace(/\S+createRequire\(import\.meta\.url\)/, 'require'),
+);
 cpSync(path.join(DIST, 'esm'), path.join(DIST, 'web'), { recursive: true });
 for (const name of readdirSync(path.join(DIST, 'web/client/web'))) {
   const replaced = path.join(DIST, 'web/client', name);

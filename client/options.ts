@@ -336,8 +336,8 @@ export interface KVClientOptions<V = string, I = never> {
    */
   autoPipeline?: boolean | undefined;
   /**
-   * Sends calls on keys with node:http instead of got, which takes less CPU time per
-   * request. Default: true.
+   * Sends all calls with node:http instead of got, which saves CPU time for each request, and the
+   * time to load got. Default: false, but true for the client of an embedded node.
    */
   fastPath?: boolean | undefined;
   /**

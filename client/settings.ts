@@ -85,7 +85,7 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
     pin,
     timeoutMs: checkDuration('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
     consistency: consistencyOf(options.consistency, 'linearizable'),
-    fastPath: checkFlag('fastPath', options.fastPath, true),
+    fastPath: checkFlag('fastPath', options.fastPath, false),
     failFast: checkFlag('failFast', options.failFast, false),
     autoPipeline: checkFlag('autoPipeline', options.autoPipeline, true),
     // Without a codec, `V` is string, which the type can't express.

@@ -18,7 +18,7 @@ import { ADMIN_WRITE, type OperationSpec, READ, READ_ERRORS, json } from './oper
 
 /** Reveals no keys, and needs no leader. */
 const REPORT = { ...READ, rights: 'user', isServedAtStart: true } as const;
-const PROBE = { ...REPORT, rights: 'public', node: 'any', isProbe: true, fastPath: 'sdk' } as const;
+const PROBE = { ...REPORT, rights: 'public', node: 'any', isProbe: true } as const;
 const EVENTS = {
   ...REPORT,
   rights: 'read-all',
@@ -49,14 +49,12 @@ export const CLUSTER_OPERATIONS = {
     summary: 'The status of this node',
     output: json<StatusResponse>(),
     node: 'any',
-    fastPath: 'sdk',
   },
   clusterStatus: {
     ...REPORT,
     path: '/cluster/status',
     summary: 'The status of this node and of every member',
     output: json<ClusterStatusResponse>(),
-    fastPath: 'sdk',
   },
   clusterLog: {
     ...READ,
@@ -157,7 +155,6 @@ export const CLUSTER_OPERATIONS = {
     path: '/cluster/members',
     summary: 'The members of the cluster',
     output: json<MembersReport>(),
-    fastPath: 'both',
   },
   addMember: {
     ...CHANGE,

@@ -38,11 +38,10 @@ const SET_BY_PATH = {
   summary: 'Set a key, from JSON or raw bytes',
   query: ['ttlMs', 'expiresAt', 'keepTtl'],
   body: json<ValueRequest>(),
-  fastPath: 'sdk',
 } as const;
 
 /** The calls that the SDK queues by key, and sends together in pipelines. */
-const QUEUED = { isOrdered: true, fastPath: 'both' } as const;
+const QUEUED = { isOrdered: true } as const;
 
 export const KEY_OPERATIONS = {
   get: { ...GET, ...QUEUED, path: '/get', summary: 'Read a key' },
@@ -59,7 +58,6 @@ export const KEY_OPERATIONS = {
     ...GET_BY_PATH,
     summary: 'Read a key; as raw bytes if Accept prefers application/octet-stream',
     output: GET.output,
-    fastPath: 'sdk',
   },
   headByPath: {
     ...GET_BY_PATH,
@@ -69,7 +67,7 @@ export const KEY_OPERATIONS = {
   },
   putByPath: { ...SET_BY_PATH, method: 'PUT' },
   postByPath: { ...SET_BY_PATH, method: 'POST' },
-  deleteByPath: { ...DELETE, method: 'DELETE', path: KEY, summary: 'Delete a key', fastPath: 'sdk' },
+  deleteByPath: { ...DELETE, method: 'DELETE', path: KEY, summary: 'Delete a key' },
   oldGet: {
     ...GET,
     path: '/kv/get',

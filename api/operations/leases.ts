@@ -11,7 +11,6 @@ const CHANGE = {
   rights: 'write',
   retry: 'idempotent',
   node: 'leader',
-  fastPath: 'sdk',
   errors: [...WRITE_ERRORS, 'lease-not-found', 'upgrade-pending'],
 } as const;
 
@@ -19,7 +18,6 @@ const LOCK_CHANGE = {
   ...KEY_WRITE,
   method: 'POST',
   isOrdered: true,
-  fastPath: 'both',
   errors: [...WRITE_ERRORS, 'upgrade-pending'],
 } as const;
 
@@ -42,7 +40,6 @@ export const LEASE_OPERATIONS = {
     query: ['limit', 'cursor'],
     output: json<{ readonly leases: readonly Omit<LeaseResponse, 'keys'>[] } | LeasePageResponse>(),
     errors: READ_ERRORS,
-    fastPath: 'sdk',
   },
   lease: {
     ...READ,
@@ -50,7 +47,6 @@ export const LEASE_OPERATIONS = {
     summary: 'A lease with its keys',
     output: json<Required<LeaseResponse>>(),
     errors: [...READ_ERRORS, 'lease-not-found'],
-    fastPath: 'sdk',
   },
   keepAlive: {
     ...CHANGE,

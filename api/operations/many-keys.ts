@@ -36,7 +36,6 @@ export const MANY_KEYS_OPERATIONS = {
     output: json<ListResponse | PreviewListResponse>(),
     errors: [...READ_ERRORS, 'revision-compacted'],
     isKeyAccess: true,
-    fastPath: 'sdk',
   },
   deletePrefix: {
     ...KEY_WRITE,
@@ -46,7 +45,6 @@ export const MANY_KEYS_OPERATIONS = {
     query: ['prefix'],
     output: json<DeletePrefixResponse>(),
     errors: [...WRITE_ERRORS, 'too-large'],
-    fastPath: 'sdk',
   },
   txn: {
     ...KEY_WRITE,
@@ -70,7 +68,6 @@ export const MANY_KEYS_OPERATIONS = {
     ],
     // A session would store the result, and so limit its size.
     isReadOnly: hasOnlyGets,
-    fastPath: 'sdk',
   },
   openSession: {
     method: 'POST',
@@ -83,7 +80,6 @@ export const MANY_KEYS_OPERATIONS = {
     // Nobody can use a session whose id was lost, and it expires.
     retry: 'read',
     node: 'leader',
-    fastPath: 'both',
   },
   closeSession: {
     method: 'DELETE',
@@ -94,7 +90,6 @@ export const MANY_KEYS_OPERATIONS = {
     rights: 'write',
     retry: 'idempotent',
     node: 'leader',
-    fastPath: 'sdk',
   },
   pipeline: {
     method: 'POST',
@@ -109,7 +104,6 @@ export const MANY_KEYS_OPERATIONS = {
     retry: 'at-most-once',
     node: 'leader',
     isKeyAccess: true,
-    fastPath: 'both',
   },
   watch: {
     ...READ,
@@ -131,7 +125,6 @@ export const MANY_KEYS_OPERATIONS = {
     rights: 'read',
     retry: 'at-most-once',
     node: 'any',
-    fastPath: 'both',
   },
   history: {
     ...READ,

@@ -5,8 +5,6 @@ import { type NamedOperation, OPERATION_LIST } from './table.js';
 export interface PathMatch {
   /** The path as the table has it, such as `/kv/{key}`. */
   readonly template: string;
-  /** Its variable parts, still percent-encoded. */
-  readonly params: Readonly<Record<string, string>>;
   /** By method. `HEAD` is answered like `GET`. */
   readonly operations: ReadonlyMap<string, NamedOperation>;
 }
@@ -20,25 +18,16 @@ for (const operation of OPERATION_LIST) {
 }
 
 const FIXED = new Map<string, PathMatch>();
-const VARIABLE: (Omit<PathMatch, 'params'> & { readonly pattern: RegExp })[] = [];
+const VARIABLE: (PathMatch & { readonly pattern: RegExp })[] = [];
 for (const [template, operations] of byTemplate) {
-  const source = template.replace(
-    /\{(\w+)\}/g,
-    (_, name) => `(?<${name}>${name === 'key' ? '.*' : '[^/]+'})`,
-  );
-  if (source === template) FIXED.set(template, { template, params: {}, operations });
+  const source = template.replace(/\{(\w+)\}/g, (_, name) => (name === 'key' ? '.*' : '[^/]+'));
+  if (source === template) FIXED.set(template, { template, operations });
   else VARIABLE.push({ template, operations, pattern: new RegExp(`^${source}$`) });
 }
 
 /** Takes the path as it was sent, without the query: `/set/` and `/%73et` are not `/set`. */
 export function matchPath(path: string): PathMatch | undefined {
-  const fixed = FIXED.get(path);
-  if (fixed !== undefined) return fixed;
-  for (const { template, operations, pattern } of VARIABLE) {
-    const params = pattern.exec(path)?.groups;
-    if (params !== undefined) return { template, params, operations };
-  }
-  return undefined;
+  return FIXED.get(path) ?? VARIABLE.find(({ pattern }) => pattern.test(path));
 }
 
 export function findOperation(method: string, path: string): NamedOperation | undefined {

@@ -74,11 +74,6 @@ export interface OperationSpec {
   readonly isLongPoll?: true;
   /** The answer has no limit in time or size; `if-accepted`: with `Accept: text/event-stream`. */
   readonly stream?: 'always' | 'if-accepted';
-  /**
-   * Who takes a fast path for it. Any request without one takes its connection off the node's fast
-   * path for good, so the SDK keeps separate connections for those with `both`.
-   */
-  readonly fastPath?: 'sdk' | 'both';
   /** A special case of this operation, whose route answers it. It has a row to be documented. */
   readonly caseOf?: string;
 }

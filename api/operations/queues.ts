@@ -31,7 +31,6 @@ const CHANGE = {
   ...KEY_WRITE,
   method: 'POST',
   errors: [...WRITE_ERRORS, 'upgrade-pending'],
-  fastPath: 'both',
 } as const;
 
 const INSPECT = { ...READ, errors: [...READ_ERRORS, 'upgrade-pending'] } as const;
@@ -104,7 +103,6 @@ export const QUEUE_OPERATIONS = {
     query: ['waitMs'],
     body: json<PollRequest>(),
     output: json<PollResponse>(),
-    fastPath: 'sdk',
     isLongPoll: true,
   },
   waitForJobs: {

@@ -5,7 +5,7 @@ import { messageOf } from '../../configs/problem.js';
 import { PATHS } from '../../api/paths.js';
 import { createAgents, Timeouts } from '../../client/transport/http.js';
 import { readFacts } from '../../client/transport/node-facts.js';
-import { send, type HttpResponse } from '../../client/transport/send.js';
+import { chooseSender, type HttpResponse } from '../../client/transport/send.js';
 import type { Access, Context } from './context.js';
 import { remedyOf, warn } from './output.js';
 
@@ -168,6 +168,7 @@ export async function openStream(
   posted?: object,
 ): Promise<HttpResponse> {
   const headers = auth === undefined ? {} : { authorization: `Bearer ${auth.token}` };
+  const send = chooseSender(fastPath);
   // A signal of its own, since any number of requests may share that of the command.
   const timeouts = new Timeouts({
     remainingMs: headMsMax,
@@ -186,7 +187,6 @@ export async function openStream(
             body: JSON.stringify(posted),
           },
       timeouts,
-      fastPath,
     );
     timeouts.clear();
     // A response of got that was read to its end does not close.

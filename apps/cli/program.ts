@@ -122,7 +122,7 @@ function addOptions(program: KVCommand): void {
         .env('KV_CA'),
     )
     .option('--no-discovery', 'send calls only to the endpoints, as behind a tunnel or a proxy')
-    .option('--no-fast-path', 'send every request with got, which takes longer to load')
+    .option('--no-fast-path', 'send requests with got instead of node:http')
     .addOption(new Option('--cert <file>', 'client certificate, in PEM').argParser(parsePath).env('KV_CERT'))
     .addOption(new Option('--key <file>', 'private key of --cert, in PEM').argParser(parsePath).env('KV_KEY'))
     .examples(`

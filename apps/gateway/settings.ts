@@ -51,7 +51,7 @@ function readPemOption(path: string | undefined, option: string): Buffer | undef
 
 function checkClientOptions(options: KVClientOptions<unknown>): Settings<unknown> {
   try {
-    return settingsOf(options);
+    return settingsOf({ fastPath: true, ...options });
   } catch (error) {
     throw withTokenVariable(error);
   }

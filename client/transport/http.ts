@@ -21,8 +21,6 @@ export const IDLE_MS_MAX = 4_000;
 export interface OutgoingRequest {
   readonly method: string;
   readonly url: string;
-  /** The start of `url`, if the node is below a path. */
-  readonly origin?: string;
   /** Replaces the path of the URL, and is sent without normalisation. */
   readonly path?: string;
   readonly headers: OutgoingHttpHeaders;

@@ -94,7 +94,12 @@ function reuseOrStart<V>(settings: string | object, options: NodeOptions<V>): Pr
 
 async function start<V>(settings: string | object, options: NodeOptions<V>): Promise<RunningNode<V>> {
   // First, since invalid options of the client must not leave a thread behind.
-  const kv = new KVClient<V>({ ...options.client, endpoints: ENDPOINT, connect: () => thread.connect() });
+  const kv = new KVClient<V>({
+    ...options.client,
+    fastPath: options.client?.fastPath ?? true,
+    endpoints: ENDPOINT,
+    connect: () => thread.connect(),
+  });
   const thread: NodeThread = new NodeThread(settings, options);
   const node = new RunningNode(thread, kv);
   const failure = await Promise.race([thread.started, thread.ended]);

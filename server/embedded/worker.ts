@@ -10,7 +10,7 @@ import type { Stopped } from '../assembly/stop-node.js';
 import { LocalClients } from '../startup/local-clients.js';
 import type { ThreadData, ThreadReport, ThreadRequest } from './messages.js';
 import type { NodeErrorCode } from './node-error.js';
-import { adaptToRuntime, checkDataDirectory } from './other-runtimes.js';
+import { checkDataDirectory, checkRuntime } from './other-runtimes.js';
 import { PortSocket } from './port-socket.js';
 
 const { settings, directory, dataDir, rejoin, log } = workerData as ThreadData;
@@ -56,10 +56,11 @@ process.on('unhandledRejection', fatal);
 export async function main(): Promise<void> {
   try {
     const given = loadEmbeddedConfig(settings, process.env, directory);
-    const config = await adaptToRuntime({
+    const config = {
       ...given,
       raft: { ...given.raft, dataDir: dataDir ?? given.raft.dataDir },
-    });
+    };
+    await checkRuntime(config);
     checkDataDirectory(config.raft.dataDir);
     await claimForThread(config.raft.dataDir, config.storage.engine);
     const clients = new LocalClients(config);

@@ -1,5 +1,6 @@
 /** Parses the request target (RFC 9112 §3.2) without `URL`, which would normalise its keys. */
 
+import { PATHS } from '../../api/paths.js';
 import { badField } from './errors.js';
 
 /** Path and query as the client sent them, still percent-encoded. */
@@ -27,6 +28,10 @@ export function parseTarget(url: string): Target {
   return queryAt < 0
     ? { path: text, query: undefined }
     : { path: text.slice(0, queryAt), query: text.slice(queryAt + 1) };
+}
+
+export function isConsolePath(path: string): boolean {
+  return path === '/' || path === PATHS.console || path.startsWith(`${PATHS.console}/`);
 }
 
 /** @param field the field to name in the error */

@@ -58,7 +58,7 @@ test('require works where it can not load ES modules, as in Jest', async (t) => 
   await writeFile(
     file,
     `const { KVClient } = require('quorumkv-client');
-     const kv = new KVClient({ endpoints: '${node.address}', fastPath: false, autoPipeline: false });
+     const kv = new KVClient({ endpoints: '${node.address}', autoPipeline: false });
      kv.get('k').then(console.log).finally(() => kv.close());`,
   );
   t.is((await run(process.execPath, ['--no-experimental-require-module', file])).stdout, 'required\n');
@@ -68,11 +68,10 @@ test('a program runs when esbuild has bundled it with the package', async (t) =>
   const directory = await consumer(t);
   const node = await scripted(t, ok({ key: 'k', value: 'bundled', revision: '1' }));
   const main = join(directory, 'main.mjs');
-  // Without the fast path, the call also needs what is loaded on first use.
   await writeFile(
     main,
     `import { KVClient } from 'quorumkv-client';
-     const kv = new KVClient({ endpoints: '${node.address}', fastPath: false, autoPipeline: false });
+     const kv = new KVClient({ endpoints: '${node.address}', autoPipeline: false });
      kv.get('k').then(console.log).finally(() => kv.close());`,
   );
   for (const [format, name] of [
@@ -83,4 +82,17 @@ test('a program runs when esbuild has bundled it with the package', async (t) =>
     await build({ entryPoints: [main], outfile, bundle: true, platform: 'node', format });
     t.is((await run(process.execPath, [outfile])).stdout, 'bundled\n', format);
   }
+});
+
+test('a new client has loaded got, so that its first call spends no time on that', async (t) => {
+  const file = join(await consumer(t), 'main.cjs');
+  await writeFile(
+    file,
+    `const { KVClient } = require('quorumkv-client');
+     for (const options of [{ fastPath: true }, {}]) {
+       new KVClient('localhost:1', options).close();
+       console.log(Object.keys(require.cache).some((name) => /node_modules.got.dist/.test(name)));
+     }`,
+  );
+  t.like(await run(process.execPath, [file]), { stdout: 'false\ntrue\n', stderr: '' });
 });

@@ -30,7 +30,7 @@ test.serial('a traceparent reaches the log: by both transports, the gateway and 
   subscribe(channel, start);
   t.teardown(() => void unsubscribe(channel, start));
   const gateway = await gatewayFor(t, [new URL(url).host]);
-  for (const kv of [clientOf(t, url), clientOf(t, url, { fastPath: false }), clientOf(t, gateway)]) {
+  for (const kv of [clientOf(t, url), clientOf(t, url, { fastPath: true }), clientOf(t, gateway)]) {
     await kv.set('traced', '');
     await kv.set('broken', '');
     await kv.getMany(['other', 'traced']);

@@ -12,7 +12,7 @@ type Connect = (t: ExecutionContext, url: string, options?: Options) => Sdk.KVCl
 
 export const CLIENTS: readonly (readonly [string, Connect])[] = [
   ['the SDK', (t, url, options) => clientOf(t, url, { autoPipeline: true, ...options })],
-  ['the SDK without fast paths', (t, url, options) => clientOf(t, url, { fastPath: false, ...options })],
+  ['the SDK with its fast path', (t, url, options) => clientOf(t, url, { fastPath: true, ...options })],
   [
     'the SDK for the web',
     async (t, url, options) => {

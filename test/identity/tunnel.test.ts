@@ -114,22 +114,21 @@ for (const wasOwn of [false, true])
     t.is(await kv.increment('n'), 1);
   });
 
-for (const fastPath of [true, false])
-  test(`a node refuses a request for another cluster, and lets a page read why (fastPath: ${fastPath})`, async (t) => {
-    const origin = 'https://shop.example';
-    const node = await startNamed(t, 'own', undefined, { http: { fastPath, cors: [origin] } });
-    const set = (id: string) =>
-      fetch(`${node.url}/set`, {
-        method: 'POST',
-        headers: { origin, 'kv-cluster': id },
-        body: `{"key":"${id}","value":""}`,
-      });
-    const refused = await set('other');
-    t.like(await refused.json(), { status: 409, code: 'wrong-cluster', outcome: 'not-applied' });
-    t.is(refused.headers.get('kv-cluster'), 'own');
-    t.regex(refused.headers.get('access-control-expose-headers')!, /KV-Cluster, KV-Format/);
-    t.is((await set('own')).status, 200);
-    node.service.clusterId = () => undefined;
-    t.like(await (await set('early')).json(), { code: 'no-leader' });
-    t.deepEqual(await readValues(node), { own: '' });
-  });
+test('a node refuses a request for another cluster, and lets a page read why', async (t) => {
+  const origin = 'https://shop.example';
+  const node = await startNamed(t, 'own', undefined, { http: { cors: [origin] } });
+  const set = (id: string) =>
+    fetch(`${node.url}/set`, {
+      method: 'POST',
+      headers: { origin, 'kv-cluster': id },
+      body: `{"key":"${id}","value":""}`,
+    });
+  const refused = await set('other');
+  t.like(await refused.json(), { status: 409, code: 'wrong-cluster', outcome: 'not-applied' });
+  t.is(refused.headers.get('kv-cluster'), 'own');
+  t.regex(refused.headers.get('access-control-expose-headers')!, /KV-Cluster, KV-Format/);
+  t.is((await set('own')).status, 200);
+  node.service.clusterId = () => undefined;
+  t.like(await (await set('early')).json(), { code: 'no-leader' });
+  t.deepEqual(await readValues(node), { own: '' });
+});

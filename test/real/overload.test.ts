@@ -18,7 +18,7 @@ const IDLE_NS_MAX = 10e6;
 
 for (const fastPath of [true, false]) {
   const getVictim = shared((scope) => startVictim(scope, fastPath, HEAP_MIB, 1));
-  // The fast path of HTTP/1.1 passes the connections of these loads on to node:http.
+  // HTTP/1.1 has one path, so its loads run once.
   for (const [title, load] of Object.entries({ ...GRPC_LOADS, ...(fastPath && HTTP_LOADS) }))
     test.serial(`${fastPath ? 'fast paths' : 'plain paths'}: ${title}`, async (t) => {
       const victim = await getVictim();

@@ -10,6 +10,7 @@ export class Accounts {
   readonly #budget: MemoryBudget;
   readonly #isClient: ClientCheck | undefined;
   readonly #bySocket = new WeakMap<Duplex, Account>();
+  readonly #unused = new Map<Account, Duplex>();
 
   constructor(budget: MemoryBudget, isClient?: ClientCheck) {
     this.#budget = budget;
@@ -24,14 +25,28 @@ export class Accounts {
   attach(server: Server, connectionsMax: number, allPorts?: ConnectionLimit): void {
     const thisPort = new ConnectionLimit(connectionsMax);
     server.prependListener('connection', (socket) => {
-      const account = this.get(socket);
+      const account = this.#get(socket);
+      this.#unused.set(account, socket);
+      account.onClose(() => this.#unused.delete(account));
       thisPort.add(account);
       allPorts?.add(account);
     });
     if (server instanceof TlsServer) this.#followHandshakes(server);
   }
 
-  get(socket: Duplex): Account {
+  /** The account of a connection that has sent a request, or has begun another protocol. */
+  use(socket: Duplex): Account {
+    const account = this.#get(socket);
+    this.#unused.delete(account);
+    return account;
+  }
+
+  /** Closes the connections that have sent no request, also those within their TLS handshake. */
+  closeUnused(): void {
+    for (const socket of this.#unused.values()) socket.destroy();
+  }
+
+  #get(socket: Duplex): Account {
     let account = this.#bySocket.get(socket);
     if (account === undefined) {
       account = this.#budget.open(socket, this.#isClient);
@@ -47,7 +62,7 @@ export class Accounts {
       `${localAddress} ${remoteAddress} ${remotePort}`;
     server.on('connection', (socket: Socket) => {
       const ends = formatEnds(socket);
-      byEnds.set(ends, this.get(socket));
+      byEnds.set(ends, this.#get(socket));
       socket.once('close', () => byEnds.delete(ends));
     });
     server.prependListener('secureConnection', (socket) => {

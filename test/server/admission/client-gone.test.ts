@@ -6,8 +6,8 @@ import { waitFor } from '../../integration/wait-for.js';
 import { rawConnection, startNode } from '../http/harness.js';
 
 /** Its transactions take steps until the test lets them end. */
-async function startEndlessScan(t: ExecutionContext, fastPath: boolean) {
-  const { service, port } = await startNode(t, { http: { fastPath } });
+async function startEndlessScan(t: ExecutionContext) {
+  const { service, port } = await startNode(t);
   const scan = { state: 'none', mayEnd: false };
   const readTxn = service.readTxn.bind(service);
   service.readTxn = async (txn, consistency, context) => {
@@ -34,20 +34,16 @@ async function startEndlessScan(t: ExecutionContext, fastPath: boolean) {
   return { connection, scan };
 }
 
-for (const fastPath of [true, false]) {
-  const path = fastPath ? 'the fast path' : 'node:http';
+test('a scan ends when its client closes the connection', async (t) => {
+  const { connection, scan } = await startEndlessScan(t);
+  connection.socket.destroy();
+  await t.notThrowsAsync(waitFor('its end', () => scan.state === 'ended'));
+});
 
-  test(`a scan on ${path} ends when its client closes the connection`, async (t) => {
-    const { connection, scan } = await startEndlessScan(t, fastPath);
-    connection.socket.destroy();
-    await t.notThrowsAsync(waitFor('its end', () => scan.state === 'ended'));
-  });
-
-  test(`a client of ${path} that only closes its sending side gets its answer`, async (t) => {
-    const { connection, scan } = await startEndlessScan(t, fastPath);
-    connection.socket.end();
-    await connection.until(/100 Continue/);
-    scan.mayEnd = true;
-    t.regex(await connection.all, /^HTTP\/1.1 100 Continue\r\n\r\nHTTP\/1.1 200 OK/);
-  });
-}
+test('a client that only closes its sending side gets its answer', async (t) => {
+  const { connection, scan } = await startEndlessScan(t);
+  connection.socket.end();
+  await connection.until(/100 Continue/);
+  scan.mayEnd = true;
+  t.regex(await connection.all, /^HTTP\/1.1 100 Continue\r\n\r\nHTTP\/1.1 200 OK/);
+});

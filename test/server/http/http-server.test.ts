@@ -32,73 +32,69 @@ test('an address for JSON-RPC serves nothing else', async (t) => {
 });
 
 const BODY = '{"key":"k","value":"v"}';
-/** The first takes the fast path, the second is left to node:http. */
-const WAYS = { directly: '', 'by node:http': 'TE: trailers\r\n' };
 
 /** A write that is not answered before `service.gate` opens. */
-async function sendSet(t: ExecutionContext, { service, port }: Node, header: string): Promise<RawConnection> {
+async function sendSet(t: ExecutionContext, { service, port }: Node): Promise<RawConnection> {
   const busy = await rawConnection(t, port);
-  const head = `POST /set HTTP/1.1\r\nHost: x\r\n${header}Content-Length: ${BODY.length}\r\n\r\n`;
+  const head = `POST /set HTTP/1.1\r\nHost: x\r\nContent-Length: ${BODY.length}\r\n\r\n`;
   busy.socket.write(head + BODY);
   await waitFor('the write has arrived', () => service.proposed.length === 1);
   return busy;
 }
 
-for (const [way, header] of Object.entries(WAYS)) {
-  test(`stopping answers pending requests, then closes: ${way}`, async (t) => {
-    const node = await startNode(t);
-    let open = (): void => undefined;
-    node.service.gate = new Promise((resolve) => (open = resolve));
-    const idle = await rawConnection(t, node.port);
-    idle.socket.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
-    await idle.until(/"alive"/);
-    const idleToo = await rawConnection(t, node.port);
-    idleToo.socket.write('GET /get?key=a HTTP/1.1\r\nHost: x\r\n\r\n');
-    await idleToo.until(/key-not-found/);
-    const busy = await sendSet(t, node, header);
+test('stopping answers pending requests, then closes', async (t) => {
+  const node = await startNode(t);
+  let open = (): void => undefined;
+  node.service.gate = new Promise((resolve) => (open = resolve));
+  const idle = await rawConnection(t, node.port);
+  idle.socket.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
+  await idle.until(/"alive"/);
+  const idleToo = await rawConnection(t, node.port);
+  idleToo.socket.write('GET /get?key=a HTTP/1.1\r\nHost: x\r\n\r\n');
+  await idleToo.until(/key-not-found/);
+  const busy = await sendSet(t, node);
 
-    const stopped = node.stop(60_000);
-    await Promise.all([idle.all, idleToo.all]);
-    open();
-    t.regex(await busy.all, /\r\nConnection: close\r\n[^]*"success":true/);
-    await stopped;
-  });
+  const stopped = node.stop(60_000);
+  await Promise.all([idle.all, idleToo.all]);
+  open();
+  t.regex(await busy.all, /\r\nConnection: close\r\n[^]*"success":true/);
+  await stopped;
+});
 
-  test(`a client that has closed its sending side still gets its answer, however late: ${way}`, async (t) => {
-    const node = await startNode(t);
-    let open = (): void => undefined;
-    node.service.gate = new Promise((resolve) => (open = resolve));
-    const accepting = once(node.server, 'connection') as Promise<[Socket]>;
-    const { socket, all } = await sendSet(t, node, header);
-    const [accepted] = await accepting;
-    socket.end();
-    await waitFor('the server knows it', () => accepted.readableEnded);
-    open();
-    t.regex(await all, /"success":true/);
-  });
+test('a client that has closed its sending side still gets its answer, however late', async (t) => {
+  const node = await startNode(t);
+  let open = (): void => undefined;
+  node.service.gate = new Promise((resolve) => (open = resolve));
+  const accepting = once(node.server, 'connection') as Promise<[Socket]>;
+  const { socket, all } = await sendSet(t, node);
+  const [accepted] = await accepting;
+  socket.end();
+  await waitFor('the server knows it', () => accepted.readableEnded);
+  open();
+  t.regex(await all, /"success":true/);
+});
 
-  test(`stopping gives a slow reader time to read its answer: ${way}`, async (t) => {
-    const { port, stop } = await startNode(t, { app: largeValueApp(32 * MIB) });
-    const idle = await rawConnection(t, port);
-    const { socket, all } = await rawConnection(t, port);
-    socket.write(`GET /get?key=a HTTP/1.1\r\nHost: x\r\n${header}\r\n`);
-    await once(socket, 'data');
-    socket.pause();
-    const stopped = stop(60_000);
-    await idle.all;
-    socket.resume();
-    t.true((await all).length > 32 * MIB);
-    await stopped;
-  });
+test('stopping gives a slow reader time to read its answer', async (t) => {
+  const { port, stop } = await startNode(t, { app: largeValueApp(32 * MIB) });
+  const idle = await rawConnection(t, port);
+  const { socket, all } = await rawConnection(t, port);
+  socket.write(`GET /get?key=a HTTP/1.1\r\nHost: x\r\n\r\n`);
+  await once(socket, 'data');
+  socket.pause();
+  const stopped = stop(60_000);
+  await idle.all;
+  socket.resume();
+  t.true((await all).length > 32 * MIB);
+  await stopped;
+});
 
-  test(`requests that exceed the grace period are aborted: ${way}`, async (t) => {
-    const node = await startNode(t);
-    node.service.gate = new Promise(() => undefined);
-    const busy = await sendSet(t, node, header);
-    await node.stop(20);
-    t.is(await busy.all, '');
-  });
-}
+test('requests that exceed the grace period are aborted', async (t) => {
+  const node = await startNode(t);
+  node.service.gate = new Promise(() => undefined);
+  const busy = await sendSet(t, node);
+  await node.stop(20);
+  t.is(await busy.all, '');
+});
 
 test('pipelined writes are executed separately and in order', async (t) => {
   const { service, port } = await startNode(t);

@@ -42,19 +42,18 @@ test('incomplete bodies are charged, and refuse only further large ones', async 
   t.true((await put(900_000)).ok);
 });
 
-for (const fastPath of [true, false])
-  test(`unread answers are charged, and refuse only large reads (fastPath: ${fastPath})`, async (t) => {
-    const memory = new MemoryBudget({ poolBytes: 100 * MIB });
-    const pool = memory.pools.client;
-    const { port, url, service } = await startNode(t, { memory, http: { fastPath }, limits: LIMITS });
-    await service.update({ op: 'set', key: 'large', value: LARGE });
-    const unread = [1, 2, 3].map(() => send(t, port, 'GET /get?key=large HTTP/1.1\r\nHost: x\r\n\r\n'));
-    await waitFor('the answers are counted', () => pool.heldBytes > 3 * LARGE.length);
-    await assertProblem(t, await fetch(`${url}/get?key=large`), 429, 'overloaded');
-    await assertProblem(t, await fetch(`${url}/get?key=none`), 404, 'key-not-found');
-    for (const socket of unread) socket.resume();
-    await waitFor('the answers are released', () => pool.heldBytes < MIB);
-  });
+test('unread answers are charged, and refuse only large reads', async (t) => {
+  const memory = new MemoryBudget({ poolBytes: 100 * MIB });
+  const pool = memory.pools.client;
+  const { port, url, service } = await startNode(t, { memory, limits: LIMITS });
+  await service.update({ op: 'set', key: 'large', value: LARGE });
+  const unread = [1, 2, 3].map(() => send(t, port, 'GET /get?key=large HTTP/1.1\r\nHost: x\r\n\r\n'));
+  await waitFor('the answers are counted', () => pool.heldBytes > 3 * LARGE.length);
+  await assertProblem(t, await fetch(`${url}/get?key=large`), 429, 'overloaded');
+  await assertProblem(t, await fetch(`${url}/get?key=none`), 404, 'key-not-found');
+  for (const socket of unread) socket.resume();
+  await waitFor('the answers are released', () => pool.heldBytes < MIB);
+});
 
 test('a buffer that many streams send is charged once, for as long as one of them does', async (t) => {
   const memory = new MemoryBudget({ poolBytes: 100 * MIB });

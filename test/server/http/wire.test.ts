@@ -68,7 +68,7 @@ test('HTTP/1.1 without a Host is refused, HTTP/1.0 is not', async (t) => {
   const without = await exchange(t, port, 'GET /livez HTTP/1.1\r\nConnection: close\r\n\r\n');
   t.regex(without, /^HTTP\/1\.1 400 /);
   t.regex(without, /"field":"Host"/);
-  // A route of the fast path, on a connection that stays open.
+  // The same on a connection that stays open.
   const connection = await rawConnection(t, port);
   connection.socket.write('GET /get?key=k HTTP/1.1\r\nAccept: */*\r\n\r\n');
   t.regex(await connection.until(/\}$/), /^HTTP\/1\.1 400 [^]*"field":"Host"/);
@@ -76,20 +76,18 @@ test('HTTP/1.1 without a Host is refused, HTTP/1.0 is not', async (t) => {
 });
 
 test('a duplicate or invalid Host is refused (RFC 9112 §3.2)', async (t) => {
-  for (const fastPath of [true, false]) {
-    const { port } = await startNode(t, { http: { fastPath } });
-    const status = async (lines: string, version = '1.1'): Promise<string | undefined> => {
-      const head = `GET /get?key=k HTTP/${version}\r\n${lines}Connection: close\r\n\r\n`;
-      return /^HTTP\/1\.1 (\d+)/.exec(await exchange(t, port, head))?.[1];
-    };
-    for (const good of ['x', 'x:1', '[::1]:80', 'a-b.example.', '127.0.0.1:8080', '%C3%A9'])
-      t.is(await status(`Host: ${good}\r\n`), '404', good);
-    for (const bad of ['a b', 'x:y', 'http://x', 'x/y', 'a@b', '[::1', 'x, y', 'x?'])
-      t.is(await status(`Host: ${bad}\r\n`), '400', bad);
-    t.is(await status('Host: x\r\nHost: x\r\n'), '400');
-    t.is(await status('Host: x\r\nhost: y\r\n', '1.0'), '400');
-    t.is(await status('Host: x\r\nAuthorization: Bearer a\r\nAuthorization: Bearer b\r\n'), '400');
-  }
+  const { port } = await startNode(t);
+  const status = async (lines: string, version = '1.1'): Promise<string | undefined> => {
+    const head = `GET /get?key=k HTTP/${version}\r\n${lines}Connection: close\r\n\r\n`;
+    return /^HTTP\/1\.1 (\d+)/.exec(await exchange(t, port, head))?.[1];
+  };
+  for (const good of ['x', 'x:1', '[::1]:80', 'a-b.example.', '127.0.0.1:8080', '%C3%A9'])
+    t.is(await status(`Host: ${good}\r\n`), '404', good);
+  for (const bad of ['a b', 'x:y', 'http://x', 'x/y', 'a@b', '[::1', 'x, y', 'x?'])
+    t.is(await status(`Host: ${bad}\r\n`), '400', bad);
+  t.is(await status('Host: x\r\nHost: x\r\n'), '400');
+  t.is(await status('Host: x\r\nhost: y\r\n', '1.0'), '400');
+  t.is(await status('Host: x\r\nAuthorization: Bearer a\r\nAuthorization: Bearer b\r\n'), '400');
 });
 
 test('keys are read from the URL as it was sent', async (t) => {

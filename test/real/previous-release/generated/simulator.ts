@@ -21,13 +21,14 @@ export interface Simulator {
 }
 
 const SERVER = 'apps/testing/http/server.js';
-const WITHOUT_LIMITS = 'createMiddleware({ service, config, logger })';
-const WITH_LIMITS = `createMiddleware({
+/** The options of a simulated node's middleware. */
+const WITHOUT_LIMITS = '{ service, config, logger }';
+const WITH_LIMITS = `{
   service,
   config: { ...config, limits: { ...config.limits, ...current.limits } },
   logger,
   authenticator: new Authenticator(config, new Users(logger)),
-})`;
+}`;
 const ADDED = `
 import { Authenticator } from '../../../server/access/authenticator.js';
 import { Users } from '../../../server/access/users.js';

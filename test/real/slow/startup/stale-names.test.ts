@@ -94,21 +94,20 @@ test('a node joins once the name of the leader is right', async (t) => {
   await t.notThrowsAsync(spare.waitUntilReady());
 });
 
-for (const fastPath of [true, false])
-  test(`a redirected client reaches the leader once its name is right (fastPath: ${fastPath})`, async (t) => {
-    const { leader, leaderName, followers } = await namedCluster(t, {
-      http: { onFollower: 'redirect', fastPath },
-    });
-    leaderName.pointTo(followers[0]);
-    const agent = { http: new Agent({ keepAlive: true, maxSockets: 1 }) };
-    t.teardown(() => agent.http.destroy());
-    const write = () =>
-      got.post(`http://${leaderName.address}/set`, {
-        agent,
-        followRedirect: false,
-        json: { key: 'k', value: 'v' },
-      });
-    t.is((await write()).statusCode, 307);
-    leaderName.pointTo(leader);
-    t.is((await write()).statusCode, 200);
+test('a redirected client reaches the leader once its name is right', async (t) => {
+  const { leader, leaderName, followers } = await namedCluster(t, {
+    http: { onFollower: 'redirect' },
   });
+  leaderName.pointTo(followers[0]);
+  const agent = { http: new Agent({ keepAlive: true, maxSockets: 1 }) };
+  t.teardown(() => agent.http.destroy());
+  const write = () =>
+    got.post(`http://${leaderName.address}/set`, {
+      agent,
+      followRedirect: false,
+      json: { key: 'k', value: 'v' },
+    });
+  t.is((await write()).statusCode, 307);
+  leaderName.pointTo(leader);
+  t.is((await write()).statusCode, 200);
+});

@@ -1,0 +1,47 @@
+/** The headers that every answer of a node has. */
+
+import { randomBytes } from 'node:crypto';
+import { HEADERS } from '../../../api/types.js';
+import type { Service } from '../../service/service.js';
+import type { Middleware } from '../context.js';
+
+/** Gives the request an id, and tells the client what the node knows when it answers. */
+export function nodeHeaders(service: Service): Middleware {
+  return async ({ req, res, state }, next) => {
+    state.requestId = requestIdOf(req.headers['x-request-id']);
+    // Without this, a proxy may cache the answer (RFC 9111 §4.2.2).
+    res.setHeader('Cache-Control', 'no-store');
+    await next();
+    // Koa itself ends the response if its connection fails.
+    if (!res.headersSent) setNodeHeaders(res, service, state.requestId, state.revision);
+  };
+}
+
+export function setNodeHeaders(
+  res: { setHeader(name: string, value: string): unknown },
+  service: Service,
+  requestId: string,
+  revision = service.revision(),
+): void {
+  res.setHeader(HEADERS.revision, String(revision));
+  res.setHeader(HEADERS.requestId, requestId);
+  const clusterId = service.clusterId();
+  if (clusterId !== undefined) res.setHeader(HEADERS.cluster, clusterId);
+  const format = service.stateFormat();
+  if (format !== undefined) res.setHeader(HEADERS.format, String(format));
+  const leader = service.leader();
+  if (leader !== undefined) res.setHeader(HEADERS.leader, `${leader.id} ${leader.http}`);
+  const membersIndex = service.membersIndex();
+  if (membersIndex !== undefined) res.setHeader(HEADERS.members, String(membersIndex));
+}
+
+const VALID_ID = /^[\w.:/+=@-]{1,128}$/;
+const PROCESS_ID = randomBytes(6).toString('hex');
+let requestCount = 0;
+
+/** The client's `X-Request-Id` if it is short and printable, else a new one. */
+export function requestIdOf(given?: string | string[]): string {
+  if (typeof given === 'string' && VALID_ID.test(given)) return given;
+  requestCount += 1;
+  return `${PROCESS_ID}-${requestCount.toString(36)}`;
+}
