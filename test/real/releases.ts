@@ -20,9 +20,10 @@ export const RELEASES = {
   '0.6.0': '4f2a7f2',
   '0.7.0': 'a6c98a9',
   '0.8.0': '9f0ead6',
+  '0.9.0': '64d3a79',
 } as const;
 /** The one that must be able to share a cluster with this release. */
-export const PREVIOUS_RELEASE = RELEASES['0.8.0'];
+export const PREVIOUS_RELEASE = RELEASES['0.9.0'];
 
 const UPGRADE_MS_MAX = 120_000;
 
