@@ -19,7 +19,7 @@ async function answer(user) {
 
 const server = createServer((request, response) => {
   void answer(request.url.slice(1)).then(({ status, text, headers }) =>
-    response.writeHead(status, { 'content-type': 'text/plain', ...headers }).end(`${text}\n`),
+    response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', ...headers }).end(`${text}\n`),
   );
 });
 server.listen(Number(process.env.PORT ?? 3000), '127.0.0.1', () =>

@@ -9,12 +9,18 @@ export interface PathMatch {
   readonly operations: ReadonlyMap<string, NamedOperation>;
 }
 
+/** A probe also answers OPTIONS, which HAProxy's `option httpchk` sends by default. */
+export function listMethods({ method, isProbe }: NamedOperation): string[] {
+  return isProbe === true ? [method, 'OPTIONS'] : [method];
+}
+
 const byTemplate = new Map<string, Map<string, NamedOperation>>();
 for (const operation of OPERATION_LIST) {
   if (operation.caseOf !== undefined) continue;
   const operations = byTemplate.get(operation.path) ?? new Map<string, NamedOperation>();
   if (operation.method === 'GET') operations.set('HEAD', operation);
-  byTemplate.set(operation.path, operations.set(operation.method, operation));
+  for (const method of listMethods(operation)) operations.set(method, operation);
+  byTemplate.set(operation.path, operations);
 }
 
 const FIXED = new Map<string, PathMatch>();

@@ -106,7 +106,7 @@ function parseQuery(params: URLSearchParams): EventQuery | undefined {
     limit,
     type: params.get('type') ?? undefined,
     since: since === null ? '' : new Date(since).toISOString(),
-    heartbeats: heartbeats !== null && heartbeats !== 'false',
-    calls: params.get('calls') !== 'false',
+    heartbeats: heartbeats !== null && heartbeats.toLowerCase() !== 'false',
+    calls: params.get('calls')?.toLowerCase() !== 'false',
   };
 }

@@ -123,7 +123,8 @@ function frameBody({ headers, stream }: Request): OutgoingHttpHeaders {
 function relay(answered: IncomingMessage, response: ServerResponse): void {
   const headers = endToEnd(answered.headers);
   // Middleware that compresses would hold the events back until its buffer is full.
-  if (headers['content-type'] === 'text/event-stream') headers['cache-control'] = 'no-store, no-transform';
+  if (String(headers['content-type']).startsWith('text/event-stream'))
+    headers['cache-control'] = 'no-store, no-transform';
   response.writeHead(answered.statusCode ?? 502, headers);
   // A failure destroys both, which is all that a browser can still be told.
   pipeline(answered, response, () => undefined);

@@ -1,6 +1,7 @@
 /** Builds the routes of @koa/router from the table of operations. */
 
 import Router, { type RouterMiddleware } from '@koa/router';
+import { listMethods } from '../../api/operations/match.js';
 import { OPERATION_LIST } from '../../api/operations/table.js';
 import type { RequestState } from './context.js';
 import type { Authorize } from './middleware/authorize.js';
@@ -18,7 +19,7 @@ export function operationRoutes(handlers: Handlers, authorize: Authorize): Route
     const segment = firstSegment(row.path);
     const router = routers.get(segment) ?? new Router<RequestState>({ strict: true, sensitive: true });
     routers.set(segment, router);
-    router.register(toPattern(row.path), [row.method], [authorize(row), handlers[row.name]]);
+    router.register(toPattern(row.path), listMethods(row), [authorize(row), handlers[row.name]]);
   }
   const routes = new Map([...routers].map(([segment, router]) => [segment, router.routes()]));
   return (ctx, next): unknown => {

@@ -172,7 +172,7 @@ function exchange(run: Run, one: FuzzRequest, token: string): Promise<Answer> {
     };
     const sent = request(options, (response) => {
       const { statusCode: status = 0 } = response;
-      if (response.headers['content-type'] === 'text/event-stream') {
+      if (response.headers['content-type'] === 'text/event-stream; charset=utf-8') {
         response.on('error', () => undefined).destroy();
         resolve({ status, text: '' });
         return;

@@ -3,6 +3,9 @@
 import type { Context } from '../context.js';
 import { STALL_MS } from './request.js';
 
+/** Without the charset, clients such as Python's `requests` read the events as Latin-1. */
+export const EVENT_STREAM_TYPE = 'text/event-stream; charset=utf-8';
+
 /** Keeps the connection open for a stream of events, until the client disconnects. */
 export function beginEventStream({ req: { socket }, res }: Context, onClose?: () => void): void {
   // Replaces the shorter request timeout, which would cut off a quiet stream.

@@ -9,7 +9,7 @@ import { type EventQuery, matchesFilter, eventNumberOf } from '../../observabili
 import { answerBody } from '../answer.js';
 import { badField } from '../errors.js';
 import { params } from '../schema/requests.js';
-import { beginEventStream } from './event-stream.js';
+import { EVENT_STREAM_TYPE, beginEventStream } from './event-stream.js';
 import { route } from './route.js';
 
 /** A client that leaves more than this unread is disconnected. */
@@ -23,11 +23,11 @@ export const observabilityRoutes = [
     query: params.events,
     answers: 'EventsAnswer',
     answer(ctx, query, { observer }) {
-      if (ctx.accepts('application/json', 'text/event-stream') !== 'text/event-stream')
+      if (ctx.accepts('application/json', EVENT_STREAM_TYPE) !== EVENT_STREAM_TYPE)
         return observer.events(eventQuery(query));
       beginEventStream(ctx);
       ctx.set('X-Accel-Buffering', 'no');
-      return answerBody(ctx, 200, streamOf(observer, eventQuery(query)), 'text/event-stream');
+      return answerBody(ctx, 200, streamOf(observer, eventQuery(query)), EVENT_STREAM_TYPE);
     },
   }),
   route('clusterEvents', {

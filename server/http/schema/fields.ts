@@ -184,10 +184,12 @@ export const consistencyField = z
       'How fresh the read must be. `linearizable` and `lease` reflect every acknowledged write; `lease` saves a round trip by trusting the speed of the clocks. `stale` returns what this node has',
   });
 
-export const flagField = z
-  .enum(['', 'true', 'false'], { error: 'must be true or false' })
-  .meta({ description: 'Without a value it is true' })
-  .transform((text) => text !== 'false');
+/** In any case of letters, since Python writes `True` and `False`. */
+export const flagField = text((flag) =>
+  /^(?:true|false)?$/i.test(flag) ? undefined : 'must be true or false',
+)
+  .meta({ enum: ['', 'true', 'false'], description: 'Without a value it is true' })
+  .transform((flag) => flag.toLowerCase() !== 'false');
 
 /**
  * A whole number in a query.

@@ -23,8 +23,6 @@ import { PIPELINE_VERSION } from '../../../api/pipeline-codec.js';
 import { WRITE_OPTIONS } from '../../../api/write-options.js';
 import { OPERATORS } from '../../../kv/operations/compares.js';
 import { nameSchema, rangeRuleSchema, ruleSchema } from '../../access/records.js';
-import { ServiceError } from '../../../api/service-error.js';
-import { badField } from '../errors.js';
 import {
   addressField,
   base64Field,
@@ -392,15 +390,3 @@ export const params = {
   readyz: object({ verbose: flag('Add the status of this node, and the alarms') }),
   profile: object({ seconds: countParam(60, 'Seconds').optional() }),
 };
-
-/** Checks and converts a body or query. Throws for the first invalid field, unknown ones first. */
-export function validate<Schema extends z.ZodType>(schema: Schema, given: unknown): z.output<Schema> {
-  const result = schema.safeParse(given);
-  if (result.success) return result.data;
-  const { issues } = result.error;
-  const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0];
-  const [unknown] = issue?.code === 'unrecognized_keys' ? issue.keys : [];
-  const path = [...(issue?.path ?? []), ...(unknown === undefined ? [] : [unknown])];
-  const reason = issue?.message ?? 'is not valid';
-  throw path.length === 0 ? new ServiceError('bad-request', reason) : badField(path.join('.'), reason);
-}

@@ -33,7 +33,7 @@ const BODIES: readonly Case[] = [
   [set('"ttlMs":-1'), 400, 'bad-request', 'ttlMs'],
   [set('"ttlMs":1.5'), 400, 'bad-request', 'ttlMs'],
   [set('"ttlMs":"1000"'), 400, 'bad-request', 'ttlMs'],
-  [set('"ttlMs":null'), 400, 'bad-request', 'ttlMs'],
+  [set('"ttlMs":false'), 400, 'bad-request', 'ttlMs'],
   [set('"ttlMs":3153600000001'), 400, 'bad-request', 'ttlMs'],
   ['{"key":1,"value":"v"}', 400, 'bad-request', 'key'],
   ['{"key":null,"value":"v"}', 400, 'bad-request', 'key'],
@@ -231,7 +231,7 @@ test('unknown routes and wrong methods', async (t) => {
     ['PUT', '/pipeline', 'POST'],
     ['POST', '/cluster/log', 'HEAD, GET'],
     ['POST', '/status', 'HEAD, GET'],
-    ['PUT', '/livez', 'HEAD, GET'],
+    ['PUT', '/livez', 'HEAD, GET, OPTIONS'],
   ];
   for (const [method, path, allow] of cases) {
     const response = await fetch(url + path, { method });

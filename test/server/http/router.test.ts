@@ -1,5 +1,5 @@
 import test from 'ava';
-import { assertProblem, emptyMetrics, startNode } from './harness.js';
+import { assertProblem, emptyMetrics, exchange, startNode } from './harness.js';
 
 test('a path matches only as the table spells it', async (t) => {
   const { url } = await startNode(t);
@@ -24,4 +24,14 @@ test('a request that is refused before the routing is counted for its route', as
   await fetch(`${url}/leases/1`, { method: 'PUT' });
   await fetch(`${url}/nothing`);
   t.deepEqual(counted, ['GET /kv/{key} 403', 'POST /set 400', 'PUT /leases/{id} 405', 'GET other 404']);
+});
+
+test("the probes answer HAProxy's OPTIONS as they answer GET, without credentials", async (t) => {
+  const clients = [{ name: 'app', sha256: '0'.repeat(64), rights: 'read' }] as const;
+  const { port, service } = await startNode(t, { auth: { clients } });
+  const ask = (path: string) => exchange(t, port, `OPTIONS ${path} HTTP/1.0\r\n\r\n`);
+  for (const path of ['/readyz', '/livez', '/health']) t.regex(await ask(path), /^HTTP\/1.1 200 /, path);
+  t.regex(await ask('/status'), /^HTTP\/1.1 401 /);
+  service.notReady = () => 'it has no leader';
+  t.regex(await ask('/readyz'), /^HTTP\/1.1 503 /);
 });

@@ -23,7 +23,7 @@ test('changes are server-sent events with ids to resume from, and the last one s
   service.watch = () => Promise.resolve(Readable.from(items).iterator() as AsyncGenerator<WatchItem, void>);
   const response = await fetch(`${url}/watch?prefix=`);
   t.is(response.status, 200);
-  t.is(response.headers.get('content-type'), 'text/event-stream');
+  t.is(response.headers.get('content-type'), 'text/event-stream; charset=utf-8');
   t.is(response.headers.get('cache-control'), 'no-store');
   t.is(response.headers.get('x-accel-buffering'), 'no', 'nginx would hold the events back');
   t.deepEqual((await response.text()).split('\n\n'), [
@@ -61,7 +61,7 @@ test('the watched keys and the start', async (t) => {
     ],
   );
   const head = await fetch(`${url}/watch?key=a`, { method: 'HEAD' });
-  t.is(head.headers.get('content-type'), 'text/event-stream');
+  t.is(head.headers.get('content-type'), 'text/event-stream; charset=utf-8');
   t.is(service.callsOf('watch').length, 3);
 });
 

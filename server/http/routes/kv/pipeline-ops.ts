@@ -20,7 +20,8 @@ import type { PipelineOp, PipelineOutcome } from '../../../service/service.js';
 import { keyNotFound, wireEntry } from '../../answer.js';
 import { JSON_PARTS_MAX, type JsonObject, parseJsonObject } from '../../body.js';
 import { badField } from '../../errors.js';
-import { validate, pipelineList, pipelineSchemas } from '../../schema/requests.js';
+import { pipelineList, pipelineSchemas } from '../../schema/requests.js';
+import { validate } from '../../schema/validate.js';
 import { validateKey, validateLength, parseTag } from '../request.js';
 import type { ParseOptions } from './txn.js';
 import { isUpdateName, type ParsedUpdate, parseUpdate, toParsedWrite, UPDATE_BODIES } from './updates.js';
@@ -51,7 +52,7 @@ function checkJsonOp(raw: unknown, options: ParseOptions): CheckedOp {
   const { op: name, session, ...fields } = isPlainObject(raw) ? raw : {};
   if (!isUpdateName(name)) return { op: validate(readOp, raw) };
   const update = parseUpdate(name, fields, options);
-  if (session === undefined) return { op: update.command, update };
+  if (session === undefined || session === null) return { op: update.command, update };
   return { op: { session: parseTag(session, 'session'), ...update.command }, update };
 }
 

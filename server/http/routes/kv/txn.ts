@@ -20,7 +20,6 @@ import type { JsonObject } from '../../body.js';
 import { badField, withinField } from '../../errors.js';
 import {
   type Keys as KeysInBody,
-  validate,
   type compare,
   compareTxnBody,
   type expireBody,
@@ -28,6 +27,7 @@ import {
   txnBody,
   type txnOp,
 } from '../../schema/requests.js';
+import { validate } from '../../schema/validate.js';
 import { toJobInput, withOptionalValue, withResult } from '../queues/commands.js';
 import { wireJobOp } from '../queues/wire.js';
 import { valueOfBody, withValue } from '../request.js';

@@ -6,7 +6,8 @@ import type { DeletePrefixResult, Write } from '../../../../kv/commands/command.
 import type { KeyUpdate, ResultOf, Update } from '../../../../machine/command.js';
 import { mismatch, wireWrite } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
-import { anyTxnBody, deleteBody, params, setBody, validate } from '../../schema/requests.js';
+import { anyTxnBody, deleteBody, params, setBody } from '../../schema/requests.js';
+import { validate } from '../../schema/validate.js';
 import { writeConditions } from './conditions.js';
 import { KEY_UPDATES } from './key-updates.js';
 import { parseTxn, toSet, type ParseOptions, type Parsed } from './txn.js';
