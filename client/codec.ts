@@ -1,7 +1,7 @@
 /** The built-in codecs, which convert values to bytes and back. */
 
 import { invalidArgument } from './errors.js';
-import { type FoundObjects, type OnLoss, stringifyChecked } from './json.js';
+import { type Findings, type OnLoss, stringifyChecked } from './json.js';
 import { createSchemaCodec, type SchemaInput, type StandardSchema } from './schema/codec.js';
 import { keepExactNumbers } from './schema/exact-numbers.js';
 import type { Codec } from './codec-types.js';
@@ -17,7 +17,7 @@ const string: Codec<string> = {
     if (typeof value !== 'string') {
       throw invalidArgument(
         'value',
-        `value must be a string, not ${nameOfType(value)}; give the client another codec for other values`,
+        `value must be a string, not ${nameOfType(value)}${suggestCodec(value)}`,
       );
     }
     // UTF-8 can't encode it: it would come back as U+FFFD.
@@ -41,7 +41,10 @@ const string: Codec<string> = {
 const bytes: Codec<Uint8Array> = {
   encode(value: unknown) {
     if (!(value instanceof Uint8Array)) {
-      throw invalidArgument('value', `value must be a Uint8Array, not ${nameOfType(value)}`);
+      throw invalidArgument(
+        'value',
+        `value must be a Uint8Array, not ${nameOfType(value)}${suggestCodec(value)}`,
+      );
     }
     return value;
   },
@@ -101,14 +104,22 @@ function stringifyQuietly(value: unknown): string {
   return stringify(value, undefined, refuseCollection);
 }
 
-function stringify(value: unknown, found?: FoundObjects, onLoss = reportLoss): string {
-  const text = stringifyChecked(value, onLoss, found);
+function stringify(value: unknown, findings?: Findings, onLoss = reportLoss): string {
+  const text = stringifyChecked(value, onLoss, findings);
   if (text !== undefined) return text;
   throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
 }
 
 function parse(value: Uint8Array): unknown {
   return JSON.parse(utf8.decode(value));
+}
+
+/** The end of a message, with the codec that takes this value. Empty if none does. */
+function suggestCodec(value: unknown): string {
+  if (!['string', 'number', 'boolean', 'object'].includes(typeof value)) return '';
+  const other = typeof value === 'string' ? 'string' : 'json()';
+  const codec = value instanceof Uint8Array ? 'bytes' : other;
+  return `; use new KVClient(endpoints, { codec: codecs.${codec} }), or give that option to kv.namespace or kv.queue`;
 }
 
 function nameOfType(value: unknown): string {

@@ -7,11 +7,14 @@
 import type { Codec } from '../codec-types.js';
 import { invalidArgument } from '../errors.js';
 import { createWarnOnce } from '../warn-once.js';
+import { Defaults } from './defaults/defaults.js';
 import { keepExactNumbers } from './exact-numbers.js';
 import { fingerprint } from './fingerprint.js';
 import { keepKnownFields } from './known-fields.js';
 import { Origins } from './origins.js';
-import { type FoundObjects, isRecord } from '../json.js';
+import { describeAt } from './paths.js';
+import { refuseCoercedNulls } from './refuse-coerced-nulls.js';
+import type { Findings, FoundObjects } from '../json.js';
 
 /** The part of Standard Schema 1 that the client uses. zod and valibot implement it. */
 export interface StandardSchema<V> {
@@ -49,7 +52,7 @@ const warnOnce = createWarnOnce();
 
 interface Json {
   /** Encodes a value that the caller has given, and warns of what JSON can't hold. */
-  readonly stringify: (value: unknown, found?: FoundObjects) => string;
+  readonly stringify: (value: unknown, findings: Findings) => string;
   readonly stringifyQuietly: (value: unknown) => string;
   readonly parse: (bytes: Uint8Array) => unknown;
 }
@@ -73,32 +76,31 @@ export function createSchemaCodec<V>(
     }
   };
   const encodeOutput = (output: V) => ifReadAs(output, () => stringify(output));
-  const keepKnown = (input: unknown) => keepKnownFields(input, (value) => validate(schema, value));
-  const encodeInput = (input: unknown): string => stringify(keepKnown(input));
-  const encode = (value: unknown): string => {
-    const text = stringifyGiven(value);
+  const run = (value: unknown): V => validate(schema, value);
+  const defaults = new Defaults(run);
+  const accept = (value: unknown, objects?: FoundObjects) => {
+    const findings: Findings = { objects, nulls: [] };
+    const text = stringifyGiven(value, findings);
     const output = read(text);
-    const input: unknown = JSON.parse(text);
+    refuseCoercedNulls(findings.nulls, text, output, run);
+    return { text, input: JSON.parse(text) as unknown, output };
+  };
+  const encode = (value: unknown): string => {
+    const { text, input, output } = accept(value);
     // In the caller's order of fields, on which a compare of values depends.
     if (fingerprint(output) === fingerprint(input)) return text;
-    const stored =
-      encodeOutput(output) ??
-      ifReadAs(output, () => encodeInput(withDefaults(input, JSON.parse(fingerprint(output))))) ??
-      encodeInput(input);
-    read(stored);
-    return stored;
+    return defaults.encode(input, output, encodeOutput(output));
   };
   const forUpdate = (): Codec<V, unknown> => {
-    const origins = new Origins(keepKnown);
+    const origins = new Origins((stored) => keepKnownFields(stored, run));
     let canWriteBack = true;
     const encodeOver = (value: unknown, before: Uint8Array | undefined): string => {
       if (!canWriteBack) throw new Error(NOT_REVERSIBLE);
       const found: FoundObjects = new Map();
-      const givenText = stringifyGiven(value, found);
-      const output = read(givenText);
+      const { input, output } = accept(value, found);
       const text = encodeOutput(output);
-      if (text === undefined) throw new Error(NOT_REVERSIBLE);
-      const given = { value, json: JSON.parse(givenText) as unknown, found };
+      if (defaults.encode(input, output, text) !== text) throw new Error(NOT_REVERSIBLE);
+      const given = { value, json: input, found };
       const replaced = before && stringify(parse(before));
       for (const { merged, losses } of origins.merge(given, JSON.parse(text), replaced)) {
         const stored = ifReadAs(output, () => stringify(merged));
@@ -124,16 +126,6 @@ export function createSchemaCodec<V>(
   return { encode, decode, forUpdate: () => keepExactNumbers(forUpdate()) };
 }
 
-/** Adds the fields that only the output has, so that a random default is drawn once. */
-function withDefaults(input: unknown, output: unknown): unknown {
-  if (input === undefined) return output;
-  if (Array.isArray(input) && Array.isArray(output))
-    return input.map((item, index) => withDefaults(item, output[index]));
-  if (!isRecord(input) || !isRecord(output)) return input;
-  const names = Object.keys({ ...input, ...output });
-  return Object.fromEntries(names.map((name) => [name, withDefaults(input[name], output[name])]));
-}
-
 function validate<V>(schema: StandardSchema<V>, value: unknown): V {
   const result = schema['~standard'].validate(value);
   if ('then' in result) {
@@ -147,6 +139,8 @@ function validate<V>(schema: StandardSchema<V>, value: unknown): V {
 }
 
 function describeIssue({ message, path = [] }: SchemaIssue): string {
-  const field = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
-  return field === '' ? message : `${field}: ${message}`;
+  return describeAt(
+    path.map((part) => String(typeof part === 'object' ? part.key : part)),
+    message,
+  );
 }

@@ -1,7 +1,7 @@
 /** A Standard Schema does not tell which fields it knows, so they are found by running it. */
 
 import { fingerprint } from './fingerprint.js';
-import { isRecord } from '../json.js';
+import { isRecord, type Path } from '../json.js';
 
 /** A schema that renames the keys of a large record would otherwise run once for each of them. */
 const PROBES_MAX = 256;
@@ -39,6 +39,17 @@ export function keepKnownFields(input: unknown, validate: (value: unknown) => un
   return known;
 }
 
+/** The fields for which `validate` looks in a JSON value, also those that the value lacks. */
+export function listLookups(input: unknown, validate: (value: unknown) => unknown): Path[] {
+  const lookups: Path[] = [];
+  try {
+    fingerprint(validate(watchFields(input, (path) => void lookups.push(path)).watched));
+  } catch {
+    // A schema that calls `structuredClone` takes no proxy, so its further lookups stay unknown.
+  }
+  return lookups;
+}
+
 /** Of the fields that `output` lacks at the same place, it keeps those for which `keep` holds. */
 function filterLacking(input: unknown, output: unknown, keep: (name: string) => boolean): unknown {
   if (Array.isArray(input))
@@ -50,22 +61,31 @@ function filterLacking(input: unknown, output: unknown, keep: (name: string) => 
 }
 
 /** `used` returns the JSON value without the fields that nobody has read from `watched`. */
-function watchFields(value: unknown): { readonly watched: unknown; readonly used: () => unknown } {
+function watchFields(
+  value: unknown,
+  onLookup?: (path: Path) => void,
+): { readonly watched: unknown; readonly used: () => unknown } {
+  const watchPart = (part: unknown, name: string | number) =>
+    watchFields(part, onLookup && ((path) => onLookup([name, ...path])));
   if (Array.isArray(value)) {
-    const items = value.map(watchFields);
+    const items = value.map(watchPart);
     return { watched: items.map(({ watched }) => watched), used: () => items.map(({ used }) => used()) };
   }
   if (!isRecord(value)) return { watched: value, used: () => value };
-  const fields = Object.entries(value).map(([name, field]) => [name, watchFields(field)] as const);
+  const fields = Object.entries(value).map(([name, field]) => [name, watchPart(field, name)] as const);
   const seen = new Set<PropertyKey>();
+  const note = (name: string | symbol): void => {
+    if (typeof name === 'string' && !seen.has(name)) onLookup?.([name]);
+    seen.add(name);
+  };
   return {
     watched: new Proxy(Object.fromEntries(fields.map(([name, { watched }]) => [name, watched])), {
       get(target, name): unknown {
-        seen.add(name);
+        note(name);
         return Reflect.get(target, name);
       },
       has(target, name) {
-        seen.add(name);
+        note(name);
         return Reflect.has(target, name);
       },
     }),

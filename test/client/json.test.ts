@@ -254,3 +254,39 @@ test('an object that a getter has moved keeps its hidden fields and its digits',
   for (const codec of [codecs.json<never>(), codecs.schema(z.object({ a: user, b: user }))])
     t.is(update(`{"a":${first},"b":${second}}`, swap, codec), `{"a":${second},"b":${first}}`);
 });
+
+test('a Map or a Set is refused if JSON leaves out all its fields', (t) => {
+  for (const field of [() => 0, undefined, Symbol('field')])
+    for (const collection of [new (class extends Map {})(), new Set([1])])
+      t.throws(() => codecs.json().encode(Object.assign(collection, { field })), { message: /as \{\}/ });
+});
+
+test('the JSON codec writes the text of JSON.stringify, and leaves the value as it is', (t) => {
+  collectWarnings(t, /a value is incomplete/);
+  const shared = { at: new Date(0) };
+  const special = fc.constantFrom<unknown>(
+    [shared, shared, () => 1, Symbol('item')],
+    [Object(1), Object('a'), Object(false), Buffer.from('a'), Uint8Array.of(1)],
+    [{ toJSON: (name: unknown) => [name] }, Object.assign(() => 1, { toJSON: () => 2 })],
+    { toJSON: () => ({ n: 1, toJSON: () => 2 }) },
+    Object.assign(Object.create({ inherited: {} }), { own: {} }),
+    JSON.parse('{"__proto__":{"a":[]},"toJSON":1}'),
+    undefined,
+  );
+  const values = fc.anything({
+    values: [special, fc.jsonValue({ maxDepth: 1 })],
+    maxDepth: 3,
+    withNullPrototype: true,
+  });
+  fc.assert(
+    fc.property(values, (value) => void t.is(codecs.json().encode([value]), JSON.stringify([value]))),
+    SEEDED,
+  );
+  t.deepEqual(shared, { at: new Date(0) });
+});
+
+test('a value that contains itself is refused with the name of the field', (t) => {
+  const parent = { children: [] as object[] };
+  parent.children.push({ parent });
+  t.throws(() => codecs.json().encode(parent), { message: /circular structure.*parent/s });
+});
