@@ -23,6 +23,7 @@ import {
 } from './operations/keys.js';
 import { listQueues } from './operations/queues/listings.js';
 import { createQueue } from './operations/queues/queue.js';
+import type { NeedsCodec, RawClientWithout } from './operations/queues/raw-types.js';
 import type { Queue, QueueOptions, QueueReadOptions, QueueSummary } from './operations/queues/types.js';
 import { transact } from './operations/transact/transact.js';
 import type { Tx } from './operations/transact/types.js';
@@ -392,13 +393,22 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
 
   /**
    * Returns the queue of jobs with this name, which must not contain a slash. It sends no request.
+   * A type argument selects no codec. Without the option `codec`, the jobs of a client of strings
+   * or bytes have that type, whatever `J` is. For objects, pass `{ codec: codecs.json<J>() }`.
    *
    * @throws {InvalidArgumentError} the name or an option is invalid.
    */
   queue<J = V, K = never, R = unknown>(
     name: string,
-    options: QueueOptions<J, K, R> = {},
-  ): Queue<J, V | I, K, R> {
+    options: QueueOptions<J, K, R> & { codec: Codec<J, K> },
+  ): Queue<J, V | I, K, R>;
+  queue<J = V, K = never, R = unknown>(
+    this: RawClientWithout<J> | RawClientWithout<K>,
+    name: string,
+    options?: QueueOptions<J, K, R> & { codec?: undefined },
+  ): NeedsCodec<J, R> & Queue<V, V | I, never, R>;
+  queue<J = V, K = never, R = unknown>(name: string, options?: QueueOptions<J, K, R>): Queue<J, V | I, K, R>;
+  queue<J, K, R>(name: string, options: QueueOptions<J, K, R> = {}): Queue<J, V | I, K, R> {
     return createQueue<J, unknown, R>(this.#namespace, name, options);
   }
 

@@ -136,7 +136,13 @@ export interface DocComment {
 
 /** The last doc comment before a node: an earlier one describes the file. */
 export function docCommentOf(node: ts.Node): DocComment {
-  const comment = ts.getJSDocCommentsAndTags(node).findLast(ts.isJSDoc)?.getText() ?? '';
+  // The comment of an overloaded function stands at its first signature.
+  const first = ts.isFunctionDeclaration(node) ? resolve(node.getSourceFile(), nameOf(node)) : undefined;
+  const comment =
+    ts
+      .getJSDocCommentsAndTags(first ?? node)
+      .findLast(ts.isJSDoc)
+      ?.getText() ?? '';
   const plain = comment.replace(/^\/\*\*|\*\/$/g, '').replace(/^ *\* ?/gm, '');
   const [text = '', ...tags] = plain.trim().split(/^@/m);
   return {

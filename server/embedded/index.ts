@@ -55,7 +55,7 @@ export interface EmbeddedNode<V = string> extends AsyncDisposable {
 /**
  * Starts a node, which keeps the process alive until `stop()`. It never waits for another node: a
  * single node is ready when this resolves, and a member of several has opened its data and its
- * ports. Rejects with a `NodeError`.
+ * ports. Rejects with a `NodeError`. Without `client.codec`, values are strings, whatever `V` is.
  *
  * @param settings the keys of the configuration file, or the path of such a file
  *
@@ -66,6 +66,20 @@ export interface EmbeddedNode<V = string> extends AsyncDisposable {
  * await node.stop();
  * ```
  */
+export function startNode<V = string>(
+  settings: NodeSettings | string,
+  options: NodeOptions<V> & { client: { codec: object } },
+): Promise<EmbeddedNode<V>>;
+// `EmbeddedNode<never>` keeps the node assignable to `EmbeddedNode<V>`. A reused node may have the
+// codec of an earlier call.
+export function startNode<V = string>(
+  settings: [Extract<V, string> | Extract<string, V>] extends [never] ? NodeSettings | string : never,
+  options?: NodeOptions<V> & { client?: { codec?: undefined }; reuse?: false },
+): Promise<EmbeddedNode & EmbeddedNode<never>>;
+export function startNode<V = string>(
+  settings: NodeSettings | string,
+  options?: NodeOptions<V>,
+): Promise<EmbeddedNode<V>>;
 export async function startNode<V = string>(
   settings: NodeSettings | string,
   options: NodeOptions<V> = {},

@@ -121,6 +121,16 @@ test.serial('a client whose connect throws rejects its call, which was not appli
   t.throws(() => new KVClient({ endpoints: 'unused', connect, tls: {} }), { message: /excludes tls/ });
 });
 
+test.serial('without a codec, the client of a node has strings, whatever the type argument', async (t) => {
+  const node = await startNode<{ n: number }>({ raft: raftOf('typed') });
+  const annotated: Embedded.EmbeddedNode<{ n: number }> = node;
+  t.teardown(() => annotated.stop());
+  // @ts-expect-error It takes strings.
+  await t.throwsAsync(node.kv.set('k', { n: 1 }), { message: /codecs\.json/ });
+  await node.kv.set('k', 'text');
+  t.is((await node.kv.get('k'))?.length, 4);
+});
+
 test.serial('startNode names what is wrong with its arguments', async (t) => {
   const raft = raftOf('wrong');
   // @ts-expect-error -- the compiler finds it as well
