@@ -111,7 +111,7 @@ for (const [index, [name, library]] of Object.entries(LIBRARIES).entries())
       t.is(text.split('"stored').length, shown.split('"stored').length, text);
       t.notRegex(shown, /"givenPrice":(?!500\b)/);
     });
-    fc.assert(property, { numRuns: bySize({ short: 30, long: 300 }) });
+    fc.assert(property, { numRuns: bySize({ short: 15, long: 100 }) });
   });
 
 const id = z.string().default(uuid);

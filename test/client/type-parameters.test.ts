@@ -60,7 +60,8 @@ test('a type argument of a queue compiles wherever it works', async (t) => {
       .queue<J>('q')
       .enqueue(value)
       .then(() => value);
-  const sizes: Queue<'s' | 'm'> = kv.queue('q');
+  const wrapper: Pick<KVClient, 'queue'> = { queue: (name, given) => kv.queue(name, given) };
+  const sizes: Queue<'s' | 'm'> = wrapper.queue('q');
   await Promise.all([
     kv.queue<Mail>('q', options).enqueue(mail),
     kv.queue<Mail>('q', { codec: codecs.json() }).enqueue(mail),

@@ -21,7 +21,7 @@ type ClientWithout<J, V> = [J] extends [never]
  */
 export interface NeedsCodec<J, R> {
   enqueue(needsCodec: never): ReturnType<Queue['enqueue']>;
-  schedule(needsCodec: never): ReturnType<Queue['schedule']>;
+  schedule(name: string, cron: string, needsCodec: never): ReturnType<Queue['schedule']>;
   work(needsCodec: never): ReturnType<Queue['work']>;
   get(needsCodec: never): ReturnType<Queue<J, string, never, R>['get']>;
   jobs(needsCodec: never): AsyncIterableIterator<EndedJob<J>>;

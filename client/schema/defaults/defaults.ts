@@ -13,7 +13,7 @@ import { StoredInput } from './stored-input.js';
 
 const UNSTORABLE =
   "its default can't be stored, and would differ in each read; " +
-  'let the field accept its own output as JSON, as z.coerce.date() does and z.date() does not, or give it a value';
+  'let the field accept its own output as JSON, as with z.coerce.date() in place of z.date()';
 const VARYING =
   "the schema makes another value in each read, which can't be stored; " +
   'if that is a default, give the field a value';
