@@ -170,6 +170,11 @@ test('the configurations of the manual are valid', (t) => {
   }
 });
 
+test("the README shows the first node's file as it is", (t) => {
+  const { text } = blocks.find(({ page, language }) => page === 'README.md' && language === 'yaml')!;
+  t.deepEqual(parse(text), parse(readPage('configs/config1.yaml')));
+});
+
 test('shell blocks parse, and the files of the repository that they name exist', (t) => {
   const shown = blocks.filter(({ language, page }) => language === 'sh' && !page.startsWith('client/'));
   for (const { text, where } of shown) {

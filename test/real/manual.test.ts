@@ -24,7 +24,14 @@ const AFTER_README = [
 
 const test = needs(TERMINAL, program('curl'), program('openssl'));
 
-test.serial('getting started runs a job through a restart, and a cluster through a kill', async (t) => {
+test.serial('the first job outlasts a restart', async (t) => {
+  t.timeout(PAGES_MS_MAX);
+  const reader = new Reader(t);
+  await reader.enterClone();
+  t.deepEqual(await reader.follow('docs/applications/first-job.md'), []);
+});
+
+test.serial('getting started takes a cluster through a kill, a snapshot, a join and a restore', async (t) => {
   t.timeout(PAGES_MS_MAX);
   const reader = new Reader(t);
   await reader.enterClone();
@@ -36,8 +43,11 @@ test.serial('the README and the pages that use its cluster print what they show'
   t.timeout(PAGES_MS_MAX);
   const reader = new Reader(t);
   await reader.enterClone();
-  const differences: string[] = [];
-  for (const page of ['README.md', ...AFTER_README]) differences.push(...(await reader.follow(page)));
+  reader.placeholders.set('PID', () => /"pid":(\d+)/.exec(reader.screen('first'))![1]!);
+  const differences = [...(await reader.follow('README.md', { until: 'Run the nodes yourself' }))];
+  await reader.interrupt('first');
+  differences.push(...(await reader.follow('README.md', { from: 'Run the nodes yourself' })));
+  for (const page of AFTER_README) differences.push(...(await reader.follow(page)));
   t.deepEqual(differences, []);
 });
 

@@ -21,21 +21,28 @@ const SECTIONS = {
     ...inFolder('docs', 'getting-started', 'install', 'comparison', 'performance'),
     'examples/README.md',
   ],
-  'Build an application': [
-    'client/README.md',
-    'client/STORES.md',
-    ...inFolder(
+  'Build an application': {
+    'Call the store': [
+      'client/README.md',
+      'client/STORES.md',
+      ...inFolder('docs/applications', 'publish', 'http-api', 'etcd', 'runtimes'),
+    ],
+    'Run jobs': inFolder(
       'docs/applications',
+      'first-job',
       'queues',
       'steps',
+      'http-workers',
       'move-from-bullmq',
       'postgresql',
-      'publish',
-      'embedding',
     ),
-    ...inFolder('docs/applications', 'web-application', 'runtimes', 'testing-your-application'),
-    ...inFolder('docs/applications', 'http-api', 'http-workers', 'etcd'),
-  ],
+    'Put it together': inFolder(
+      'docs/applications',
+      'embedding',
+      'web-application',
+      'testing-your-application',
+    ),
+  },
   'Operate a cluster': {
     'Set it up': inFolder(
       'docs/operations',

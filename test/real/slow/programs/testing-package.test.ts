@@ -118,7 +118,7 @@ for (const module of ['commonjs', 'node16'])
   });
 
 test('the first pages of the manual import from this package alone', (t) => {
-  for (const page of ['README.md', 'docs/getting-started.md']) {
+  for (const page of ['README.md', 'docs/getting-started.md', 'docs/applications/first-job.md']) {
     const names = readFileSync(path.join(ROOT, page), 'utf8').match(/(?<=from ')quorumkv[\w-]*/g);
     t.deepEqual([...new Set(names)], ['quorumkv'], page);
   }

@@ -1,4 +1,4 @@
-/** The README's first program, in a project outside of the clone. */
+/** The README's program with a job, in a project outside of the clone. */
 
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,8 +8,8 @@ import { ROOT } from '../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../scripts/launcher/subprocess.js';
 import { blocksOf, KILLED, readPage, stepsOf } from './blocks.js';
 
-test("the README's first program is killed, starts again, and charges once", async (t) => {
-  const cwd = mkdtempSync(path.join(tmpdir(), 'quorumkv-first-program-'));
+test("the README's job is killed, starts again, and charges once", async (t) => {
+  const cwd = mkdtempSync(path.join(tmpdir(), 'quorumkv-killed-job-'));
   t.teardown(() => rmSync(cwd, { recursive: true }));
   mkdirSync(path.join(cwd, 'node_modules'));
   symlinkSync(ROOT, path.join(cwd, 'node_modules/quorumkv'));
