@@ -1,6 +1,6 @@
 /** `Authorization: Bearer` (RFC 6750), with comparison in constant time. */
 
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 
 /** The digest of the token in the header; undefined if there is none. */
@@ -14,7 +14,8 @@ export function tokenOfBearer({ headers }: Pick<IncomingMessage, 'headers'>): st
 }
 
 export function digestOf(token: string): Buffer {
-  return createHash('sha256').update(token).digest();
+  // Each request with a token passes here, and a buffer from the pool is cheaper than a new one.
+  return Buffer.from(hash('sha256', token), 'hex');
 }
 
 export function isSame(one: Buffer, other: Buffer): boolean {
