@@ -48,9 +48,10 @@ const anyKey = (): string => `${PREFIX}${Math.floor(Math.random() * KEYS)}`;
 const set: Work['call'] = (client) => client.set(anyKey());
 const get: Work['call'] = (client) => client.get(anyKey());
 
+const LONE_SET: Work = { title: 'set, one at a time', callers: 1, call: set };
 const WORKS: readonly Work[] = [
   { title: 'set, 64 callers', callers: 64, call: set },
-  { title: 'set, one at a time', callers: 1, call: set },
+  LONE_SET,
   { title: 'get, 64 callers', callers: 64, call: get },
   { title: 'get, one at a time', callers: 1, call: get },
   {
@@ -128,11 +129,20 @@ const options = benchCommand('bench -- node', "The SDK on quorumkv, beside npm's
   .option('--setups <names>', 'without TLS and users, or with them', listOf(oneOf(SETUPS)), [...SETUPS])
   .option('--rounds <n>', 'rounds of each work', positive, 5)
   .option('--seconds <n>', 'how long a round takes on each system', positive, 2)
-  .option('--warm-up <n>', 'seconds of each work before its first round', positive, 5)
+  .option(
+    '--warm-up <n>',
+    'seconds of each period of the warm-up, which lasts until the rate is level',
+    positive,
+    8,
+  )
+  .option('--fresh-rounds <n>', 'rounds of the first seconds, each on new clusters', positive, 3)
   .option('--no-save', 'does not change the documents')
-  .option('--limit <minutes>', 'time limit', positive, 20)
+  .option('--limit <minutes>', 'time limit', positive, 60)
   .parse()
-  .opts<ReportOptions & Readonly<Record<'rounds' | 'seconds' | 'warmUp', number>> & { setups: string[] }>();
+  .opts<
+    ReportOptions &
+      Readonly<Record<'rounds' | 'freshRounds' | 'seconds' | 'warmUp', number>> & { setups: string[] }
+  >();
 
 const { version } = createRequire(import.meta.url)('etcd3/package.json') as { version: string };
 const origin = originOf('bench -- node', machine(`the SDK and etcd3 ${version}`, true));
@@ -151,17 +161,35 @@ async function compareIdle(clients: readonly Client[], signal: AbortSignal): Pro
   ];
 }
 
+/** A rate is level once two periods in a row have not passed the best one by this factor. */
+const LEVEL_FACTOR = 1.05;
+
+async function warmUp(client: Client, work: Work, signal: AbortSignal): Promise<void> {
+  for (let best = 0, levelPeriods = 0; levelPeriods < 2;) {
+    const rate = await measure(client, work, options.warmUp, signal);
+    levelPeriods = rate > LEVEL_FACTOR * best ? 0 : levelPeriods + 1;
+    best = Math.max(best, rate);
+  }
+}
+
+function formatRates(title: string, [ours = [], theirs = []]: readonly number[][]): string {
+  return tableRow([
+    title,
+    integer(medianOf(ours)),
+    integer(medianOf(theirs)),
+    ratioText(ratioOf(ours, theirs)),
+  ]);
+}
+
 async function compareRates(clients: readonly Client[], signal: AbortSignal): Promise<string[]> {
   const lines = tableHead(['work', 'quorumkv/s', 'etcd/s', 'ratio']);
   for (const work of WORKS) {
     const rates = clients.map((): number[] => []);
-    for (const client of clients) await measure(client, work, options.warmUp, signal);
+    for (const client of clients) await warmUp(client, work, signal);
     for (let round = 0; round < options.rounds; round += 1)
       for (const [at, client] of clients.entries())
         rates[at]?.push(await measure(client, work, options.seconds, signal));
-    const [ours = [], theirs = []] = rates;
-    const medians = rates.map((one) => integer(medianOf(one)));
-    lines.push(tableRow([work.title, ...medians, ratioText(ratioOf(ours, theirs))]));
+    lines.push(formatRates(work.title, rates));
   }
   return lines;
 }
@@ -201,6 +229,19 @@ async function withClients(
   }
 }
 
+const FIRST_SECONDS = 5;
+
+/** A lone caller on new clusters, whose code V8 has not optimized yet. */
+async function compareFirstSeconds(systems: readonly System[], signal: AbortSignal): Promise<string> {
+  const rates = systems.map((): number[] => []);
+  for (let round = 0; round < options.freshRounds; round += 1)
+    await withClients(systems, signal, async (clients) => {
+      for (const [at, client] of clients.entries())
+        rates[at]?.push(await measure(client, LONE_SET, FIRST_SECONDS, signal));
+    });
+  return formatRates(`${LONE_SET.title}, in the first ${FIRST_SECONDS} s`, rates);
+}
+
 function comparePlain(signal: AbortSignal): Promise<void> {
   const systems: System[] = [
     [quorumkv(), sdkClient],
@@ -212,7 +253,7 @@ function comparePlain(signal: AbortSignal): Promise<void> {
   });
 }
 
-function compareSecured(signal: AbortSignal): Promise<void> {
+async function compareSecured(signal: AbortSignal): Promise<void> {
   mkdirSync(options.dir, { recursive: true });
   const folder = mkdtempSync(path.join(options.dir, 'certificates-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
@@ -222,9 +263,10 @@ function compareSecured(signal: AbortSignal): Promise<void> {
     [ours.product, async (cluster) => sdkClient(cluster, await ours.createUser(cluster, PREFIX))],
     [theirs.product, async (cluster) => etcd3Client(cluster, await theirs.createUser(cluster, PREFIX))],
   ];
-  return withClients(systems, signal, async (clients) => {
+  const firstSeconds = await compareFirstSeconds(systems, signal);
+  await withClients(systems, signal, async (clients) => {
     for (const client of clients) await checkRights(client);
-    report('secured', await compareRates(clients, signal));
+    report('secured', [...(await compareRates(clients, signal)), firstSeconds]);
   });
 }
 
