@@ -108,7 +108,7 @@ needs(BROWSER).serial('an election is shown, and keys and members can be edited'
   const file = path.join(cluster.folder, 'n4.yaml');
   const node = { nodeID: 'n4', bindAddr: raft, dataDir: path.join(cluster.folder, 'n4') };
   // It waits to be added, since nothing listens at the address that it tries to join.
-  const join = { name: 'test', join: ['127.0.0.1:1'] };
+  const join = { name: 'test', join: await freeAddresses(1) };
   writeFileSync(file, JSON.stringify({ httpAddr: http, rpcAddr: rpc, raft: node, cluster: join }));
   const added = new ServerProcess(file);
   t.teardown(async () => {
