@@ -7,11 +7,20 @@ import path from 'node:path';
 import { isHistoryRow } from '../kv/history.js';
 import { isKeyRow } from '../kv/rows.js';
 import { supports } from '../kv/state-format.js';
+import { checkFile, FileChecks } from './checks/file-checks.js';
+import { LogChecks } from './checks/log-checks.js';
+import { DATA_KEY_FILES } from './encryption/data-key.js';
 import { checkLog, latestHardState, type LogCheck } from './log/check-log.js';
 import type { DirectoryClaim } from './directory/claim.js';
 import { StorageError, type Fatal, type StoragePart } from './errors.js';
 import { ENGINE_NAMES, type Engine, type EngineName, type Leftover } from './engine/engine.js';
-import { openIdentity, recordStateFormat, stateFormatOf, type Identity } from './directory/identity.js';
+import {
+  checkIdentityFile,
+  openIdentity,
+  recordStateFormat,
+  stateFormatOf,
+  type Identity,
+} from './directory/identity.js';
 import { withProperties, type EngineProperties } from './engine/engine-properties.js';
 import { openLogFiles, type LogSize } from './log/files/log-files.js';
 import { termAt } from './log/log-shape.js';
@@ -73,6 +82,12 @@ export interface Storage {
   /** Whether the log still holds everything that the node has acknowledged. */
   readonly logCheck: LogCheck;
   readonly logSize: () => LogSize;
+  /** Finds lost files, as long as the stores are open. */
+  readonly checks: FileChecks;
+  /** See `LogChecks.putBack`. */
+  readonly putBackLogFile: () => Promise<void>;
+  /** The format that `identity.json` records by now. */
+  readonly stateFormat: () => number;
   /** The engine's current statistics for each open database. */
   readonly properties: () => readonly EngineProperties[];
 }
@@ -107,19 +122,23 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   const identity = await inPart('identity', openIdentity(claim.dataDir, owner));
   const marker = readStateMarker(claim.dataDir);
   if (marker?.kind === 'diverged' && options.isLastSurvivor !== true)
-    await dropCommittedEntries(await openLog(options, identity), marker.index);
-  const opened = await openLog(options, identity);
+    await dropCommittedEntries(await openLog(options, identity, new FileChecks()), marker.index);
+  const checks = new FileChecks();
+  const opened = await openLog(options, identity, checks);
+  checks.add('identity', () => checkIdentityFile(claim.dataDir, identity));
+  for (const name of isEncrypted ? DATA_KEY_FILES : [])
+    checks.add('identity', () => checkFile(path.join(claim.dataDir, name), 1));
   try {
-    const state = await inPart('state', openState(options, identity, engine));
-    return { identity, ...opened, ...state, properties };
+    const state = await inPart('state', openState(options, identity, engine, checks));
+    return { identity, ...opened, ...state, properties, checks };
   } catch (error) {
     await opened.log.store.close();
     throw error;
   }
 }
 
-type LogParts = Pick<Storage, 'log' | 'releaseTail' | 'logCheck' | 'logSize'>;
-type StateParts = Omit<Storage, keyof LogParts | 'identity' | 'properties'>;
+type LogParts = Pick<Storage, 'log' | 'releaseTail' | 'logCheck' | 'logSize' | 'putBackLogFile'>;
+type StateParts = Omit<Storage, keyof LogParts | 'identity' | 'properties' | 'checks'>;
 
 /**
  * A replay of the entries that have led to a diverged state may lead there again. Without them, the
@@ -136,15 +155,21 @@ async function dropCommittedEntries({ log: { store, recovered } }: LogParts, div
   await store.close();
 }
 
-async function openLog(options: StorageOptions, { incarnation: owner }: Identity): Promise<LogParts> {
+async function openLog(
+  options: StorageOptions,
+  { incarnation: owner }: Identity,
+  checks: FileChecks,
+): Promise<LogParts> {
   const { claim, tailBytesMax } = options;
   const { dataDir: directory, encryption } = claim;
   const fatal = fatalIn('log', options);
-  const logOptions = { owner, tailBytesMax, fatal, aead: encryption?.aead };
+  const logChecks = new LogChecks();
+  checks.add('log', logChecks.check);
+  const logOptions = { owner, tailBytesMax, fatal, aead: encryption?.aead, checks: logChecks };
   const logDirectory = path.join(directory, 'log');
   const { store, recovered, size } = await inPart('log', openLogFiles(logDirectory, logOptions));
   try {
-    const watermark = openWatermarkFile({ directory, owner, fatal: fatalIn('watermark', options) });
+    const watermark = openWatermarkFile({ directory, owner, checks, fatal: fatalIn('watermark', options) });
     const { watermark: file, recovered: mark } = await inPart('watermark', watermark);
     const hardState = latestHardState(recovered, mark);
     const log = {
@@ -156,6 +181,7 @@ async function openLog(options: StorageOptions, { incarnation: owner }: Identity
       releaseTail: () => void (log.recovered = { ...log.recovered, tail: [] }),
       logCheck: checkLog(recovered, mark),
       logSize: size,
+      putBackLogFile: () => logChecks.putBack(),
     };
   } catch (error) {
     await store.close();
@@ -163,7 +189,12 @@ async function openLog(options: StorageOptions, { incarnation: owner }: Identity
   }
 }
 
-async function openState(options: StorageOptions, identity: Identity, engine: Engine): Promise<StateParts> {
+async function openState(
+  options: StorageOptions,
+  identity: Identity,
+  engine: Engine,
+  checks: FileChecks,
+): Promise<StateParts> {
   const { claim, writeBufferBytes, cacheBytes } = options;
   const { dataDir, reason, warning } = claim;
   const failure = new AbortController();
@@ -184,7 +215,7 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
   const { state, removed } = await openOrResetState({
     dataDir,
     folder,
-    open: (directory) => openDiskStateStore({ engine, directory, fatal, blobs, writeBufferBytes }),
+    open: (directory) => openDiskStateStore({ engine, directory, fatal, blobs, writeBufferBytes, checks }),
   });
   const rows = new BufferedStateStore(state, {
     ...BUFFER,
@@ -207,6 +238,7 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
       await new Promise((resolve) => shared.persist(resolve));
       return new Promise((resolve) => (state.compact === undefined ? resolve([]) : state.compact(resolve)));
     },
+    stateFormat: () => stateFormat,
     stateDamage: removed,
     engineWarning: isRebuilt
       ? `${reason}: the state is rebuilt with ${engine.name}, from snapshots, log and other nodes`

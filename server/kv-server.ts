@@ -40,7 +40,7 @@ const EXIT = Object.freeze({
   usage: 1,
   /** The data directory can't be used. */
   dataDir: 2,
-  /** The disk failed while the node was running. Restart the node. */
+  /** The disk failed, or a file was lost, while the node was running. Restart the node. */
   disk: 3,
   /** A violated invariant: a bug (EX_SOFTWARE in sysexits.h). */
   bug: 70,
@@ -72,7 +72,8 @@ SIGHUP reloads the configuration of a running node: tokens, peer secret, certifi
 key, CORS, log level, limits. Renewed certificates are read without it, too.
 
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 2 the data directory can't be used,
-3 the disk failed while running: start the node again, 70 a broken invariant (please report it).`;
+3 the disk failed or a file was lost while running: start the node again,
+70 a broken invariant (please report it).`;
 
 function parseArguments(version: string): Options {
   const command = new Command('kv-server')

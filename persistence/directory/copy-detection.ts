@@ -4,7 +4,7 @@
  * since the copy was made, so a copy must not act on what it holds.
  */
 
-import { readFile, stat } from 'node:fs/promises';
+import { open, readFile, stat, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
 import { z } from 'zod';
 import { ifExists, jsonOf, syncDirectory, withFile } from '../files.js';
@@ -45,6 +45,22 @@ export async function markAsOriginal(dataDir: string): Promise<void> {
     } else if (bytesWritten === 0) throw new Error(`${FILE} can't be written`);
   });
   await syncDirectory(dataDir);
+}
+
+/** For `markAsOutdated`. Undefined if the file can't be opened. */
+export function openBirthmark(dataDir: string): Promise<FileHandle | undefined> {
+  return open(path.join(dataDir, FILE), 'r+').catch(() => undefined);
+}
+
+/**
+ * Makes a directory that was moved away count as a copy, since the node goes on in `successor`.
+ * Does nothing if both are the same.
+ */
+export async function markAsOutdated(birthmark: FileHandle, successor: string): Promise<void> {
+  const text = await readFile(path.join(successor, FILE), 'utf8');
+  const { bytesWritten } = await birthmark.write(text, 0);
+  await birthmark.truncate(bytesWritten);
+  await birthmark.sync();
 }
 
 function stampText(inode: string, bornNs: string | null): string {

@@ -11,6 +11,7 @@ import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { z } from 'zod';
 import { STATE_FORMAT } from '../../kv/state-format.js';
+import type { LostFile } from '../checks/file-checks.js';
 import type { EngineName } from '../engine/engine.js';
 import { StorageError, openError } from '../errors.js';
 import { errorCode, ifExists, jsonOf, makeDirectory, replaceFile, replaceFileSync } from '../files.js';
@@ -84,11 +85,28 @@ export async function openIdentity(dataDir: string, expected: ExpectedIdentity):
  * `openIdentity` reports later.
  */
 export async function recordedEngine(dataDir: string): Promise<string | undefined> {
+  return (await findIdentity(dataDir))?.engine;
+}
+
+/** Undefined if the file is missing or unreadable. */
+export async function findIdentity(dataDir: string): Promise<Identity | undefined> {
   try {
-    return parse(FILE, await readFile(path.join(dataDir, FILE), 'utf8')).engine;
+    return parse(FILE, await readFile(path.join(dataDir, FILE), 'utf8'));
   } catch {
     return undefined;
   }
+}
+
+/** Goes by the content, since the node itself replaces the file. */
+export async function checkIdentityFile(
+  dataDir: string,
+  { incarnation }: Identity,
+): Promise<LostFile | undefined> {
+  const file = path.join(dataDir, FILE);
+  const text = await ifExists(readFile(file, 'utf8'));
+  if (text === undefined) return { file, how: 'deleted' };
+  if (jsonOf(text) === undefined) return { file, how: 'truncated' };
+  return text.includes(incarnation) ? undefined : { file, how: 'replaced' };
 }
 
 /**

@@ -151,6 +151,7 @@ function encryptedDatabase(
         compact: () => compact(tables),
       },
     }),
+    listTableFiles: inner.listTableFiles,
     properties: () => inner.properties(),
     async close() {
       clearTimeout(pause);

@@ -13,6 +13,7 @@ import {
   isCompactionDue,
 } from './engine.js';
 import type { Engine, EngineDatabase, KeyBounds } from './engine.js';
+import { parseTableList } from './table-list.js';
 
 type Level = ClassicLevel<Buffer, Buffer>;
 
@@ -67,6 +68,7 @@ function adapt(level: Level): EngineDatabase {
       approximateBytes: ({ gte, lt }) => level.approximateSize(gte, lt),
       compact: (range) => compact(level, range),
     },
+    listTableFiles: () => Promise.resolve(parseTableList(level.getProperty('leveldb.sstables'), 'ldb')),
     properties: () => ({
       approximate_memory_usage: Number(level.getProperty('leveldb.approximate-memory-usage')),
       num_files_at_level0: Number(level.getProperty('leveldb.num-files-at-level0')),

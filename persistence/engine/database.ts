@@ -17,6 +17,8 @@ import type {
   RowRange,
 } from './engine.js';
 import { ALL_ROWS, hasRoomToCopy } from './engine.js';
+import { addEngineChecks } from '../checks/engine-checks.js';
+import type { FileChecks } from '../checks/file-checks.js';
 import { damaged, oneLine, openError, StorageError, writeError, orWriteError } from '../errors.js';
 import type { Fatal } from '../errors.js';
 import { makeDirectory } from '../files.js';
@@ -41,6 +43,7 @@ export interface DatabaseOptions extends EngineOptions {
   readonly engine: Engine;
   /** Called when a table file is damaged, or can't be written or checked, in the background. */
   readonly fatal: Fatal;
+  readonly checks?: FileChecks | undefined;
 }
 
 /**
@@ -61,6 +64,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
     const checkBytes = START_CHECK_BYTES[options.engine.name];
     const checksums = await checkTables(directory, checkBytes);
     const engine = await options.engine.open({ ...options, onFailure });
+    const removeChecks = options.checks && (await addEngineChecks(options.checks, directory, engine));
     // Files that can't be verified must not be used.
     checksums.start((error) => options.fatal(writeError('checking the table files', error)), checkBytes);
     return {
@@ -70,6 +74,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
       sync: () => orWriteError('syncing', engine.sync()),
       compact: () => orWriteError('compacting', compactAll(engine, directory)),
       async close(then) {
+        removeChecks?.();
         await checksums.stop();
         await engine.close();
         // Checksums are optional: missing ones are created when it is next opened.

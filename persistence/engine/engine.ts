@@ -24,6 +24,7 @@ export interface KeyBounds {
 
 /** The rows of every store are between these two keys, which none of them uses. */
 export const ALL_ROWS: KeyBounds = { gte: Buffer.alloc(1), lt: Buffer.of(0xff) };
+import type { TableFile } from './table-list.js';
 
 export interface RowRange extends KeyBounds {
   readonly reverse: boolean;
@@ -85,6 +86,8 @@ export interface EngineDatabase {
   readonly tables?: Tables;
   /** An encrypted database has this in place of `tables`. */
   readonly pages?: Pages;
+  /** The table files that it needs now. Absent if the engine does not tell. */
+  readonly listTableFiles?: (() => Promise<readonly TableFile[]>) | undefined;
   /** Statistics by short names. Cheap: they are read from memory. */
   properties(): Readonly<Record<string, number>>;
   /** Must be called after all other operations are done. */

@@ -20,6 +20,7 @@ import type {
   Tables,
 } from './engine.js';
 import { removeOldInfoLogs, trimInfoLog } from './info-log.js';
+import { parseTableList } from './table-list.js';
 
 /** If the binary does not fit, an `import` also ends Node.js 20 with an unhandled rejection. */
 const Database = createRequire(import.meta.url)('#rocksdb-native') as typeof RocksDB;
@@ -119,6 +120,8 @@ export const rocksdbNativeEngine: Engine = {
       },
       iterator: (range) => iterate(database, range),
       tables: adaptTables(root),
+      listTableFiles: async () =>
+        parseTableList((await database.getProperty('rocksdb.sstables')) ?? '', 'sst'),
       properties: () => properties,
       async close() {
         timer.stop();

@@ -92,8 +92,8 @@ export class TableChecksums {
       this.#running = this.#running
         .then(() => this.#update(bytesMax))
         .catch((error: unknown) => {
-          // The next pass retries.
-          if (!lacksDescriptors(error)) failed(error);
+          // The next pass retries. A node that has lost the directory still has to save its rows.
+          if (!lacksDescriptors(error) && errorCode(error) !== 'ENOENT') failed(error);
         });
     };
     update(firstBytesMax);

@@ -8,6 +8,7 @@ import { constants } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
 import type { Position } from '../../raft/entry.js';
+import { checkFile, findStableInode, type FileChecks } from '../checks/file-checks.js';
 import { damaged, StorageError, openError, orWriteError, type Fatal } from '../errors.js';
 import { DSYNC, makeDirectory, readSmallFile, replaceFile } from '../files.js';
 import { Lifecycle } from '../lifecycle.js';
@@ -30,6 +31,7 @@ export interface WatermarkFileOptions {
   /** The incarnation of the node. The watermark of another one is ignored. */
   readonly owner: string;
   readonly fatal: Fatal;
+  readonly checks?: FileChecks;
 }
 
 /** The record in one of the two files. */
@@ -55,12 +57,29 @@ export async function openWatermarkFile(
       if (typeof found[i] === 'string' && recovered.kind !== 'lost')
         await replaceFile(file, encodeSlot(keyOf(owner), newest));
     }
-    const flags = constants.O_RDWR | constants.O_CREAT | DSYNC;
-    const files = await Promise.all(paths.map((file) => open(file, flags, 0o644)));
+    const files = await Promise.all(paths.map((file) => openSlot(file, options.checks)));
     return { watermark: new WatermarkFile(options, files, newest), recovered };
   } catch (error) {
     throw openError(`the watermark in ${directory}`, error);
   }
+}
+
+async function openSlot(file: string, checks: FileChecks | undefined): Promise<FileHandle> {
+  const handle = await open(file, constants.O_RDWR | constants.O_CREAT | DSYNC, 0o644);
+  const [inode, { size }] = await Promise.all([findStableInode(file, handle), handle.stat()]);
+  checks?.add('watermark', () => checkFile(file, size, inode));
+  return handle;
+}
+
+/** Changes nothing. Undefined if neither file has a record of this owner. */
+export async function readWatermark(directory: string, owner: string): Promise<Watermark | undefined> {
+  return newestOf(await Promise.all(FILES.map((name) => readSlot(path.join(directory, name), owner))))?.mark;
+}
+
+/** Replaces both files, which must not be open. */
+export async function writeWatermark(directory: string, owner: string, mark: Watermark): Promise<void> {
+  for (const name of FILES)
+    await replaceFile(path.join(directory, name), encodeSlot(keyOf(owner), { mark, sequence: 0 }));
 }
 
 /** The record, or why there is none. */

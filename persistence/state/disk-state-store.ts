@@ -6,6 +6,7 @@
 
 import path from 'node:path';
 import type { Position } from '../../raft/entry.js';
+import type { FileChecks } from '../checks/file-checks.js';
 import { openError, storageError, orWriteError, type Fatal } from '../errors.js';
 import { Lifecycle } from '../lifecycle.js';
 import { headOf, VIEWS_MAX, type Applied, type StateRestore, type StateStore } from '../state-store.js';
@@ -46,6 +47,7 @@ export interface DiskStateStoreOptions {
   /** Created when it is missing. */
   readonly directory: string;
   readonly fatal: Fatal;
+  readonly checks?: FileChecks;
   /** Default: no new blobs are written. Existing ones are always readable. */
   readonly blobs?: BlobOptions;
   /**
@@ -95,11 +97,18 @@ async function openGeneration(
   options: DiskStateStoreOptions,
   { fail }: Lifecycle,
 ): Promise<Generation> {
-  const { blobs = { isEnabled: () => false }, writeBufferBytes = WRITE_BUFFER_BYTES } = options;
+  const { checks, blobs = { isEnabled: () => false }, writeBufferBytes = WRITE_BUFFER_BYTES } = options;
   const engine = withTombstoneCompaction(options.engine);
   const sizes = { cacheBytes: CACHE_BYTES, writeBufferBytes };
-  const database = await openDatabase({ engine, directory, compression: true, ...sizes, fatal: fail });
-  return { directory, database: await openBlobDatabase(database, directory, blobs, fail), uses: 0 };
+  const database = await openDatabase({
+    engine,
+    directory,
+    compression: true,
+    ...sizes,
+    fatal: fail,
+    checks,
+  });
+  return { directory, database: await openBlobDatabase(database, directory, blobs, fail, checks), uses: 0 };
 }
 
 class DiskStateStore implements StateStore {

@@ -21,6 +21,10 @@ export class StateGate {
     this.bypass = store;
   }
 
+  get isOpen(): boolean {
+    return this.#mayPass === undefined;
+  }
+
   /** Begins a read once it may pass. A scan or a view names no rows. */
   read<T>(rows: readonly RowKey[] | undefined, begin: Done<Done<T>>, done: Done<T>): void {
     if (this.#mayPass !== undefined && rows?.every(this.#mayPass) !== true) {

@@ -32,6 +32,8 @@ export const LONG = [
   ...['disk', 'jobs', 'clocks', 'overload'],
   ...['seeds', 'kills', 'damage', 'history', 'counts', 'replacement'].map((name) => `sweeps/${name}`),
   ...['regions', 'fuzz', 'parsers', 'watch-soak', 'total-losses'].map((name) => `sweeps/${name}`),
+  // An operator's mistakes with files and addresses.
+  'mistakes',
   // What people see.
   ...['manual', 'console', 'terminal'],
   // The answers of etcd, and of BullMQ on Valkey.

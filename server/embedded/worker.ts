@@ -70,6 +70,7 @@ export async function main(): Promise<void> {
       onStopped,
       onOpened: () => undefined,
       embedding: {
+        isTemporary: dataDir !== undefined,
         onListening: (next) => (accept = next),
         onWaiting: () => report({ type: 'waiting' }),
         onReady: (ready) =>

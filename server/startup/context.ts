@@ -54,6 +54,8 @@ interface LocalNode {
   readonly ledTerms: Set<number>;
   /** Undefined until this node has read which entries it skips. */
   skips?: SkipReport;
+  /** Takes the place of `fatal` for the stores while the node runs; see `FileGuard`. */
+  onStoreFailure?: (error: unknown) => void;
   /** Undefined until this node takes part in consensus. */
   running?: {
     readonly node: Node;

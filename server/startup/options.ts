@@ -46,6 +46,8 @@ export interface StartOptions {
 
 /** The application in whose process a node runs. Such a node changes nothing of that process. */
 export interface Embedding {
+  /** The data directory is deleted when the node ends, so no start depends on it. */
+  readonly isTemporary?: boolean;
   /** Called with the function that serves a connection of the application, which has all rights. */
   readonly onListening: (accept: (connection: Duplex) => void) => void;
   /** The start has done all that needs no other node. May be called several times. */

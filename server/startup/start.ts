@@ -63,9 +63,11 @@ async function openAndRun(
   settings: Settings,
   options: StartOptions,
 ): Promise<RunningServer> {
-  const data = await openData(options, claim, settings.credentials);
+  let context: NodeContext | undefined;
+  const fatal = (error: unknown): void => (context?.local.onStoreFailure ?? options.fatal)(error);
+  const data = await openData({ ...options, fatal }, claim, settings.credentials);
   try {
-    const context = createContext(options, settings, data);
+    context = createContext(options, settings, data);
     // Before any client can connect, since the state may require credentials.
     await loadUsers(data.storage.state, context.users);
     return await listenAndRun(context);

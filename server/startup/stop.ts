@@ -13,6 +13,8 @@ export interface StopParts {
   readonly transport: Pick<PeerTransport, 'close'>;
   readonly control: Pick<ControlClient, 'close'>;
   readonly stores: readonly { close(): Promise<void> }[];
+  /** Called when nothing is acknowledged any more, while the stores are still open. */
+  readonly checkFiles?: () => Promise<void> | undefined;
   readonly logger: Logger;
 }
 
@@ -23,6 +25,7 @@ export async function stopServer(parts: StopParts): Promise<Stopped> {
   // Answers to the last requests are sent before their connections are closed.
   await new Promise((resolve) => setImmediate(resolve));
   transport.close();
+  await parts.checkFiles?.();
   await listeners.close();
   await Promise.all(stores.map((store) => store.close()));
   logger.info('stopped');

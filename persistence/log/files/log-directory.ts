@@ -6,6 +6,7 @@
 import { constants } from 'node:fs';
 import { open, readdir, rm, stat } from 'node:fs/promises';
 import path from 'node:path';
+import type { LogChecks } from '../../checks/log-checks.js';
 import { oneLine, StorageError } from '../../errors.js';
 import {
   DSYNC,
@@ -52,18 +53,28 @@ export interface LogDirectory {
 }
 
 /** Creates the directory when it is missing. @throws Error of the file system */
-export async function openLogDirectory(directory: string): Promise<LogDirectory> {
+export async function openLogDirectory(directory: string, checks?: LogChecks): Promise<LogDirectory> {
   await makeDirectory(directory);
   const fileOf = (name: string): string => path.join(directory, name);
   return {
     path: directory,
     names: () => readdir(directory),
-    bytesOf: async (name) => (await stat(fileOf(name))).size,
+    async bytesOf(name) {
+      const { size } = await stat(fileOf(name));
+      checks?.sizes.set(fileOf(name), size);
+      return size;
+    },
     read: (name, at, into) => readInto(fileOf(name), at, into),
-    create: (name) => openForWriting(fileOf(name), constants.O_CREAT | constants.O_TRUNC),
-    open: (name) => openForWriting(fileOf(name), 0),
-    truncate: (name, bytes) => truncateFile(fileOf(name), bytes),
-    remove: (name) => rm(fileOf(name), { force: true }),
+    create: (name) => openForWriting(fileOf(name), constants.O_CREAT | constants.O_TRUNC, checks),
+    open: (name) => openForWriting(fileOf(name), 0, checks),
+    truncate(name, bytes) {
+      checks?.sizes.set(fileOf(name), bytes);
+      return truncateFile(fileOf(name), bytes);
+    },
+    remove(name) {
+      checks?.sizes.delete(fileOf(name));
+      return rm(fileOf(name), { force: true });
+    },
     sync: () => syncDirectory(directory),
   };
 }
@@ -77,8 +88,9 @@ function readInto(file: string, at: number, into: Buffer): Promise<number> {
   );
 }
 
-async function openForWriting(file: string, flags: number): Promise<LogFile> {
-  const handle = await open(file, constants.O_WRONLY | DSYNC | flags, 0o644);
+async function openForWriting(file: string, flags: number, checks: LogChecks | undefined): Promise<LogFile> {
+  const handle = await open(file, constants.O_RDWR | DSYNC | flags, 0o644);
+  await checks?.afterOpen(file, handle);
   return {
     async write(bytes, zeros, at) {
       // libuv writes an empty buffer at the end by a call of its own, and hides its failure.
@@ -86,7 +98,11 @@ async function openForWriting(file: string, flags: number): Promise<LogFile> {
       const { bytesWritten } = await handle.writev(parts, at);
       if (bytesWritten !== bytes.length + zeros) throw shortWrite(bytesWritten, bytes.length + zeros);
       if (DSYNC === 0) await handle.datasync();
+      checks?.afterWrite(at, bytesWritten);
     },
-    close: () => handle.close(),
+    async close() {
+      await checks?.beforeClose();
+      await handle.close();
+    },
   };
 }

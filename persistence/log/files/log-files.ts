@@ -7,6 +7,7 @@
 import { statfs } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import type { Index, Snapshot } from '../../../raft/entry.js';
+import type { LogChecks } from '../../checks/log-checks.js';
 import { StorageError, openError, storageError, orWriteError, type Fatal } from '../../errors.js';
 import { Lifecycle } from '../../lifecycle.js';
 import { LogLedger } from '../log-ledger.js';
@@ -40,6 +41,7 @@ export interface LogFilesOptions {
   readonly aead?: Aead | undefined;
   /** A new file is started at this size. Default: 8 MiB, or less on a disk below 1 GiB. */
   readonly segmentBytes?: number;
+  readonly checks?: LogChecks;
 }
 
 /** Disk space of a log, including files that are not deleted yet. */
@@ -61,7 +63,7 @@ export interface OpenedLog {
  * for an inaccessible directory; `write` when the disk fails. `fatal` is not called for these.
  */
 export async function openLogFiles(directory: string, options: LogFilesOptions): Promise<OpenedLog> {
-  const opened = openLogDirectory(directory).catch((error: unknown) => {
+  const opened = openLogDirectory(directory, options.checks).catch((error: unknown) => {
     throw openError(directory, error);
   });
   const files = await opened;

@@ -12,6 +12,7 @@
 
 import path from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { FileChecks } from '../../checks/file-checks.js';
 import type { Database } from '../../engine/database.js';
 import type { EngineRow, Leftover, Operation, RowIterator, RowRange } from '../../engine/engine.js';
 import { hasRoomToCopy } from '../../engine/engine.js';
@@ -51,8 +52,9 @@ export async function openBlobDatabase(
   directory: string,
   options: BlobOptions,
   fail: (error: unknown) => void,
+  checks?: FileChecks,
 ): Promise<Database> {
-  const { files, numbers } = await BlobFiles.open(path.join(directory, FOLDER));
+  const { files, numbers } = await BlobFiles.open(path.join(directory, FOLDER), checks);
   return new BlobDatabase(database, directory, files, numbers, options, fail);
 }
 

@@ -18,6 +18,7 @@ import {
   syncDirectory,
   withFile,
 } from '../../files.js';
+import { createSizeCheck, type FileChecks } from '../../checks/file-checks.js';
 import { damaged, orWriteError } from '../../errors.js';
 import { CRC_BYTES, readSafeInteger, withChecksum, verifyChecksum, writeSafeInteger } from '../../records.js';
 
@@ -63,22 +64,33 @@ export class BlobFiles {
   #newest: number;
   /** By number, in LRU order. At most `OPEN_MAX`, plus the files that are being read. */
   readonly #open = new Map<number, OpenFile>();
+  /** A start reads no sizes, so the files from before it only have to exist. */
+  readonly #sizes: Map<string, number>;
+  readonly #removeCheck: (() => void) | undefined;
 
-  private constructor(directory: string, newest: number) {
+  private constructor(directory: string, numbers: readonly number[], checks: FileChecks | undefined) {
     this.#directory = directory;
-    this.#newest = newest;
+    this.#newest = numbers.at(-1) ?? 0;
+    this.#sizes = new Map(numbers.map((file) => [this.#fileOf(file), 0]));
+    this.#removeCheck = checks?.add(
+      'state',
+      createSizeCheck(() => this.#sizes),
+    );
   }
 
   /**
    * Also returns the numbers of the existing files, in order. Removes what a crash left
    * half-written.
    */
-  static async open(directory: string): Promise<{ files: BlobFiles; numbers: number[] }> {
+  static async open(
+    directory: string,
+    checks?: FileChecks,
+  ): Promise<{ files: BlobFiles; numbers: number[] }> {
     const names = (await ifExists(readdir(directory))) ?? [];
     for (const name of names) if (name.endsWith(PART)) await rm(path.join(directory, name));
     const numbers = names.filter((name) => NAME.test(name)).map((name) => parseInt(name, 10));
     numbers.sort((a, b) => a - b);
-    return { files: new BlobFiles(directory, numbers.at(-1) ?? 0), numbers };
+    return { files: new BlobFiles(directory, numbers, checks), numbers };
   }
 
   /**
@@ -109,14 +121,15 @@ export class BlobFiles {
     if (this.#newest === 0) await makeDirectory(this.#directory);
     const name = this.#fileOf(file);
     const { O_CREAT, O_TRUNC, O_WRONLY } = constants;
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
     await withFile(name + PART, O_CREAT | O_TRUNC | O_WRONLY | DSYNC, async (handle) => {
-      const bytes = parts.reduce((sum, { length }) => sum + length, 0);
       const { bytesWritten } = await handle.writev(parts);
       if (bytesWritten !== bytes) throw shortWrite(bytesWritten, bytes);
       if (DSYNC === 0) await handle.sync();
     });
     await rename(name + PART, name);
     await syncDirectory(this.#directory);
+    this.#sizes.set(name, bytes);
   }
 
   /** Returns the record unverified. Missing bytes are zeros. */
@@ -155,6 +168,7 @@ export class BlobFiles {
 
   /** No read may follow. */
   async close(): Promise<void> {
+    this.#removeCheck?.();
     await Promise.all([...this.#open.keys()].map((file) => this.#close(file)));
   }
 
@@ -177,6 +191,7 @@ export class BlobFiles {
   }
 
   async remove(file: number): Promise<void> {
+    this.#sizes.delete(this.#fileOf(file));
     await this.#close(file);
     await rm(this.#fileOf(file), { force: true });
   }

@@ -32,7 +32,10 @@ import { isClusterOfOne, type Departure } from '../../../membership/configuratio
 import type { OtherCluster, OtherClusters } from '../cluster/other-clusters.js';
 import { watchAdminFile } from '../data/add-admin.js';
 import { recordEndedTerms } from '../failed-entry/skip-failed-entry.js';
-import { assembleNode } from '../../assembly/assemble-node.js';
+import { CHECK_INTERVAL_MS, FileGuard } from '../lost-files/file-guard.js';
+import { createKeyFileCheck } from '../lost-files/lost-key.js';
+import { replaceLostSnapshots } from '../lost-files/lost-snapshots.js';
+import { assembleNode, type AssembledNode } from '../../assembly/assemble-node.js';
 import type { Stopped } from '../../assembly/stop-node.js';
 import { createNodeParts } from './node-parts.js';
 
@@ -87,7 +90,8 @@ export async function run(
   local.running = running;
   const stopWatching = watchAdminFile(context, running);
   maintainProcess(context, node);
-  const prepareStop = followStatefulSet(options, running, () => isRemoved);
+  const guard = guardFiles(context, running);
+  const leaveCluster = followStatefulSet(options, running, () => isRemoved);
   logMissingSecret(logger, settings.credentials, node);
   if (backups === undefined || local.awaitedIndex === undefined) serve(context, running);
   else
@@ -95,7 +99,10 @@ export async function run(
       if (isArchived) serve(context, running);
     });
   return {
-    prepareStop,
+    async prepareStop() {
+      if (!isRemoved) await guard?.checkBeforeStop();
+      await leaveCluster();
+    },
     reload(next, fixed = []) {
       const { auth } = settings.config;
       settings.reload(next, fixed);
@@ -109,8 +116,8 @@ export async function run(
       monitoring.stop();
       stopWatching();
       const stores = [storage.log.store, state, data.snapshots, logTime];
-      const { transport, control } = context;
-      const stopped = await stopServer({ running, listeners, transport, control, stores, logger });
+      const checkFiles = () => (isRemoved ? guard?.close() : guard?.checkAndClose());
+      const stopped = await stopServer({ ...context, running, listeners, stores, checkFiles, logger });
       recordEndedTerms(context);
       return stopped;
     },
@@ -159,7 +166,17 @@ function maintainProcess({ options, settings, data, rpcMonitor }: NodeContext, n
   freeIdleMemory({ rows: data.storage.rows, node, clock: systemClock, ...trimming });
 }
 
-/** Returns `RunningServer.prepareStop`. */
+function guardFiles(context: NodeContext, running: AssembledNode): FileGuard | undefined {
+  if (context.options.embedding?.isTemporary === true) return undefined;
+  const { node } = running;
+  const guard = new FileGuard(context, node);
+  context.local.onStoreFailure = guard.onStoreFailure;
+  node.every(CHECK_INTERVAL_MS, () => replaceLostSnapshots(context, running));
+  node.every(CHECK_INTERVAL_MS, createKeyFileCheck(context));
+  return guard;
+}
+
+/** Returns the function by which a pod that was scaled away leaves its cluster. */
 function followStatefulSet(
   { config, logger }: StartOptions,
   { node, service }: Services,

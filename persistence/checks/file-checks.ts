@@ -1,0 +1,107 @@
+/**
+ * Finds the files that another program has deleted, truncated or replaced under a running node.
+ * Writes to such a file still succeed, so only the next start would notice. Each open store
+ * registers a check, since only the store knows which files it needs.
+ *
+ * Only a missing name, missing bytes or another inode count as a loss. Times, modes and link counts
+ * don't, and neither does a check that fails, as it does without permission.
+ */
+
+import type { BigIntStats } from 'node:fs';
+import { stat, type FileHandle } from 'node:fs/promises';
+import type { StoragePart } from '../errors.js';
+import { errorCode } from '../files.js';
+
+export interface LostFile {
+  readonly file: string;
+  readonly how: 'deleted' | 'truncated' | 'replaced';
+}
+
+export interface Loss extends LostFile {
+  /** A flush of the state makes up for its write-ahead log, but for none of its other files. */
+  readonly part: StoragePart | 'write-ahead log';
+}
+
+/** Of many files, a `sample` covers only those whose turn it is. */
+export type Coverage = 'sample' | 'all';
+
+export type FileCheck = (coverage: Coverage) => Promise<LostFile | undefined>;
+
+export class FileChecks {
+  readonly #parts = new Map<FileCheck, Loss['part']>();
+
+  /** The result removes the check. A store calls it before it closes its files. */
+  add(part: Loss['part'], check: FileCheck): () => void {
+    this.#parts.set(check, part);
+    return () => void this.#parts.delete(check);
+  }
+
+  /** Makes one system call at a time, which leaves the thread pool to the writes. */
+  async findLosses(coverage: Coverage): Promise<readonly Loss[]> {
+    const losses: Loss[] = [];
+    for (const [check, part] of this.#parts) {
+      const lost = await check(coverage).catch(() => undefined);
+      if (lost !== undefined && this.#parts.has(check)) losses.push({ part, ...lost });
+    }
+    return losses;
+  }
+}
+
+/** Undefined if the file is missing. Inodes may need 64 bits. */
+export async function statFile(file: string): Promise<BigIntStats | undefined> {
+  try {
+    return await stat(file, { bigint: true });
+  } catch (error) {
+    if (errorCode(error) === 'ENOENT' || errorCode(error) === 'ENOTDIR') return undefined;
+    throw error;
+  }
+}
+
+export async function checkFile(
+  file: string,
+  bytesMin: number,
+  inode?: bigint,
+): Promise<LostFile | undefined> {
+  const found = await statFile(file);
+  if (found === undefined) return { file, how: 'deleted' };
+  if (inode !== undefined && found.ino !== inode) return { file, how: 'replaced' };
+  return found.size < bytesMin ? { file, how: 'truncated' } : undefined;
+}
+
+/**
+ * The inode of a file that was just opened for writing, so that overlayfs has copied it up.
+ * Undefined on a file system that gives its name and its descriptor different inodes.
+ */
+export async function findStableInode(file: string, handle: FileHandle): Promise<bigint | undefined> {
+  const [named, opened] = await Promise.all([statFile(file), handle.stat({ bigint: true })]);
+  return named === undefined || named.ino === opened.ino ? opened.ino : undefined;
+}
+
+/** The least size of each file, by its path. */
+export type FileSizes = ReadonlyMap<string, number>;
+
+export const SAMPLE_FILES = 32;
+
+/**
+ * Checks files that don't change any more. Their inodes don't matter: a copy is as good, and some
+ * file systems renumber files that are not open.
+ *
+ * @param list the files that are needed now; a store drops one from it before it deletes that file
+ */
+export function createSizeCheck(list: () => FileSizes | Promise<FileSizes>): FileCheck {
+  let next = 0;
+  return async (coverage) => {
+    const sizes = await list();
+    let files = [...sizes.keys()];
+    if (coverage === 'sample') {
+      if (next >= files.length) next = 0;
+      files = files.slice(next, next + SAMPLE_FILES);
+      next += SAMPLE_FILES;
+    }
+    for (const file of files) {
+      const lost = await checkFile(file, sizes.get(file) ?? 0);
+      if (lost !== undefined && (await list()).has(file)) return lost;
+    }
+    return undefined;
+  };
+}

@@ -1,0 +1,82 @@
+/** Checks the files of the log, from what its directory reports about them. */
+
+import type { FileHandle } from 'node:fs/promises';
+import path from 'node:path';
+import { makeDirectory, readFully, replaceFile } from '../files.js';
+import { checkFile, createSizeCheck, findStableInode, type FileCheck, type LostFile } from './file-checks.js';
+
+/** Each write begins with a checksum and a length, which is never zero. */
+const PROBE_BYTES = 8;
+
+/** The file that the log writes to. */
+interface OpenSegment {
+  readonly file: string;
+  readonly handle: FileHandle;
+  readonly inode: bigint | undefined;
+  bytes: number;
+  /** The offset of the last write, now and as of the last check. */
+  lastWriteAt?: number;
+  checkedWriteAt?: number;
+}
+
+export class LogChecks {
+  /** The files that are not open. */
+  readonly sizes = new Map<string, number>();
+  readonly #checkSizes = createSizeCheck(() => this.sizes);
+  #open: OpenSegment | undefined;
+  /** What was found when a file was closed. Its size alone may not show that later. */
+  #lost: LostFile | undefined;
+
+  readonly check: FileCheck = async (coverage) =>
+    this.#lost ?? (await this.#checkOpen()) ?? this.#checkSizes(coverage);
+
+  async afterOpen(file: string, handle: FileHandle): Promise<void> {
+    this.#open = {
+      file,
+      handle,
+      inode: await findStableInode(file, handle),
+      bytes: this.sizes.get(file) ?? 0,
+    };
+    this.sizes.delete(file);
+  }
+
+  afterWrite(at: number, bytes: number): void {
+    const open = this.#open;
+    if (open === undefined) return;
+    open.bytes = Math.max(open.bytes, at + bytes);
+    open.lastWriteAt = at;
+    open.checkedWriteAt ??= at;
+  }
+
+  async beforeClose(): Promise<void> {
+    this.#lost ??= await this.#checkOpen().catch(() => undefined);
+    if (this.#open !== undefined) this.sizes.set(this.#open.file, this.#open.bytes);
+    this.#open = undefined;
+  }
+
+  /** Gives the open file its name back, if it has lost that. Nothing may be appended afterwards. */
+  async putBack(): Promise<void> {
+    const open = this.#open;
+    if (open === undefined || (await checkFile(open.file, 0, open.inode)) === undefined) return;
+    const content = Buffer.alloc(open.bytes);
+    await readFully(open.handle, content, 0);
+    await makeDirectory(path.dirname(open.file));
+    await replaceFile(open.file, content);
+  }
+
+  /** The next write may give a truncated file its size back. Earlier writes are then zeros. */
+  async #checkOpen(): Promise<LostFile | undefined> {
+    const open = this.#open;
+    if (open?.lastWriteAt === undefined) return undefined;
+    const { file, handle, lastWriteAt, checkedWriteAt = lastWriteAt } = open;
+    let lost = await checkFile(file, open.bytes, open.inode);
+    for (const at of new Set([checkedWriteAt, lastWriteAt])) {
+      if (this.#open !== open) return this.#lost;
+      const probe = Buffer.alloc(PROBE_BYTES);
+      await readFully(handle, probe, at);
+      if (probe.every((byte) => byte === 0)) lost ??= { file, how: 'truncated' };
+    }
+    if (lost === undefined) open.checkedWriteAt = lastWriteAt;
+    return lost;
+  }
+}

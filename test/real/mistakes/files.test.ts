@@ -1,0 +1,194 @@
+/** Files are deleted, truncated and replaced under running nodes. */
+
+import { randomBytes } from 'node:crypto';
+import fs from 'node:fs';
+import path from 'node:path';
+import type { Cluster } from '../../integration/cluster.js';
+import { isFullMatrix } from '../matrix.js';
+import { testMistakes, type Mistake, type Scene, type Victims } from './mistake.js';
+
+type Action = 'deleted' | 'truncated' | 'replaced';
+/**
+ * - `stops`: the node saves its data, names the file, and needs only another start.
+ * - `warns`: it names the file, and goes on.
+ * - `serves`: nothing that it needs is lost.
+ * - `either`: it stops, unless its next write makes up for the loss before it looks.
+ */
+type Outcome = 'stops' | 'warns' | 'serves' | 'either';
+type Variant = keyof typeof VARIANTS;
+/** The pattern is for paths within the data directory. */
+type FileKind = readonly [
+  name: string,
+  pattern: RegExp,
+  outcomes: Partial<Record<Action, Outcome>>,
+  variant?: Variant,
+];
+
+const VARIANTS = {
+  blobs: { valueBytes: 8192 },
+  LevelDB: { options: { settings: { storage: { engine: 'classic-level' } } } },
+  encryption: { configure: encrypt },
+  'an archive': { configure: addArchive },
+} satisfies Record<string, Partial<Mistake>>;
+
+/** On a busy machine, nodes that have just started miss the default timeout again and again. */
+const RAFT = { trailingLog: 0, electionTimeout: ['800ms', '1600ms'], heartbeatInterval: '200ms' };
+
+const OPEN = { deleted: 'stops', truncated: 'stops', replaced: 'stops' } as const;
+/** The copy of a file that never changes is as good as its original. */
+const IMMUTABLE = { ...OPEN, replaced: 'serves' } as const;
+
+const KINDS: readonly FileKind[] = [
+  ['*.log', /\.log$/, OPEN],
+  ['*.log', /\.log$/, { deleted: 'stops', truncated: 'stops' }, 'LevelDB'],
+  ['*.log', /\.log$/, { deleted: 'stops' }, 'encryption'],
+  ['*.log', /\.log$/, { truncated: 'stops' }, 'an archive'],
+  ['the Raft log', /^log\/./, OPEN],
+  ['the write-ahead log', /^state\/.*\.log$/, { ...OPEN, truncated: 'either' }],
+  ['the manifest', /^state\/.*MANIFEST/, OPEN],
+  ['CURRENT', /^state\/.*CURRENT$/, IMMUTABLE],
+  ['every table', /^state\/.*\.sst$/, IMMUTABLE],
+  ['every table', /^state\/.*\.ldb$/, { deleted: 'stops' }, 'LevelDB'],
+  ['every blob file', /\.values$/, IMMUTABLE, 'blobs'],
+  ['the state', /^state$/, { deleted: 'stops', replaced: 'stops' }],
+  ['the watermark', /^watermark/, { ...OPEN, truncated: 'either' }],
+  ['the identity', /^identity/, IMMUTABLE],
+  ['the data key', /^datakey/, IMMUTABLE, 'encryption'],
+  ['every snapshot', /\.snap$/, { deleted: 'warns', truncated: 'warns', replaced: 'serves' }],
+  ['the folder of snapshots', /^snapshots$/, { deleted: 'warns' }, 'encryption'],
+  [
+    'every other file',
+    /^(lock\/|events\/|logtime|birthmark)|(LOG|LOCK|IDENTITY|OPTIONS-\d+|\.sums)$/,
+    { deleted: 'serves', truncated: 'serves' },
+  ],
+  ['the directory', /^$/, { deleted: 'stops', replaced: 'stops' }],
+  ['the directory', /^$/, { deleted: 'stops', replaced: 'stops' }, 'encryption'],
+  ['the directory', /^$/, { deleted: 'stops' }, 'LevelDB'],
+  ['the directory', /^$/, { replaced: 'stops' }, 'blobs'],
+];
+
+/** Each row runs on a single node and on all nodes. These also run on one member of three. */
+const ON_ONE_MEMBER = /^(\*\.log|the directory|every table) is \w+$/;
+
+const SAMPLES = new Set([
+  '*.log is deleted, on all nodes',
+  '*.log is truncated, on a single node',
+  '*.log is truncated, on the leader',
+  'the directory is replaced, on a single node',
+  'the directory is replaced, with blobs, on a single node',
+  'the directory is deleted, with encryption, on all nodes',
+  'every table is deleted, on a single node',
+  'every snapshot is deleted, on a single node',
+  'every other file is deleted, on a single node',
+]);
+
+function encrypt(cluster: Cluster): void {
+  const keyFile = path.join(cluster.folder, 'key');
+  fs.writeFileSync(keyFile, randomBytes(32).toString('hex'));
+  for (const id of cluster.ids)
+    cluster.reload(id, (file) => ({ ...file, storage: { encryption: { keyFile } } }));
+}
+
+function addArchive(cluster: Cluster): void {
+  const to = path.join(cluster.folder, 'archive');
+  for (const id of cluster.ids) cluster.reload(id, (file) => ({ ...file, backups: { to } }));
+}
+
+function findFiles(dataDir: string, pattern: RegExp): string[] {
+  const names = ['', ...fs.readdirSync(dataDir, { recursive: true, encoding: 'utf8' })];
+  return names.filter((name) => pattern.test(name)).map((name) => path.join(dataDir, name));
+}
+
+/** Gives each node a snapshot, table files, and a compacted log. */
+async function compactLogs({ cluster, writer }: Scene): Promise<void> {
+  for (const id of cluster.ids) {
+    await cluster.waitFor(
+      `${id} takes a snapshot`,
+      async () => (await cluster.http.call(cluster.url(id), 'POST', '/snapshot')).status === 200,
+    );
+    // By then, the engine has finished its table file.
+    await cluster.waitFor(
+      `${id} compacts its log`,
+      async () => (await cluster.statusNumber(id, 'firstLogIndex')) > 1,
+    );
+  }
+  await writer.waitForWrites(5);
+}
+
+/** A copy takes the place of its original after further writes, which it therefore lacks. */
+async function damageFiles(scene: Scene, pattern: RegExp, action: Action): Promise<void> {
+  const { t, cluster, writer, victims } = scene;
+  await compactLogs(scene);
+  const files = victims.flatMap((id) => findFiles(cluster.dataDir(id), pattern));
+  t.true(files.length >= victims.length, `there are files like ${pattern}`);
+  const locateCopy = (at: number): string => path.join(cluster.folder, `copy${at}`);
+  if (action === 'replaced') {
+    whilePaused(scene, () =>
+      files.forEach((file, at) => fs.cpSync(file, locateCopy(at), { recursive: true })),
+    );
+    await writer.waitForWrites(20);
+  }
+  whilePaused(scene, () => {
+    for (const [at, file] of files.entries()) {
+      if (action === 'truncated') fs.truncateSync(file);
+      else fs.rmSync(file, { recursive: true });
+      if (action === 'replaced') fs.renameSync(locateCopy(at), file);
+    }
+  });
+}
+
+/** Copying or deleting a directory fails if its files come and go meanwhile. */
+function whilePaused({ cluster, victims }: Scene, work: () => void): void {
+  for (const id of victims) cluster.pause(id);
+  work();
+  for (const id of victims) cluster.resume(id);
+}
+
+/** Starts each node as soon as it has ended, as systemd does. */
+async function startAgain({ t, cluster, victims }: Scene): Promise<void> {
+  const restarts = victims.map(async (id) => {
+    t.is(await cluster.exitCode(id), 3);
+    t.regex(cluster.logs(id).join('\n'), /^kv-server: .*start the node again/m);
+    for (const line of cluster.logs(id)) if (/^kv-server: .*could not save/.test(line)) t.log(line);
+    cluster.start(id);
+  });
+  await Promise.all(restarts);
+}
+
+async function stopAndStart({ t, cluster, victims, writer }: Scene): Promise<void> {
+  const hasEnded = (): boolean => victims.some((id) => !cluster.isRunning(id));
+  const before = writer.acknowledgedCount;
+  await cluster.waitFor('a node ends or writes', () => hasEnded() || writer.acknowledgedCount > before + 20);
+  for (const code of await Promise.all(victims.map((id) => cluster.stop(id))))
+    t.true(code === 0 || code === 3);
+  for (const id of victims) cluster.start(id);
+}
+
+const EXPECTATIONS: Record<Outcome, (action: Action) => Partial<Mistake>> = {
+  stops: (action) => ({
+    cause: new RegExp(`^kv-server: .*/n\\d/\\S+ was ${action}.* while the node ran`, 'm'),
+    remedy: startAgain,
+  }),
+  warns: () => ({ cause: /the snapshot \S+ in \S+ was deleted or truncated[^]*created a snapshot/ }),
+  serves: () => ({}),
+  either: () => ({ remedy: stopAndStart }),
+};
+
+function listMistakes([name, pattern, outcomes, variant]: FileKind): Mistake[] {
+  return (Object.entries(outcomes) as [Action, Outcome][]).flatMap(([action, outcome]) => {
+    const title = `${name} is ${action}${variant ? `, with ${variant}` : ''}`;
+    const settings: Partial<Mistake> = variant ? VARIANTS[variant] : {};
+    const members: Victims[] = ON_ONE_MEMBER.test(title) ? ['the leader', 'a follower'] : [];
+    return (['a single node', 'all nodes', ...members] as const).map((on) => ({
+      ...settings,
+      ...EXPECTATIONS[outcome](action),
+      title,
+      on,
+      isSample: SAMPLES.has(`${title}, on ${on}`),
+      options: { raft: RAFT, ...settings.options },
+      make: (scene) => damageFiles(scene, pattern, action),
+    }));
+  });
+}
+
+testMistakes(KINDS.flatMap(listMistakes), isFullMatrix);

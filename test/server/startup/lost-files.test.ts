@@ -1,0 +1,118 @@
+/** `test/real/mistakes/` has each kind of file, on nodes that notice the loss while they run. */
+
+import fs from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { isCopy } from '../../../persistence/directory/copy-detection.js';
+import { findIdentity, writeIdentity } from '../../../persistence/directory/identity.js';
+import { openLogFiles } from '../../../persistence/log/files/log-files.js';
+import { waitFor } from '../../integration/wait-for.js';
+import { unexpected } from '../../persistence/directories.js';
+import { peersOf, testNodes, type TestNode } from './nodes.js';
+
+async function startWithKey(t: ExecutionContext, value = 'kept'): Promise<TestNode> {
+  const node = (await testNodes(t, 1))[0]!;
+  node.start();
+  await node.waitUntilReady();
+  t.is((await node.request('/set', { key: 'a', value })).status, 200);
+  return node;
+}
+
+/** Resolves with the last words of the node. */
+async function stopAfter(node: TestNode, mistake: () => unknown): Promise<string> {
+  const errors: unknown[] = [];
+  node.onFatal = (error) => void errors.push(error);
+  await mistake();
+  await node.stop();
+  return String(errors[0]);
+}
+
+async function readAfterStart(node: TestNode): Promise<string> {
+  node.start();
+  await node.waitUntilReady();
+  return (await node.request('/get?key=a')).text;
+}
+
+test('a stop saves a directory that was moved away, and the moved one counts as a copy', async (t) => {
+  const node = await startWithKey(t);
+  const moved = `${node.dataDir}.moved`;
+  t.regex(
+    await stopAfter(node, () => fs.renameSync(node.dataDir, moved)),
+    /was deleted or moved.*has saved all its data/,
+  );
+  t.deepEqual([await isCopy(node.dataDir), await isCopy(moved)], [false, true]);
+  t.regex(await readAfterStart(node), /kept/);
+});
+
+test('a saved log has the term, the vote and the entries that are not applied', async (t) => {
+  const nodes = await testNodes(t, 2);
+  for (const node of nodes) node.start(peersOf(nodes));
+  for (const node of nodes) await node.waitUntilReady();
+  const readStatus = async (node: TestNode) =>
+    JSON.parse((await node.request('/status')).text) as { leaderId: string; term: number };
+  const { leader, term } = await waitFor('the leader has an entry that is not committed', async () => {
+    const { leaderId } = await readStatus(nodes[0]!);
+    const [first, second] = leaderId === 'n1' ? nodes : nodes.toReversed();
+    await second!.stop();
+    const { text } = await first!.request('/set', { key: 'a', value: 'undecided' });
+    if (text.includes('"outcome":"unknown"'))
+      return { leader: first!, term: (await readStatus(first!)).term };
+    // It had stepped down already.
+    second!.start(peersOf(nodes));
+    return second!.waitUntilReady().then(() => undefined);
+  });
+  const directory = path.join(leader.dataDir, 'log');
+  t.regex(
+    await stopAfter(leader, () => fs.truncateSync(path.join(directory, '00000001.log'))),
+    /has saved all/,
+  );
+  const owner = (await findIdentity(leader.dataDir))!.incarnation;
+  const { store, recovered } = await openLogFiles(directory, {
+    owner,
+    tailBytesMax: 2 ** 20,
+    fatal: unexpected,
+  });
+  await store.close();
+  t.like(recovered.hardState, { term, vote: leader.id });
+  t.true(recovered.tail.some(({ data }) => Buffer.from(data).includes('undecided')));
+});
+
+test('a node saves its data beside those of another one', async (t) => {
+  const node = await startWithKey(t);
+  const other = { ...(await findIdentity(node.dataDir))!, incarnation: 'other' };
+  const words = await stopAfter(node, () => writeIdentity(node.dataDir, other));
+  t.deepEqual(await findIdentity(node.dataDir), other);
+  const dataDir = /has saved its own in (.+)\. To go on with that, set raft.dataDir/.exec(words)![1];
+  node.settings = { raft: { nodeID: node.id, bindAddr: node.address, dataDir } };
+  t.regex(await readAfterStart(node), /kept/);
+});
+
+test('a single node that could not save its data does not start without them', async (t) => {
+  const node = await startWithKey(t, 'x'.repeat(8192));
+  // Afterwards the value is in a blob file that is not open, and in no cache.
+  await node.restart();
+  await node.waitUntilReady();
+  const words = await stopAfter(node, () => {
+    fs.truncateSync(path.join(node.dataDir, 'log', '00000001.log'));
+    fs.rmSync(node.dataDir, { recursive: true });
+  });
+  t.regex(words, /could not save all its data/);
+  node.start();
+  t.regex(await node.waitForLog('is damaged'), /kv restore/);
+});
+
+test('a node whose key file is lost goes on, and takes a new key', async (t) => {
+  const node = (await testNodes(t, 1))[0]!;
+  const keyFile = `${node.dataDir}.key`;
+  fs.writeFileSync(keyFile, 'a'.repeat(64));
+  node.settings = { storage: { encryption: { keyFile } } };
+  await readAfterStart(node);
+  fs.rmSync(keyFile);
+  await node.waitForLog('the key file .* was deleted');
+  await node.request('/set', { key: 'a', value: 'kept' });
+  fs.writeFileSync(keyFile, 'b'.repeat(64));
+  await node.reload();
+  await node.waitForLog('now uses the key');
+  await node.stop();
+  t.regex(await readAfterStart(node), /kept/);
+});
