@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { ERRORS, type ErrorCode } from '../../api/errors.js';
 import { READ_ERRORS } from '../../api/operations/operation.js';
 import { ROUTES } from '../../server/http/routes/index.js';
-import type { Route } from '../../server/http/routes/route.js';
+import { BODY_ERRORS, type Route } from '../../server/http/routes/route.js';
 import { FieldTables } from './field-tables.js';
 import { checkLimitTargets, limitsOf } from './limits.js';
 import { blocks, code, link, page, sentence, table, type Block } from './markdown.js';
@@ -32,7 +32,7 @@ const OTHER_ANSWERS: Readonly<Record<string, string>> = {
 
 /** A route that has all errors of a group names the group instead. */
 const ERROR_GROUPS: Readonly<Record<string, readonly ErrorCode[]>> = {
-  'body errors': ['too-large', 'bad-json', 'unsupported-media-type', 'request-timeout', 'not-implemented'],
+  'body errors': BODY_ERRORS,
   'cluster errors': READ_ERRORS,
 };
 
