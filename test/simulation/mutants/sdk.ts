@@ -18,6 +18,14 @@ const MUTANTS: readonly Mutant[] = [
     features: ['workers'],
   },
   {
+    name: 'close-waits-behind-a-limit',
+    breaks: 'a worker that closes gives its jobs back in the priority lane',
+    original: 'await queue.settle(settlement, limits)',
+    replacement:
+      'this.#stopped.aborted ? (await queue.namespace.call(ordinaryResultOperation(queue.key, settlement), limits)).state : await queue.settle(settlement, limits)',
+    features: ['workers', 'operations-limit'],
+  },
+  {
     name: 'unlock-passes-its-request',
     breaks: 'a request for a lock that was given up takes no effect after its unlock',
     original: 'operation.undoes?.reuse()',

@@ -7,8 +7,9 @@ import { KVError, type KVErrorCode } from '../../../client/errors.js';
 import type { CallOptions } from '../../../client/options.js';
 import { DEFAULTS } from '../../../client/settings.js';
 import { invariant } from '../../../raft/invariant.js';
+import { EXCUSES, SHORT_LIMIT_MS, mayHaveRunOut, mayHaveTimedOut } from './checks/excuses.js';
 import type { Ledger, Write } from './checks/ledger.js';
-import { type Outages, PROBE_MS, SHORT_LIMIT_MS } from './checks/outages.js';
+import { type Outages, PROBE_MS } from './checks/outages.js';
 import type { ClientProcess } from './client-process.js';
 import { scheduleAbort } from './draws/aborts.js';
 import { RANGES } from './draws/options.js';
@@ -100,11 +101,7 @@ export class ActorContext {
 
   /** Whether a node may have got its state from a snapshot, which has no history. */
   get mayLackHistory(): boolean {
-    const { plan, cluster } = this.swarm;
-    return (
-      plan.has('snapshots') ||
-      [...cluster.journal.faults.keys()].some((kind) => /snapshot|lost|leader-returns|reclaim/.test(kind))
-    );
+    return EXCUSES.shortHistory.applies(this.swarm);
   }
 
   get nowMs(): number {
@@ -219,7 +216,7 @@ export class ActorContext {
       return true;
     } catch (error) {
       if (!(error instanceof KVError)) throw error;
-      if (error.code !== 'membership-conflict' && this.swarm.outages.measure(this.nowMs - startMs + 1) === 0)
+      if (error.code !== 'membership-conflict' && !EXCUSES.administration.applies(this.swarm, startMs - 1))
         this.#checkError(what, error, {});
       return false;
     }
@@ -245,30 +242,25 @@ export class ActorContext {
     if (!(error instanceof KVError)) throw error;
     if (rules.expected?.includes(error.code) === true) return;
     if (rules.readsHistory === true && error.code === 'revision-compacted' && this.mayLackHistory) return;
-    const { plan } = this.swarm;
     const isConflict = rules.isContended === true && error.name === 'ConflictError';
     const isTransient = error.retryable || error.name === 'SessionExpiredError' || isConflict;
     const isExcused =
       (hasOwnLimit && (isTransient || error.code === 'aborted')) ||
       (isTransient && this.#excusesFailure(isConflict)) ||
-      // No other session can tell whether an attempt of the expired one was applied.
-      (error.code === 'session-expired' && error.outcome === 'unknown' && plan.has('short-sessions'));
+      (error.code === 'session-expired' &&
+        error.outcome === 'unknown' &&
+        EXCUSES.expiredSession.applies(this.swarm));
     invariant(isExcused, () => `a call fails with ${error.code}: ${what} of ${this.#name}: ${error.message}`);
     this.reached(hasOwnLimit ? 'a call gave up' : 'a call failed in an outage');
   }
 
   #excusesFailure(isConflict: boolean): boolean {
-    const { outages, plan } = this.swarm;
     const { failFast } = this.process.namespace.settings;
     const timeoutMs = Math.min(this.process.timeoutMs, DEFAULTS.timeoutMs);
     // With `failFast`, calls fail until a probe is answered, which has a time limit of its own.
     const windowMs = failFast ? 2 * timeoutMs + PROBE_MS : timeoutMs;
-    if (outages.hadBacklog(timeoutMs, this.nowMs - windowMs)) return true;
-    // A node that is full asks its client to wait for a second.
-    if (timeoutMs < SHORT_LIMIT_MS) return outages.measure(windowMs) > 0 || plan.has('small-buffers');
     // It starts over only with time for two more runs, so its first may take only a third.
-    const limitMs = timeoutMs / (isConflict ? 3 : 1);
-    return outages.excuses(limitMs, windowMs - limitMs);
+    return mayHaveTimedOut(this.swarm, this.nowMs - windowMs, timeoutMs, isConflict ? 1 / 3 : 1);
   }
 
   /** For a call of a tenant that is within its limits, which has just ended. */
@@ -284,7 +276,7 @@ export class ActorContext {
   /** Fails the run if the signal tells of a loss that no outage explains. */
   checkKept(what: string, signal: AbortSignal, ttlMs: number): void {
     const onLoss = (): void => {
-      if (this.swarm.outages.excuses(ttlMs)) this.reached(`${what} was lost in an outage`);
+      if (mayHaveRunOut(this.swarm, this.nowMs - ttlMs, ttlMs)) this.reached(`${what} was lost in an outage`);
       else this.swarm.cluster.fail(new Error(`${what} is lost without an outage: ${String(signal.reason)}`));
     };
     if (signal.aborted) onLoss();

@@ -44,7 +44,7 @@ export async function simulateSwarm(options: RunOptions, toFailure: ToFailure): 
   const faults = options.faults ?? plan.faults;
   const cluster = createCluster(plan, faults, new Draws(seed, 'nodes'));
   const { world, journal } = cluster;
-  const [ledger, outages, ended] = [new Ledger(), new Outages(cluster, plan), new AbortController()];
+  const [ledger, outages, ended] = [new Ledger(), new Outages(cluster), new AbortController()];
   const servers = new Servers(plan, cluster, outages);
   cluster.oracle.onCommitted = (entry, changes) => ledger.apply(entry, changes, world.nowMs);
   const swarm: Swarm = {

@@ -4,6 +4,7 @@ import { Queue, Worker } from 'bullmq';
 import { bullmqBackend } from '../../../../client/adapters/bullmq.js';
 import { invariant } from '../../../../raft/invariant.js';
 import { type Actor, findCause } from '../actor.js';
+import { EXCUSES } from '../checks/excuses.js';
 
 const PATIENT = { isPatient: true };
 
@@ -35,7 +36,7 @@ export const bullmq: Actor = {
     );
     // BullMQ reports a failed call in this way, and goes on.
     const onError = (error: Error): void => {
-      if (findCause(error) === undefined && swarm.outages.measure(context.nowMs) === 0)
+      if (findCause(error) === undefined && !EXCUSES.anyOutage.applies(swarm, 0))
         swarm.cluster.fail(new Error(`BullMQ reports an error: ${error.message}`));
     };
     queue.on('error', onError);

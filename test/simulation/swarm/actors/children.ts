@@ -4,9 +4,10 @@
  */
 
 import { KVError } from '../../../../client/errors.js';
-import type { Job } from '../../../../client/operations/queues/worker/types.js';
+import type { Job, JobAttempt } from '../../../../client/operations/queues/worker/types.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
+import { mayHaveRunOut } from '../checks/excuses.js';
 import type { Write } from '../checks/ledger.js';
 
 const OPTIONS = { maxAttempts: 100, backoffMs: 20, backoffMaxMs: 200 };
@@ -21,20 +22,27 @@ export const children: Actor = {
     ];
     const ttlMs = random.choose('ttlMs', [1500, 10_000]);
     context.process.ttlsMs.add(ttlMs);
+    /** When the latest run of each attempt has begun. */
+    const startsMs = new Map<string, number>();
     const options = {
       ttlMs,
       concurrency: random.choose('concurrency', [1, 4]),
-      onError: (error: unknown) => checkLoss(context, error, ttlMs),
+      onError: (error: unknown, job?: JobAttempt) =>
+        checkLoss(context, error, ttlMs, job && startsMs.get(nameAttempt(job))),
     };
     const workers = [
       parents.work(async (job) => {
+        startsMs.set(nameAttempt(job), context.nowMs);
         const part = await job.call('part', parts, job.value, OPTIONS);
         if (part !== `part of ${job.value}`)
           swarm.cluster.fail(new Error(`a job gets the wrong result: ${part}`));
         await job.atomic().set(`groups/${job.group}`, job.value).commit();
         return '';
       }, options),
-      parts.work((job) => makePart(context, job), options),
+      parts.work((job) => {
+        startsMs.set(nameAttempt(job), context.nowMs);
+        return makePart(context, job);
+      }, options),
     ];
     const writes: Write[] = [];
     await context.repeat(6, async () => {
@@ -73,11 +81,21 @@ async function writeRows(context: ActorContext): Promise<void> {
   await Promise.all(Array.from({ length: 50 }, (_, row) => write(row)));
 }
 
-function checkLoss(context: ActorContext, error: unknown, ttlMs: number): void {
-  const { outages, cluster } = context.swarm;
+function nameAttempt({ id, attempt }: JobAttempt): string {
+  return `${id}/${attempt}`;
+}
+
+/** @param startMs when the run has begun. No outage before its claim excuses the loss. */
+function checkLoss(
+  { swarm, tenant, nowMs }: ActorContext,
+  error: unknown,
+  ttlMs: number,
+  startMs = nowMs,
+): void {
+  const { cluster } = swarm;
   // A worker reports it at its next renewal, or once a step that a limit holds back is answered.
-  const agoMs = context.tenant.isLimited ? context.nowMs : ttlMs;
+  const lostMs = Math.min(nowMs - ttlMs, tenant.isLimited ? startMs : nowMs);
   if (!(error instanceof KVError)) cluster.fail(error);
-  else if (error.code === 'job-lost' && !outages.excuses(ttlMs, agoMs))
+  else if (error.code === 'job-lost' && !mayHaveRunOut(swarm, lostMs - ttlMs, ttlMs))
     cluster.fail(new Error(`a claim is lost without an outage: ${error.message}`));
 }

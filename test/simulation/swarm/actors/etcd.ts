@@ -14,6 +14,7 @@ import {
 import type { Transport } from '../../../../client/transport/transport.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
+import { EXCUSES, mayHaveRunOut } from '../checks/excuses.js';
 import { FOREIGN_LEASE_ID } from '../checks/leftovers.js';
 import { etcdOriginOf } from '../servers/servers.js';
 import { sendHttp } from './plain-http.js';
@@ -51,7 +52,7 @@ class EtcdClient {
   /** Asks any member that runs. Fails the run for an error that nothing explains. */
   async call<Name extends MethodName>(name: Name, message: Message<RequestName<Name>>, isPriority = false) {
     const context = this.#context;
-    const { cluster, outages, plan } = context.swarm;
+    const { cluster } = context.swarm;
     const method = METHOD_TYPES.find((one) => one.name === name);
     invariant(method !== undefined, `etcd has no method ${name}`);
     const members = cluster.leader()?.node?.configuration.members ?? [];
@@ -74,9 +75,10 @@ class EtcdClient {
         outcome: 'applied',
         response: decode(method.response, answer.body) as Received<ResponseName<Name>>,
       } as const;
-    const isOutage = outages.measure(context.nowMs - startMs + 1) > 0;
-    const mayBeRefused = (context.tenant.isLimited && !isPriority) || plan.has('small-buffers');
-    const isRevoked = code === UNAVAILABLE && context.tenant.rightsChangedMs > startMs - LAG_MS;
+    const isOutage = EXCUSES.anyOutage.applies(context.swarm, startMs - 1);
+    const mayBeRefused =
+      (EXCUSES.refusedCall.applies(context.tenant) && !isPriority) || EXCUSES.fullNode.applies(context.swarm);
+    const isRevoked = code === UNAVAILABLE && EXCUSES.changedRights.applies(context.tenant, startMs - LAG_MS);
     invariant(
       code === RESOURCE_EXHAUSTED ? mayBeRefused : isOutage || isRevoked || code === NOT_FOUND,
       () =>
@@ -111,7 +113,7 @@ async function get(context: ActorContext, client: EtcdClient): Promise<void> {
 }
 
 async function holdLock(context: ActorContext, client: EtcdClient): Promise<void> {
-  const { ledger, outages } = context.swarm;
+  const { ledger } = context.swarm;
   const ID = (await client.call('etcdserverpb.Lease/LeaseGrant', { ID: FOREIGN_LEASE_ID, TTL: TTL_SECONDS }))
     .response?.ID;
   if (ID === undefined) return;
@@ -128,7 +130,7 @@ async function holdLock(context: ActorContext, client: EtcdClient): Promise<void
     await context.sleep(500);
   }
   invariant(
-    isHeld() || outages.excuses(TTL_SECONDS * 1000, 500),
+    isHeld() || mayHaveRunOut(context.swarm, context.nowMs - TTL_SECONDS * 1000 - 500, TTL_SECONDS * 1000),
     "a lease is lost without an outage: one of etcd's API",
   );
   const { outcome } = await client.call('v3lockpb.Lock/Unlock', { key }, true);

@@ -10,6 +10,7 @@ import { ignoreKVError } from '../../../../client/operations/renewer.js';
 import type { Transport } from '../../../../client/transport/transport.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
+import { EXCUSES } from '../checks/excuses.js';
 
 const TIMEOUT_MS = 3000;
 /** Long enough for a call that starts within it to run out of time. */
@@ -87,7 +88,7 @@ class PartitionedClient {
   /** Resolves with its error. `context.call` would not excuse one in a cut. */
   async #set(key: string): Promise<KVError | undefined> {
     const context = this.#context;
-    const { ledger, outages, plan } = context.swarm;
+    const { ledger } = context.swarm;
     const [write, startMs] = [context.expectWrite(key), context.nowMs];
     try {
       await this.#kv.set(key, write.value);
@@ -96,14 +97,13 @@ class PartitionedClient {
     } catch (error) {
       if (!(error instanceof KVError)) throw error;
       ledger.settle(write, error.outcome);
-      const { nowMs } = context;
+      const { nowMs, swarm } = context;
       const isExcused =
         (nowMs >= this.#cutFromMs && startMs < this.#cutUntilMs + RECOVERY_MS) ||
-        outages.measure(nowMs - startMs + RECOVERY_MS) > 0 ||
-        // A limit may hold up the probe, and a full node refuses for longer than this client waits.
-        (context.tenant.isLimited && nowMs === startMs) ||
-        plan.has('small-buffers') ||
-        (error.code === 'session-expired' && plan.has('short-sessions'));
+        EXCUSES.anyOutage.applies(swarm, startMs - RECOVERY_MS) ||
+        EXCUSES.heldProbe.applies(context.tenant, nowMs - startMs) ||
+        EXCUSES.fullNode.applies(swarm) ||
+        (error.code === 'session-expired' && EXCUSES.expiredSession.applies(swarm));
       invariant(isExcused, `a call with failFast fails with ${error.code}: ${error.message}`);
       return error;
     }

@@ -7,6 +7,7 @@ import type { Problem } from '../../../../api/errors.js';
 import type { Request, Transport } from '../../../../client/transport/transport.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
+import { EXCUSES } from '../checks/excuses.js';
 import { GATEWAY } from '../servers/servers.js';
 import type { Tenant } from '../tenants.js';
 
@@ -40,7 +41,7 @@ async function writeAll(
   count: number,
   connections: number,
 ): Promise<void> {
-  const { ledger, outages } = context.swarm;
+  const { ledger } = context.swarm;
   const transport = tenant.createTransport(`script-of-${tenant.name}`);
   let left = count;
   const work = async (connection: number): Promise<void> => {
@@ -59,9 +60,9 @@ async function writeAll(
           ? (JSON.parse(Buffer.from(answer.body).toString()) as Problem)
           : undefined;
       ledger.settle(write, answer === undefined ? 'unknown' : (problem?.outcome ?? 'applied'));
-      if (tenant.isLimited) continue;
+      if (EXCUSES.refusedCall.applies(tenant)) continue;
       context.checkPrompt('a write through the gateway', startMs);
-      const isExcused = outages.measure(context.nowMs - startMs) > 0;
+      const isExcused = EXCUSES.anyOutage.applies(context.swarm, startMs);
       invariant(
         write.outcome === 'applied' || isExcused,
         `a call through the gateway fails: ${problem?.detail}`,

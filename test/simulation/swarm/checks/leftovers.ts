@@ -11,23 +11,21 @@ import { splitKey } from '../../../../queues/layout.js';
 import { decodeStoredJob } from '../../../../queues/records.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Swarm } from '../actor.js';
+import { EXCUSES, mayHaveFailed, mayHaveRunOut } from './excuses.js';
 import type { Change } from './ledger.js';
 
 /** The lease of the actor `etcd`, whose client repeats nothing, and so may fail to revoke it. */
 export const FOREIGN_LEASE_ID = 2379;
 
-/** A limit may hold a caller back for this long, while a lock that it was handed expires. */
-const HELD_BACK_MS = 4000;
-
 export function checkExpiries(swarm: Swarm): void {
-  const ttlMsMin = swarm.tenants.get('ann').isLimited ? HELD_BACK_MS : 0;
   swarm.ledger.follow((_entry, changes) => {
     for (const { key, isExpiry, atMs } of changes) {
       const last = isExpiry
         ? swarm.ledger.versions(key).findLast((one) => one.value !== undefined)
         : undefined;
       const owner = last && findLockOwner(last.value);
-      if (last === undefined || owner === undefined || atMs - last.atMs < ttlMsMin) continue;
+      if (last === undefined || owner === undefined) continue;
+      if (EXCUSES.unusedLock.applies(swarm.tenants.get('ann'), atMs - last.atMs)) continue;
       invariant(
         isExcused(swarm, owner, last.atMs, atMs - last.atMs),
         `a lock expires while its process lives: ${key} of ${owner}`,
@@ -70,7 +68,7 @@ function findPlaces(swarm: Swarm): string[] {
 
 /** Any outage excuses a lease: only the answer to its grant tells its id, and that may be lost. */
 function findLeases(swarm: Swarm): string[] {
-  if (swarm.outages.excusesFailure(0, 0)) return [];
+  if (EXCUSES.lostGrant.applies(swarm)) return [];
   return scan(swarm, LEASE_ROWS)
     .filter(([row]) => idOfLeaseRow(row) !== FOREIGN_LEASE_ID)
     .map(([row, record]) => `a lease: ${idOfLeaseRow(row)}, of ${decodeLease(record).ttlMs} ms`);
@@ -86,9 +84,9 @@ function findLockOwner(value: string | undefined): string | undefined {
 }
 
 /** @param writtenMs the time of its last write, which may have handed it to an older place */
-function isExcused({ tenants, outages }: Swarm, owner: string, writtenMs: number, ttlMs = Infinity): boolean {
-  const process = tenants.processes.get(owner);
-  if (process === undefined || !process.isAlive || process.isUnreliable) return true;
+function isExcused(swarm: Swarm, owner: string, writtenMs: number, ttlMs = Infinity): boolean {
+  const process = swarm.tenants.processes.get(owner);
+  if (process === undefined || EXCUSES.absentOwner.applies(process)) return true;
   const sinceMs = writtenMs - PLACE_MS_MAX;
-  return outages.excusesSince(sinceMs, ttlMs) || outages.excusesFailure(sinceMs, process.timeoutMs);
+  return mayHaveRunOut(swarm, sinceMs, ttlMs) || mayHaveFailed(swarm, sinceMs, process.timeoutMs);
 }

@@ -3,6 +3,7 @@
  *
  * - A claim runs out only after an outage, a timeout or a death. A death costs no more jobs than
  *   the worker has slots, and may claim ahead.
+ * - Once a worker has closed, it holds no job that it has started, so its process may end.
  * - Jobs start in the order of their claims, and no more run at a time than there are slots.
  * - No error of the SDK reaches the `catch` of a job that goes on.
  * - Each function of `defer` is called once, unless its process dies.
@@ -17,9 +18,11 @@ import type {
   Job,
   JobAttempt,
   Worker,
+  WorkerCloseOptions,
   WorkOptions,
 } from '../../../../../client/operations/queues/worker/types.js';
 import type { ActorContext } from '../../actor.js';
+import { EXCUSES, mayHaveFailed, mayHaveRunOut } from '../../checks/excuses.js';
 import type { ClientProcess } from '../../client-process.js';
 import { OPTIONS, drawOptions } from '../../draws/options.js';
 import { drawNear, drawText } from '../../draws/ranges.js';
@@ -39,8 +42,8 @@ import { type ClaimRecord, type JobHistory, JobLedger } from './job-ledger.js';
 /** A run of a seed waits for no longer claim or timeout to end. */
 const WAIT_MS_MAX = 7000;
 const DEATHS_MAX = 5;
-/** The cluster may count a little faster than the true time. */
-const TIMEOUT_SHARE = 0.9;
+/** After the time limit of a close, the results have this long in the priority lane. */
+const RELEASE_MS = 400;
 /** With this `ttlMs` for each job that runs, all renewals fit into the priority lane. */
 const LANE_TTL_MS = 200;
 
@@ -62,6 +65,8 @@ interface Member {
   readonly process: ClientProcess;
   readonly worker: Worker;
   isClosed: boolean;
+  /** Its close has a time limit. */
+  hasDeadline?: boolean;
   /** At its death: the claims whose jobs had started, and had to have a slot. */
   started?: ReadonlySet<ClaimRecord>;
   /** Those of them that have run out. */
@@ -135,8 +140,8 @@ export class Pool {
   start(): void {
     const context = this.#context;
     for (let count = context.random.choose('workers', [1, 1, 2]); count > 0; count -= 1) this.#add();
-    if (context.random.choose('closes', [false, false, true]))
-      this.#closings.push(context.repeat(2, () => Promise.resolve().then(() => this.#replaceOne())));
+    if (context.random.choose('closes', [false, context.tenant.isLimited, true]))
+      this.#closings.push(context.repeat(2, () => this.#replaceOne()));
   }
 
   async close(): Promise<void> {
@@ -178,8 +183,13 @@ export class Pool {
     this.#members.set(name, member);
   }
 
-  #replaceOne(): void {
+  async #replaceOne(): Promise<void> {
     const context = this.#context;
+    // Only the close of a worker at work can cost a job.
+    if (context.random.chance(0.7)) {
+      await context.until('a claim', () => !context.isActive || this.ledger.list('active').length > 0);
+      if (!context.isActive) return;
+    }
     const member = [...this.#members.values()].find(({ isClosed, process }) => !isClosed && process.isAlive);
     if (member === undefined) return;
     if (this.ledger.list('active').length > 0) context.reached('closed a worker at work');
@@ -187,13 +197,25 @@ export class Pool {
     this.#add();
   }
 
-  #close(member: Member, options = {}): Promise<void> {
+  async #close(member: Member, options: WorkerCloseOptions = {}): Promise<void> {
     member.isClosed = true;
+    member.hasDeadline = options.timeoutMs !== undefined;
     // A handler may end its process meanwhile.
-    return new Promise((resolve, reject) => {
+    await new Promise<void>((resolve, reject) => {
       member.process.onKill.push(resolve);
       member.worker.close(options).then(resolve, reject);
     });
+    if (member.process.isAlive) this.#checkReleased(member);
+  }
+
+  #checkReleased(member: Member): void {
+    const { swarm, nowMs } = this.#context;
+    if (member.hasDeadline === true && mayHaveRunOut(swarm, nowMs - RELEASE_MS, RELEASE_MS)) return;
+    for (const { id, claims } of this.ledger.list('active')) {
+      const claim = claims.at(-1);
+      if (claim?.isStarted === true && this.#members.get(claim.worker) === member)
+        this.#require(this.#mayBeOrphan(member, claim), `a worker that has closed keeps a job: ${id}`);
+    }
   }
 
   async #handle(member: Member, job: Job<string, string, string>): Promise<unknown> {
@@ -372,25 +394,25 @@ export class Pool {
   }
 
   #isOverdue({ atMs, runTimeoutMs }: ClaimRecord): boolean {
-    return this.#context.nowMs - atMs >= TIMEOUT_SHARE * runTimeoutMs;
+    return EXCUSES.runTimeout.applies(this.#context.nowMs - atMs, runTimeoutMs);
   }
 
   #isExcused(member: Member, claim: ClaimRecord): boolean {
-    const hadOutage = this.#context.swarm.outages.excusesSince(claim.atMs - this.ttlMs, this.ttlMs);
+    const hadOutage = mayHaveRunOut(this.#context.swarm, claim.atMs - this.ttlMs, this.ttlMs);
     return hadOutage || this.#isOverdue(claim) || this.#mayBeOrphan(member, claim);
   }
 
   /** Whether the answer to the claim, or the call that ends it, may have failed for good. */
-  #mayBeOrphan({ process, isClosed }: Member, { atMs, isStarted }: ClaimRecord): boolean {
-    const { nowMs, swarm, tenant } = this.#context;
-    // A worker that is closed gives its last calls little time.
-    if (isClosed && (tenant.isLimited || swarm.outages.measure(nowMs - atMs) > 0)) return true;
-    // A result has no time limit, but it is not sent again in another session.
-    if (isStarted === true)
-      return (
-        swarm.plan.has('short-sessions') && (tenant.isLimited || swarm.outages.measure(nowMs - atMs) > 0)
-      );
-    return swarm.outages.excusesFailure(atMs - process.timeoutMs, process.timeoutMs);
+  #mayBeOrphan({ process, isClosed, hasDeadline }: Member, { atMs, isStarted }: ClaimRecord): boolean {
+    const { swarm, tenant } = this.#context;
+    const resultBytes = this.resultBytes * this.ledger.jobs.size;
+    if (isClosed && EXCUSES.closeInOutage.applies(swarm, atMs)) return true;
+    if (hasDeadline === true && EXCUSES.largeResults.applies(swarm, tenant, resultBytes)) return true;
+    if (isStarted !== true) return mayHaveFailed(swarm, atMs - process.timeoutMs, process.timeoutMs);
+    // A result has no time limit, but its session may expire while it waits.
+    return (
+      EXCUSES.expiredSession.applies(swarm) && (tenant.isLimited || EXCUSES.anyOutage.applies(swarm, atMs))
+    );
   }
 
   /** An error that is thrown in a handler would only fail its job. */
