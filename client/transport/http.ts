@@ -1,6 +1,6 @@
 /** The connections and time limits of HTTP requests, and whether a request may have been sent. */
 
-import type { AgentOptions, OutgoingHttpHeaders } from 'node:http';
+import type { AgentOptions, ClientRequest, OutgoingHttpHeaders } from 'node:http';
 import { Agent as TlsAgent, type AgentOptions as TlsAgentOptions } from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -53,6 +53,18 @@ function tlsAgentOptions({ ca, cert, key, rejectUnauthorized = true, ...rest }: 
 /** Without a byte order mark, which OpenSSL does not skip. */
 function pem(text: string | Uint8Array | undefined): string | undefined {
   return text instanceof Uint8Array ? new TextDecoder().decode(text) : text;
+}
+
+/** A socket that went unnoticed would make a request that was sent count as not applied. */
+export function trackSocket(request: ClientRequest, timeouts: Timeouts): void {
+  const onSocket = (socket: Socket): void => {
+    // Deno repeats a request whose reused connection ends, even if it was aborted. Only the caller
+    // knows whether a request may be repeated.
+    if (request.reusedSocket) Reflect.set(request, 'reusedSocket', false);
+    timeouts.onSocket(socket);
+  };
+  if (request.socket) onSocket(request.socket);
+  else request.once('socket', onSocket);
 }
 
 /** The timeouts of one request, and whether any of it may have been sent. */

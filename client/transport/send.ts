@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import type { Got, Headers, Method, PlainResponse } from 'got';
 import { sendFast } from './fast/send.js';
-import type { Agents, OutgoingRequest, Timeouts } from './http.js';
+import { type Agents, type OutgoingRequest, type Timeouts, trackSocket } from './http.js';
 
 /** The status and the headers of a response, and the stream of its body. */
 export type HttpResponse = Readable & {
@@ -60,11 +60,7 @@ function createGotSender(base: Got): Send {
       });
       // After the response, its reader gets the error. Without a listener, the process would end.
       stream.on('error', (error) => reject(unwrapError(error)));
-      void stream.on('request', (request: ClientRequest) => {
-        // A socket that went unnoticed would make a request that was sent count as not applied.
-        if (request.socket === null) request.once('socket', (socket) => timeouts.onSocket(socket));
-        else timeouts.onSocket(request.socket);
-      });
+      void stream.on('request', (request: ClientRequest) => trackSocket(request, timeouts));
       // got does not settle if the server switches protocols (101).
       void stream.on('upgrade', (_response: unknown, socket: Socket) => {
         socket.destroy();

@@ -169,6 +169,11 @@ for (const [name, declare, findRuntime] of [
   });
 }
 
+needs(program('deno')).serial('Deno does not send an aborted request again', async (t) => {
+  for (const fastPath of [false, true])
+    t.deepEqual(await runProgram(DENO, 'aborted.mjs', fastPath), ['before', 'aborted', 'after']);
+});
+
 needs(program('bun')).serial('in Bun 1.3 the SDK works, and startNode asks for a newer Bun', async (t) => {
   const options = optionsFor((await startCluster(t))[0]!);
   t.deepEqual(await runProgram(['bun'], 'sdk.mjs', [options, 'old Bun/']), EXERCISED);

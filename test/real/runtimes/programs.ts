@@ -52,6 +52,28 @@ const ARGUMENT = 'JSON.parse(process.argv[2])';
 
 export const PROGRAMS: Readonly<Record<string, string>> = {
   'exercise.mjs': EXERCISE,
+  'aborted.mjs': `
+    import { once } from 'node:events';
+    import { createServer } from 'node:http';
+    import { KVClient } from 'quorumkv';
+    const [keys, controller] = [[], new AbortController()];
+    let closed;
+    const server = createServer((request, response) => {
+      const key = new URL(request.url, 'http://node').searchParams.get('key');
+      keys.push(key);
+      if (key !== 'aborted') return response.end(JSON.stringify({ key, value: 'v', revision: '1' }));
+      closed = new Promise((resolve) => request.socket.once('close', resolve));
+      controller.abort();
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const options = { discovery: false, timeoutMs: '1m', fastPath: ${ARGUMENT} };
+    const kv = new KVClient('127.0.0.1:' + server.address().port, options);
+    await kv.get('before');
+    await kv.get('aborted', { signal: controller.signal }).catch(() => closed);
+    await kv.get('after');
+    await kv.close();
+    server.close();
+    console.log(JSON.stringify(keys));`,
   'sdk.mjs': `
     import { exercise } from './exercise.mjs';
     console.log(JSON.stringify(await exercise(...${ARGUMENT})));`,
