@@ -1,4 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
+/* oxlint-disable typescript/unified-signatures -- the order of the constructors decides `E` */
 
 import type { DeletePrefixResponse } from '../api/types.js';
 import { createAuth } from './operations/auth.js';
@@ -23,7 +24,7 @@ import {
 } from './operations/keys.js';
 import { listQueues } from './operations/queues/listings.js';
 import { createQueue } from './operations/queues/queue.js';
-import type { NeedsCodec, RawClientWithout } from './operations/queues/raw-types.js';
+import type { IfCodecMissing, NeedsCodec } from './operations/queues/missing-codec.js';
 import type { Queue, QueueOptions, QueueReadOptions, QueueSummary } from './operations/queues/types.js';
 import { transact } from './operations/transact/transact.js';
 import type { Tx } from './operations/transact/types.js';
@@ -98,8 +99,10 @@ import { watch } from './operations/watches/watch.js';
  *
  * @typeParam V the type of the values: `string`, or that of the `codec`.
  * @typeParam I what writes accept besides `V`, such as the input of a schema.
+ * @typeParam E leave it out. The compiler infers it from the endpoints only if there is no codec,
+ * which lets `queue` check its jobs. Clients that differ only in `E` are assignable to each other.
  */
-export class KVClient<V = string, I = never> implements AsyncDisposable {
+export class KVClient<V = string, I = never, E = unknown> implements AsyncDisposable {
   /** Operations on the cluster itself. */
   readonly cluster: Cluster;
   /** Users, roles and tokens. */
@@ -116,6 +119,17 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
    * @param options the other options, if the first argument is not an object of options.
    * @throws {InvalidArgumentError} an option is invalid; `field` names it.
    */
+  constructor(
+    endpoints: string | readonly string[],
+    options: Omit<KVClientOptions<V, I>, 'endpoints'> & { codec: Codec<V, I> },
+  );
+  constructor(options: KVClientOptions<V, I> & { codec: Codec<V, I> });
+  // Only these two infer `E`. Those above take arguments of type `any`, which may hide a codec.
+  constructor(
+    endpoints: E & (string extends V ? string | readonly string[] : never),
+    options?: Omit<KVClientOptions, 'endpoints'> & { codec?: undefined },
+  );
+  constructor(options: KVClientOptions & { endpoints: E; codec?: undefined });
   constructor(
     endpoints: string | readonly string[],
     options: Omit<KVClientOptions<V, I>, 'endpoints'> & (string extends V ? unknown : { codec: Codec<V, I> }),
@@ -393,8 +407,8 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
 
   /**
    * Returns the queue of jobs with this name, which must not contain a slash. It sends no request.
-   * A type argument selects no codec. Without the option `codec`, the jobs of a client of strings
-   * or bytes have that type, whatever `J` is. For objects, pass `{ codec: codecs.json<J>() }`.
+   * A type argument selects no codec. If neither the queue nor its client has one, the jobs are
+   * strings, whatever `J` is. For objects, pass `{ codec: codecs.json<J>() }`.
    *
    * @throws {InvalidArgumentError} the name or an option is invalid.
    */
@@ -403,10 +417,10 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
     options: QueueOptions<J, K, R> & { codec: Codec<J, K> },
   ): Queue<J, V | I, K, R>;
   queue<J = V, K = never, R = unknown>(
-    this: RawClientWithout<J> | RawClientWithout<K>,
+    this: IfCodecMissing<E, J> | IfCodecMissing<E, K>,
     name: string,
     options?: QueueOptions<J, K, R> & { codec?: undefined },
-  ): NeedsCodec<J, R> & Queue<V, V | I, never, R>;
+  ): Queue<J, V | I, K, R> | (NeedsCodec<J, R> & Queue<string, V | I, never, R>);
   queue<J = V, K = never, R = unknown>(name: string, options?: QueueOptions<J, K, R>): Queue<J, V | I, K, R>;
   queue<J, K, R>(name: string, options: QueueOptions<J, K, R> = {}): Queue<J, V | I, K, R> {
     return createQueue<J, unknown, R>(this.#namespace, name, options);
@@ -425,7 +439,7 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
    * @throws {InvalidArgumentError} the prefix is empty, or too long for a key.
    */
   namespace<W, J = never>(prefix: string, options: NamespaceOptions<W, J>): KVClient<W, J>;
-  namespace(prefix: string, options?: Omit<NamespaceOptions<V>, 'codec'>): KVClient<V, I>;
+  namespace(prefix: string, options?: Omit<NamespaceOptions<V>, 'codec'>): KVClient<V, I, E>;
   namespace<W>(prefix: string, options: Partial<NamespaceOptions<W>> = {}): KVClient<V> | KVClient<W> {
     fullKey(this.#namespace.prefix, prefix, 'prefix');
     checkOptions('namespace', options);

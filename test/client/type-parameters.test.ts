@@ -1,7 +1,14 @@
 /** A type argument selects no codec. `npm run check` checks the types of this file. */
 
 import test from 'ava';
-import { codecs, type Job, type KVClient, type Queue, type QueueOptions } from 'quorumkv-client';
+import {
+  codecs,
+  type Job,
+  KVClient,
+  type KVClientOptions,
+  type Queue,
+  type QueueOptions,
+} from 'quorumkv-client';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -22,32 +29,61 @@ test('a value of the wrong type is answered with the line that sets its codec', 
   t.notRegex(await refuse(kv, undefined), /codec/);
 });
 
-test('a queue without a codec has the strings or bytes of its client, whatever its type argument', async (t) => {
-  const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
-  const queue = kv.queue<Mail>('mail', { keepResultMs: '1m' });
+test('the compiler refuses objects as jobs of a client that was created without a codec', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  await using kv = new KVClient([address]);
+  await using withOptions = new KVClient(address, { timeoutMs: '1m' });
+  await using fromOptions = new KVClient({ endpoints: address });
+  const queue = kv.queue<Mail>('mail');
   // @ts-expect-error It takes strings.
   await t.throwsAsync(queue.enqueue(mail), { message: /codecs\.json/ });
+  // @ts-expect-error It takes strings.
+  await t.throwsAsync(withOptions.queue<Mail>('mail', { keepResultMs: '1m' }).enqueue(mail));
+  // @ts-expect-error It takes strings.
+  await t.throwsAsync(fromOptions.namespace('n/').queue<Mail>('mail').enqueue(mail));
   // @ts-expect-error It takes strings.
   await t.throwsAsync(queue.schedule('daily', '0 0 * * *', mail));
   // @ts-expect-error It takes strings.
   t.throws(() => kv.atomic().enqueue(queue, mail));
   // @ts-expect-error It takes no other input.
   await t.throwsAsync(kv.queue<string, Mail>('mail').enqueue(mail));
-  const bytes = kv.namespace('b/', { codec: codecs.bytes });
-  // @ts-expect-error It takes bytes.
-  await t.throwsAsync(bytes.queue<number>('n').enqueue(1));
   // @ts-expect-error Its handler gets strings.
   await queue.work((job: Job<Mail>) => job.value.to).close();
+  // @ts-expect-error Its handler gets strings.
+  await queue.work((job): Mail => job.value).close();
 
-  await kv.atomic().enqueue(queue, 'ada', { id: 'a' }).commit();
-  t.is((await queue.get('a'))?.value?.length, 3);
-  const worker = queue.work((job) => job.value.toUpperCase());
-  t.is(await queue.result('a'), 'ADA');
+  await kv.queue('mail', { keepResultMs: '1m' }).enqueue('ada', { id: 'a' });
+  // @ts-expect-error It holds strings.
+  t.is((await queue.get('a'))?.value?.to, undefined);
+  const worker = queue.work((job) => job.id);
+  t.is(await queue.result('a'), 'a');
   await worker.close();
 });
 
+test('the compiler accepts objects as jobs wherever there may be a codec', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  await using plain = new KVClient(address);
+  await using texts = new KVClient(address, { codec: codecs.json<string>() });
+  await using annotated: KVClient = new KVClient(address, { codec: codecs.json() });
+  const options: KVClientOptions = { endpoints: address, codec: codecs.json() };
+  await using configured = new KVClient(options);
+  const send = (client: KVClient) => client.queue<Mail>('q').enqueue(mail);
+  await texts.queue<Mail>('q').enqueue(mail);
+  await annotated.queue<Mail>('q').enqueue(mail);
+  await configured.queue<Mail>('q').enqueue(mail);
+  await send(texts);
+
+  let queue = plain.queue<Mail>('q');
+  t.like(await queue.stats(), { waiting: 4 });
+  queue = texts.queue<Mail>('q');
+  await queue.enqueue(mail);
+  const clients = [plain];
+  clients.push(texts, annotated);
+  for (const client of clients) t.like(await client.queue<Mail>('q').stats(), { waiting: 5 });
+});
+
 test('a type argument of a queue compiles wherever it works', async (t) => {
-  const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
+  await using kv = new KVClient((await (await startProxiedNode(t)).serve()).address);
   const options: QueueOptions<Mail> = { codec: codecs.json() };
   const add = <V, J>(client: KVClient<V>, value: J): Promise<J> =>
     client
