@@ -58,8 +58,8 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   {
     name: 'compaction-beyond-the-applied',
     breaks: 'a snapshot that was received but not installed replaces nothing',
-    original: 'Math.min(durableIndex, log.applied)',
-    replacement: 'Infinity',
+    original: 'Math.min(durableIndex, log.applied,',
+    replacement: 'Math.min(',
   },
   {
     name: 'unverified-snapshot-kept',

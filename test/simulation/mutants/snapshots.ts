@@ -34,8 +34,8 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: 'compaction-beyond-the-durable-state',
     breaks: 'the log is only compacted up to what the state holds durably',
-    original: '= await this.#parts.content.persist();',
-    replacement: '= { index: Infinity };',
+    original: '(await persistState()).index',
+    replacement: 'Infinity',
   },
   {
     name: 'applied-index-not-in-the-snapshot',
@@ -81,8 +81,8 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: 'compaction-after-the-stop',
     breaks: 'a snapshot that ends after the stop of its node leaves the closed stores alone',
-    original: 'if (this.#stopped)\n            return undefined;\n        const { trailingLogBytes }',
-    replacement: 'const { trailingLogBytes }',
+    original: 'if (this.#stopped)\n            return undefined;\n        const { log, pendingSnapshot }',
+    replacement: 'const { log, pendingSnapshot }',
     faults: ['graceful-stop'],
   },
 ];
