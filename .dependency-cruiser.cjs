@@ -269,8 +269,8 @@ module.exports = {
     {
       name: 'one-folder-imports-koa',
       severity: 'error',
-      comment: 'The tests of embedded nodes play an application that uses Koa itself.',
-      from: { pathNot: '^(server/http|test/embedded)/' },
+      comment: 'The tests of embedded nodes play an application on Koa, and one test observes Koa.',
+      from: { pathNot: '^(server/http/|test/embedded/|test/server/startup/one-path)' },
       to: { path: '(^|/)node_modules/(koa|@koa)/' },
     },
     {
