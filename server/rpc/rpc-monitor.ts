@@ -3,7 +3,7 @@
  * shows that before such a member leads, and then no follower can forward a request.
  *
  * The leader probes every member, and each member probes its leader. An address counts as
- * unreachable if two probes in a row have failed, and a Raft message of the member has arrived
+ * unreachable if several probes in a row have failed, and Raft messages of the member have arrived
  * between them. So a member that stops or restarts never counts, and neither does a slow answer.
  */
 
@@ -16,6 +16,8 @@ import type { Logger } from './connection/rpc-server.js';
 import type { ControlClient } from './control-client.js';
 
 const INTERVAL_MS_MIN = 1000;
+/** A node that starts on a busy machine may accept no connection in time for a few seconds. */
+const FAILURES_MIN = 5;
 
 type MonitoredNode = Pick<Node, 'state' | 'raftStatus' | 'schedule'>;
 
@@ -24,7 +26,8 @@ interface FailedProbe {
   readonly term: Term;
   /** When the last Raft message before the failure has arrived. */
   readonly contactTick: number;
-  readonly isConfirmed: boolean;
+  /** The failures in a row, this one included. */
+  readonly count: number;
 }
 
 export class RpcMonitor {
@@ -48,15 +51,15 @@ export class RpcMonitor {
   }
 
   listUnreachable(): readonly UnreachableRpc[] {
-    return [...this.#failures].flatMap(([id, { reason, isConfirmed }]) =>
-      isConfirmed ? { id, reason } : [],
+    return [...this.#failures].flatMap(([id, { reason, count }]) =>
+      count >= FAILURES_MIN ? { id, reason } : [],
     );
   }
 
   async #probe(node: MonitoredNode, id: NodeId): Promise<void> {
     const reason = await this.#control.probe(id);
     const [last, contactTick] = [this.#failures.get(id), listContacts(node).get(id)];
-    const wasConfirmed = last?.isConfirmed === true;
+    const wasConfirmed = (last?.count ?? 0) >= FAILURES_MIN;
     if (reason === undefined || contactTick === undefined) {
       this.#failures.delete(id);
       if (reason === undefined && wasConfirmed)
@@ -65,9 +68,9 @@ export class RpcMonitor {
     }
     // A new leader counts its election as a contact with every member.
     const { term } = node.state;
-    const isConfirmed = last?.term === term && contactTick > last.contactTick;
-    this.#failures.set(id, { reason, term, contactTick, isConfirmed });
-    if (isConfirmed && !wasConfirmed)
+    const count = last?.term === term && contactTick > last.contactTick ? last.count + 1 : 1;
+    this.#failures.set(id, { reason, term, contactTick, count });
+    if (count === FAILURES_MIN)
       this.#logger.warn(
         { event: 'rpc-unreachable', peer: id, reason },
         `${id} runs, but can't be reached at its RPC address: check its rpcAddr, and the firewall`,

@@ -27,12 +27,15 @@ async function reportAfter(...rounds: readonly Round[]): Promise<boolean[]> {
   return reports;
 }
 
-test('an RPC address is reported from its second failed probe until it answers', async (t) => {
-  t.deepEqual(await reportAfter('closed', 'closed', 'closed', 'answers'), [false, true, true, false]);
-  t.deepEqual(await reportAfter('closed', 'closed', 'down'), [false, true, false]);
+const FOUR_FAILURES: readonly Round[] = ['closed', 'closed', 'closed', 'closed'];
+
+test('an RPC address is reported from its fifth failed probe until it answers', async (t) => {
+  const later = async (...rounds: Round[]) => (await reportAfter(...FOUR_FAILURES, ...rounds)).slice(3);
+  t.deepEqual(await later('closed', 'closed', 'answers'), [false, true, true, false]);
+  t.deepEqual(await later('closed', 'down'), [false, true, false]);
 });
 
-test('single failed probes, a restart and an election report no RPC address', async (t) => {
-  t.false((await reportAfter('closed', 'answers', 'closed', 'answers')).includes(true));
-  t.false((await reportAfter('closed', 'down', 'down, new term', 'down', 'answers')).includes(true));
+test('a few failed probes, a restart and an election report no RPC address', async (t) => {
+  for (const round of ['answers', 'down', 'down, new term'] as const)
+    t.false((await reportAfter(...FOUR_FAILURES, round, 'closed', 'answers')).includes(true), round);
 });
