@@ -101,6 +101,32 @@ for (const isCloseFirst of [false, true])
     t.deepEqual(errors, []);
   });
 
+test('a close gives all jobs back over a slow network, also those of a claim under way', async (t) => {
+  for (const closeAtMs of [1400, 1500, 1570]) {
+    const { kv, queue, clock, run, work, sleep } = await setUp(t);
+    await run(Promise.all(Array.from({ length: 60 }, (_, at) => queue.enqueue(String(at)))));
+    intercept(kv, (request, send) => send(request).finally(() => sleep(200)));
+    addNetwork(kv, () => 200);
+    const handler = ({ value }: Job) => (Number(value) < 3 ? never() : sleep((Number(value) * 37) % 300));
+    const worker = work(handler, { concurrency: 10 });
+    await clock.run(closeAtMs);
+    await run(worker.close({ timeoutMs: 0 }).then(() => kv.close()));
+    await clock.run(1500);
+    t.like(await run(queue.stats()), { active: 0, dead: 0 });
+  }
+});
+
+test('a close whose time is up reports the jobs that the cluster has not confirmed', async (t) => {
+  const { kv, clock, run, work, proxy, fill } = await setUp(t);
+  await fill(2);
+  const reported: unknown[] = [];
+  const worker = work(never, { concurrency: 2, onError: (error) => reported.push(error) });
+  await clock.run(100);
+  proxy(() => refuse(502));
+  await run(worker.close({ timeoutMs: 100 }).then(() => kv.close()));
+  t.regex(reported.join(), /before the cluster confirmed 2 of its jobs/);
+});
+
 test('a close ends although an outage holds an earlier result', async (t) => {
   const { clock, run, worker, resume, proxy, errors } = await startJob(t);
   proxy(() => refuse(502));
