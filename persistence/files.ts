@@ -73,6 +73,17 @@ export async function makeDirectory(directory: string, mode = 0o700): Promise<vo
   await syncDirectory(parent);
 }
 
+/** Fails without the parent, so that a running node does not bring back a deleted directory. */
+export async function makeSubdirectory(directory: string): Promise<void> {
+  try {
+    await mkdir(directory, { mode: 0o700 });
+  } catch (error) {
+    if (await isDirectory(directory)) return;
+    throw error;
+  }
+  await syncDirectory(path.dirname(directory));
+}
+
 function isDirectory(directory: string): Promise<boolean> {
   return stat(directory).then(
     (stats) => stats.isDirectory(),

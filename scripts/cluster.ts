@@ -31,6 +31,8 @@ const STOP_TIMEOUT_MS = 10_000;
 const READY_POLL_MS = 100;
 /** After this time without a successful /readyz, the launcher prints what the node waits for. */
 const READY_HINT_MS = 15_000;
+/** What /readyz says while a node needs the data of another one. */
+const LOST_DATA = /has lost its state|can't go on with its data/;
 /** On a terminal, one Ctrl-C arrives twice: directly, and forwarded by npm. */
 const SAME_SIGNAL_MS = 500;
 
@@ -54,6 +56,7 @@ interface RunningNode {
 }
 
 let stopping = false;
+let hasPrintedRemedies = false;
 
 async function main(): Promise<void> {
   const program = new Command('npm start --')
@@ -98,7 +101,8 @@ async function main(): Promise<void> {
   });
   stopOnSignals(nodes);
   const allExited = Promise.all(nodes.map((node) => watchExit(node, nodes)));
-  await Promise.race([allExited, Promise.all(nodes.map(waitUntilReady)).then(() => printOverview(nodes))]);
+  const allReady = Promise.all(nodes.map((node) => waitUntilReady(node, nodes)));
+  await Promise.race([allExited, allReady.then(() => printOverview(nodes))]);
   await allExited;
   if (!stopping) throw new Error('every node has ended');
 }
@@ -192,7 +196,10 @@ function stopOnSignals(nodes: readonly Pick<RunningNode, 'id' | 'child'>[]): voi
   });
 }
 
-async function waitUntilReady({ id, config, child }: RunningNode): Promise<void> {
+async function waitUntilReady(
+  { id, config, child }: RunningNode,
+  nodes: readonly RunningNode[],
+): Promise<void> {
   let hintMs = performance.now() + READY_HINT_MS;
   while (child.isRunning && !stopping) {
     const reason = await whyNotReady(config);
@@ -201,8 +208,19 @@ async function waitUntilReady({ id, config, child }: RunningNode): Promise<void>
       hintMs = Infinity;
       console.log(`${id} is not ready yet: ${reason}`);
     }
+    if (hintMs === Infinity && LOST_DATA.test(reason)) printRemedies(nodes);
     await delay(READY_POLL_MS);
   }
+}
+
+function printRemedies(nodes: readonly RunningNode[]): void {
+  if (hasPrintedRemedies) return;
+  hasPrintedRemedies = true;
+  const directories = nodes.map(({ config }) => config.raft.dataDir).join(' ');
+  console.log(`If no node becomes ready, press Ctrl-C, and do one of these:
+  If you have moved the data directories, put them back.
+  To restore a backup, move them aside, and run: npx kv restore FILE --data-dir ${directories}
+  To delete all data, and start an empty cluster: npm start -- ${[...process.argv.slice(2), '--fresh'].join(' ')}`);
 }
 
 /** Undefined when the node answers /readyz with 200; otherwise the reason. */

@@ -7,6 +7,7 @@
 import { appendFile, mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
 import type { ClusterEvent } from '../../api/observability.js';
+import { ifExists, makeSubdirectory } from '../../persistence/files.js';
 
 /** Up to 25 % more are kept between trims; that total is the largest `limit` of a request. */
 const EVENTS_MAX = 8_000;
@@ -163,7 +164,8 @@ export class EventLog {
     if (text === '') return;
     this.#lastWrite = this.#lastWrite.then(async () => {
       try {
-        if (this.#directory !== undefined) await this.#append(this.#directory, text);
+        // A missing data directory is reported elsewhere, and may come back.
+        if (this.#directory !== undefined) await ifExists(this.#append(this.#directory, text));
       } catch (error) {
         this.#directory = undefined;
         this.#options.onError(error);
@@ -173,7 +175,7 @@ export class EventLog {
 
   async #append(directory: string, text: string): Promise<void> {
     // An operator may have removed the directory to free space.
-    await mkdir(directory, { recursive: true });
+    await makeSubdirectory(directory);
     if (this.#file.bytes >= FILE_BYTES_MAX) {
       this.#file = { number: this.#file.number + 1, bytes: 0 };
       for (const number of (await fileNumbers(directory)).slice(0, -(FILES_MAX - 1)))

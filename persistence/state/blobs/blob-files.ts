@@ -12,7 +12,7 @@ import { z } from 'zod';
 import {
   DSYNC,
   ifExists,
-  makeDirectory,
+  makeSubdirectory,
   readFully,
   shortWrite,
   syncDirectory,
@@ -118,7 +118,7 @@ export class BlobFiles {
   }
 
   async #writeFile(file: number, parts: readonly Buffer[]): Promise<void> {
-    if (this.#newest === 0) await makeDirectory(this.#directory);
+    if (this.#newest === 0) await makeSubdirectory(this.#directory);
     const name = this.#fileOf(file);
     const { O_CREAT, O_TRUNC, O_WRONLY } = constants;
     const bytes = parts.reduce((sum, { length }) => sum + length, 0);

@@ -146,7 +146,9 @@ type GapState = Pick<RaftState, 'log' | 'pendingSnapshot'>;
 /** Why this node's state can't be read, if so. A lost state must not pass for an empty one. */
 export function unreadableReason(state: GapState): string | undefined {
   if (state.pendingSnapshot !== undefined) return 'this node restores its state from a snapshot';
-  return state.log.lacksState ? 'this node has lost its state, and gets it from the leader' : undefined;
+  return state.log.lacksState
+    ? 'this node has lost its state, and gets it from the leader; if all members have lost theirs, restore a backup'
+    : undefined;
 }
 
 /** @throws ServiceError */

@@ -86,7 +86,7 @@ export async function finishConversion(dataDir: string): Promise<void> {
 }
 
 /** Rejects when `work` calls `fatal`: a failed store never calls back, so `work` would hang. */
-export function rejectOnFatal(work: (fatal: Fatal) => Promise<void>): Promise<void> {
+export function rejectOnFatal<T>(work: (fatal: Fatal) => Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => void work(reject).then(resolve, reject));
 }
 

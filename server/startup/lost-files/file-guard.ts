@@ -1,6 +1,8 @@
 /**
  * Stops a node that has lost a file on which its next start depends, and saves its data. It looks
  * at intervals, at a stop, and when a store fails in a way that a lost file may explain.
+ *
+ * Whoever deletes the whole directory and stops the node wants the data gone, so none is saved.
  */
 
 import type { FileHandle } from 'node:fs/promises';
@@ -11,12 +13,15 @@ import { openBirthmark } from '../../../persistence/directory/copy-detection.js'
 import { oneLine, StorageError } from '../../../persistence/errors.js';
 import { deadlineAfter } from '../../common/deadline.js';
 import type { Node } from '../../node/node.js';
+import { findMovedDirectory, isDirectoryDeleted } from './moved-directory.js';
 import { saveData, type SaveParts } from './save-data.js';
 import type { NodeContext } from '../context.js';
 
 export const CHECK_INTERVAL_MS = 2000;
 /** A loss counts only if it lasts this long. A symbolic link that is renewed is gone for less. */
 const CONFIRM_MS = 200;
+/** How long a node whose directory is deleted waits for a stop, before it saves its data. */
+const STOP_WAIT_MS = 10_000;
 /** A disk that does not respond must not delay the end of the node for longer. */
 const LAST_CHECK_MS_MAX: Readonly<Record<Coverage, number>> = { sample: 1000, all: 10_000 };
 
@@ -96,17 +101,43 @@ export class FileGuard {
   }
 
   async #save({ file, how }: Loss): Promise<void> {
-    const { options, startup, data } = this.#context;
+    if (await this.#isDeletedOnPurpose()) return;
+    const context = this.#context;
+    const { options, data } = context;
+    const cause = `${path.resolve(file)} ${CAUSES[how]}`;
+    options.logger.error({ event: 'file-lost', file }, `${cause}: the node saves its data and stops`);
+    await this.#leaveConsensus(`this node saves its data and stops: ${cause}`);
+    const birthmark = await this.#birthmark;
+    const movedTo = await findMovedDirectory(data, birthmark);
+    const parts = { context, node: this.#node, stateFailure: this.#stateFailure.signal, birthmark, movedTo };
+    options.fatal(await saveAndDescribe(parts, cause));
+  }
+
+  /** Waits for a stop, so that it does not matter whether a check comes just before that. */
+  async #isDeletedOnPurpose(): Promise<boolean> {
+    const { signal: stop, logger } = this.#context.options;
+    const file = path.resolve(this.#context.data.claim.dataDir);
+    const birthmark = await this.#birthmark;
+    if (!(await isDirectoryDeleted(file, birthmark))) return false;
+    if (!stop.aborted) {
+      const reason = `${file} was deleted: the node saves its data there in ${STOP_WAIT_MS / 1000} s. Stopping it before then discards the data`;
+      logger.error({ event: 'file-lost', file }, reason);
+      await this.#leaveConsensus(reason);
+      await delay(STOP_WAIT_MS, undefined, { signal: stop }).catch(() => undefined);
+    }
+    if (!stop.aborted || !(await isDirectoryDeleted(file, birthmark))) return false;
+    logger.warn({ event: 'file-lost', file }, `${file} was deleted: the node stops without saving its data`);
+    return true;
+  }
+
+  async #leaveConsensus(reason: string): Promise<void> {
+    const { startup, data } = this.#context;
     const { signal: stateFailure } = this.#stateFailure;
     const node = this.#node;
-    const cause = `${path.resolve(file)} ${CAUSES[how]}`;
-    startup.suspend(`this node saves its data and stops: ${cause}`);
-    options.logger.error({ event: 'file-lost', file }, `${cause}: the node saves its data and stops`);
+    startup.suspend(reason);
     // No snapshot can be taken in the middle of a large entry.
     while (!data.storage.state.gate.isOpen && !node.isStopped && !stateFailure.aborted) await delay(10);
     node.stop();
-    const parts = { context: this.#context, node, stateFailure, birthmark: await this.#birthmark };
-    options.fatal(await saveAndDescribe(parts, cause));
   }
 }
 
@@ -129,9 +160,14 @@ async function saveAndDescribe(parts: SaveParts, cause: string): Promise<Storage
       `${cause}. ${dataDir} holds other data now, so the node has saved its own in ${directory}. To go on with that, set raft.dataDir to it, and start the node again`,
     );
   } catch (error) {
+    const moved =
+      parts.movedTo === undefined
+        ? 'If the directory was moved,'
+        : `The directory was moved to ${parts.movedTo}:`;
+    const putBack = `${moved} first put it back in place of ${dataDir}, unless the cluster has taken writes since. If most members are put back, each asks for cluster.acceptCopy`;
     return new StorageError(
       'recoverable',
-      `${cause}. The node could not save all its data: ${oneLine(error instanceof StorageError ? (error.cause ?? error) : error)}. ${remedy}: it repairs itself from its other files or its peers, or says what it lacks`,
+      `${cause}. The node could not save all its data: ${oneLine(error instanceof StorageError ? (error.cause ?? error) : error)}. ${putBack}. ${remedy}: it repairs itself from its other files or its peers, or says what it lacks`,
       error,
     );
   }

@@ -15,8 +15,9 @@ import { markAsOriginal, markAsOutdated } from '../../../persistence/directory/c
 import { findIdentity, recordStateFormat, writeIdentity } from '../../../persistence/directory/identity.js';
 import { makeDirectory } from '../../../persistence/files.js';
 import { openLogDirectory } from '../../../persistence/log/files/log-directory.js';
-import { openLogFiles } from '../../../persistence/log/files/log-files.js';
+import { openLogFiles, type OpenedLog } from '../../../persistence/log/files/log-files.js';
 import { segmentName, segmentsIn } from '../../../persistence/log/files/segments.js';
+import { termAt } from '../../../persistence/log/log-shape.js';
 import { writeSkips } from '../../../persistence/log/skipped-entries.js';
 import { readWatermark, writeWatermark } from '../../../persistence/log/watermark-file.js';
 import { writeStateMarker } from '../../../persistence/state/state-marker.js';
@@ -27,6 +28,7 @@ import { SNAPSHOT_CODEC, openSnapshots } from '../../snapshots/open.js';
 import type { NodeContext } from '../context.js';
 import { rejectOnFatal } from '../data/convert-data.js';
 import { isSnapshotLost } from './lost-snapshots.js';
+import { copyLogBack, linkFilesBack } from './moved-directory.js';
 
 export interface SaveParts {
   readonly context: NodeContext;
@@ -34,6 +36,8 @@ export interface SaveParts {
   readonly stateFailure: AbortSignal;
   /** That of the directory in which the node has started, wherever that is now. */
   readonly birthmark: FileHandle | undefined;
+  /** Where that directory is, if it is known to have moved. */
+  readonly movedTo: string | undefined;
 }
 
 /** Resolves with the directory that has the data. */
@@ -47,7 +51,7 @@ export async function saveData(parts: SaveParts): Promise<string> {
   }
   const losses = await storage.checks.findLosses('all');
   await makeDirectory(claim.dataDir);
-  // This only matters if the state can't be saved, so a full disk must not end the work here.
+  // The state can make up for this file, so a full disk must not end the work here.
   await storage.putBackLogFile().catch(() => undefined);
   await storage.log.store.close();
   await saveIdentity(parts, claim.dataDir);
@@ -92,13 +96,38 @@ async function saveContent(parts: SaveParts, dataDir: string, losses: readonly L
     return;
   }
   writeStateMarker(dataDir, { kind: 'damaged', what: `${lostState.file} was ${lostState.how}` });
-  if (isLogLost) await rewriteLog(parts, dataDir, await takeSnapshot(parts, dataDir));
+  // Whatever does not come back, the state may still have.
+  await bringFilesBack(parts, dataDir).catch(() => undefined);
+  if (isLogLost && !(await isLogComplete(parts, dataDir)))
+    await rewriteLog(parts, dataDir, await takeSnapshot(parts, dataDir));
   else if (!(await canRebuildState(parts))) await takeSnapshot(parts, dataDir);
 }
 
-async function canRebuildState({ context, node }: SaveParts): Promise<boolean> {
+async function bringFilesBack(parts: SaveParts, dataDir: string): Promise<void> {
+  const { movedTo } = parts;
+  if (movedTo === undefined) return;
+  await copyLogBack(movedTo, dataDir);
+  await linkFilesBack(movedTo, dataDir, /^snapshots\/.*\.snap$/);
+  // Without a snapshot, the node has to take one, for which it opens files by their paths.
+  if (!(await canRebuildState(parts))) await linkFilesBack(movedTo, dataDir, /^state.*\.(values|sst|ldb)$/);
+}
+
+/** Reads the log as the next start will. With its last entry, it has all earlier ones (§5.3). */
+function isLogComplete(parts: SaveParts, directory: string): Promise<boolean> {
+  const { log } = parts.node.state;
+  return withLog(parts.context, directory, ({ recovered }) => {
+    const term = termAt(recovered, log.durable);
+    if (term === undefined || term !== log.termAt(log.durable)) return false;
+    // A compaction may have ended after the node had stopped.
+    return recovered.base.index <= log.base.index || canRebuildState(parts, recovered.base);
+  }).catch(() => false);
+}
+
+async function canRebuildState(
+  { context, node }: SaveParts,
+  base: Position = node.state.log.base,
+): Promise<boolean> {
   const { snapshots } = context.data;
-  const { base } = node.state.log;
   const newest = snapshots.list().at(-1);
   if (base.index === 0) return true;
   return (
@@ -141,7 +170,6 @@ async function rewriteLog(
   position: Position,
 ): Promise<void> {
   const { log, term, vote, configurations } = node.state;
-  const { storage, claim } = context.data;
   const entries = log.entries(position.index + 1, log.lastIndex, Infinity);
   const members = configurations.findLast(({ index }) => index <= position.index);
   if (entries === undefined || members === undefined || !log.holds(position))
@@ -150,18 +178,29 @@ async function rewriteLog(
   const files = await openLogDirectory(path.join(directory, 'log'));
   for (const { number } of await segmentsIn(files)) await files.remove(segmentName(number));
   await files.sync();
-  await rejectOnFatal(async (fatal) => {
+  await withLog(context, directory, async ({ store }) => {
+    await new Promise<void>((done) => store.reset(base, { term, vote, commit: base.index }, done));
+    await new Promise<void>((done) =>
+      store.append({ entries, hardState: { term, vote, commit: log.commit } }, done),
+    );
+  });
+}
+
+function withLog<T>(
+  { data: { storage, claim } }: NodeContext,
+  directory: string,
+  use: (log: OpenedLog) => T | Promise<T>,
+): Promise<T> {
+  return rejectOnFatal(async (fatal) => {
     const options = {
       owner: storage.identity.incarnation,
       aead: claim.encryption?.aead,
       tailBytesMax: 0,
       fatal,
     };
-    const { store } = await openLogFiles(files.path, options);
-    await new Promise<void>((done) => store.reset(base, { term, vote, commit: base.index }, done));
-    await new Promise<void>((done) =>
-      store.append({ entries, hardState: { term, vote, commit: log.commit } }, done),
-    );
-    await store.close();
+    const log = await openLogFiles(path.join(directory, 'log'), options);
+    const result = await use(log);
+    await log.store.close();
+    return result;
   });
 }

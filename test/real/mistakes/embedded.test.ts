@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import type * as Embedded from '../../../server/embedded/index.js';
@@ -25,3 +25,18 @@ test.serial(
     t.is(await restarted.kv.get('kept'), 'yes');
   },
 );
+
+test.serial('a program may delete the directory of its node, and then stop that node', async (t) => {
+  const { startNode } = (await import(ENTRY)) as typeof Embedded;
+  const dataDir = path.join(temporaryFolder(t), 'data');
+  // The large value is still to be written to a blob file.
+  for (const value of ['small', 'x'.repeat(100_000)]) {
+    const node = await startNode({ raft: { nodeID: 'embedded', dataDir } });
+    t.teardown(() => node.stop());
+    t.is(await node.kv.count(), 0);
+    await node.kv.set('a', value);
+    rmSync(dataDir, { recursive: true, maxRetries: 3 });
+    await node.stop();
+    t.false(existsSync(dataDir));
+  }
+});

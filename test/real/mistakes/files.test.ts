@@ -77,6 +77,8 @@ const SAMPLES = new Set([
   'the directory is replaced, on a single node',
   'the directory is replaced, with blobs, on a single node',
   'the directory is deleted, with encryption, on all nodes',
+  'the directory is swapped for a copy, on all nodes',
+  'the directory is moved, on a single node',
   'every table is deleted, on a single node',
   'every snapshot is deleted, on a single node',
   'every other file is deleted, on a single node',
@@ -191,4 +193,49 @@ function listMistakes([name, pattern, outcomes, variant]: FileKind): Mistake[] {
   });
 }
 
+/** By the time of the move, the node needs a snapshot, a log file and blobs that are not open. */
+async function moveDirectories(scene: Scene, isSwapped: boolean): Promise<void> {
+  const { cluster, writer, victims } = scene;
+  const directories = victims.map((id) => cluster.dataDir(id));
+  whilePaused(scene, () => {
+    for (const directory of directories) fs.cpSync(directory, `${directory}.copy`, { recursive: true });
+  });
+  await compactLogs(scene);
+  while (!directories.every((directory) => fs.existsSync(path.join(directory, 'log', '00000002.log'))))
+    await cluster.http.set(cluster.url('n1'), 'filler', 'x'.repeat(500_000));
+  await writer.waitForWrites(5);
+  whilePaused(scene, () => {
+    for (const directory of directories) {
+      fs.renameSync(directory, `${directory}.old`);
+      if (isSwapped) fs.renameSync(`${directory}.copy`, directory);
+    }
+  });
+}
+
+function listMoves(title: string, isSwapped: boolean, settings: Partial<Mistake> = {}): Mistake[] {
+  return (['a single node', 'all nodes'] as const).map((on) => ({
+    ...VARIANTS.blobs,
+    ...settings,
+    title,
+    on,
+    isSample: SAMPLES.has(`${title}, on ${on}`),
+    options: { raft: RAFT },
+    make: (scene) => moveDirectories(scene, isSwapped),
+    cause: /^kv-server: .* while the node ran/m,
+    async remedy(scene) {
+      for (const id of scene.victims)
+        scene.t.regex(scene.cluster.logs(id).join('\n'), /has saved all its data/);
+      await startAgain(scene);
+    },
+  }));
+}
+
+const MOVES = [
+  ...listMoves('the directory is moved', false),
+  ...listMoves('the directory is swapped for a copy', true),
+  ...listMoves('the directory is swapped for a copy, with encryption', true, VARIANTS.encryption),
+];
+
 testMistakes(KINDS.flatMap(listMistakes), isFullMatrix);
+// Elsewhere a node can't find its moved directory.
+if (process.platform === 'linux') testMistakes(MOVES, isFullMatrix);

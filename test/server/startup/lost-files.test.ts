@@ -7,6 +7,7 @@ import { isCopy } from '../../../persistence/directory/copy-detection.js';
 import { findIdentity, writeIdentity } from '../../../persistence/directory/identity.js';
 import { openLogFiles } from '../../../persistence/log/files/log-files.js';
 import { waitFor } from '../../integration/wait-for.js';
+import { onLinux } from '../../needs.js';
 import { unexpected } from '../../persistence/directories.js';
 import { peersOf, testNodes, type TestNode } from './nodes.js';
 
@@ -42,6 +43,69 @@ test('a stop saves a directory that was moved away, and the moved one counts as 
   );
   t.deepEqual([await isCopy(node.dataDir), await isCopy(moved)], [false, true]);
   t.regex(await readAfterStart(node), /kept/);
+});
+
+onLinux('a moved directory is saved even without a snapshot, as after a restore', async (t) => {
+  const node = (await testNodes(t, 1))[0]!;
+  const { dataDir } = node;
+  node.settings = { raft: { nodeID: node.id, bindAddr: node.address, dataDir, trailingLog: 0 } };
+  await readAfterStart(node);
+  t.true((await fetch(`http://${node.address}/snapshot`, { method: 'POST' })).ok);
+  await node.waitForLog('compacted the log');
+  await node.request('/set', { key: 'a', value: 'kept'.repeat(2048) });
+  const files = (): string[] => fs.readdirSync(dataDir, { recursive: true, encoding: 'utf8' });
+  await waitFor('a blob file', () => files().some((name) => name.endsWith('.values')));
+  // The engine gets the key once the blob file is durable.
+  const isWritten = (name: string): boolean =>
+    /^state.*\.log$/.test(name) && fs.readFileSync(path.join(dataDir, name)).includes('after-the-blob');
+  await node.request('/set', { key: 'after-the-blob', value: '' });
+  await waitFor('the state is written', () => files().some(isWritten));
+  const words = await stopAfter(node, () => {
+    fs.rmSync(path.join(dataDir, 'snapshots'), { recursive: true });
+    fs.renameSync(dataDir, `${dataDir}.moved`);
+  });
+  t.regex(words, /has saved all/);
+  t.regex(await readAfterStart(node), /kept/);
+});
+
+test('moved directories that could not be saved work again once they are put back', async (t) => {
+  const nodes = await testNodes(t, 3);
+  for (const node of nodes) node.start(peersOf(nodes));
+  for (const node of nodes) await node.waitUntilReady();
+  const write = { key: 'a', value: 'kept'.repeat(2048) };
+  await waitFor('a write', async () => (await nodes[0]!.request('/set', write)).status === 200);
+  const putBack = nodes.map(async (node) => {
+    const { dataDir } = node;
+    const words = await stopAfter(node, () => {
+      fs.renameSync(dataDir, `${dataDir}.moved`);
+      fs.mkdirSync(dataDir);
+      fs.writeFileSync(path.join(dataDir, 'log'), 'no log can be written here');
+    });
+    t.regex(words, /could not save all.*put it back.*cluster\.acceptCopy/);
+    fs.rmSync(dataDir, { recursive: true });
+    fs.renameSync(`${dataDir}.moved`, dataDir);
+  });
+  await Promise.all(putBack);
+  for (const node of nodes) node.start(peersOf(nodes));
+  const lines = await Promise.all(nodes.map((node) => node.waitForLog('acceptCopy: ')));
+  await Promise.all(nodes.map((node) => node.stop()));
+  for (const [at, node] of nodes.entries())
+    node.start({ ...peersOf(nodes), acceptCopy: /n\d@\w+/.exec(lines[at]!)![0] });
+  for (const node of nodes)
+    await node.waitForResponse('/get?key=a', ({ text }) => text.includes(write.value));
+});
+
+test('a stop saves nothing of a deleted directory, even if the node has noticed first', async (t) => {
+  const node = await startWithKey(t);
+  const errors: unknown[] = [];
+  node.onFatal = (error) => void errors.push(error);
+  fs.rmSync(node.dataDir, { recursive: true });
+  await node.waitForLog('file-lost');
+  t.is((await node.request('/set', { key: 'b', value: 'refused' })).status, 503);
+  await node.stop();
+  t.deepEqual(errors, []);
+  t.regex(node.log.join(''), /stops without saving/);
+  t.false(fs.existsSync(node.dataDir));
 });
 
 test('a saved log has the term, the vote and the entries that are not applied', async (t) => {
@@ -94,7 +158,7 @@ test('a single node that could not save its data does not start without them', a
   await node.waitUntilReady();
   const words = await stopAfter(node, () => {
     fs.truncateSync(path.join(node.dataDir, 'log', '00000001.log'));
-    fs.rmSync(node.dataDir, { recursive: true });
+    fs.rmSync(path.join(node.dataDir, 'state'), { recursive: true });
   });
   t.regex(words, /could not save all its data/);
   node.start();

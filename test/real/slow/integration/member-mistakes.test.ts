@@ -1,6 +1,6 @@
 /** What nodes and `kv` say after mistakes with the members, and that their advice works. */
 
-import { appendFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { stringify } from 'yaml';
@@ -87,4 +87,31 @@ test.serial('npm start says that a node was removed, and how to add it again', a
   t.notRegex(output, /unexpectedly|different clusters/);
   cluster.start('n3', flags.split(' '));
   await cluster.ready(['n3']);
+});
+
+test.serial('npm start names --fresh and a restore if every node has lost its state', async (t) => {
+  const cluster = await Cluster.create({ raft: { trailingLog: 0 } });
+  t.teardown(() => cluster.close());
+  cluster.startAll();
+  await cluster.ready(cluster.ids);
+  for (const id of cluster.ids)
+    await waitFor(`${id} compacts its log`, async () => {
+      await cluster.http.call(cluster.url(id), 'POST', '/snapshot');
+      return (await cluster.statusNumber(id, 'firstLogIndex')) > 1;
+    });
+  await Promise.all(cluster.ids.map((id) => cluster.stop(id)));
+  for (const id of cluster.ids)
+    for (const name of ['state', 'snapshots'])
+      rmSync(path.join(cluster.dataDir(id), name), { recursive: true });
+  let output = '';
+  const files = cluster.ids.map((id) => fileOf(cluster, id));
+  const launcher = new Subprocess([process.execPath, 'dist/scripts/cluster.js', ...files], {
+    onLine: (line) => (output += `${line}\n`),
+  });
+  t.teardown(async () => {
+    await launcher.stop(WAIT_MS);
+  });
+  await launcher.waitUntil('it gives advice', () => output.includes('--fresh'), WAIT_MS);
+  t.true(output.includes(`npm start -- ${files.join(' ')} --fresh`));
+  t.regex(output, /kv restore FILE --data-dir \S+n1 \S+n2 \S+n3/);
 });
