@@ -99,7 +99,10 @@ export function shortWrite(written: number, length: number): Error {
 }
 
 /** Replaces a file atomically and durably. */
-export async function replaceFile(file: string, content: string | Buffer): Promise<void> {
+export async function replaceFile(
+  file: string,
+  content: string | Buffer | AsyncIterable<Buffer>,
+): Promise<void> {
   const aside = `${file}.tmp`;
   await writeFile(aside, content, { flush: true });
   await rename(aside, file);

@@ -8,6 +8,7 @@ import { isHistoryRow } from '../kv/history.js';
 import { isKeyRow } from '../kv/rows.js';
 import { supports } from '../kv/state-format.js';
 import { checkFile, FileChecks } from './checks/file-checks.js';
+import type { HeldFiles } from './checks/held-files.js';
 import { LogChecks } from './checks/log-checks.js';
 import { DATA_KEY_FILES } from './encryption/data-key.js';
 import { checkLog, latestHardState, type LogCheck } from './log/check-log.js';
@@ -84,8 +85,7 @@ export interface Storage {
   readonly logSize: () => LogSize;
   /** Finds lost files, as long as the stores are open. */
   readonly checks: FileChecks;
-  /** See `LogChecks.putBack`. */
-  readonly putBackLogFile: () => Promise<void>;
+  readonly heldFiles: HeldFiles;
   /** The format that `identity.json` records by now. */
   readonly stateFormat: () => number;
   /** The engine's current statistics for each open database. */
@@ -137,7 +137,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   }
 }
 
-type LogParts = Pick<Storage, 'log' | 'releaseTail' | 'logCheck' | 'logSize' | 'putBackLogFile'>;
+type LogParts = Pick<Storage, 'log' | 'releaseTail' | 'logCheck' | 'logSize' | 'heldFiles'>;
 type StateParts = Omit<Storage, keyof LogParts | 'identity' | 'properties' | 'checks'>;
 
 /**
@@ -181,7 +181,7 @@ async function openLog(
       releaseTail: () => void (log.recovered = { ...log.recovered, tail: [] }),
       logCheck: checkLog(recovered, mark),
       logSize: size,
-      putBackLogFile: () => logChecks.putBack(),
+      heldFiles: logChecks.held,
     };
   } catch (error) {
     await store.close();

@@ -1,9 +1,9 @@
 /** Checks the files of the log, from what its directory reports about them. */
 
 import type { FileHandle } from 'node:fs/promises';
-import path from 'node:path';
-import { makeDirectory, readFully, replaceFile } from '../files.js';
+import { readFully } from '../files.js';
 import { checkFile, createSizeCheck, findStableInode, type FileCheck, type LostFile } from './file-checks.js';
+import { HeldFiles } from './held-files.js';
 
 /** Each write begins with a checksum and a length, which is never zero. */
 const PROBE_BYTES = 8;
@@ -20,6 +20,7 @@ interface OpenSegment {
 }
 
 export class LogChecks {
+  readonly held = new HeldFiles();
   /** The files that are not open. */
   readonly sizes = new Map<string, number>();
   readonly #checkSizes = createSizeCheck(() => this.sizes);
@@ -38,6 +39,7 @@ export class LogChecks {
       bytes: this.sizes.get(file) ?? 0,
     };
     this.sizes.delete(file);
+    await this.held.add(file);
   }
 
   afterWrite(at: number, bytes: number): void {
@@ -52,16 +54,6 @@ export class LogChecks {
     this.#lost ??= await this.#checkOpen().catch(() => undefined);
     if (this.#open !== undefined) this.sizes.set(this.#open.file, this.#open.bytes);
     this.#open = undefined;
-  }
-
-  /** Gives the open file its name back, if it has lost that. Nothing may be appended afterwards. */
-  async putBack(): Promise<void> {
-    const open = this.#open;
-    if (open === undefined || (await checkFile(open.file, 0, open.inode)) === undefined) return;
-    const content = Buffer.alloc(open.bytes);
-    await readFully(open.handle, content, 0);
-    await makeDirectory(path.dirname(open.file));
-    await replaceFile(open.file, content);
   }
 
   /** The next write may give a truncated file its size back. Earlier writes are then zeros. */

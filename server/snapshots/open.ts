@@ -3,8 +3,10 @@
 import path from 'node:path';
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
+import type { HeldFiles } from '../../persistence/checks/held-files.js';
 import type { DirectoryClaim } from '../../persistence/directory/claim.js';
 import { oneLine, StorageError } from '../../persistence/errors.js';
+import type { SnapshotDirectory } from '../../snapshot/directory.js';
 import { EncryptedDirectory } from '../../snapshot/encryption/encrypted-directory.js';
 import { openSnapshotDirectory } from '../../snapshot/files/directory.js';
 import { ZLIB_CODEC } from '../../snapshot/files/zlib-codec.js';
@@ -20,15 +22,46 @@ const RESEND_MS = 1000;
 const GIVE_UP_MS = 30_000;
 
 /** @throws StorageError `unusable` if the directory can't be read or created */
-export async function openSnapshots({ dataDir, encryption }: DirectoryClaim): Promise<SnapshotStore> {
+export async function openSnapshots(
+  { dataDir, encryption }: DirectoryClaim,
+  held?: HeldFiles,
+): Promise<SnapshotStore> {
   const directory = path.join(dataDir, 'snapshots');
   try {
-    const plain = await openSnapshotDirectory(directory);
+    const opened = await openSnapshotDirectory(directory);
+    const plain = held === undefined ? opened : await holdNewest(opened, directory, held);
     const files = encryption === undefined ? plain : new EncryptedDirectory(plain, encryption.snapshots);
     return await openSnapshotStore(files);
   } catch (error) {
     throw new StorageError('unusable', `${directory} can't be used for snapshots: ${oneLine(error)}`, error);
   }
+}
+
+/** Keeps the newest snapshot open. Deleting an older one must free its space. */
+async function holdNewest(
+  files: SnapshotDirectory,
+  directory: string,
+  held: HeldFiles,
+): Promise<SnapshotDirectory> {
+  let newest = '';
+  const hold = async (name: string): Promise<void> => {
+    const previous = newest;
+    newest = path.join(directory, name);
+    await held.delete(previous);
+    await held.add(newest);
+  };
+  // The names begin with the index, padded with zeros.
+  const last = (await files.list())
+    .map(({ name }) => name)
+    .sort()
+    .findLast((name) => name.endsWith('.snap'));
+  if (last !== undefined) await hold(last);
+  return {
+    ...files,
+    // A snapshot is renamed when it is complete.
+    rename: (from, to) => files.rename(from, to).then(() => hold(to)),
+    remove: (name) => held.delete(path.join(directory, name)).then(() => files.remove(name)),
+  };
 }
 
 /** Log lines about snapshots that are restored at the start. */

@@ -62,6 +62,7 @@ export async function openLogDirectory(directory: string, checks?: LogChecks): P
     async bytesOf(name) {
       const { size } = await stat(fileOf(name));
       checks?.sizes.set(fileOf(name), size);
+      await checks?.held.add(fileOf(name));
       return size;
     },
     read: (name, at, into) => readInto(fileOf(name), at, into),
@@ -71,9 +72,10 @@ export async function openLogDirectory(directory: string, checks?: LogChecks): P
       checks?.sizes.set(fileOf(name), bytes);
       return truncateFile(fileOf(name), bytes);
     },
-    remove(name) {
+    async remove(name) {
       checks?.sizes.delete(fileOf(name));
-      return rm(fileOf(name), { force: true });
+      await checks?.held.delete(fileOf(name));
+      await rm(fileOf(name), { force: true });
     },
     sync: () => syncDirectory(directory),
   };

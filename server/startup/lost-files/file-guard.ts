@@ -44,6 +44,7 @@ export class FileGuard {
     this.#context = context;
     this.#node = node;
     this.#birthmark = openBirthmark(context.data.claim.dataDir);
+    void context.data.storage.heldFiles.open();
     node.every(CHECK_INTERVAL_MS, async () => this.#confirm(await this.#findLosses('sample')));
   }
 
@@ -61,6 +62,7 @@ export class FileGuard {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#saving;
+    await this.#context.data.storage.heldFiles.close();
     await (await this.#birthmark)?.close();
   }
 

@@ -1,21 +1,10 @@
 /** Finds out what has become of a data directory, and gets files back from one that was moved. */
 
-import {
-  copyFile,
-  link,
-  readdir,
-  readFile,
-  readlink,
-  realpath,
-  rename,
-  type FileHandle,
-} from 'node:fs/promises';
+import { copyFile, link, readdir, readlink, realpath, rename, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
 import { statFile } from '../../../persistence/checks/file-checks.js';
 import { findIdentity } from '../../../persistence/directory/identity.js';
-import { makeDirectory, replaceFile, syncDirectory, withFile } from '../../../persistence/files.js';
-import { openLogDirectory } from '../../../persistence/log/files/log-directory.js';
-import { segmentName, segmentsIn } from '../../../persistence/log/files/segments.js';
+import { makeDirectory, syncDirectory, withFile } from '../../../persistence/files.js';
 import type { OpenedData } from '../data/open-data.js';
 
 /** True if it was neither moved nor replaced. False in doubt, so that the data is saved. */
@@ -42,20 +31,6 @@ export async function findMovedDirectory(
   return (await findIdentity(directory))?.incarnation === storage.identity.incarnation
     ? directory
     : undefined;
-}
-
-/**
- * The log must be closed. Say that `moved` has the files 2 and 3, and `dataDir` has 1, 2 and 4.
- * Then 1 and 2 are from an older copy, and go. The node has begun 4 since the move, so that stays.
- */
-export async function copyLogBack(moved: string, dataDir: string): Promise<void> {
-  const from = await openLogDirectory(path.join(moved, 'log'));
-  const to = await openLogDirectory(path.join(dataDir, 'log'));
-  const segments = await segmentsIn(from);
-  for (const { number } of await segmentsIn(to))
-    if (number < (segments[0]?.number ?? 0)) await to.remove(segmentName(number));
-  for (const name of segments.map(({ number }) => segmentName(number)))
-    await replaceFile(path.join(to.path, name), await readFile(path.join(from.path, name)));
 }
 
 /** For files that never change, so that both directories can share them. */

@@ -28,7 +28,7 @@ import { SNAPSHOT_CODEC, openSnapshots } from '../../snapshots/open.js';
 import type { NodeContext } from '../context.js';
 import { rejectOnFatal } from '../data/convert-data.js';
 import { isSnapshotLost } from './lost-snapshots.js';
-import { copyLogBack, linkFilesBack } from './moved-directory.js';
+import { linkFilesBack } from './moved-directory.js';
 
 export interface SaveParts {
   readonly context: NodeContext;
@@ -51,8 +51,6 @@ export async function saveData(parts: SaveParts): Promise<string> {
   }
   const losses = await storage.checks.findLosses('all');
   await makeDirectory(claim.dataDir);
-  // The state can make up for this file, so a full disk must not end the work here.
-  await storage.putBackLogFile().catch(() => undefined);
   await storage.log.store.close();
   await saveIdentity(parts, claim.dataDir);
   await saveContent(parts, claim.dataDir, losses);
@@ -88,7 +86,11 @@ async function saveContent(parts: SaveParts, dataDir: string, losses: readonly L
   const lostState = losses.find(({ part }) => part === 'state');
   if (lostState === undefined) {
     // A flush takes a moment, however large the state is.
-    const position = await useState(parts, () => openContent(parts.context.data.storage.state).persist());
+    const flush = async () => useState(parts, () => openContent(parts.context.data.storage.state).persist());
+    const position = await flush().catch(async (error: unknown) => {
+      await bringFilesBack(parts, dataDir);
+      throw error;
+    });
     if (!isLogLost) return;
     await rewriteLog(parts, dataDir, position);
     // The data is safe by now. The snapshot is for a job that returns before the node does.
@@ -98,18 +100,26 @@ async function saveContent(parts: SaveParts, dataDir: string, losses: readonly L
   writeStateMarker(dataDir, { kind: 'damaged', what: `${lostState.file} was ${lostState.how}` });
   // Whatever does not come back, the state may still have.
   await bringFilesBack(parts, dataDir).catch(() => undefined);
-  if (isLogLost && !(await isLogComplete(parts, dataDir)))
-    await rewriteLog(parts, dataDir, await takeSnapshot(parts, dataDir));
-  else if (!(await canRebuildState(parts))) await takeSnapshot(parts, dataDir);
+  const hasLog = !isLogLost || (await isLogComplete(parts, dataDir));
+  if (hasLog && (await canRebuildState(parts))) return;
+  // To take a snapshot, the state opens files by their paths.
+  if (parts.movedTo !== undefined)
+    await linkFilesBack(parts.movedTo, dataDir, /^state.*\.(values|sst|ldb)$/).catch(() => undefined);
+  const position = await takeSnapshot(parts, dataDir);
+  if (!hasLog) await rewriteLog(parts, dataDir, position);
 }
 
-async function bringFilesBack(parts: SaveParts, dataDir: string): Promise<void> {
-  const { movedTo } = parts;
-  if (movedTo === undefined) return;
-  await copyLogBack(movedTo, dataDir);
-  await linkFilesBack(movedTo, dataDir, /^snapshots\/.*\.snap$/);
-  // Without a snapshot, the node has to take one, for which it opens files by their paths.
-  if (!(await canRebuildState(parts))) await linkFilesBack(movedTo, dataDir, /^state.*\.(values|sst|ldb)$/);
+/** Brings the log and the newest snapshot back. */
+async function bringFilesBack({ context, movedTo }: SaveParts, dataDir: string): Promise<void> {
+  const { heldFiles } = context.data.storage;
+  // A link takes neither time nor space.
+  if (movedTo !== undefined) await linkFilesBack(movedTo, dataDir, /^snapshots\/.*\.snap$/);
+  await heldFiles.putBack();
+  // An older copy may have files that the log has dropped since.
+  const log = await openLogDirectory(path.join(dataDir, 'log'));
+  for (const name of (await segmentsIn(log)).map(({ number }) => segmentName(number)))
+    if (!heldFiles.has(path.join(log.path, name))) await log.remove(name);
+  await log.sync();
 }
 
 /** Reads the log as the next start will. With its last entry, it has all earlier ones (§5.3). */

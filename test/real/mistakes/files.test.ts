@@ -75,7 +75,7 @@ const SAMPLES = new Set([
   '*.log is truncated, on a single node',
   '*.log is truncated, on the leader',
   'the directory is replaced, on a single node',
-  'the directory is replaced, with blobs, on a single node',
+  'the directory is replaced by an old copy, on a single node',
   'the directory is deleted, with encryption, on all nodes',
   'the directory is swapped for a copy, on all nodes',
   'the directory is moved, on a single node',
@@ -193,8 +193,10 @@ function listMistakes([name, pattern, outcomes, variant]: FileKind): Mistake[] {
   });
 }
 
-/** By the time of the move, the node needs a snapshot, a log file and blobs that are not open. */
-async function moveDirectories(scene: Scene, isSwapped: boolean): Promise<void> {
+type Move = 'moved' | 'swapped' | 'replaced';
+
+/** By the time of the move, the node needs a snapshot, two log files and unopened blobs. */
+async function moveDirectories(scene: Scene, move: Move): Promise<void> {
   const { cluster, writer, victims } = scene;
   const directories = victims.map((id) => cluster.dataDir(id));
   whilePaused(scene, () => {
@@ -206,13 +208,14 @@ async function moveDirectories(scene: Scene, isSwapped: boolean): Promise<void> 
   await writer.waitForWrites(5);
   whilePaused(scene, () => {
     for (const directory of directories) {
-      fs.renameSync(directory, `${directory}.old`);
-      if (isSwapped) fs.renameSync(`${directory}.copy`, directory);
+      if (move === 'replaced') fs.rmSync(directory, { recursive: true });
+      else fs.renameSync(directory, `${directory}.old`);
+      if (move !== 'moved') fs.renameSync(`${directory}.copy`, directory);
     }
   });
 }
 
-function listMoves(title: string, isSwapped: boolean, settings: Partial<Mistake> = {}): Mistake[] {
+function listMoves(title: string, move: Move, settings: Partial<Mistake> = {}): Mistake[] {
   return (['a single node', 'all nodes'] as const).map((on) => ({
     ...VARIANTS.blobs,
     ...settings,
@@ -220,7 +223,7 @@ function listMoves(title: string, isSwapped: boolean, settings: Partial<Mistake>
     on,
     isSample: SAMPLES.has(`${title}, on ${on}`),
     options: { raft: RAFT },
-    make: (scene) => moveDirectories(scene, isSwapped),
+    make: (scene) => moveDirectories(scene, move),
     cause: /^kv-server: .* while the node ran/m,
     async remedy(scene) {
       for (const id of scene.victims)
@@ -231,11 +234,10 @@ function listMoves(title: string, isSwapped: boolean, settings: Partial<Mistake>
 }
 
 const MOVES = [
-  ...listMoves('the directory is moved', false),
-  ...listMoves('the directory is swapped for a copy', true),
-  ...listMoves('the directory is swapped for a copy, with encryption', true, VARIANTS.encryption),
+  ...listMoves('the directory is moved', 'moved'),
+  ...listMoves('the directory is swapped for a copy', 'swapped'),
+  ...listMoves('the directory is replaced by an old copy', 'replaced'),
+  ...listMoves('the directory is swapped for a copy, with encryption', 'swapped', VARIANTS.encryption),
 ];
 
-testMistakes(KINDS.flatMap(listMistakes), isFullMatrix);
-// Elsewhere a node can't find its moved directory.
-if (process.platform === 'linux') testMistakes(MOVES, isFullMatrix);
+testMistakes([...KINDS.flatMap(listMistakes), ...MOVES], isFullMatrix);

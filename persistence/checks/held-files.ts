@@ -1,0 +1,83 @@
+/**
+ * Keeps the log and the newest snapshot open, from which a state can be rebuilt. An open file can
+ * still be read after its directory was deleted, moved or replaced.
+ */
+
+import { open, type FileHandle } from 'node:fs/promises';
+import path from 'node:path';
+import { makeDirectory, replaceFile } from '../files.js';
+import { checkFile } from './file-checks.js';
+
+/** Enough for 2 GiB of log. Further files are not opened. */
+const OPEN_MAX = 256;
+const CHUNK_BYTES = 1024 * 1024;
+
+export class HeldFiles {
+  readonly #files = new Set<string>();
+  /** A file that can't be opened is no reason to fail, so its handle is undefined. */
+  readonly #handles = new Map<string, Promise<FileHandle | undefined>>();
+  #isOpen = false;
+
+  has(file: string): boolean {
+    return this.#files.has(file);
+  }
+
+  async add(file: string): Promise<void> {
+    this.#files.add(file);
+    await this.#openMissing();
+  }
+
+  /** To be called before the file is removed, so that its space is freed at once. */
+  async delete(file: string): Promise<void> {
+    this.#files.delete(file);
+    await this.#close(file);
+  }
+
+  /** Until this call, the files are only listed, so a start that fails has nothing to close. */
+  open(): Promise<void> {
+    this.#isOpen = true;
+    return this.#openMissing();
+  }
+
+  async close(): Promise<void> {
+    this.#isOpen = false;
+    await Promise.all([...this.#handles.keys()].map((file) => this.#close(file)));
+  }
+
+  /** Rewrites each file whose name is gone, or leads to another file. The log must be closed. */
+  async putBack(): Promise<void> {
+    for (const [file, opening] of this.#handles) {
+      const handle = await opening;
+      if (handle === undefined) continue;
+      const { ino } = await handle.stat({ bigint: true });
+      if ((await checkFile(file, 0, ino)) === undefined) continue;
+      await makeDirectory(path.dirname(file));
+      await replaceFile(file, readChunks(handle));
+    }
+  }
+
+  async #openMissing(): Promise<void> {
+    for (const file of this.#files) {
+      if (!this.#isOpen || this.#handles.size >= OPEN_MAX) return;
+      if (this.#handles.has(file)) continue;
+      const opening = open(file, 'r').catch(() => undefined);
+      this.#handles.set(file, opening);
+      await opening;
+    }
+  }
+
+  async #close(file: string): Promise<void> {
+    const opening = this.#handles.get(file);
+    this.#handles.delete(file);
+    await (await opening)?.close();
+  }
+}
+
+async function* readChunks(handle: FileHandle): AsyncGenerator<Buffer> {
+  for (let position = 0; ;) {
+    const { buffer, bytesRead } = await handle.read({ buffer: Buffer.allocUnsafe(CHUNK_BYTES), position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
