@@ -104,6 +104,7 @@ function findFiles(dataDir: string, pattern: RegExp): string[] {
 /** Gives each node a snapshot, table files, and a compacted log. */
 async function compactLogs({ cluster, writer }: Scene): Promise<void> {
   for (const id of cluster.ids) {
+    const before = await cluster.statusNumber(id, 'firstLogIndex');
     await cluster.waitFor(
       `${id} takes a snapshot`,
       async () => (await cluster.http.call(cluster.url(id), 'POST', '/snapshot')).status === 200,
@@ -111,7 +112,7 @@ async function compactLogs({ cluster, writer }: Scene): Promise<void> {
     // By then, the engine has finished its table file.
     await cluster.waitFor(
       `${id} compacts its log`,
-      async () => (await cluster.statusNumber(id, 'firstLogIndex')) > 1,
+      async () => (await cluster.statusNumber(id, 'firstLogIndex')) > before,
     );
   }
   await writer.waitForWrites(5);
@@ -121,6 +122,8 @@ async function compactLogs({ cluster, writer }: Scene): Promise<void> {
 async function damageFiles(scene: Scene, pattern: RegExp, action: Action): Promise<void> {
   const { t, cluster, writer, victims } = scene;
   await compactLogs(scene);
+  // RocksDB soon rewrites its first table from the open file, which would make up for its loss.
+  if (pattern.source.includes('sst')) await compactLogs(scene);
   const files = victims.flatMap((id) => findFiles(cluster.dataDir(id), pattern));
   t.true(files.length >= victims.length, `there are files like ${pattern}`);
   const locateCopy = (at: number): string => path.join(cluster.folder, `copy${at}`);
