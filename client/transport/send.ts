@@ -22,7 +22,7 @@ export type Send = (
 
 let defaultSender: Send | undefined;
 
-/** The first call without `fastPath` loads got, so make it before any time limit starts. */
+/** Without `fastPath`, this function may load got, so call it before any time limit starts. */
 export function chooseSender(fastPath: boolean): Send {
   return fastPath ? sendFast : (defaultSender ??= loadGotSender() ?? sendFast);
 }

@@ -30,7 +30,7 @@ export type FileCheck = (coverage: Coverage) => Promise<LostFile | undefined>;
 export class FileChecks {
   readonly #parts = new Map<FileCheck, Loss['part']>();
 
-  /** The result removes the check. A store calls it before it closes its files. */
+  /** Returns a function that removes the check, which a store calls before closing its files. */
   add(part: Loss['part'], check: FileCheck): () => void {
     this.#parts.set(check, part);
     return () => void this.#parts.delete(check);

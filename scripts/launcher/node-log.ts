@@ -11,7 +11,7 @@ const [WARN, FATAL] = [40, 60];
 export class NodeLog {
   readonly #prefix: string;
   #target: { readonly file: string; readonly descriptor: number } | undefined;
-  /** Whether the node has said that its cluster has removed it. */
+  /** Whether the node has reported its removal from the cluster. */
   isRemoved = false;
 
   /** @param file is emptied first. Without one, the terminal gets every line. */

@@ -34,9 +34,9 @@ export interface SaveParts {
   readonly context: NodeContext;
   readonly node: Node;
   readonly stateFailure: AbortSignal;
-  /** That of the directory in which the node has started, wherever that is now. */
+  /** The open `birthmark.json` of the original data directory, even if that has moved. */
   readonly birthmark: FileHandle | undefined;
-  /** Where that directory is, if it is known to have moved. */
+  /** The new path of the original data directory, if the node has found that it was moved. */
   readonly movedTo: string | undefined;
 }
 
