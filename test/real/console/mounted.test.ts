@@ -3,7 +3,6 @@
 import { once } from 'node:events';
 import { createServer, request, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { pipeline } from 'node:stream';
 import type { ExecutionContext } from 'ava';
 import express from 'express';
 import { fastify } from 'fastify';
@@ -26,9 +25,12 @@ async function listen(t: ExecutionContext, listener: RequestListener): Promise<s
 function proxyTo(origin: string): RequestListener {
   return (incoming, response) => {
     const { host: _host, ...headers } = incoming.headers;
-    const upstream = request(origin + incoming.url!, { method: incoming.method, headers }, (answer) =>
-      pipeline(answer, response.writeHead(answer.statusCode!, answer.headers), () => undefined),
-    );
+    const upstream = request(origin + incoming.url!, { method: incoming.method, headers }, (answer) => {
+      answer.once('error', () => response.destroy());
+      // Under Node.js 24, `pipeline` would throw if the browser has left the page meanwhile.
+      answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
+    });
+    response.once('close', () => upstream.destroy());
     incoming.pipe(upstream.on('error', () => response.destroy()));
   };
 }
