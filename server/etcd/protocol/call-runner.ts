@@ -4,6 +4,7 @@
  */
 
 import type { Logger } from 'pino';
+import { allowLongHold } from '../../../api/caller-timeout.js';
 import { unrestricted } from '../../access/guarded-service.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { Service } from '../../service/service.js';
@@ -65,7 +66,7 @@ export class CallRunner {
       ({ permit } = admission);
       if (permit !== undefined) {
         permit.isGone = () => exchange.isOver;
-        permit.timeoutMs = metadata.timeoutMs ?? Infinity;
+        permit.timeoutMs = allowLongHold(metadata.timeoutMs ?? Infinity);
       }
       if ('unary' in handler) {
         const response = await runUnary(handler.unary, exchange, admission);

@@ -1,6 +1,7 @@
 /** A node never holds a call for longer than its caller waits. */
 
 import test from 'ava';
+import { allowLongHold } from '../../../api/caller-timeout.js';
 import { parseMetadata } from '../../../server/etcd/protocol/exchange.js';
 import { addNetwork, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 import { codeOf, set } from './shared-cluster.js';
@@ -102,11 +103,18 @@ test('callers that never ask again are all served if their turns come within the
   const { connect, run } = await start(t, { limits: { operationsPerSecond: 10 } });
   const codes = new Set<string>();
   const call = async (): Promise<void> => {
-    const connection = Object.assign(connect('ann'), { timeoutMs: 1000 });
+    const connection = Object.assign(connect('ann'), { timeoutMs: allowLongHold(1000) });
     for (let at = 0; at < 20; at += 1) codes.add(await codeOf(connection.request().update(set('k'))));
   };
   await run(times(7, call));
   t.deepEqual([...codes], ['done']);
+});
+
+test('a limit holds a call for half of its stated time at most, which the SDK of 0.9.0 relies on', async (t) => {
+  const { connect, time } = await start(t, { limits: { operationsPerSecond: 10 } });
+  const connection = Object.assign(connect('ann'), { timeoutMs: 1000 });
+  const seconds = await time(() => times(30, () => codeOf(connection.request().update(set('k')))));
+  t.true(seconds >= 0.5 && seconds < 0.6, `${seconds} s`);
 });
 
 test("a limit leaves half of the client's time limit for a network whose delay varies", async (t) => {
