@@ -34,9 +34,12 @@ const AWS_CHAIN = { name: '@aws-sdk/credential-provider-node', file: 'aws-creden
 const LIMIT_CREDENTIAL_PROCESS = {
   name: 'limit-credential-process',
   renderChunk(code) {
-    const call = 'execPromise(credentialProcess';
-    if (!code.includes(`${call})`)) throw new Error(`${AWS_CHAIN.name} no longer calls ${call})`);
-    return code.replace(call, `${call}, { timeout: 60_000, killSignal: 'SIGKILL' }`);
+    // Yarn 1 ignores our lock file, and gets later releases, which pass options of their own.
+    const call = /execPromise\(credentialProcess(?:, (\{[^{}]*\}))?\)/;
+    if (!call.test(code)) throw new Error(`${AWS_CHAIN.name} no longer has a call like ${call}`);
+    const addLimit = (_call, options = '{}') =>
+      `execPromise(credentialProcess, { ...${options}, timeout: 60_000, killSignal: 'SIGKILL' })`;
+    return code.replace(call, addLimit);
   },
 };
 
