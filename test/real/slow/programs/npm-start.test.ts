@@ -111,7 +111,11 @@ test('if a port of the shipped files is taken, the nodes take others; a second s
   });
   await launcher.waitUntil('the cluster is up', () => output.includes('Ctrl-C stops'), WAIT_MS);
   t.true(output.includes(`${addresses[0]} is taken`), output);
-  t.regex(output, /^Starting node1, node2, node3 \.\.\.\n\nThe cluster is up/m);
+  // On a busy machine, the launcher says what it waits for. The nodes' logs never come in between.
+  t.regex(
+    output,
+    /^Starting node1, node2, node3 \.\.\.\n(node\d is not ready yet: .*\n)*\nThe cluster is up/m,
+  );
   t.regex(readFileSync(path.join(cwd, 'data/node1.log'), 'utf8'), /"level":30/);
   const [, endpoints = ''] = /npx kv --endpoints (\S+) status/.exec(output) ?? [];
   t.not(endpoints, addresses[0]);
