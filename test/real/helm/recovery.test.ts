@@ -81,7 +81,8 @@ async function checkOut(parent: string, commit: string): Promise<string> {
 async function bundlePreviousRelease(t: Scope, parent: string): Promise<string> {
   const { clone } = await buildRelease(t, PREVIOUS_RELEASE);
   const folder = await checkOut(parent, PREVIOUS_RELEASE);
-  cpSync(path.join(clone, 'dist/bundle'), path.join(folder, 'dist/bundle'), { recursive: true });
+  for (const built of ['dist/bundle', 'dist/vendor'])
+    cpSync(path.join(clone, built), path.join(folder, built), { recursive: true });
   return folder;
 }
 
