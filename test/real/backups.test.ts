@@ -178,7 +178,7 @@ test.serial('S3: a node and kv use TLS, and trust a private authority only when 
   const endpoint = await startProxy(t, () => 'none', tls);
   const untrusting = await open(t, { endpoint });
   await t.throwsAsync(untrusting.get('marker'), {
-    message: /certificate; set AWS_CA_BUNDLE or NODE_EXTRA_CA_CERTS/,
+    message: /certificate; (.*--use-system-ca; )?set AWS_CA_BUNDLE or NODE_EXTRA_CA_CERTS/,
   });
 
   const env = { ...(await server()).env, AWS_ENDPOINT_URL_S3: endpoint, NODE_EXTRA_CA_CERTS: caFile };
