@@ -3,9 +3,9 @@
 import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import type { EngineDatabase } from '../engine/engine.js';
-import { ifExists } from '../files.js';
+import { ifExists, readFully, withFile } from '../files.js';
 import { checkFile, createSizeCheck, statFile } from './file-checks.js';
-import type { FileCheck, FileChecks, FileSizes } from './file-checks.js';
+import type { FileCheck, FileChecks, FileSizes, LostFile } from './file-checks.js';
 
 /** The result removes the checks. */
 export async function addEngineChecks(
@@ -30,29 +30,49 @@ export async function addEngineChecks(
   };
 }
 
+/** What was last seen of a file that only grows. */
+interface GrowingFile {
+  readonly name: string;
+  readonly bytes: number;
+  readonly inode: bigint;
+  /** The checksum of its first record, or 0 while it has none. */
+  readonly checksum: number;
+}
+
+function readFirstChecksum(file: string): Promise<number> {
+  const checksum = Buffer.alloc(4);
+  return withFile(file, 'r', async (handle) =>
+    (await readFully(handle, checksum, 0)) === checksum.length ? checksum.readUInt32LE() : 0,
+  );
+}
+
+/** The next write gives a truncated file its size back, but not its first record. */
+async function checkGrowingFile(directory: string, known: GrowingFile): Promise<LostFile | undefined> {
+  const file = path.join(directory, known.name);
+  const lost = await checkFile(file, known.bytes, known.inode);
+  if (lost !== undefined || known.checksum === 0) return lost;
+  return (await readFirstChecksum(file)) === known.checksum ? undefined : { file, how: 'truncated' };
+}
+
 /**
  * An engine keeps the file with the highest number open, and only appends to it. It trims or
  * deletes that file only after it has created the next one.
  */
 async function followNewest(directory: string, pattern: RegExp): Promise<FileCheck> {
   const readNumber = (name: string): number => Number(pattern.exec(name)?.[1] ?? -1);
-  let known = { name: '', bytes: 0, inode: 0n };
+  let known: GrowingFile = { name: '', bytes: 0, inode: 0n, checksum: 0 };
   const check: FileCheck = async () => {
     const before = known;
-    const lost =
-      before.name === ''
-        ? undefined
-        : await checkFile(path.join(directory, before.name), before.bytes, before.inode);
+    const lost = before.name === '' ? undefined : await checkGrowingFile(directory, before);
     const names = (await ifExists(readdir(directory))) ?? [];
     const name = names.reduce((a, b) => (readNumber(b) > readNumber(a) ? b : a), before.name);
     if (name === before.name && (name === '' || lost !== undefined)) return lost;
     const found = await statFile(path.join(directory, name));
     if (found === undefined) return undefined;
-    const bytes = Number(found.size);
-    known =
-      name === before.name
-        ? { ...before, bytes: Math.max(bytes, before.bytes) }
-        : { name, bytes, inode: found.ino };
+    const seen = name === before.name ? before : { name, bytes: 0, inode: found.ino, checksum: 0 };
+    // On Windows, an engine may forbid reading its open files.
+    const checksum = seen.checksum || (await readFirstChecksum(path.join(directory, name)).catch(() => 0));
+    known = { ...seen, bytes: Math.max(Number(found.size), seen.bytes), checksum };
     return undefined;
   };
   await check('all');

@@ -127,6 +127,28 @@ test('the list of table files is read whatever their keys are', (t) => {
 });
 
 onEachEngine((engine) => {
+  test(`${engine.name}: a truncated manifest is found after it has grown again`, async (t) => {
+    const [directory, checks] = [await createDirectory(t), new FileChecks()];
+    const state = await openDiskStateStore({ engine, directory, checks, fatal: unexpected });
+    t.teardown(() => state.close());
+    const names = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' });
+    const file = path.join(
+      directory,
+      names
+        .filter((name) => name.includes('MANIFEST'))
+        .sort()
+        .at(-1)!,
+    );
+    const { size } = fs.statSync(file);
+    fs.truncateSync(file);
+    for (let index = 1; fs.statSync(file).size < size; index += 1) {
+      const applied = { ...NOTHING_APPLIED, index, term: 1 };
+      await new Promise<void>((done) => state.write({ applied, puts: [], deletes: [] }, done));
+      await new Promise((done) => state.compact!(done));
+    }
+    t.deepEqual(await checks.findLosses('sample'), [{ part: 'state', file, how: 'truncated' }]);
+  });
+
   test(`${engine.name}: a state loses no file by flushes, compactions and restores`, async (t) => {
     const [directory, checks] = [await createDirectory(t), new FileChecks()];
     const blobs = { isEnabled: () => true };

@@ -12,7 +12,7 @@ type Action = 'deleted' | 'truncated' | 'replaced';
  * - `stops`: the node saves its data, names the file, and needs only another start.
  * - `warns`: it names the file, and goes on.
  * - `serves`: nothing that it needs is lost.
- * - `either`: it stops, unless its next write makes up for the loss before it looks.
+ * - `either`: it stops, unless the loss can't be seen at its next check. No write may be lost.
  */
 type Outcome = 'stops' | 'warns' | 'serves' | 'either';
 type Variant = keyof typeof VARIANTS;
@@ -38,13 +38,21 @@ const OPEN = { deleted: 'stops', truncated: 'stops', replaced: 'stops' } as cons
 /** The copy of a file that never changes is as good as its original. */
 const IMMUTABLE = { ...OPEN, replaced: 'serves' } as const;
 
+/** The node sees this one at its start, but a later one only at its next check. */
+const FIRST_WRITE_AHEAD_LOG = /^state\/.*\.log$/;
+
 const KINDS: readonly FileKind[] = [
   ['*.log', /\.log$/, OPEN],
   ['*.log', /\.log$/, { deleted: 'stops', truncated: 'stops' }, 'LevelDB'],
   ['*.log', /\.log$/, { deleted: 'stops' }, 'encryption'],
   ['*.log', /\.log$/, { truncated: 'stops' }, 'an archive'],
   ['the Raft log', /^log\/./, OPEN],
-  ['the write-ahead log', /^state\/.*\.log$/, { ...OPEN, truncated: 'either' }],
+  ['the first write-ahead log', FIRST_WRITE_AHEAD_LOG, { replaced: 'stops' }],
+  [
+    'a new write-ahead log',
+    /^state\/.*\.log$/,
+    { deleted: 'stops', truncated: 'either', replaced: 'either' },
+  ],
   ['the manifest', /^state\/.*MANIFEST/, OPEN],
   ['CURRENT', /^state\/.*CURRENT$/, IMMUTABLE],
   ['every table', /^state\/.*\.sst$/, IMMUTABLE],
@@ -121,7 +129,7 @@ async function compactLogs({ cluster, writer }: Scene): Promise<void> {
 /** A copy takes the place of its original after further writes, which it therefore lacks. */
 async function damageFiles(scene: Scene, pattern: RegExp, action: Action): Promise<void> {
   const { t, cluster, writer, victims } = scene;
-  await compactLogs(scene);
+  if (pattern !== FIRST_WRITE_AHEAD_LOG) await compactLogs(scene);
   // RocksDB soon rewrites its first table from the open file, which would make up for its loss.
   if (pattern.source.includes('sst')) await compactLogs(scene);
   const files = victims.flatMap((id) => findFiles(cluster.dataDir(id), pattern));
