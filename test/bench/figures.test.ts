@@ -68,6 +68,14 @@ test('each benchmark has a place for its figures in its own section', (t) => {
   }
 });
 
+test('a table names its machine only if it differs from that of the page', (t) => {
+  const render = (machine: string): string =>
+    renderPages('queues', `The machine: ${machine}; load by a test.\n`)['docs/performance.md']!;
+  const known = readMeasurements()[0]!.origin.machine.split('; etcd ')[0]!;
+  t.true(render(known).includes('\nThe setup: load by a test.'));
+  t.true(render('eight cores').includes('\nThe machine: eight cores; load by a test.'));
+});
+
 test('a document without markers is not changed', (t) => {
   const [begin, end] = MARKERS;
   t.is(withBlock(`a\n${begin}old\n${end}b`, 'new $& \n'), `a\n${begin}new $& \n${end}b`);

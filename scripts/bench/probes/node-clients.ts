@@ -147,7 +147,7 @@ const options = benchCommand('bench -- node', "The SDK on quorumkv, beside npm's
 const { version } = createRequire(import.meta.url)('etcd3/package.json') as { version: string };
 const origin = originOf('bench -- node', machine(`the SDK and etcd3 ${version}`, true));
 
-function report(section: 'idle' | 'node' | 'secured', lines: readonly string[]): void {
+function report(section: 'idle' | 'plain' | 'secured', lines: readonly string[]): void {
   console.log(['', `${SECTIONS[section]}:`, '', ...lines].join('\n'));
   if (options.save) publishSection(section, lines, origin);
 }
@@ -249,7 +249,7 @@ function comparePlain(signal: AbortSignal): Promise<void> {
   ];
   return withClients(systems, signal, async (clients) => {
     report('idle', await compareIdle(clients, signal));
-    report('node', await compareRates(clients, signal));
+    report('plain', await compareRates(clients, signal));
   });
 }
 

@@ -7,6 +7,7 @@ export const HEADLINES = [
   ['get, 64 callers', 'get by the SDK, 64 callers', 'etcd'],
   ['set, 64 callers', 'set by the SDK, 64 callers', 'etcd'],
   ['set, one at a time', 'set by the SDK, one at a time', 'etcd'],
+  ['set, one at a time, in the first 5 s', 'the same, in the first 5 s of a cluster', 'etcd'],
   ['enqueue with data', 'jobs enqueued with their data', 'BullMQ'],
   ['complete with data and a counter', 'jobs completed with their data', 'BullMQ'],
   ['put, 64 callers', "put by etcd's API, 64 callers", 'etcd'],

@@ -11,8 +11,8 @@ export const MARKERS = ['<!-- prettier-ignore-start -->\n', '<!-- prettier-ignor
 
 /** The headings of the sections that have figures. */
 export const SECTIONS = {
-  node: 'What a Node.js program gets',
-  secured: 'With TLS and users',
+  secured: 'What a Node.js program gets',
+  plain: 'Without TLS and users',
   queues: 'Queues',
   bullmq: 'BullMQ on quorumkv',
   etcd: 'Compared with etcd',
@@ -30,12 +30,19 @@ export function withBlock(document: string, block: string): string {
   return [before, begin, block, end, ...after].join('');
 }
 
+/** A table names its machine and its release only if the introduction names others. */
+function omitKnownMachine(block: string, introduction: string): string {
+  const known = /^The machine: [^]*?(?=\.\n\n)/m.exec(introduction)?.[0].replaceAll('\n', ' ');
+  return known === undefined ? block : block.replaceAll(`${known}; `, 'The setup: ');
+}
+
 /** The contents of both pages, by their paths in the project. */
 export function renderPages(section: Section, block: string): Record<string, string> {
   const read = (file: string): string => readFileSync(path.join(ROOT, file), 'utf8');
   const parts = read('docs/performance.md').split(/^(?=## )/m);
   const at = parts.findIndex((part) => part.startsWith(`## ${SECTIONS[section]}\n`));
-  const page = parts.with(at, withBlock(parts[at] ?? '', block)).join('');
+  const figures = omitKnownMachine(block, parts[0] ?? '');
+  const page = parts.with(at, withBlock(parts[at] ?? '', figures)).join('');
   return { 'README.md': withBlock(read('README.md'), quoteHeadlines(page)), 'docs/performance.md': page };
 }
 
