@@ -30,12 +30,12 @@ export async function addEngineChecks(
   };
 }
 
-/** What was last seen of a file that only grows. */
+/** The state of an append-only file at the last check. */
 interface GrowingFile {
   readonly name: string;
   readonly bytes: number;
   readonly inode: bigint;
-  /** The checksum of its first record, or 0 while it has none. */
+  /** The checksum of the file's first record, or 0 until a record has been read. */
   readonly checksum: number;
 }
 

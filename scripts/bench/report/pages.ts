@@ -30,7 +30,7 @@ export function withBlock(document: string, block: string): string {
   return [before, begin, block, end, ...after].join('');
 }
 
-/** A table names its machine and its release only if the introduction names others. */
+/** Removes the machine and the release from a table if the page's introduction has the same. */
 function omitKnownMachine(block: string, introduction: string): string {
   const known = /^The machine: [^]*?(?=\.\n\n)/m.exec(introduction)?.[0].replaceAll('\n', ' ');
   return known === undefined ? block : block.replaceAll(`${known}; `, 'The setup: ');
