@@ -49,7 +49,8 @@ const RELEASE_BUILDS = {
   '0.6.0': oldestPeer,
   '0.7.0': shared((scope) => buildRelease(scope, RELEASES['0.7.0'])),
   '0.8.0': shared((scope) => buildRelease(scope, RELEASES['0.8.0'])),
-  '0.9.0': previousRelease,
+  '0.9.0': shared((scope) => buildRelease(scope, RELEASES['0.9.0'])),
+  '0.10.0': previousRelease,
 };
 
 /** Three nodes, each of which can change its release. Without one, it gets the current one. */
@@ -140,7 +141,7 @@ async function post({ http }: ClusterNode, path: string, body: object): Promise<
 }
 
 for (const order of ['last', 'first'] as const)
-  test.serial(`no request fails during an upgrade from 0.9.0, leader ${order}`, async (t) => {
+  test.serial(`no request fails during an upgrade from 0.10.0, leader ${order}`, async (t) => {
     const previous = await previousRelease();
     const { cluster, stop, start } = await startMixed(t, previous);
     const upgraded = new Set<string>();

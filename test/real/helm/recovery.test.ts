@@ -101,7 +101,7 @@ test.serial('a release of the first chart runs with the nodes of the previous re
   await deploy('store', VALUES, [], chart);
   await store.waitForPods(3);
   await store.kv('set', 'before', 'the upgrade');
-  t.like(await store.ask('/status'), { version: '0.9.0' });
+  t.like(await store.ask('/status'), { version: '0.10.0' });
 });
 
 test.serial(
