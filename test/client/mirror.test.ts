@@ -182,6 +182,28 @@ test('a mirror lacks a key while its value is invalid, refuses writes, and ends 
   t.deepEqual([mirror.get('a'), mirror.isConnected, mirror.error?.code], [2, false, 'closed']);
 });
 
+test('with keepLastValid, a mirror keeps a value until its key is valid again or deleted', async (t) => {
+  const { kv } = await setUp(t);
+  await kv.atomic().set('n/mended', '1').set('n/deleted', '1').set('n/never', '{').commit();
+  const invalid: string[] = [];
+  const numbers = kv.namespace('n/', { codec: codecs.json<number>() });
+  const mirror = await numbers.mirror('', {
+    keepLastValid: true,
+    onDecodeError: (_, key) => invalid.push(key),
+  });
+  const changes = nextChanges(mirror);
+  await kv.atomic().set('n/mended', '{').set('n/deleted', '{').commit();
+  await mirror.sync();
+  t.deepEqual(Object.fromEntries(mirror), { mended: 1, deleted: 1 });
+  t.deepEqual(invalid.sort(), ['deleted', 'mended', 'never']);
+  await numbers.atomic().delete('deleted').set('mended', 2).commit();
+  t.deepEqual(await changes, [
+    { type: 'delete', key: 'deleted' },
+    { type: 'put', key: 'mended', value: 2 },
+  ]);
+  t.like(await errorOf(t, kv.mirror('', { keepLastValid: 'yes' as never })), { field: 'keepLastValid' });
+});
+
 const keysOf = async (events: AsyncIterable<{ key: string }>): Promise<string[]> => {
   const keys: string[] = [];
   for await (const { key } of events) keys.push(key);
