@@ -1,7 +1,13 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { looksSecret } from '../../apps/console/src/keys/secrets.js';
-import { formatValue, splitJson, withLineBreaksOf } from '../../apps/console/src/keys/value.js';
+import {
+  findJsonLoss,
+  findJsonTypo,
+  formatValue,
+  splitJson,
+  withLineBreaksOf,
+} from '../../apps/console/src/keys/value.js';
 
 test('an edited value keeps its line breaks', (t) => {
   t.is(withLineBreaksOf('a\r\nb\r\n', 'a\nc\n'), 'a\r\nc\r\n');
@@ -73,4 +79,11 @@ test('JSON is indented as JSON.stringify indents it, whatever white space it had
     t.is(formatValue({ value: JSON.stringify([value], null, space) }).text, JSON.stringify([value], null, 2));
   });
   fc.assert(property, { numRuns: 200 });
+});
+
+test('invalid JSON is noticed where JSON was stored or is meant, and other text is not', (t) => {
+  for (const stored of ['{}', '[1]', 'true']) t.truthy(findJsonLoss(stored, 'flase'), stored);
+  for (const stored of [undefined, '1.2', 'true story']) t.is(findJsonLoss(stored, '1.2.3'), undefined);
+  for (const text of ['{"on":tru}', '[\n {\n "a":1,}]', '["a"']) t.truthy(findJsonTypo(text), text);
+  for (const text of ['{"on":true}', '[section]', '{{name}}', '']) t.is(findJsonTypo(text), undefined);
 });

@@ -313,3 +313,45 @@ test('a list says at its top that folders may be missing, and splits at the chos
   t.deepEqual(await readRows(page, '.breadcrumbs a'), ['all keys', 'redis:', 'sess:']);
   t.is(await button(page, 'Delete folder').count(), 1);
 });
+
+test('the editor indents JSON, and holds back a new key with a typo', async (t) => {
+  const { connect, open } = await useStore();
+  const page = await open(t, 'alice', 'keys?prefix=app/indented&new=1');
+  await page.getByLabel('Value').fill('{"ratio":1.0,}');
+  await button(page, 'Indent JSON').click();
+  await page.getByText('This text is not JSON.').waitFor();
+  await button(page, 'Save').click();
+  await button(page, 'Store it as text').waitFor();
+  await page.getByLabel('Value').fill('{"ratio":1.0}');
+  await button(page, 'Indent JSON').click();
+  await button(page, 'Save').click();
+  await page.locator('pre.value').waitFor();
+  t.is(await connect(t).get('app/indented'), '{\n  "ratio": 1.0\n}');
+});
+
+test('every page that takes a prefix warns of a star at its end', async (t) => {
+  const { call, open } = await useStore();
+  const warning = /The \* in shop\/\* is not a wildcard.* the prefix shop\/ without it/;
+  for (const name of ['keys', 'locks'])
+    await (await open(t, 'admin', `${name}?prefix=shop/*`)).getByText(warning).waitFor();
+  t.teardown(async () => {
+    await call('PUT', '/auth/roles/app', { revoke: ['shop/*'] });
+    await call('PUT', '/auth/quotas', { prefix: 'shop/*' });
+  });
+  for (const [name, label, text] of [
+    ['access', 'Role', 'app'],
+    ['quotas', 'Keys at most', '5'],
+  ] as const) {
+    const page = await open(t, 'admin', name);
+    const questions: string[] = [];
+    page.on('dialog', (dialog) => {
+      questions.push(dialog.message());
+      void dialog.accept();
+    });
+    await page.getByLabel(label, { exact: true }).fill(text);
+    await page.getByLabel('Prefix').fill('shop/*');
+    await page.keyboard.press('Enter');
+    await page.getByText(warning).waitFor();
+    t.regex(questions[0]!, warning);
+  }
+});

@@ -21,6 +21,7 @@ import {
 } from '../components.js';
 import { dateTime } from '../format.js';
 import { Escaped } from '../keys/parts.js';
+import { confirmPrefix, WildcardNotice } from '../keys/wildcard.js';
 import { useRights } from '../rights.js';
 import { type Column, Records } from '../store/tables.js';
 import { LIMITS_NAME, LimitUses } from '../store/tenants.js';
@@ -109,6 +110,7 @@ async function saveUser(auth: AuthResponse, field: FieldReader): Promise<string>
 async function addRule(auth: AuthResponse, field: FieldReader): Promise<string> {
   const name = field('name');
   const rule = { prefix: field('prefix'), right: field('right') as AccessRule['right'] };
+  if (!confirmPrefix(rule.prefix)) return UNCHANGED;
   const question = askAboutRule(auth, name, rule);
   if (question !== undefined && !confirm(question)) return UNCHANGED;
   await change('PUT', pathOf('roles', name), { grant: [rule] });
@@ -216,6 +218,7 @@ function Tokens({ auth, action }: SectionProps) {
 }
 
 function Roles({ auth, action }: SectionProps) {
+  const prefixes = new Set(auth.roles.flatMap(({ rules }) => rules.map(({ prefix }) => prefix)));
   return (
     <>
       <h2>Roles</h2>
@@ -253,6 +256,9 @@ function Roles({ auth, action }: SectionProps) {
           )),
         )}
       </Table>
+      {[...prefixes].map((prefix) => (
+        <WildcardNotice key={prefix} prefix={prefix} />
+      ))}
       <ChangeForm subject="rule" button="Add" action={action} send={(field) => addRule(auth, field)}>
         <Field label="Role" name="name" required />
         <label>

@@ -3,7 +3,7 @@ import { Field, submitTo } from '../components.js';
 import { confirmDiscard } from '../unsaved.js';
 import { type Entry, keepExpiry, type KeyExpiry, type Replacement } from './entry.js';
 import { escapeKey } from './escapes.js';
-import { findJsonLoss, withLineBreaksOf } from './value.js';
+import { findJsonError, findJsonLoss, findJsonTypo, indentJson, withLineBreaksOf } from './value.js';
 
 interface EditorProps {
   readonly entry: Entry | undefined;
@@ -26,11 +26,32 @@ function calculateExpiry(entry: Entry | undefined, seconds: string): KeyExpiry {
   return Number(seconds) > 0 ? { ttlMs: Math.round(Number(seconds) * 1000) } : {};
 }
 
+interface Objection {
+  readonly reason: string;
+  /** That of the parser. */
+  readonly error: string;
+  /** The label of the button that overrules it. */
+  readonly override: string;
+}
+
+function findObjection(stored: string | undefined, text: string): Objection | undefined {
+  const loss = findJsonLoss(stored, text);
+  if (loss !== undefined)
+    return {
+      reason: 'the stored value is JSON, and this text is not',
+      error: loss,
+      override: 'Replace the JSON anyway',
+    };
+  const error = findJsonTypo(text);
+  if (error === undefined) return undefined;
+  return { reason: 'this text looks like JSON, but is invalid', error, override: 'Store it as text' };
+}
+
 export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: EditorProps) {
   const isBinary = entry?.valueBase64 !== undefined;
   const form = useRef<HTMLFormElement>(null);
-  /** A write that would replace JSON by something else, and waits for a second click. */
-  const [held, setHeld] = useState<{ readonly error: string; readonly save: () => void }>();
+  /** A write of invalid JSON, which waits for a second click. */
+  const [held, setHeld] = useState<Objection & { readonly save: () => void }>();
   useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
   const submit = submitTo((field) => {
     // Forms send CRLF, whatever was entered.
@@ -38,9 +59,9 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
     const value = withLineBreaksOf(entry?.value ?? '', text('value'));
     const save = (): void =>
       onSave({ key: name ?? text('key'), value, ...calculateExpiry(entry, text('seconds')) });
-    const error = findJsonLoss(entry?.value, value);
-    if (error === undefined) save();
-    else setHeld({ error, save });
+    const objection = findObjection(entry?.value, value);
+    if (objection === undefined) save();
+    else setHeld({ save, ...objection });
   });
   const cancel = (): void => {
     if (!confirmDiscard('form')) return;
@@ -53,10 +74,7 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
     <form ref={form} data-unsaved={subject} onSubmit={submit} onInput={() => setHeld(undefined)}>
       {name === undefined && <Field label="Key" name="key" defaultValue={suggestedKey} required />}
       {isBinary && <p class="muted">The value is binary. Saving replaces it with the text below.</p>}
-      <label>
-        Value
-        <textarea name="value" rows={10} spellcheck={false} defaultValue={entry?.value ?? ''} />
-      </label>
+      <ValueField stored={entry?.value ?? ''} />
       {entry?.lease !== undefined && (
         <p class="muted">The key stays on the lease {entry.lease}, and is deleted when that ends.</p>
       )}
@@ -70,7 +88,7 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
       />
       {held && (
         <p class="notice" role="alert">
-          <strong>Not saved: the stored value is JSON, and this text is not.</strong> {held.error}
+          <strong>Not saved: {held.reason}.</strong> {held.error}
         </p>
       )}
       <p class="buttons">
@@ -82,10 +100,45 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
         </button>
         {held && (
           <button type="button" class="danger" disabled={isBusy} onClick={held.save}>
-            Replace the JSON anyway
+            {held.override}
           </button>
         )}
       </p>
     </form>
+  );
+}
+
+/** It indents only on request, since the white space is saved with the value. */
+function ValueField({ stored }: { readonly stored: string }) {
+  const area = useRef<HTMLTextAreaElement>(null);
+  const [error, setError] = useState<string>();
+  const indent = (): void => {
+    if (area.current === null) return;
+    const text = area.current.value;
+    area.current.value = indentJson(text) ?? text;
+    setError(findJsonError(text));
+  };
+  return (
+    <>
+      <label>
+        Value
+        <textarea
+          ref={area}
+          name="value"
+          rows={10}
+          spellcheck={false}
+          defaultValue={stored}
+          onInput={() => setError(undefined)}
+        />
+      </label>
+      <button type="button" onClick={indent}>
+        Indent JSON
+      </button>
+      {error !== undefined && (
+        <p class="notice" role="alert">
+          <strong>This text is not JSON.</strong> {error}
+        </p>
+      )}
+    </>
   );
 }

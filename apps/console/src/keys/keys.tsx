@@ -11,6 +11,7 @@ import { SearchResults } from './list/search-results.js';
 import { readSeparator, SeparatorField } from './list/separator.js';
 import { useListing } from './list/use-listing.js';
 import { Escaped } from './parts.js';
+import { WildcardNotice } from './wildcard.js';
 
 /** Lists, shows and edits keys. Prefix, search text and key are part of the URL. */
 export function Keys({ route, signIns }: { readonly route: Route; readonly signIns: number }) {
@@ -49,6 +50,7 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
         <SeparatorField separator={separator} onChange={setSeparator} />
         <button type="submit">Show</button>
       </form>
+      <WildcardNotice prefix={prefix} />
       <div class="folder-head">
         <Breadcrumbs prefix={prefix} separator={separator} />
         {contains === '' && <FolderActions key={prefix} loaded={loaded} onDeleted={showList} />}

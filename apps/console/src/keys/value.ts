@@ -9,6 +9,9 @@ interface FormattedValue {
 }
 
 const JSON_START = /^\s*[{[]/;
+const CLEAR_JSON_START = /^\s*(?:[{[]|true|false)/;
+/** Unlike `[section]` or `{{name}}`, a text that begins with `{"` or `["` is meant as JSON. */
+const INTENDED_JSON_START = /^\s*(?:\[\s*)?[{[]\s*"/;
 /** Indentation can make deeply nested JSON hundreds of times as long, and so block the page. */
 const INDENTED_LENGTH_MAX = 8 * 1024 * 1024;
 const HEX_BYTES_MAX = 4096;
@@ -41,15 +44,21 @@ export function sizeOfValue(value: WireValue): number {
 }
 
 /**
- * The error of the parser, if `stored` is a JSON object or array and `text` is not JSON. A stored
- * number or string says too little about what its readers expect.
+ * The error of the parser, if `stored` is a JSON object, array or boolean and `text` is not JSON. A
+ * stored number or string says too little about what its readers expect.
  */
 export function findJsonLoss(stored: string | undefined, text: string): string | undefined {
-  const wasJson = stored !== undefined && JSON_START.test(stored) && findJsonError(stored) === undefined;
+  const wasJson =
+    stored !== undefined && CLEAR_JSON_START.test(stored) && findJsonError(stored) === undefined;
   return wasJson ? findJsonError(text) : undefined;
 }
 
-function findJsonError(text: string): string | undefined {
+/** The error of the parser, if `text` begins like JSON but is invalid. */
+export function findJsonTypo(text: string): string | undefined {
+  return INTENDED_JSON_START.test(text) ? findJsonError(text) : undefined;
+}
+
+export function findJsonError(text: string): string | undefined {
   try {
     JSON.parse(text);
     return undefined;
@@ -65,7 +74,7 @@ const LAYOUT_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[[{]\s*[\]}]|[[\]{},:]|[^\s\]},]+
  * Changes only the white space of an object or an array. `JSON.stringify` would also change numbers
  * and escapes, sort names that are integers, and drop repeated ones.
  */
-function indentJson(text: string): string | undefined {
+export function indentJson(text: string): string | undefined {
   if (!JSON_START.test(text) || findJsonError(text) !== undefined) return undefined;
   let [indented, depth] = ['', 0];
   const breakLine = (levels: number): string => `\n${'  '.repeat((depth += levels))}`;

@@ -6,6 +6,7 @@ import { Field, PolledAlert, submitTo } from '../components.js';
 import { age, count, dateTime } from '../format.js';
 import { goTo, linkTo, type Route, usePolled } from '../hooks.js';
 import { Escaped, KeyLink, Loading } from '../keys/parts.js';
+import { WildcardNotice } from '../keys/wildcard.js';
 import { type Column, formatTimeLeft, Pager, Records } from './tables.js';
 
 /** Longer than for other pages, since the node has to search for the locks. */
@@ -26,6 +27,7 @@ export function Locks({ route }: { readonly route: Route }) {
         <Field label="Locks with prefix" name="prefix" defaultValue={prefix} key={prefix} />
         <button type="submit">Show</button>
       </form>
+      <WildcardNotice prefix={prefix} />
       <LockList key={`${cursor} ${prefix}`} prefix={prefix} cursor={cursor} />
     </>
   );

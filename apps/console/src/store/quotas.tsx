@@ -9,6 +9,7 @@ import { bytes, count } from '../format.js';
 import { useAction, usePolled } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
 import { Loading, plural, PrefixLink } from '../keys/parts.js';
+import { confirmPrefix, WildcardNotice } from '../keys/wildcard.js';
 import { type Column, Gauge, Records } from './tables.js';
 
 const POLL_MS = 2_000;
@@ -76,6 +77,7 @@ export function Quotas() {
       const [keysMax, bytesMax] = [Number(field('keys')), Math.ceil(Number(field('mib')) * MIB)];
       if (keysMax === 0 && bytesMax === 0) return 'Nothing was changed: enter at least one of the limits.';
       const limits = { prefix: field('prefix'), keysMax, bytesMax };
+      if (!confirmPrefix(limits.prefix)) return 'Nothing was changed.';
       const before = value?.quotas.find(({ prefix }) => prefix === limits.prefix);
       for (const question of [before && askAboutDropped(before, limits), askAboutRoom(before, limits)])
         if (question !== undefined && !confirm(question)) return 'Nothing was changed.';
@@ -93,6 +95,9 @@ export function Quotas() {
       {value !== undefined && value.quotas.length > 0 && (
         <Records columns={columns} rows={value.quotas} identify={({ prefix }) => prefix} />
       )}
+      {value?.quotas.map(({ prefix }) => (
+        <WildcardNotice key={prefix} prefix={prefix} />
+      ))}
       <h2 class="quota-title">Set a quota</h2>
       <form class="fields" onSubmit={submit} data-unsaved="the quota that you have entered">
         <Field label="Prefix" name="prefix" placeholder="app/" required />
