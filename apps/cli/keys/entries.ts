@@ -6,6 +6,7 @@ import { TXN_OPS_MAX } from '../../../api/limits.js';
 import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, describeDuration, print, printLine, printable, warn, write } from '../output.js';
 import { wireValue, type Value } from '../value.js';
+import { list } from './list.js';
 
 /** Size of the values deleted in one step: the history keeps them for a while. */
 const STEP_BYTES = 16 << 20;
@@ -81,13 +82,26 @@ export async function expire(
   return EXIT.done;
 }
 
-/** With `--prefix`, `key` is a prefix. */
+interface DeleteFlags {
+  /** The argument is a prefix. */
+  readonly prefix?: boolean;
+  readonly ifRevision?: string;
+  readonly dryRun?: boolean;
+}
+
 export async function remove(
   context: Context,
   key: string,
-  { prefix, ifRevision }: { readonly prefix?: boolean; readonly ifRevision?: string },
+  { prefix, ifRevision, dryRun }: DeleteFlags,
 ): Promise<number> {
   const { client, format, signal } = context;
+  if (dryRun === true) {
+    if (prefix !== true) throw new Error('--dry-run needs --prefix');
+    await list(context, key, { keysOnly: true });
+    const count = await client.count({ prefix: key, signal });
+    warn(`this would delete ${count} ${count === 1 ? 'key' : 'keys'}; nothing was changed`);
+    return EXIT.done;
+  }
   if (prefix === true) {
     const deleted = await removePrefix(context, key);
     await printLine(format, { success: true, prefix: key, deleted }, deleted, `deleted ${deleted} keys`);
