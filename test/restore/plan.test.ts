@@ -3,6 +3,7 @@
 import { Readable } from 'node:stream';
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../api/queues.js';
+import { encodeLockValue } from '../../api/types/locks.js';
 import { planChanges } from '../../apps/cli/backups/prefix/plan.js';
 import { encodeStoredJob } from '../../queues/records.js';
 
@@ -89,4 +90,20 @@ test('the pages that are left of a deleted job are written again, if the cluster
     { action: 'overwrite', key: 'queues/q/steps/p16-gone', revision: '1' },
     'same',
   ]);
+});
+
+test('a key that expires is overwritten on request, unless it is a lock, on a lease, or new', async (t) => {
+  const live = [
+    { key: 'config' },
+    { key: 'leased', lease: '7' },
+    { key: 'lock', value: encodeLockValue('id', 'holder') },
+    { key: 'new' },
+  ].map((entry) => ({ value: 'now', revision: '9', ttlMs: 5000, ...entry }));
+  const backup = live.slice(0, -1).map(({ key }) => ({ key, value: Buffer.from('then'), isLeased: false }));
+  const plan = (overwritesExpiring: boolean) => {
+    const options = { onlyMissing: false, overwritesExpiring, nowMs: 0 };
+    return Readable.from(planChanges(Readable.from(backup), Readable.from(live), options)).toArray();
+  };
+  t.deepEqual(await plan(false), ['expiring', 'held', 'held', 'held']);
+  t.like(await plan(true), [{ action: 'overwrite', key: 'config', revision: '9' }, 'held', 'held', 'held']);
 });

@@ -20,12 +20,13 @@ interface RestoreFlags extends Partial<PrefixFlags> {
 }
 
 const FROM = ['--from <target>', 'the backups.to of the cluster: a directory or s3://bucket/prefix'] as const;
-const PREFIX_FLAGS = ['onlyMissing', 'queues', 'dryRun', 'yes'];
+const PREFIX_FLAGS = ['onlyMissing', 'overwriteExpiring', 'queues', 'dryRun', 'yes'];
 const ARCHIVE_FLAGS = [
   'at',
   'revision',
   'skipEntry',
   'prefix',
+  'onlyKey',
   's3Endpoint',
   's3Region',
   's3PathStyle',
@@ -86,7 +87,8 @@ function addRestoreCommand(program: KVCommand): void {
   kv restore monday.snap --data-dir data/node1 data/node2 data/node3
   kv restore --from s3://backups/production --data-dir /var/lib/quorumkv
   kv restore --from /mnt/backups --at "2026-03-01 14:05:30" --data-dir /var/lib/quorumkv
-  kv restore --from /mnt/backups --at "10m ago" --prefix users/`)
+  kv restore --from /mnt/backups --at "10m ago" --prefix users/
+  kv restore --from /mnt/backups --at "1d ago" --only-key config/db`)
     .summary('Start a new cluster from a backup, or bring back keys.')
     .argument('[file]', 'a file of kv backup; - reads standard input', parsePath)
     .option(
@@ -111,12 +113,30 @@ function addRestoreCommand(program: KVCommand): void {
       '--skip-entry <n>',
       "leave out the write of this revision that can't be applied; may be repeated",
       (text: string, earlier: readonly number[] | undefined) => [...(earlier ?? []), parseCount(text)],
-    )
+    );
+  addKeyOption(addS3Options(addPrefixOptions(command)));
+}
+
+/** The option for one key can't be `--key`, which every command has for its client certificate. */
+function addPrefixOptions(command: KVCommand): KVCommand {
+  return command
     .addOption(
       new Option('--prefix <text>', 'restore the keys with this prefix in the running cluster').conflicts([
         'dataDir',
         'bumpRevision',
       ]),
+    )
+    .addOption(
+      new Option(
+        '--only-key <key>',
+        'like --prefix, and with its options, but for exactly this key',
+      ).conflicts(['prefix', 'dataDir', 'bumpRevision']),
+    )
+    .addOption(
+      new Option(
+        '--overwrite-expiring',
+        'with --prefix: also overwrite keys that expire, except locks and keys on a lease',
+      ).conflicts('onlyMissing'),
     )
     .option('--only-missing', 'with --prefix: create missing keys, but overwrite and delete none')
     .addOption(
@@ -127,7 +147,6 @@ function addRestoreCommand(program: KVCommand): void {
     )
     .option('--dry-run', 'with --prefix: only show the changes')
     .option('-y, --yes', 'with --prefix: make the changes without asking');
-  addKeyOption(addS3Options(command));
 }
 
 function addS3Options(command: KVCommand): KVCommand {
@@ -151,7 +170,7 @@ function addKeyOption(command: KVCommand): void {
 }
 
 async function runRestore(context: Context, file: string | undefined, flags: RestoreFlags): Promise<unknown> {
-  const { from, prefix, dataDir } = flags;
+  const { from, prefix = flags.onlyKey, dataDir } = flags;
   if (prefix === undefined) refuseFlags(flags, PREFIX_FLAGS, 'needs --prefix');
   if (from === undefined) {
     refuseFlags(flags, ARCHIVE_FLAGS, 'needs --from');

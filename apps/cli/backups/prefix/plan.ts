@@ -7,6 +7,7 @@
 import type { KVEntry } from 'quorumkv-client';
 import { bytesOfKey } from '../../../../api/byte-keys.js';
 import { isTimedJobKey, queueOfKey } from '../../../../api/queues.js';
+import { decodeLockHolder } from '../../../../api/types/locks.js';
 import { type RestoredKey, hasLongJournal } from '../../../../store/restored-state.js';
 import type { Value } from '../../value.js';
 
@@ -31,18 +32,22 @@ export type Change = {
  *
  * - `same`: it has the value of the backup.
  * - `held`: it is on a lease or expires now, like every lock. Its holder relies on that.
+ * - `expiring`: like `held`, but `overwritesExpiring` would give it the value of the backup.
  * - `ended`: it was on a lease in the backup, or would have expired since.
  * - `present`: it exists, and only missing keys are wanted.
  * - `queued`: it belongs to a queue, and those are skipped.
  */
-export type Reason = 'same' | 'held' | 'ended' | 'present' | 'queued';
+export type Reason = 'same' | 'held' | 'expiring' | 'ended' | 'present' | 'queued';
 
 export interface PlanOptions {
   readonly onlyMissing: boolean;
+  readonly overwritesExpiring?: boolean;
   readonly skipsQueues?: boolean;
   /** The queue that the prefix is a part of, whose own key neither side lists. */
   readonly enclosingQueue?: string | undefined;
   readonly nowMs: number;
+  /** Called for each key that stays as it is, unless that is because queues are skipped. */
+  readonly onLeft?: (key: string, reason: Reason) => void;
 }
 
 type LiveKey = KVEntry<Value>;
@@ -72,6 +77,7 @@ export async function* planChanges(
     if (isRecordWritten && pair.old && hasLongJournal(pair.old.value)) sweptRecords.add(key);
     if (planned === 'same' && pair.old && pair.live && sweptRecords.has(toRecordKey(key)))
       planned = toWrite('overwrite', pair.old, pair.live.revision);
+    if (typeof planned === 'string') options.onLeft?.(key, planned);
     if (!isQueued || typeof planned === 'string') yield planned;
     else if (options.skipsQueues === true) yield 'queued';
     else if (queue === key && planned.action === 'delete') deletedQueues.push({ ...planned, queue });
@@ -131,10 +137,18 @@ function planPresent({ old, live }: Present, isQueued: boolean, options: PlanOpt
   const { key, revision, value, lease, ttlMs } = live;
   if (old?.value.equals(typeof value === 'string' ? Buffer.from(value) : value) === true) return 'same';
   // The record of a job must go with its value, and its worker must not complete it.
-  if (!isQueued && (lease !== undefined || ttlMs !== undefined)) return 'held';
+  if (!isQueued && (lease !== undefined || ttlMs !== undefined)) return planExpiring({ old, live }, options);
   if (options.onlyMissing) return 'present';
   if (old === undefined) return { action: 'delete', key, revision };
   return hasEnded(old, options.nowMs) ? 'ended' : toWrite('overwrite', old, revision);
+}
+
+/** No option takes a key from its lease, or a lock of the SDK from its holder. */
+function planExpiring({ old, live }: Present, options: PlanOptions): Change | Reason {
+  const isLock = typeof live.value === 'string' && decodeLockHolder(live.value) !== undefined;
+  if (isLock || live.lease !== undefined || options.onlyMissing) return 'held';
+  if (old === undefined || hasEnded(old, options.nowMs)) return 'held';
+  return options.overwritesExpiring === true ? toWrite('overwrite', old, live.revision) : 'expiring';
 }
 
 /** A delayed or claimed job does not end at its deadline, but moves on in its queue. */

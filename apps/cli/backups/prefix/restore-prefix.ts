@@ -12,9 +12,13 @@ import { withArchive, type ArchiveFlags, type OpenArchive } from '../archive.js'
 import { readGoal, warnAboutReplay, type GoalFlags } from '../goal.js';
 import { applyBatch, inBatches } from './apply.js';
 import { planChanges, type Change, type Reason } from './plan.js';
+import { SkippedKeys } from './skipped-keys.js';
 
 export interface PrefixFlags extends ArchiveFlags, GoalFlags {
+  /** If given, it is also the prefix, and the longer keys are ignored. */
+  readonly onlyKey?: string;
   readonly onlyMissing?: boolean;
+  readonly overwriteExpiring?: boolean;
   readonly queues?: 'restore' | 'skip';
   readonly dryRun?: boolean;
   readonly yes?: boolean;
@@ -24,22 +28,17 @@ interface Plan {
   readonly batches: Spool<readonly Change[]>;
   readonly counts: Readonly<Record<Change['action'] | Reason, number>>;
   readonly total: number;
+  readonly skipped: SkippedKeys;
   /** The keys of the queues that it changes. */
   readonly queues: ReadonlySet<string>;
 }
 
 /** A terminal shows this many changes of each kind; a pipe gets all. */
 const SHOWN_MAX = 10;
-const REASONS: Readonly<Record<Reason, string>> = {
-  same: 'have the value of that moment',
-  held: 'are on a lease or expire now, as locks do',
-  ended: 'were on a lease then, or would have expired since',
-  present: 'exist, and --only-missing is given',
-  queued: 'belong to queues, and --queues skip is given',
-};
 
 export async function restorePrefix(context: Context, flags: PrefixFlags, prefix: string): Promise<number> {
   const { client, format, signal } = context;
+  if (flags.onlyKey === '') throw new Error('--only-key is empty; give the key to restore');
   if (prefix === '')
     throw new Error('--prefix is empty; to restore all keys, start a new cluster with --data-dir');
   const goal = readGoal(flags);
@@ -52,17 +51,22 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
       const compared = await compare(context, archive, replayed.state, prefix, flags);
       return { plan: compared, moment: replayed.moment };
     });
+    if (flags.onlyKey !== undefined && Object.values(plan.counts).every((count) => count === 0)) {
+      warn(`key not found, neither now nor at ${formatMoment(moment)}: ${prefix}`);
+      return EXIT.notFound;
+    }
     await showChanges(context, plan);
     const { create, overwrite, delete: deleted } = plan.counts;
     const summary = `create ${create}, overwrite ${overwrite} and delete ${deleted} keys`;
     warn(`restoring ${prefix} to ${formatMoment(moment)} would ${summary}`);
-    for (const [reason, text] of Object.entries(REASONS) as [Reason, string][])
-      if (plan.counts[reason] > 0) warn(`${plan.counts[reason]} keys are left as they are: they ${text}`);
+    plan.skipped.report(plan.counts);
     if (flags.queues === undefined && plan.queues.size > 0) {
       if (flags.dryRun !== true) throw new Error(`nothing was changed; ${describeChoice(plan)}`);
       warn(describeChoice(plan));
     }
-    const result = { prefix, revision: String(moment.index), ...plan.counts };
+    // For scripts, `held` counts every key that is left for its lease or its expiry.
+    const held = plan.counts.held + plan.counts.expiring;
+    const result = { prefix, revision: String(moment.index), ...plan.counts, held };
     if (flags.dryRun === true || plan.total === 0) {
       if (format === 'json') await write(process.stdout, jsonLine({ ...result, changed: 0, conflicts: 0 }));
       return EXIT.done;
@@ -94,16 +98,33 @@ async function compare(
   prefix: string,
   flags: PrefixFlags,
 ): Promise<Plan> {
-  const counts = { create: 0, overwrite: 0, delete: 0, same: 0, held: 0, ended: 0, present: 0, queued: 0 };
+  const counts = {
+    create: 0,
+    overwrite: 0,
+    delete: 0,
+    same: 0,
+    held: 0,
+    expiring: 0,
+    ended: 0,
+    present: 0,
+    queued: 0,
+  };
   const queues = new Set<string>();
+  const skipped = new SkippedKeys();
   const enclosingQueue = await findEnclosingQueue(client, state, prefix);
-  const live = client.list({ prefix, verbose: true, consistency: 'linearizable', signal });
+  const old = narrowTo(flags.onlyKey, state.listKeys(prefix));
+  const live = narrowTo(
+    flags.onlyKey,
+    client.list({ prefix, verbose: true, consistency: 'linearizable', signal }),
+  );
   async function* changes(): AsyncGenerator<Change> {
-    for await (const planned of planChanges(state.listKeys(prefix), live, {
+    for await (const planned of planChanges(old, live, {
       onlyMissing: flags.onlyMissing === true,
+      overwritesExpiring: flags.overwriteExpiring === true,
       skipsQueues: flags.queues === 'skip',
       enclosingQueue,
       nowMs: Date.now(),
+      onLeft: (key, reason) => skipped.add(key, reason),
     })) {
       signal.throwIfAborted();
       counts[typeof planned === 'string' ? planned : planned.action] += 1;
@@ -114,7 +135,18 @@ async function compare(
   }
   const batches = new Spool<readonly Change[]>(path.join(directory, 'changes'));
   for await (const batch of inBatches(changes())) await batches.append(batch);
-  return { batches, counts, queues, total: counts.create + counts.overwrite + counts.delete };
+  return { batches, counts, queues, skipped, total: counts.create + counts.overwrite + counts.delete };
+}
+
+/** A key is the first of those that begin with it, so the others need not be read. */
+async function* narrowTo<T extends { readonly key: string }>(
+  onlyKey: string | undefined,
+  entries: AsyncIterable<T>,
+): AsyncGenerator<T> {
+  for await (const entry of entries) {
+    if (onlyKey !== undefined && entry.key !== onlyKey) return;
+    yield entry;
+  }
 }
 
 /** For `queues/mail/dead/`, it is `queues/mail/`, if the backup or the cluster has that key. */

@@ -173,6 +173,7 @@ test.serial('--prefix shows its changes, needs --yes, and leaves locks and other
     ['overwrite\tapp/changed', 'delete\tapp/new', ''],
   );
   t.is(await client.get('app/changed'), 'bad');
+  t.deepEqual(shown.stderr.match(/(?<=^kv: {3}).*/gm), ['app/new-lock', 'app/lock', 'app/leased']);
 
   const done = await runKv(t, [...args, '--yes'], env);
   t.is(done.code, 0, done.stderr);
@@ -189,6 +190,21 @@ test.serial('--prefix shows its changes, needs --yes, and leaves locks and other
   t.deepEqual([...found], expected);
   const ttlMs = (await client.getEntry('app/expiring'))?.ttlMs ?? 0;
   t.true(ttlMs > 3_000_000 && ttlMs < 3_600_000, `${ttlMs} ms are left`);
+});
+
+test.serial('--only-key restores one key, and names the option that it needs if it expires', async (t) => {
+  const { cluster, client, flags, good } = await archivedNode();
+  const args = ['restore', ...flags, '--revision', String(good), '--yes', '--only-key'];
+  const restore = (...more: string[]) => runKv(t, [...args, ...more], { KV_ENDPOINTS: cluster.url('n1') });
+  await client.set('app/many/1', 'bad', { ttlMs: '30d' });
+  await client.set('app/many/10', 'newer');
+
+  const left = await restore('app/many/1', '--json');
+  t.regex(left.stderr, /add --overwrite-expiring.*\nkv: {3}app\/many\/1\n$/);
+  t.like(JSON.parse(left.stdout), { held: 1, changed: 0 });
+  t.is((await restore('app/many/1', '--overwrite-expiring')).code, 0);
+  t.deepEqual(await client.getMany(['app/many/1', 'app/many/10']), ['app/many/1', 'newer']);
+  t.is((await restore('app/many/')).code, 2);
 });
 
 test.serial('--prefix brings a completed job back only with --queues restore', async (t) => {
