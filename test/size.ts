@@ -1,7 +1,7 @@
 /**
- * `npm test` runs generators, tables and simulations at a short size. `npm run test:long` runs each
- * test file that imports this module again, at the long size. So import it in the test file itself,
- * and pass the sizes on to helpers.
+ * `npm test` runs generators, tables and simulations at a short size. `npm run test:long` runs the
+ * tests that use this module again, at the long size. It finds them in the text of the test files.
+ * So import it in the test file itself, and pass the sizes on to helpers.
  */
 
 import test from 'ava';
@@ -21,5 +21,5 @@ export function thinOut<T>(rows: readonly T[], step: number): readonly T[] {
 
 const leaveOut = (): void => undefined;
 
-/** Declares a test that has no short form, since its size is what it tests. */
+/** Declares a test that only the long list runs: a large one, or a costly further case. */
 export const longTest: Test = isLong ? test : Object.assign(() => undefined, { serial: leaveOut });

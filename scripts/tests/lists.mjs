@@ -20,8 +20,8 @@ export const SUITES = {
 };
 
 /**
- * `npm run test:long` runs these, from `test/real/`, in this order. It also runs each file that
- * imports `test/size.ts`, at its long size.
+ * `npm run test:long` runs these, from `test/real/`, in this order. It also runs the tests that
+ * use `test/size.ts`, at their long size.
  */
 export const LONG = [
   // Earlier releases, and the installed package. These also build and pack what others need.

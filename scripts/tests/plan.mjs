@@ -4,6 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
+import { findFixedSizeTests } from './fixed-size.mjs';
 import { LONG, REDUCED_SIZES, RELEASE, SUITES, WAITING } from './lists.mjs';
 
 const REAL = 'test/real/';
@@ -43,6 +44,13 @@ export function chooseSizes(list) {
 export function chooseEnvironment(list, file) {
   if (isReal(file)) return { ...chooseSizes(list), WITH_ROCKSDB: 'true' };
   return list === 'long' ? { TEST_SIZE: 'long' } : {};
+}
+
+/** The options by which ava leaves out of a long run what `npm test` has run at the same size. */
+export function chooseTests(root, { files, env }) {
+  const sources =
+    env.TEST_SIZE === 'long' ? files.map((file) => readFileSync(path.join(root, file), 'utf8')) : [];
+  return sources.flatMap(findFixedSizeTests).map((title) => `--match=!${title}`);
 }
 
 function nameRun(file, suiteByFile) {

@@ -55,6 +55,7 @@ export async function runAva(args, env, { onPass, showsOutput = false } = {}) {
       ...inherited,
       TEST_EXTRA_CA_CERTS: NODE_EXTRA_CA_CERTS,
       NODE_COMPILE_CACHE: COMPILE_CACHE,
+      TEST_BUILT_ROOT: ROOT,
       ...env,
     },
     hasChannel: true,

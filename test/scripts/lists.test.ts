@@ -13,8 +13,9 @@ interface Plan {
 }
 type Lists = Record<'LONG' | 'RELEASE' | 'WAITING', string[]> & { SUITES: Record<string, string[]> };
 
+const url = (name: string): string => pathToFileURL(path.join(ROOT, `scripts/tests/${name}.mjs`)).href;
+
 async function load() {
-  const url = (name: string): string => pathToFileURL(path.join(ROOT, `scripts/tests/${name}.mjs`)).href;
   const [plan, lists] = [(await import(url('plan'))) as Plan, (await import(url('lists'))) as Lists];
   const all = plan.findTestFiles(ROOT);
   const real = all.filter((file) => file.startsWith('test/real/'));
@@ -55,7 +56,7 @@ test('whatever has a longer size or more variants runs again in the next list', 
     .filter((name) => name.endsWith('.ts'))
     .map((name) => `test/${name.replaceAll(path.sep, '/')}`);
   for (const [list, name] of [
-    ['long', /^import .*\b(bySize|longTest)\b/m],
+    ['long', /^import .*\b(bySize|thinOut|longTest)\b/m],
     ['release', /^import .*\bisFullMatrix\b/m],
   ] as const) {
     const users = sources.filter((file) => name.test(readFileSync(path.join(ROOT, file), 'utf8')));
@@ -66,4 +67,23 @@ test('whatever has a longer size or more variants runs again in the next list', 
       'only test files may choose a size, and those of test/real/ use scaled()',
     );
   }
+});
+
+test('a test counts as having one size only if no size can reach it', async (t) => {
+  const { findFixedSizeTests } = (await import(url('fixed-size'))) as {
+    findFixedSizeTests: (source: string) => string[];
+  };
+  const source = [
+    "test('by a function', () => fill());",
+    'async function fill() {\n  return ROWS;\n}',
+    'const ROWS = thinOut([1, 2], 2);',
+    "test('directly', () => {\n  bySize();\n});",
+    "test('after a text', () => {\n  `\nwords`;\n});",
+    "test('by *', () => {});",
+    `test.serial("it's fixed", () => {});`,
+  ].join('\n');
+  t.deepEqual(findFixedSizeTests(source), ['after a text', "it's fixed"]);
+  t.deepEqual(findFixedSizeTests(source.replace('words`', 'words` + ROWS')), []);
+  for (const doubt of ['test.before(fill);', 'const [first] = ROWS;'])
+    t.deepEqual(findFixedSizeTests(`${source}\n${doubt}`), [], doubt);
 });

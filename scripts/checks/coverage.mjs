@@ -1,0 +1,27 @@
+/** `npm test -- --coverage`: what the tests have run of the source. `.c8rc.json` names the files. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { ROOT } from '../prepare.mjs';
+
+const RECORDS = path.join(ROOT, 'coverage/tmp');
+
+/** Lets every process that starts from now on record what it runs. */
+export function recordCoverage() {
+  rmSync(path.dirname(RECORDS), { recursive: true, force: true });
+  mkdirSync(RECORDS, { recursive: true });
+  process.env.NODE_V8_COVERAGE = RECORDS;
+}
+
+/** Prints a line for each folder, and writes a page for each file. */
+export function reportCoverage() {
+  delete process.env.NODE_V8_COVERAGE;
+  // The package of the SDK has no source maps. Its copy in dist/ is the same code, and has them.
+  for (const file of readdirSync(RECORDS).map((name) => path.join(RECORDS, name)))
+    writeFileSync(file, readFileSync(file, 'utf8').replaceAll('/client/dist/esm/', '/dist/'));
+  const options = { cwd: ROOT, encoding: 'utf8' };
+  const table = execFileSync(process.execPath, ['node_modules/c8/bin/c8.js', 'report'], options);
+  rmSync(RECORDS, { recursive: true });
+  const folders = table.replace(/^ {2}.*\n/gm, '').replace(/\|[^|\n]*$/gm, '');
+  console.log(`\n${folders}\ncoverage/index.html shows each file and line.`);
+}
