@@ -1,4 +1,4 @@
-/** `npm test -- --coverage`: what the tests have run of the source. `.c8rc.json` names the files. */
+/** `npm test -- --coverage`: what the tests have run. `.c8rc.json` names the files. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';

@@ -7,7 +7,7 @@ const DECLARES_TESTS = /^\s*(?:test|longTest)(?:\.serial)?\(/m;
 
 /**
  * The titles of the tests in this source that are the same at both sizes. They use `test/size.ts`
- * neither directly, nor through a constant or function of the file. In case of doubt, it finds none.
+ * neither directly, nor through a constant or function of the file. If in doubt, it finds none.
  */
 export function findFixedSizeTests(source) {
   const statements = source.split(STATEMENT_START).filter((text) => !/^(import |\/)/.test(text));
