@@ -25,6 +25,7 @@ export type {
   TokenResponse,
   UserChange,
 } from '../api/types.js';
+export type { EraseHistoryResponse, HistoryRule, OlderVersions } from '../api/types/history.js';
 export type { CallTrace } from './tracing.js';
 export { KVClient } from './client.js';
 export { codecs, type Codec } from './codec.js';
@@ -57,6 +58,7 @@ export type * from './operations/queues/types.js';
 export type * from './operations/queues/worker/types.js';
 export type { Lock, Semaphore } from './operations/locks/lock-types.js';
 export type { Mirror, MirrorChange } from './operations/watches/mirror-types.js';
+export type * from './history-types.js';
 export type * from './job-types.js';
 export type * from './options.js';
 export type * from './types.js';

@@ -21,6 +21,8 @@ export interface Hooks {
   beforeWrite(key: string, write: NewValue): NewValue;
   /** Follows every change of a key. A record is undefined where the key is missing. */
   afterChange(key: string, before: Buffer | undefined, after: Buffer | undefined): void;
+  /** False for a key whose changes no rule keeps. */
+  mayKeepChanges(key: string): boolean;
   /** False for a key that stays visible past its deadline, until `expire` takes care of it. */
   endsAtDeadline(key: string): boolean;
   /** May take care of expired keys in an order of its own. Returns their number, and the others. */

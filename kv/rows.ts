@@ -7,6 +7,7 @@
  * - `v`: blobs
  * - `c`: the number of keys in each stretch (`layout/stretch-rows.ts`)
  * - `h`, `p`, `d`: the history (`layout/change-rows.ts`, `layout/version-rows.ts`)
+ * - `e`, `f`, `g`: the changes that rules keep (`layout/kept-rows.ts`)
  * - `l`, `a`, `y`: leases (`keys/leases.ts`)
  * - `o`: quotas (`layout/quota-rows.ts`)
  * - `w`: the waiters of locks (`layout/waiters.ts`)

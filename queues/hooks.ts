@@ -1,6 +1,6 @@
 /** Where the store calls the queues (`kv/hooks.ts`). */
 
-import { isTimedJobKey } from '../api/queues.js';
+import { isTimedJobKey, queueOfKey } from '../api/queues.js';
 import type { Hooks, NewValue } from '../kv/hooks.js';
 import type { Reading } from '../kv/reading.js';
 import { supports } from '../kv/state-format.js';
@@ -29,6 +29,10 @@ export class QueueHooks extends QueueBatch implements Hooks {
 
   afterChange(key: string, before: Buffer | undefined, after: Buffer | undefined): void {
     updateQueueIndexes(this.#set, key, before, after);
+  }
+
+  mayKeepChanges(key: string): boolean {
+    return queueOfKey(key) === undefined;
   }
 
   endsAtDeadline(key: string): boolean {

@@ -5,6 +5,7 @@
 
 import { AUTH_OPERATIONS } from './auth.js';
 import { CLUSTER_OPERATIONS } from './cluster.js';
+import { HISTORY_OPERATIONS } from './history.js';
 import { KEY_OPERATIONS } from './keys.js';
 import { LEASE_OPERATIONS } from './leases.js';
 import { MANY_KEYS_OPERATIONS } from './many-keys.js';
@@ -16,6 +17,7 @@ export const OPERATIONS = {
   ...KEY_OPERATIONS,
   ...LEASE_OPERATIONS,
   ...MANY_KEYS_OPERATIONS,
+  ...HISTORY_OPERATIONS,
   ...QUEUE_OPERATIONS,
   ...CLUSTER_OPERATIONS,
   ...AUTH_OPERATIONS,

@@ -6,6 +6,7 @@ import { findKey, removeKey } from '../keys/keys.js';
 import { attachedRows, endLease, keyRowOfAttached, leaseKeysRow, type LeaseResult } from '../keys/leases.js';
 import { measureKeys } from '../keys/measure.js';
 import { fetchKeys, scanRows } from '../keys/reads.js';
+import { countKeysOfStep } from '../kept/step-size.js';
 import {
   FIRST_BATCH_KEYS_MAX,
   scheduleLeaseKeys,
@@ -38,7 +39,7 @@ export function* endLeaseWithKeys(set: WorkingSet, id: LeaseId, isExpired: boole
   const rowsMax = supports(set.format, 'continuations') ? FIRST_BATCH_KEYS_MAX : Infinity;
   const rows: Row[] = [];
   yield* scanRows(attachedRows(id), (row) => rows.push(keyRowOfAttached(row)) <= rowsMax);
-  const [firstDeferred] = rows.splice(rowsMax);
+  const [firstDeferred] = rows.splice(yield* countKeysOfStep(set, rows.slice(0, rowsMax)));
   const attachedCount = set.getCounter(leaseKeysRow(id)) - rows.length;
   const deferred =
     firstDeferred === undefined

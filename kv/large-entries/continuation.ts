@@ -4,6 +4,7 @@ import { keyOfRow } from '../key-order.js';
 import { findKey, removeKey } from '../keys/keys.js';
 import { keyRowOfAttached } from '../keys/leases.js';
 import { fetchKeys, fetchRows, keepKey, scanPage } from '../keys/reads.js';
+import { countKeysOfStep } from '../kept/step-size.js';
 import { findDelete } from '../layout/pending-deletes.js';
 import { decodeHeader } from '../layout/records.js';
 import type { Task } from '../layout/remainder.js';
@@ -23,14 +24,18 @@ export function* runTasks(
 ): Reading<readonly Task[]> {
   const [task, ...later] = tasks;
   if (task === undefined) return [];
-  const { entries, more } = yield* scanPage(task, rowsMax);
+  const page = yield* scanPage(task, rowsMax);
+  const isOfLease = task.kind === 'delete-attached' || task.kind === 'expire-attached';
+  const keyRows = page.entries.map(([row]) => (isOfLease ? keyRowOfAttached(row) : row));
+  const entries = page.entries.slice(0, yield* countKeysOfStep(set, keyRows));
+  const more = page.more || entries.length < page.entries.length;
   switch (task.kind) {
     case 'delete-keys':
       yield* deleteOlderKeys(set, entries);
       break;
     case 'delete-attached':
     case 'expire-attached': {
-      const rows = entries.map(([row]) => keyRowOfAttached(row));
+      const rows = keyRows.slice(0, entries.length);
       yield* removeKeys(set, rows, task.kind === 'expire-attached' ? 'expired' : 'delete');
       break;
     }

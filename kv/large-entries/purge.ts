@@ -4,6 +4,7 @@ import { appendChanges } from '../history.js';
 import type { RemovalResult } from '../keys/expiry.js';
 import { attachedRowsIn, keyRowOfAttached } from '../keys/leases.js';
 import { fetchKeys, keepKey, scanRows } from '../keys/reads.js';
+import { countKeysOfStep } from '../kept/step-size.js';
 import type { PendingDelete } from '../layout/pending-deletes.js';
 import { blobRowOf, decodeHeader } from '../layout/records.js';
 import type { KeyChange } from '../layout/version-rows.js';
@@ -43,6 +44,7 @@ export function* applyPurge(set: WorkingSet, { revision, rowsMax }: PurgeCommand
     return true;
   };
   yield* scanRows(lease === undefined ? left : attachedRowsIn(lease, left), visit, rowsMax + 1);
+  next = rows.splice(yield* countKeysOfStep(set, rows))[0] ?? next;
   // This purges those of the keys that have not been set again.
   yield* fetchKeys(set, rows);
   const ranges = pending.ranges.map((one) => (one === range ? { ...one, next } : one));

@@ -205,6 +205,8 @@ const RESULT: Field<CommandResult> = variants('status', {
   'job-full': struct({ id: KEY }),
   'not-a-job': struct({ id: KEY }),
   'holds-data': struct({ revision: INTEGER, position: UINT16, currentRevision: INTEGER }),
+  'rule-overlaps': struct({ prefix: KEY }),
+  'rules-full': NOTHING,
 });
 
 export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);

@@ -75,10 +75,10 @@ function findGroup(key: string): string {
 }
 
 /** Entries stay far below the size of a message, even with the longest keys. */
-export function planExpiry(expired: readonly Check[]): Command[] {
+export function planExpiry(expired: readonly Check[], keysMax = EXPIRE_KEYS_MAX): Command[] {
   const keys = expired.map(({ key, revision }) => ({ key, revision }));
   const commands: Command[] = [];
-  const perEntry = Math.min(EXPIRE_KEYS_MAX, Math.floor(ENTRY_BYTES_MAX / KEY_BYTES_MAX));
+  const perEntry = Math.min(keysMax, Math.floor(ENTRY_BYTES_MAX / KEY_BYTES_MAX));
   for (let from = 0; from < keys.length; from += perEntry)
     commands.push({ op: 'expire-keys', keys: keys.slice(from, from + perEntry) });
   return commands;

@@ -43,6 +43,14 @@ export function decodeEntry(
   return value === NOT_READ ? { ...entry, unreadBytes: header.valueBytes } : entry;
 }
 
+/** The entry of a past record, whose value was read from elsewhere. */
+export function entryWithValue(key: string, record: Buffer, value: Buffer): StoredEntry {
+  const { revision, deadlineMs } = decodeHeader(record);
+  const expiresAt = dateOfDeadline(deadlineMs, undefined);
+  const version = versionOfRecord(revision, record);
+  return { key, value, revision, version, ...(expiresAt !== undefined && { expiresAt }) };
+}
+
 /** `decodeEntry` for each of the rows. */
 export function decodeEntries(
   rows: readonly StateRow[],

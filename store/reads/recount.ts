@@ -6,8 +6,9 @@ import { keyOfRow, keyRow, rangeRows, type KeyRange } from '../../kv/key-order.j
 import { QUOTAS_ROW, QUOTA_ROWS, decodeQuotas, quotaRow, type Quota } from '../../kv/layout/quota-rows.js';
 import { decodeHeader } from '../../kv/layout/records.js';
 import { KnownKeys } from '../../kv/operations/plan.js';
-import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
+import { DATA_BYTES_ROW } from '../../kv/rows.js';
 import { PENDING_DELETES_ROW, decodePendingDeletes, hideDeleted } from '../../kv/layout/pending-deletes.js';
+import { KEEP_RULES_ROW, decodeStoredBytes } from '../../kv/layout/kept-rows.js';
 import { branchesOf, sizeOf } from '../../machine/write-sizes.js';
 import { RECOUNT_KEYS_MAX, type Count } from '../queries.js';
 import type { StateReads } from './state-reads.js';
@@ -45,9 +46,10 @@ export async function readCount(
   ];
   const rows = keys.map(keyRow);
   // From one view, so that the usage and the sizes agree.
-  const [shared, dataBytes, pending, ...stored] = await state.getStored([
+  const [shared, dataBytes, rules, pending, ...stored] = await state.getStored([
     QUOTAS_ROW,
     DATA_BYTES_ROW,
+    KEEP_RULES_ROW,
     PENDING_DELETES_ROW,
     ...rows,
     ...[...wanted].map(quotaRow),
@@ -61,7 +63,7 @@ export async function readCount(
   for (const [key, record] of records)
     if (record !== undefined) sizes.set(key, sizeOf(key, decodeHeader(record).valueBytes));
   const known = new KnownKeys({ records, format, revision });
-  return { quotas, dataBytes: decodeCount(dataBytes), sizes, known };
+  return { quotas, dataBytes: decodeStoredBytes(dataBytes, rules), sizes, known };
 }
 
 async function findFirstKeys(state: StateReads, ranges: readonly KeyRange[]): Promise<string[]> {

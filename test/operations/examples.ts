@@ -39,6 +39,7 @@ function extrasOf(key: string, prefix: string): Partial<Record<OperationName, Fi
     txn: { checks: [{ key: `${prefix}none`, revision: null }], ops },
     pipeline: { ops: [...ops, { op: 'get', key: `${prefix}none` }, { op: 'delete', key }] },
     locks: { prefix },
+    keptChanges: { prefix },
     enqueue: { jobs: [{ value: 'v', id: 'new' }] },
     settle: { jobs: [{ action: 'retry', id: 'delayed' }] },
     drainQueue: { key: `${prefix}queues/other/` },

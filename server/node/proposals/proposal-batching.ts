@@ -4,8 +4,9 @@
  */
 
 import { BatchKeys, type Footprint } from '../../../machine/codec/batch-keys.js';
-import { writeStamp } from '../../../machine/codec/commands.js';
+import { writeStamp, hasAuthor } from '../../../machine/codec/commands.js';
 import { encodeBatch, bytesInBatch } from '../../../machine/codec/batch.js';
+import { KEPT_KEYS_PER_ENTRY } from '../../../kv/layout/kept-rows.js';
 import type { ProposalOutcome } from './waiters.js';
 
 /** The size limit of a batch, which is applied in one turn of the event loop. */
@@ -43,15 +44,22 @@ function groupsOf(proposals: readonly Proposal[]): Proposal[][] {
   /** Those of the last group, if others may join it. */
   let keys: BatchKeys | undefined;
   let bytes = 0;
+  let keptKeys = 0;
   for (const one of proposals) {
     const { command, footprint } = one;
     const group = groups.at(-1) ?? [];
     bytes += bytesInBatch(command);
-    const hasRoom = Math.max(group.length, keys?.size ?? 0) < BATCH_WRITES_MAX && bytes <= BATCH_BYTES_MAX;
+    const ownKeptKeys = hasAuthor(command) ? (footprint?.keys.length ?? 0) : 0;
+    keptKeys += ownKeptKeys;
+    const hasRoom =
+      Math.max(group.length, keys?.size ?? 0) < BATCH_WRITES_MAX &&
+      bytes <= BATCH_BYTES_MAX &&
+      keptKeys <= KEPT_KEYS_PER_ENTRY;
     if (hasRoom && footprint !== undefined && keys?.add(footprint) === true) group.push(one);
     else {
       groups.push([one]);
       bytes = bytesInBatch(command);
+      keptKeys = ownKeptKeys;
       keys = footprint && new BatchKeys(footprint);
     }
   }

@@ -106,6 +106,9 @@ export class QuotaGuard {
       );
     // The command that ends a child does not name the queue of its parent, which gets the result.
     this.#ledger.raiseTo(this.#options.node.store.quotas.takeAfterReports());
+    // No command is charged for the change that a rule keeps of it.
+    const { store } = this.#options.node;
+    if (store.keepRules.length > 0) this.#ledger.raiseTo([{ prefix: '', keys: 0, bytes: store.storedBytes }]);
     if (this.#contested.size > 0 && this.#ledger.setsUnder(command, this.#contested)) return false;
     return this.#ledger.charge(command);
   }

@@ -54,7 +54,7 @@ export class QuotaLedger {
   }
 
   /** Takes in growth that no command was charged for. */
-  raiseTo(quotas: readonly Quota[]): void {
+  raiseTo(quotas: readonly Pick<Quota, 'prefix' | keyof Usage>[]): void {
     for (const { prefix, keys, bytes } of quotas) {
       const own = this.#accounts.get(prefix);
       if (own !== undefined)

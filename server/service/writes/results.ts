@@ -24,6 +24,7 @@ import { LEASES_MAX, LEASE_KEYS_MAX } from '../../../api/limits.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../../api/queues.js';
 import type { KeyOp } from '../../../machine/operation.js';
 import { ServiceError } from '../../../api/service-error.js';
+import { HISTORY_RULES_MAX } from '../../../api/types/history.js';
 
 /** The result of a command, or why there is none. */
 export type Decision = CommandResult | ServiceError;
@@ -86,6 +87,18 @@ function findRefusal({ op }: Pick<Command, 'op'>, result: CommandResult): Error 
     return new ServiceError(
       'too-large',
       `the job ${JSON.stringify(result.id)} may have ${JOB_STEPS_MAX} steps and messages, with ${JOB_STEPS_BYTES_MAX} bytes in all, or 1000 with 1 MiB and no children if it began before version 0.6.0; keep large results in keys, or go on in a new job`,
+    );
+  if (status === 'rule-overlaps')
+    return new ServiceError(
+      'bad-request',
+      `the prefix overlaps the rule for ${JSON.stringify(result.prefix)}, and a key can have only one rule; change or remove that one`,
+      { field: 'prefix' },
+    );
+  if (status === 'rules-full')
+    return new ServiceError(
+      'bad-request',
+      `the cluster already has ${HISTORY_RULES_MAX} rules, which is the limit; replace some of them with one rule for a shorter prefix`,
+      { field: 'prefix' },
     );
   if (status === 'too-large')
     return new ServiceError(status, TOO_LARGE[op] ?? 'it reads or changes too much');

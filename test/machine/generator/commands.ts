@@ -91,6 +91,14 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
     keysMax: draw.of(0, 3, 10),
     bytesMax: draw.of(0, 500, 8000),
   }),
+  'set-keep-rule': (draw) => ({
+    prefix: draw.of('a', 'b', drawPrefix(draw)),
+    changesMax: draw.of(undefined, 1, 3),
+    bytesMax: draw.of(undefined, 1024, 8000),
+  }),
+  'remove-keep-rule': (draw) => ({ prefix: draw.of('a', 'b', drawPrefix(draw)) }),
+  'erase-kept': (draw) => ({ key: drawKey(draw) }),
+  'trim-kept': (draw) => ({ changesMax: draw.of(1, 3, 200) }),
   auth: (draw) => ({
     kind: draw.of('user', 'role', 'setting'),
     name: draw.label(),

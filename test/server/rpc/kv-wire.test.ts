@@ -7,6 +7,8 @@ import type { ProposalOutcome } from '../../../server/node/proposals/waiters.js'
 const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult, { status: S }> } = {
   set: { status: 'set', revision: 1 },
   compacted: { status: 'compacted', isRaised: true },
+  'rule-overlaps': { status: 'rule-overlaps', prefix: 'config/' },
+  'rules-full': { status: 'rules-full' },
   'clock-set': { status: 'clock-set' },
   'rights-changed': { status: 'rights-changed' },
   enqueued: { status: 'enqueued', revision: 1, jobs: [{ id: 'é', duplicate: true }] },

@@ -36,8 +36,8 @@ const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'versions-skip-a-deletion',
     breaks: 'a page of versions may begin with a deletion',
-    original: 'from?.withDeletion === false && rowOf',
-    replacement: 'rowOf',
+    original: 'compareCursors(cursorAt(change), from) >= 0',
+    replacement: 'compareCursors(cursorAt(change), { ...from, withDeletion: false }) >= 0',
   },
 ];
 

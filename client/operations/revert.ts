@@ -1,0 +1,104 @@
+/** Puts an earlier version of a key back: it reads the history, and makes a conditional write. */
+
+import type { Operation } from '../calls/operation.js';
+import { Turn } from '../calls/ordering/turn.js';
+import { TimeLimit } from '../calls/time-limit.js';
+import { codecs } from '../codec.js';
+import { createError, invalidArgument, type KVError } from '../errors.js';
+import type { HistoryPage, RevertOptions, RevertResult } from '../history-types.js';
+import type { Namespace } from '../namespace.js';
+import { checkOptions } from '../settings.js';
+import { checkRevision, fullKey } from './encoding.js';
+import { deleteOperation, setOperation } from './keys.js';
+import { historyOperation, type PagePosition, type RawHistoryPage } from './listings/history.js';
+
+type Version = HistoryPage<Uint8Array>['versions'][number];
+type Call = <T>(operation: Operation<T>) => Promise<T>;
+
+const PAGE_VERSIONS = 100;
+
+export async function revert<V>(
+  namespace: Namespace<V>,
+  key: string,
+  options: RevertOptions,
+): Promise<RevertResult> {
+  checkOptions('revert', options);
+  const { to, signal } = options;
+  checkRevision(to, 'to');
+  const { clock, context } = namespace;
+  const turn = new Turn(context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
+  try {
+    await turn.begin();
+    // The value that is replaced may be one that the codec refuses.
+    const raw = namespace.withCodec(codecs.bytes).pinned();
+    const limit = new TimeLimit(context, turn.deadlineMs - clock.nowMs(), turn.isExtensible);
+    const call: Call = (operation) =>
+      limit.count(raw.call(operation, { signal, timeoutMs: limit.callTimeoutMs() }));
+    return await revertInTurn(raw, call, key, to);
+  } finally {
+    turn.end();
+  }
+}
+
+async function revertInTurn(
+  raw: Namespace<Uint8Array>,
+  call: Call,
+  key: string,
+  to: string | undefined,
+): Promise<RevertResult> {
+  const sending = raw.settings.autoPipeline ? 'in-turn' : 'at-once';
+  const { latest, target } = await findVersions(raw, call, key, to);
+  if (target?.type === 'erased')
+    throw goneError(
+      key,
+      `the value of ${JSON.stringify(key)} at revision ${target.revision} was erased; set a new one`,
+    );
+  const ifRevision = latest.type === 'delete' ? undefined : latest.revision;
+  if (target?.type === 'put') {
+    const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, keepTtl: true };
+    const { revision } = await call(setOperation(raw, key, target.value, condition, sending));
+    return { type: 'put', revision, restored: target.revision };
+  }
+  if (ifRevision !== undefined) await call(deleteOperation(raw, key, { ifRevision }, sending));
+  return { type: 'delete' };
+}
+
+/** Without a `target`, the last change has created the key. */
+async function findVersions(
+  raw: Namespace<Uint8Array>,
+  call: Call,
+  key: string,
+  to: string | undefined,
+): Promise<{ readonly latest: Version; readonly target?: Version }> {
+  const name = JSON.stringify(key);
+  const query = { consistency: 'linearizable', limit: to === undefined ? 2 : PAGE_VERSIONS } as const;
+  const notAVersion = (): KVError =>
+    invalidArgument('to', `${name} was not changed at revision ${to}; take a revision from its history`);
+  let latest: Version | undefined;
+  let position: PagePosition | undefined = {};
+  while (position !== undefined) {
+    const page: RawHistoryPage = await call(historyOperation(raw, key, query, position));
+    for (const version of page.versions) {
+      latest ??= version;
+      if (to === undefined) {
+        // A transaction may change a key several times, and is undone as a whole.
+        if (version.revision !== latest.revision) return { latest, target: version };
+      } else if (BigInt(version.revision) === BigInt(to)) return { latest, target: version };
+      else if (BigInt(version.revision) < BigInt(to)) throw notAVersion();
+    }
+    position = page.next;
+    if (position !== undefined || latest === undefined) continue;
+    const oldest = page.versions.at(-1);
+    if (to === undefined && oldest?.type === 'put' && oldest.version === 1) return { latest };
+    if (to !== undefined && page.older === 'none') throw notAVersion();
+  }
+  const wanted = to === undefined ? 'no earlier version' : `no version at revision ${to}`;
+  throw goneError(
+    key,
+    `the history of ${name} has ${wanted}; a backup may have it, and a rule (kv keep) keeps future changes`,
+  );
+}
+
+function goneError(key: string, message: string): KVError {
+  return createError({ code: 'revision-compacted', message, key });
+}

@@ -1,0 +1,39 @@
+/** Decides which changes of keys are kept. `store-changes.ts` stores them after the entry. */
+
+import { timeOfDayMs } from '../layout/deadlines.js';
+import { findKeepRule, type Origin } from '../layout/kept-rows.js';
+import type { PendingDelete } from '../layout/pending-deletes.js';
+import { decodeHeader, inlineValue, isBlob, leaseOf } from '../layout/records.js';
+import type { KeyChange } from '../layout/version-rows.js';
+import type { Row } from '../rows.js';
+import type { WorkingSet } from '../working-set.js';
+
+/** The origin of what the current command does. */
+export function currentOrigin(set: WorkingSet, kind?: KeyChange['kind']): Origin {
+  const timeMs = Math.max(0, Math.floor(timeOfDayMs(set)));
+  // A client whose command meets an expired key has not ended it.
+  return { timeMs, author: kind === 'expired' ? undefined : set.author };
+}
+
+/** @param pending the delete that has made the change, if the key is only purged now */
+export function noteChange(set: WorkingSet, row: Row, change: KeyChange, pending?: PendingDelete): void {
+  const rule = findKeepRule(set.keepRules, row);
+  if (rule === undefined || !set.hooks.mayKeepChanges(change.key) || isRenewal(change)) return;
+  const { revision, origin } = pending ?? { revision: set.revision, origin: currentOrigin(set, change.kind) };
+  // A pending delete may be older than the rule.
+  if (origin !== undefined && revision > rule.id) set.changesToKeep.push({ rule, change, revision, origin });
+}
+
+/** Whether a write only restarts a time to live, as the holder of a lock does all the time. */
+function isRenewal({ record, previous }: KeyChange): boolean {
+  if (record === undefined || previous === undefined || previous.length === 0) return false;
+  const [before, after] = [decodeHeader(previous), decodeHeader(record)];
+  return (
+    before.deadlineMs > 0 &&
+    after.deadlineMs >= before.deadlineMs &&
+    after.valueBytes === before.valueBytes &&
+    !isBlob(after.valueBytes) &&
+    leaseOf(record) === leaseOf(previous) &&
+    inlineValue(record).equals(inlineValue(previous))
+  );
+}

@@ -1,0 +1,33 @@
+/**
+ * Deleting a key leaves its blob in place, but a rule copies it. So the steps of a large delete
+ * also end by the size of those copies.
+ */
+
+import { readHeaders } from '../keys/reads.js';
+import { findKeepRule } from '../layout/kept-rows.js';
+import { decodeHeader, isBlob } from '../layout/records.js';
+import type { Reading } from '../reading.js';
+import type { Row } from '../rows.js';
+import type { WorkingSet } from '../working-set.js';
+
+/** A step ends with the key that reaches this size. Part of the format. */
+const STEP_BYTES_MAX = 1024 * 1024;
+
+/** The size of the blob that the deletion of this key copies; usually 0. */
+export function measureCopy(set: WorkingSet, row: Row, record: Buffer): number {
+  if (findKeepRule(set.keepRules, row) === undefined) return 0;
+  const { valueBytes } = decodeHeader(record);
+  return isBlob(valueBytes) ? valueBytes : 0;
+}
+
+/** How many of the keys of these rows one step may delete, from the first on. */
+export function* countKeysOfStep(set: WorkingSet, rows: readonly Row[]): Reading<number> {
+  const covered = rows.filter((row) => findKeepRule(set.keepRules, row) !== undefined);
+  if (covered.length === 0) return rows.length;
+  let bytes = 0;
+  for (const [row, record] of yield* readHeaders(covered)) {
+    bytes += measureCopy(set, row, record);
+    if (bytes >= STEP_BYTES_MAX) return rows.indexOf(row) + 1;
+  }
+  return rows.length;
+}

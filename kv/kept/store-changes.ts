@@ -1,0 +1,157 @@
+/** Adds kept changes to their rules, and drops the oldest ones. */
+
+import { decode, encode } from '../codec/fields.js';
+import { invariant } from '../invariant.js';
+import { fetchRows, scanCurrent } from '../keys/reads.js';
+import {
+  KEPT_CHANGE,
+  KEPT_REFS,
+  decodeKeptRefs,
+  keptChangeRow,
+  keptChangeRows,
+  keptRefsRow,
+  keptValueRow,
+  measureExcess,
+  numberOfKeptRow,
+  type KeepRule,
+  type KeptRef,
+} from '../layout/kept-rows.js';
+import { blobRowOf, decodeHeader, inlineValue } from '../layout/records.js';
+import type { Reading } from '../reading.js';
+import type { Row } from '../rows.js';
+import type { ChangeToKeep, WorkingSet } from '../working-set.js';
+
+/**
+ * An entry copies no further value once it has copied this much. A transaction can't be split into
+ * steps, and its keys could otherwise exhaust the memory of every node. Part of the format.
+ */
+export const ENTRY_COPY_BYTES_MAX = 64 * 1024 * 1024;
+
+/** More than one, so that writes never outrun the drops. Part of the format. */
+const DROPS_PER_CHANGE = 2;
+
+/** Stores the noted changes of an entry, and makes room for them. The leader trims what is left. */
+export function* storeAndTrim(set: WorkingSet): Reading {
+  const counts = new Map<number, number>();
+  for (const { rule } of set.changesToKeep) counts.set(rule.id, (counts.get(rule.id) ?? 0) + 1);
+  yield* storeChanges(set);
+  for (const rule of set.keepRules) yield* trimRule(set, rule, DROPS_PER_CHANGE * (counts.get(rule.id) ?? 0));
+}
+
+/** Stores the noted changes. The rows are the same however these are divided among calls. */
+export function* storeChanges(set: WorkingSet): Reading {
+  const noted = set.changesToKeep.splice(0);
+  yield* fetchRows(
+    set,
+    noted.map(({ rule, change }) => keptRefsRow(rule, change.key)),
+  );
+  let copiedBytes = 0;
+  for (const one of noted) {
+    const previous = one.change.previous?.length === 0 ? undefined : one.change.previous;
+    const fits =
+      previous !== undefined &&
+      copiedBytes < ENTRY_COPY_BYTES_MAX &&
+      decodeHeader(previous).valueBytes < one.rule.bytesMax;
+    const value = fits ? yield* readValue(set, previous) : undefined;
+    copiedBytes += value?.length ?? 0;
+    addChange(set, one, previous, value);
+  }
+}
+
+/** A blob can't be shared with the history, since each node deletes it at a time of its own. */
+function* readValue(set: WorkingSet, record: Buffer): Reading<Buffer> {
+  const row = blobRowOf(decodeHeader(record));
+  if (row === undefined) return inlineValue(record);
+  yield* fetchRows(set, [row]);
+  const blob = set.get(row);
+  invariant(blob !== undefined, 'the blob of a replaced record is missing');
+  return blob;
+}
+
+function addChange(
+  set: WorkingSet,
+  { rule, change: { kind, key, record }, revision, origin }: ChangeToKeep,
+  previous: Buffer | undefined,
+  value: Buffer | undefined,
+): void {
+  // All rules share one sequence, so that a listing can merge their changes.
+  const number = set.keepRules.reduce((highest, { next }) => Math.max(highest, next), 0);
+  const [written, replaced] = [record && withoutValue(record), previous && withoutValue(previous)];
+  const hasValue = value !== undefined;
+  const stored = encode(KEPT_CHANGE, { kind, key, revision, origin, written, replaced, hasValue });
+  putNew(set, keptChangeRow(rule, number), stored);
+  if (hasValue) putNew(set, keptValueRow(rule, number), value);
+  const bytes = stored.length + (value?.length ?? 0);
+  updateRule(set, rule, (now) => ({ next: number + 1, changes: now.changes + 1, bytes: now.bytes + bytes }));
+  const refs = [...readRefs(set, rule, key), { number, bytes }];
+  // The versions of a key must have no gap, or a revert would put back the wrong one.
+  const keptCount = previous !== undefined && !hasValue ? 1 : rule.changesMax;
+  dropOldest(set, rule, key, refs, Math.max(0, refs.length - keptCount));
+}
+
+function withoutValue(record: Buffer): Buffer {
+  return record.subarray(0, record.length - inlineValue(record).length);
+}
+
+/** A row that is known to be new leaves no tombstone if it is dropped soon. */
+function putNew(set: WorkingSet, row: Row, record: Buffer): void {
+  set.addFetched(row, undefined);
+  set.put(row, record);
+}
+
+/** Drops the rule's oldest changes while it is too large, and returns their number. */
+export function* trimRule(set: WorkingSet, rule: KeepRule, countMax: number): Reading<number> {
+  let excess = measureExcess(rule);
+  if (excess === 0 || countMax === 0) return 0;
+  const oldest = (yield* scanCurrent(set, keptChangeRows(rule), countMax)).map(([row, record]) => ({
+    number: numberOfKeptRow(row),
+    key: decode(KEPT_CHANGE, record).key,
+  }));
+  yield* fetchRows(
+    set,
+    oldest.map(({ key }) => keptRefsRow(rule, key)),
+  );
+  let count = 0;
+  for (const { number, key } of oldest) {
+    const refs = readRefs(set, rule, key);
+    invariant(refs[0]?.number === number, 'the oldest kept change of a rule is not the oldest of its key');
+    dropOldest(set, rule, key, refs, 1);
+    updateRule(set, rule, () => ({ first: number + 1 }));
+    count += 1;
+    excess -= refs[0].bytes;
+    if (excess <= 0) break;
+  }
+  return count;
+}
+
+export function readRefs(set: WorkingSet, rule: KeepRule, key: string): readonly KeptRef[] {
+  return decodeKeptRefs(set.get(keptRefsRow(rule, key)));
+}
+
+/** Drops the first `count` of these changes of the key, and stores the list of the others. */
+function dropOldest(
+  set: WorkingSet,
+  rule: KeepRule,
+  key: string,
+  refs: readonly KeptRef[],
+  count: number,
+): void {
+  for (const { number, bytes } of refs.slice(0, count)) {
+    set.delete(keptChangeRow(rule, number));
+    set.delete(keptValueRow(rule, number));
+    updateRule(set, rule, (now) => ({ changes: now.changes - 1, bytes: now.bytes - bytes }));
+  }
+  if (count === refs.length) set.delete(keptRefsRow(rule, key));
+  else set.put(keptRefsRow(rule, key), encode(KEPT_REFS, refs.slice(count)));
+}
+
+/** A removed rule is forgotten with its last change. */
+export function updateRule(
+  set: WorkingSet,
+  { id }: KeepRule,
+  change: (now: KeepRule) => Partial<KeepRule>,
+): void {
+  set.keepRules = set.keepRules
+    .map((rule) => (rule.id === id ? { ...rule, ...change(rule) } : rule))
+    .filter(({ isRemoved, changes }) => isRemoved !== true || changes > 0);
+}
