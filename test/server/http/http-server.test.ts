@@ -186,3 +186,22 @@ test('a backup that takes long to create does not count as an idle connection', 
   t.true((await response.arrayBuffer()).byteLength > 0);
   t.is(timeoutMs, 600_000);
 });
+
+test('connections that pipeline at the same time keep their bodies and their order', async (t) => {
+  const { port } = await startNode(t);
+  const clients = await Promise.all(Array.from({ length: 6 }, () => rawConnection(t, port)));
+  const values = clients.map((_, key) => [1, 2, 3].map((count) => `${key}-${count}`));
+  for (const [key, { socket }] of clients.entries()) {
+    const requests = values[key]!.map((value) => {
+      const body = JSON.stringify({ key: `k${key}`, value });
+      const set = `POST /set HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+      return `${set}GET /get?key=k${key} HTTP/1.1\r\nHost: x\r\n\r\n`;
+    });
+    socket.end(requests.join(''));
+  }
+  const answers = await Promise.all(clients.map(({ all }) => all));
+  t.deepEqual(
+    answers.map((text) => [...text.matchAll(/"value":"([^"]+)"/g)].map(([, value]) => value)),
+    values,
+  );
+});
