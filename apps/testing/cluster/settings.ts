@@ -29,7 +29,6 @@ export interface ValueSettings {
   readonly historyBytes: number;
   /** The revisions that a node keeps, however young they are; by default, all of a run. */
   readonly historyRevisions?: number;
-  /** Whether the history includes previous values. */
 }
 
 /** No blobs, and the history is never trimmed. */
