@@ -49,11 +49,12 @@ const set: Work['call'] = (client) => client.set(anyKey());
 const get: Work['call'] = (client) => client.get(anyKey());
 
 const LONE_SET: Work = { title: 'set, one at a time', callers: 1, call: set };
+const LONE_GET: Work = { title: 'get, one at a time', callers: 1, call: get };
 const WORKS: readonly Work[] = [
   { title: 'set, 64 callers', callers: 64, call: set },
   LONE_SET,
   { title: 'get, 64 callers', callers: 64, call: get },
-  { title: 'get, one at a time', callers: 1, call: get },
+  LONE_GET,
   {
     title: 'lock and release, 16 locks',
     callers: 16,
@@ -164,32 +165,41 @@ async function compareIdle(clients: readonly Client[], signal: AbortSignal): Pro
 /** A rate is level once two periods in a row have not passed the best one by this factor. */
 const LEVEL_FACTOR = 1.05;
 
-async function warmUp(client: Client, work: Work, signal: AbortSignal): Promise<void> {
-  for (let best = 0, levelPeriods = 0; levelPeriods < 2;) {
+/** Resolves with the seconds of load that it took. */
+async function warmUp(client: Client, work: Work, signal: AbortSignal): Promise<number> {
+  let seconds = 0;
+  for (let best = 0, levelPeriods = 0; levelPeriods < 2; seconds += options.warmUp) {
     const rate = await measure(client, work, options.warmUp, signal);
     levelPeriods = rate > LEVEL_FACTOR * best ? 0 : levelPeriods + 1;
     best = Math.max(best, rate);
   }
+  return seconds;
 }
 
-function formatRates(title: string, [ours = [], theirs = []]: readonly number[][]): string {
+function formatRates(
+  title: string,
+  [ours = [], theirs = []]: readonly number[][],
+  warmUps: readonly number[],
+): string {
   return tableRow([
     title,
     integer(medianOf(ours)),
     integer(medianOf(theirs)),
     ratioText(ratioOf(ours, theirs)),
+    warmUps.map(integer).join(' / '),
   ]);
 }
 
 async function compareRates(clients: readonly Client[], signal: AbortSignal): Promise<string[]> {
-  const lines = tableHead(['work', 'quorumkv/s', 'etcd/s', 'ratio']);
+  const lines = tableHead(['work', 'quorumkv/s', 'etcd/s', 'ratio', 'warm-up, s']);
   for (const work of WORKS) {
     const rates = clients.map((): number[] => []);
-    for (const client of clients) await warmUp(client, work, signal);
+    const warmUps = [];
+    for (const client of clients) warmUps.push(await warmUp(client, work, signal));
     for (let round = 0; round < options.rounds; round += 1)
       for (const [at, client] of clients.entries())
         rates[at]?.push(await measure(client, work, options.seconds, signal));
-    lines.push(formatRates(work.title, rates));
+    lines.push(formatRates(work.title, rates, warmUps));
   }
   return lines;
 }
@@ -232,14 +242,18 @@ async function withClients(
 const FIRST_SECONDS = 5;
 
 /** A lone caller on new clusters, whose code V8 has not optimized yet. */
-async function compareFirstSeconds(systems: readonly System[], signal: AbortSignal): Promise<string> {
+async function compareFirstSeconds(
+  systems: readonly System[],
+  work: Work,
+  signal: AbortSignal,
+): Promise<string> {
   const rates = systems.map((): number[] => []);
   for (let round = 0; round < options.freshRounds; round += 1)
     await withClients(systems, signal, async (clients) => {
       for (const [at, client] of clients.entries())
-        rates[at]?.push(await measure(client, LONE_SET, FIRST_SECONDS, signal));
+        rates[at]?.push(await measure(client, work, FIRST_SECONDS, signal));
     });
-  return formatRates(`${LONE_SET.title}, in the first ${FIRST_SECONDS} s`, rates);
+  return formatRates(`${work.title}, in the first ${FIRST_SECONDS} s`, rates, [0, 0]);
 }
 
 function comparePlain(signal: AbortSignal): Promise<void> {
@@ -263,10 +277,13 @@ async function compareSecured(signal: AbortSignal): Promise<void> {
     [ours.product, async (cluster) => sdkClient(cluster, await ours.createUser(cluster, PREFIX))],
     [theirs.product, async (cluster) => etcd3Client(cluster, await theirs.createUser(cluster, PREFIX))],
   ];
-  const firstSeconds = await compareFirstSeconds(systems, signal);
+  const firstSeconds = [
+    await compareFirstSeconds(systems, LONE_SET, signal),
+    await compareFirstSeconds(systems, LONE_GET, signal),
+  ];
   await withClients(systems, signal, async (clients) => {
     for (const client of clients) await checkRights(client);
-    report('secured', [...(await compareRates(clients, signal)), firstSeconds]);
+    report('secured', [...(await compareRates(clients, signal)), ...firstSeconds]);
   });
 }
 
