@@ -33,12 +33,7 @@ async function listScripts(t: ExecutionContext, args: readonly string[]): Promis
 }
 
 test('.ci/run runs the short tests, the checks and the long tests, or the script that it is given', async (t) => {
-  t.deepEqual(await listScripts(t, []), [
-    'npm test',
-    'npm run check',
-    'npm run test:long -- --only real/overload',
-    'npm run test:long -- --except real/overload',
-  ]);
+  t.deepEqual(await listScripts(t, []), ['npm test', 'npm run check', 'npm run test:long']);
   t.deepEqual(await listScripts(t, ['test:release', '--minutes', '15']), [
     'npm run test:release -- --minutes 15',
   ]);

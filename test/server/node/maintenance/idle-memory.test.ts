@@ -12,7 +12,9 @@ interface Spared {
   readonly work: (rows: number) => void;
 }
 
-function spared(): Spared {
+const MIB = 1024 * 1024;
+
+function spared(process = { mib: 50 }, isEmbedded = false): Spared {
   const clock = virtualClock(() => undefined);
   const given: string[] = [];
   const give = (what: string) => (): void => void given.push(`${Math.round(clock.nowMs() / 1000)} ${what}`);
@@ -25,6 +27,8 @@ function spared(): Spared {
       },
     },
     clock,
+    isEmbedded,
+    measure: { heapBytes: () => process.mib * MIB, residentBytes: () => 2 * process.mib * MIB },
     node: { schedule: (ms, task) => scheduler.schedule(ms, task), evictEntries: give('entries') },
     collectGarbage: give('garbage'),
     trimMalloc: () => {
@@ -68,4 +72,32 @@ test('a node frees memory after each period of load', async (t) => {
     given.filter((what) => what.endsWith('entries')),
     ['10 entries', '30 entries', '50 entries'],
   );
+});
+
+test('a large node frees no memory while it is busy, but does once it is idle', async (t) => {
+  const { clock, given, work } = spared({ mib: 400 });
+  clock.every(500, () => work(clock.nowMs() < 70_000 ? 1000 : 0));
+  await clock.run(85_000);
+  t.deepEqual(given, ['80 entries', '81 garbage', '82 garbage', '84 blocks']);
+});
+
+test('a large live heap is collected again only after it has grown', async (t) => {
+  const process = { mib: 900 };
+  const { clock, given, work } = spared(process);
+  clock.every(20_000, () => work(1000));
+  await clock.run(15_000);
+  process.mib = 400;
+  await clock.run(25_000);
+  process.mib = 700;
+  await clock.run(15_000);
+  t.deepEqual(
+    given.filter((what) => what.endsWith('garbage')),
+    ['11 garbage', '12 garbage', '51 garbage', '52 garbage'],
+  );
+});
+
+test('an embedded node never pauses an application with a large heap', async (t) => {
+  const { clock, given } = spared({ mib: 200 }, true);
+  await clock.run(100_000);
+  t.deepEqual(given, ['10 entries']);
 });
