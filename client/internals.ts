@@ -1,7 +1,9 @@
 /** What an adapter needs of a client beyond its public methods. */
 
 import type { Namespace } from './namespace.js';
+import { readEntry } from './operations/keys.js';
 import { type Poller, subscribe, type Subscriber } from './operations/queues/poller.js';
+import type { KVEntry } from './types.js';
 
 /** A global symbol, since the client of an embedded node comes from another copy of the SDK. */
 export const INTERNALS = Symbol.for('quorumkv.internals');
@@ -9,9 +11,15 @@ export const INTERNALS = Symbol.for('quorumkv.internals');
 export interface Internals {
   readonly namespace: Namespace<unknown>;
   readonly subscribe: (subscriber: Subscriber) => Poller;
+  /** A linearizable `getEntry` that keeps the key out of URLs. Clients before 0.11.0 lack it. */
+  readonly getSecretEntry?: (key: string) => Promise<KVEntry<unknown> | undefined>;
 }
 
 export function exposeInternals(client: object, namespace: Namespace<unknown>): void {
-  const value: Internals = { namespace, subscribe: (subscriber) => subscribe(namespace.context, subscriber) };
+  const value: Internals = {
+    namespace,
+    subscribe: (subscriber) => subscribe(namespace.context, subscriber),
+    getSecretEntry: (key) => readEntry(namespace, key, {}, 'secret'),
+  };
   Object.defineProperty(client, INTERNALS, { value });
 }

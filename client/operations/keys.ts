@@ -41,9 +41,9 @@ import {
  * `batch`: with other calls. `alone`: by itself, but in its place among the calls on its key.
  * `follow`: by itself, after earlier writes of its key; no call waits for it. `at-once`:
  * by itself, whatever other calls are pending. `in-turn`: with other calls, as part of a `Turn`,
- * which has its place already.
+ * which has its place already. `secret`: like `batch`, but never with its key in a URL.
  */
-export type Sending = 'batch' | 'alone' | 'follow' | 'at-once' | 'in-turn';
+export type Sending = 'batch' | 'alone' | 'follow' | 'at-once' | 'in-turn' | 'secret';
 
 function defaultSending({ settings }: Namespace<unknown>): Sending {
   return settings.autoPipeline ? 'batch' : 'alone';
@@ -77,15 +77,16 @@ export function getOperation<T>(
   return new KeyOperation('get', full, read, 'alone', { consistency, fields });
 }
 
-/** Reads an entry without waiting for calls on other keys. */
+/** Reads the newest entry; by default, without waiting for calls on other keys. */
 export async function readEntry<V>(
   namespace: Namespace<V>,
   key: string,
   options: CallOptions,
+  sending: Sending = 'follow',
 ): Promise<KVEntry<V> | undefined> {
   const read = (body: ResponseBody) => entryIfFound(namespace, body);
   const linearizable = { ...options, consistency: 'linearizable' } as const;
-  return namespace.call(getOperation(namespace, key, linearizable, read, 'follow'), options);
+  return namespace.call(getOperation(namespace, key, linearizable, read, sending), options);
 }
 
 export function setOperation<V>(
@@ -219,7 +220,7 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
     this.retry = this.spec.retry;
     this.route = routeOf(this.spec, consistency);
     this.isPriority = fields !== undefined && isPriorityCall(name, { value, ...fields });
-    this.pipelined = sending === 'batch' || sending === 'in-turn' ? this : undefined;
+    this.pipelined = sending === 'batch' || sending === 'in-turn' || sending === 'secret' ? this : undefined;
     this.read = read;
     this.#sending = sending;
     this.#fields = fields;
@@ -233,6 +234,10 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
     return fields !== undefined && 'lease' in fields
       ? [own, claimLease('append', String(fields.lease))]
       : [own];
+  }
+
+  get hasSecretKey(): boolean {
+    return this.#sending === 'secret';
   }
 
   get length(): number {
