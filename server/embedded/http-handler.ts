@@ -1,11 +1,6 @@
 /** Serves the node's HTTP API, with its console and metrics, below a path of the application. */
 
-import {
-  request as sendRequest,
-  type IncomingMessage,
-  type OutgoingHttpHeaders,
-  type ServerResponse,
-} from 'node:http';
+import http, { type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http';
 import { pipeline, type Duplex } from 'node:stream';
 import { endToEnd } from '../../api/end-to-end.js';
 import { PROBLEM_TYPE } from '../../api/errors.js';
@@ -38,6 +33,9 @@ interface FastifyScope {
 }
 
 type Connect = (mayWrite: boolean) => Duplex;
+
+/** Names the node in messages, and to HTTP mocks. It is never resolved. */
+export const EMBEDDED_HOST = 'embedded-node';
 
 const WRONG_FRAMEWORK =
   'handler: it takes the request and response of node:http or Express; ' +
@@ -105,7 +103,10 @@ function forward(request: Request, response: ServerResponse, path: string, conne
   const headers = { ...others, ...frameBody(request) };
   const { method } = request;
   const createConnection = (): Duplex => connect(method !== 'GET' && method !== 'HEAD');
-  const upstream = sendRequest({ method, path, headers, createConnection });
+  // HTTP mocks ignore the `createConnection` of a request, and global-agent patches `http.request`.
+  // Either would send the request out of the process.
+  const agent = Object.assign(new http.Agent(), { createConnection });
+  const upstream = new http.ClientRequest({ host: EMBEDDED_HOST, method, path, headers, agent });
   upstream.once('response', (answered) => contain(response, 502, () => relay(answered, response)));
   upstream.on('error', () => answer(response, 502, 'the embedded node is not running'));
   response.once('close', () => upstream.destroy());

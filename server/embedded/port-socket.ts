@@ -25,6 +25,9 @@ export class PortSocket extends Duplex {
     this.#port = port;
     port.on('message', (frame: Frame) => this.#receive(frame));
     port.once('close', () => this.#onPortClosed());
+    // HTTP mocks wrap a socket in one that waits for this event. Until then, a client would take
+    // its request for unsent.
+    void Promise.resolve().then(() => this.emit('connect'));
   }
 
   override _writev(chunks: readonly { readonly chunk: Buffer }[], callback: Callback): void {
@@ -64,6 +67,11 @@ export class PortSocket extends Duplex {
   /** Never times out: the other side may block its thread, and its end closes the port. */
   setTimeout(): this {
     return this;
+  }
+
+  /** Empty, as for a pipe. HTTP mocks such as nock need the method. */
+  address(): object {
+    return {};
   }
 
   setNoDelay(): this {
