@@ -7,7 +7,7 @@ export interface Clock {
   /** Monotonic time in milliseconds. */
   nowMs(): number;
   /**
-   * Runs the task after `ms`, which must not be negative; the result cancels it. With `unref`, it
+   * Runs the task after `ms`, or soon if that is negative; the result cancels it. With `unref`, it
    * does not keep the process alive.
    */
   after(ms: number, task: () => void, unref?: boolean): () => void;
@@ -30,7 +30,8 @@ let fakeTick: unknown;
 export const systemClock: Clock = {
   nowMs,
   after(ms, task, unref = false) {
-    const timer = setTimeout(task, ms);
+    // From Node.js 24 on, a negative delay causes a warning.
+    const timer = setTimeout(task, Math.max(0, ms));
     if (unref) timer.unref();
     return () => clearTimeout(timer);
   },

@@ -6,7 +6,7 @@
  * - `unnumbered`: a write waits for a session, or for a free number in it (`session.ts`).
  * - `ready`: it waits for earlier calls on its keys, which may take it along in their batch.
  * - `paused`: it waits for a limit of the cluster (`throttle.ts`).
- * - `listed`: it waits for room in a batch (`batcher.ts`).
+ * - `listed`: it waits for room in a batch (`batcher.ts`), or for a request (`request-queue.ts`).
  * - `batched`, `alone`: it waits for the response to its batch, or to a request of its own.
  * - `idle`: it is between two attempts.
  * - `settled`: it has its result or error.

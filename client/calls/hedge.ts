@@ -31,6 +31,8 @@ export function attemptWithHedges<T>(
       resolve(result);
     };
     const hedge = async (): Promise<void> => {
+      // A busy event loop may have delayed the timer.
+      if (clock.nowMs() >= endMs) return;
       const other = nodes.pick({ route: 'any', readyAt: (node) => (asked.has(node) ? Infinity : 0) });
       asked.add(other);
       const result = await send(other);

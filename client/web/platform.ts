@@ -55,6 +55,8 @@ export function captureContext(): <R>(task: () => R) => R {
   return (task) => task();
 }
 
+export const runInBackground = captureContext();
+
 /** Each of these bytes becomes an argument of one call, and the stack limits their number. */
 const CHUNK_BYTES = 8192;
 

@@ -54,7 +54,7 @@ export const RELEASE = [
   ...['vault', 'patroni', 'coredns', 'traefik', 'etcd3', 'move', 'move-guides'],
   // Frameworks, and the programs that the guides use.
   ...['bullmq/nestjs', 'bullmq/releases', 'socket.io', 'adapters', 'keyv', 'keyv-6'],
-  ...['postgresql', 'python-worker', 'backups'],
+  ...['postgresql', 'python-worker', 'neighbours', 'backups'],
   // The project's own tools.
   ...['bench', 'sweeps/mutants'],
 ];

@@ -1,6 +1,7 @@
 /** The streams of a client. Its watches share one, since a browser has only six connections. */
 
 import { OPERATIONS } from '../../../api/operations/table.js';
+import { runInBackground } from '../../platform.js';
 import type { Channel } from '../attempt.js';
 import { SharedStream } from './shared-stream.js';
 import type { Subscription } from './subscription.js';
@@ -68,7 +69,7 @@ export class StreamPool {
       // process has exited, the stream breaks anyway.
       return exchange.kind === 'failed' && exchange.timedOutMs !== undefined;
     };
-    const check = this.#probes.get(origin) ?? probe();
+    const check = this.#probes.get(origin) ?? runInBackground(probe);
     this.#probes.set(origin, check);
     return check;
   }

@@ -9,6 +9,7 @@ import { Call } from '../../calls/call.js';
 import type { ClientContext } from '../../calls/context.js';
 import { createOperation } from '../../calls/operation.js';
 import type { KVError } from '../../errors.js';
+import { runInBackground } from '../../platform.js';
 import { readRecords } from './encoding.js';
 
 /** How long a node holds a poll. It is short, since only silence shows that a leader hangs. */
@@ -135,6 +136,6 @@ export class Poller {
     );
     const timeoutMs = WAIT_MS + this.#context.retry.attemptTimeoutMs / 3;
     const limits = { timeoutMs, isDefault: false, signal: this.#stop.signal, closed: [] };
-    return new Call(this.#context, operation, limits).run();
+    return runInBackground(() => new Call(this.#context, operation, limits).run());
   }
 }
