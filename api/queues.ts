@@ -116,6 +116,12 @@ export function queueOfKey(key: string): string | undefined {
   return QUEUE_KEY.test(queue) ? queue : undefined;
 }
 
+/** Whether a queue stores this key, or announces the ends of its jobs by it. */
+export function isUsedByQueue(key: string): boolean {
+  const folder = key.slice(0, key.lastIndexOf('/') + 1);
+  return queueOfKey(key === endsKey(folder) ? folder : key) !== undefined;
+}
+
 export function jobIdError(id: string): string | undefined {
   return textError(id, JOB_ID_LENGTH_MAX);
 }

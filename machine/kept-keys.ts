@@ -1,6 +1,6 @@
 /** Which keys and commands concern the rules for kept changes. */
 
-import { queueOfKey } from '../api/queues.js';
+import { isUsedByQueue } from '../api/queues.js';
 import { keyRow } from '../kv/key-order.js';
 import { findKeepRule, findOverlappingRules, type KeepRule } from '../kv/layout/kept-rows.js';
 import type { Command } from './command.js';
@@ -9,7 +9,7 @@ import { keysOf, mustApplyAlone } from './commands.js';
 /** The rule that keeps the changes of this key. */
 export function findRuleOfKey(rules: readonly KeepRule[], key: string): KeepRule | undefined {
   const rule = rules.length === 0 ? undefined : findKeepRule(rules, keyRow(key));
-  return rule === undefined || queueOfKey(key) !== undefined ? undefined : rule;
+  return rule === undefined || isUsedByQueue(key) ? undefined : rule;
 }
 
 /** Whether the command may make a change that one of the rules keeps. */

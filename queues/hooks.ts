@@ -1,6 +1,6 @@
 /** Where the store calls the queues (`kv/hooks.ts`). */
 
-import { isTimedJobKey, queueOfKey } from '../api/queues.js';
+import { isTimedJobKey, isUsedByQueue } from '../api/queues.js';
 import type { Hooks, NewValue } from '../kv/hooks.js';
 import type { Reading } from '../kv/reading.js';
 import { supports } from '../kv/state-format.js';
@@ -32,7 +32,7 @@ export class QueueHooks extends QueueBatch implements Hooks {
   }
 
   mayKeepChanges(key: string): boolean {
-    return queueOfKey(key) === undefined;
+    return !isUsedByQueue(key);
   }
 
   endsAtDeadline(key: string): boolean {

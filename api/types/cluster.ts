@@ -68,7 +68,7 @@ export interface SpaceStatus {
   readonly shortOf: Shortage | null;
   /** On the disk of the data directory; null if unknown, or without `limits.freeBytes`. */
   readonly freeBytes: number | null;
-  /** Size of all keys and values; null without `limits.dataBytes`. */
+  /** Size of all keys, values and kept changes; null without `limits.dataBytes`. */
   readonly dataBytes: number | null;
   /** `limits.dataBytes`; absent if there is no such limit. */
   readonly dataBytesMax?: number;

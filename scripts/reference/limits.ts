@@ -9,6 +9,7 @@ import { TXN_WRITE_BYTES_MAX } from '../../kv/operations/operation.js';
 import { LOCK_WAITERS_MAX, LOCKS_LIMIT_MAX } from '../../api/inspection/locks.js';
 import { CONTENDERS_MAX, QUOTAS_MAX } from '../../api/limits.js';
 import { HOLDER_LENGTH_MAX, PERMITS_MAX, PLACE_MS_MAX, WAITERS_MAX } from '../../api/types/locks.js';
+import { HISTORY_RULES_MAX, HISTORY_RULE_DEFAULTS, KEPT_CHANGES_MAX } from '../../api/types/history.js';
 import * as api from '../../api/limits.js';
 import * as queues from '../../api/queues.js';
 import { STREAM_WATCHES_MAX } from '../../api/watch-stream.js';
@@ -142,6 +143,11 @@ const HISTORY: readonly Limit[] = [
     calls: ['kv.watch', 'kv.history'],
     routes: ['GET /watch', 'GET /history'],
     text: `A node keeps a revision while it is younger than \`watch.historyTime\` (${minutes(watch.historyTimeMs)} by default), or among the newest \`watch.historyRevisions\` (${count(watch.historyRevisions)}). It drops revisions earlier if they take more than \`watch.historyBytes\` (a tenth of the disk, from ${size(AUTO_BYTES_MIN)} to ${size(AUTO_BYTES_MAX)}). A read or a watch at a dropped revision fails with \`revision-compacted\`.`,
+  },
+  {
+    calls: ['kv.keepHistory'],
+    routes: ['PUT /history/rules'],
+    text: `A cluster has at most ${HISTORY_RULES_MAX} rules that keep changes. A rule keeps up to ${KEPT_CHANGES_MAX} changes for each key (${HISTORY_RULE_DEFAULTS.changesMax} by default), and \`bytesMax\` in all (${size(HISTORY_RULE_DEFAULTS.bytesMax)} by default). It drops the oldest changes first.`,
   },
   {
     routes: ['GET /history'],

@@ -112,7 +112,7 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
   addGauge(
     registry,
     'kv_data_bytes',
-    'Bytes of all keys and values, where limits.dataBytes is set',
+    'Bytes of all keys, values and kept changes, where limits.dataBytes is set',
     () => space()?.dataBytes ?? undefined,
   );
   for (const [name, help, field] of HISTORY_GAUGES) gauge(name, help, () => sources.history?.()?.[field]);

@@ -133,6 +133,10 @@ async function checkUpgraded(t: ExecutionContext, filled: Filled, hasHistory: bo
     await kv.set('leased too', 'within the quota');
   }
   if (supports(format, 'increment')) t.is(await kv.increment('counter'), 42);
+  await kv.keepHistory(BLOB);
+  await kv.delete(BLOB);
+  await kv.compact((await kv.set('later', '')).revision);
+  await kv.revert(BLOB);
   await kv.expire(BLOB, DAY_MS);
   await kv.expire(EXPIRING, null);
   t.is(await kv.deletePrefix('n'), keyCount);

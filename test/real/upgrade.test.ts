@@ -171,6 +171,14 @@ for (const order of ['last', 'first'] as const)
         if (!upgraded.has(node.id)) continue;
         const stale = await fetch(`http://${node.http}/get?key=forwarded&consistency=stale`);
         t.like(await stale.json(), { value });
+        const rule = {
+          method: 'PUT',
+          headers: { 'content-type': 'application/json' },
+          body: '{"prefix":"a"}',
+        };
+        t.like(await (await fetch(`http://${node.http}/history/rules`, rule)).json(), {
+          code: 'upgrade-pending',
+        });
       }
     }
 
@@ -183,8 +191,11 @@ for (const order of ['last', 'first'] as const)
       await writers.progress();
     }
     for (const node of cluster.nodes) await waitForFormat(node);
+    await kv.keepHistory('counter/');
     await writers.progress();
     await writers.stop();
+    for (const client of clients)
+      t.like(await client.history(keyFor(1, 0)).next(), { value: { address: '127.0.0.1' } });
     await finishJobs();
     await finishOrders();
     await checkBacklog(t, kv, clients[order === 'last' ? 0 : 1]);

@@ -1,6 +1,7 @@
 /** Every command of the table. A new one does not compile until it is here. */
 
 import { EXPIRE_KEYS_MAX, type LockCommand } from '../../../kv/commands/command.js';
+import type { KeepLimits } from '../../../kv/commands/kept.js';
 import type { Command } from '../../../machine/command.js';
 import { NUMBER_TARGETS, OPERATORS, type Compare } from '../../../kv/operations/compares.js';
 import type { Branches } from '../../../machine/compare-txn.js';
@@ -93,8 +94,7 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
   }),
   'set-keep-rule': (draw) => ({
     prefix: draw.of('a', 'b', drawPrefix(draw)),
-    changesMax: draw.of(undefined, 1, 3),
-    bytesMax: draw.of(undefined, 1024, 8000),
+    ...draw.options<KeepLimits>({ changesMax: () => draw.of(1, 3), bytesMax: () => draw.of(1024, 8000) }),
   }),
   'remove-keep-rule': (draw) => ({ prefix: draw.of('a', 'b', drawPrefix(draw)) }),
   'erase-kept': (draw) => ({ key: drawKey(draw) }),
@@ -128,6 +128,15 @@ export function drawCommand(draw: Draw, op = chooseOp(draw)): Command {
   // Among other operations, one of which is refused, too few calls would take effect.
   if (op === 'txn' && draw.uses('lone call')) return { op, checks: [], ops: [OPERATIONS.call(draw)] };
   return { ...COMMANDS[op](draw), op } as Command;
+}
+
+/** Most other commands name the keys of queues, whose changes no rule keeps. */
+export function drawEdit(draw: Draw): Command {
+  if (draw.state.keepRules.length === 0 || draw.chance(0.1))
+    return drawCommand(draw, draw.of('set-keep-rule', 'set-keep-rule', 'trim-kept', 'remove-keep-rule'));
+  const key = draw.of('a/paid', 'a/x', 'b/x');
+  if (draw.chance(0.3)) return { op: draw.of('delete', 'delete', 'erase-kept'), key };
+  return { op: 'set', key, value: draw.value(), ...draw.of({}, { ttlMs: draw.duration() }, { lease: 1 }) };
 }
 
 function chooseOp(draw: Draw): Command['op'] {

@@ -12,6 +12,8 @@ import {
   decodePendingDeletes,
   type PendingDelete,
 } from '../../../kv/layout/pending-deletes.js';
+import { KEEP_RULES_ROW, decodeKeepRules, type KeepRule } from '../../../kv/layout/kept-rows.js';
+import type { KeyChange } from '../../../kv/layout/version-rows.js';
 import {
   CLOCK_ROW,
   HISTORY_TRIMMED_ROW,
@@ -38,6 +40,8 @@ export class Replica {
   index = 0;
   /** Of the latest batch: the rows that it has asked for or scanned, and the size of its writes. */
   readonly work = { rows: 0, writtenBytes: 0 };
+  /** The changes of keys in the latest batch, without purges. */
+  changes: readonly KeyChange[] = [];
   #metadata: Metadata | undefined;
   #keys: StoredKey[] | undefined;
 
@@ -57,7 +61,11 @@ export class Replica {
       rows.set(row, record);
     }
     for (const row of deletes) rows.delete(row);
-    this.#metadata = finishEntry(rows).at(-1)?.metadata ?? metadata;
+    const continuations = finishEntry(rows);
+    this.changes = [{ set }, ...continuations].flatMap((one) =>
+      one.set.entryChanges.flatMap(({ changes }) => changes),
+    );
+    this.#metadata = continuations.at(-1)?.metadata ?? metadata;
     this.index += results.length;
     this.#keys = undefined;
     return results;
@@ -105,6 +113,10 @@ export class Replica {
 
   get pendingDeletes(): readonly PendingDelete[] {
     return decodePendingDeletes(this.rows.get(PENDING_DELETES_ROW));
+  }
+
+  get keepRules(): readonly KeepRule[] {
+    return decodeKeepRules(this.rows.get(KEEP_RULES_ROW));
   }
 
   /** Without the fillers. */

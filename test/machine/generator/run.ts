@@ -12,6 +12,7 @@ import { BatchKeys, findFootprint } from '../../../machine/codec/batch-keys.js';
 import { encodeCommand } from '../../../machine/codec/commands.js';
 import { decodeResult, encodeResult } from '../../../machine/codec/results.js';
 import { definitionOf, formatOf } from '../../../machine/commands.js';
+import { needsAuthor } from '../../../machine/kept-keys.js';
 import { EXTENT_ROWS } from '../../../kv/layout/floor.js';
 import { isHistoryRow } from '../../../kv/history.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
@@ -19,11 +20,12 @@ import { isBlobRow, type Row } from '../../../kv/rows.js';
 import { FIRST_FORMAT, STATE_FORMAT } from '../../../kv/state-format.js';
 import { LINK_TASK_ROWS } from '../../../queues/indexes/indexes.js';
 import { checkQuotas, checkValues, checkWork, observe } from './bounds.js';
-import { drawCommand } from './commands.js';
+import { drawCommand, drawEdit } from './commands.js';
 import { checkDerivedRows } from './derived-rows.js';
 import { Draw, QUEUES } from './draw.js';
 import { drawLongJournal } from './long-journals.js';
 import { FILLER, Replica } from './replica.js';
+import { KeptModel, userOf } from './kept-model.js';
 
 const ROUNDS = 150;
 
@@ -35,6 +37,7 @@ export class Run {
   readonly log: LogEntry[] = [];
   readonly results: (readonly CommandResult[])[] = [];
   readonly state = new Replica();
+  readonly kept = new KeptModel();
   readonly #draw: Draw;
   readonly #formatMax: number;
   readonly #tagged: Command[] = [];
@@ -49,9 +52,13 @@ export class Run {
 
   /** Throws at the first fault. */
   check(): void {
-    this.generate((state) => checkDerivedRows(state, this.#upgradedAt));
+    this.generate((state) => {
+      checkDerivedRows(state, this.#upgradedAt);
+      this.kept.check(state);
+    });
     this.compareReplicas();
     this.#deleteAll();
+    this.kept.check(this.state);
   }
 
   generate(inspect?: (state: Replica) => void): void {
@@ -66,6 +73,7 @@ export class Run {
     const [familyAt, journalAt] = [draw.integer(0, 2 * ROUNDS), draw.integer(0, 3 * ROUNDS)];
     for (let round = 0; round < ROUNDS; round += 1) {
       if (round === upgradeAt) this.#append([{ op: 'upgrade', format: newest, wallClockOffsetMs: 0 }]);
+      if (this.state.format >= FIRST_FORMAT.keptChanges && draw.uses('edits')) this.#append([drawEdit(draw)]);
       if (round === largeDeleteAt) this.#deleteManyKeys();
       if (round === familyAt) this.#startFamily();
       if (round === journalAt) for (const command of drawLongJournal(draw)) this.#append([command]);
@@ -209,8 +217,12 @@ export class Run {
 
   #append(commands: readonly Command[]): void {
     const draw = this.#draw;
-    const encoded = commands.map((command) =>
-      encodeCommand(command, 'session' in command ? draw.of(this.state.index, draw.revision()) : undefined),
+    const encoded = commands.map((command, at) =>
+      encodeCommand(
+        command,
+        'session' in command ? draw.of(this.state.index, draw.revision()) : undefined,
+        needsAuthor(this.state.keepRules, command) ? { user: userOf(this.log.length + 1, at) } : undefined,
+      ),
     );
     const bytes = encoded.length === 1 ? encoded[0]! : encodeBatch(encoded);
     // The stamps of a new leader may lie before those of the last one.
@@ -220,6 +232,7 @@ export class Run {
     this.state.restart();
     const before = observe(this.state);
     const [results = []] = this.state.applyBatch([entry]);
+    this.kept.follow(this.state, commands, results);
     checkWork(this.state, before, commands);
     checkValues(this.state, before, commands);
     if (this.state.format >= FIRST_FORMAT.reportRoom) checkQuotas(this.state, before, commands);

@@ -8,6 +8,7 @@ import type { Workload } from '../run.js';
 import { CLOCK_MUTANTS } from './clocks.js';
 import { CORE_MUTANTS } from './core.js';
 import { HISTORY_MUTANTS } from './history.js';
+import { KEPT_MUTANTS } from './kept-changes.js';
 import { LIFECYCLE_MUTANTS } from './lifecycle.js';
 import { LIMIT_MUTANTS } from './limits.js';
 import { LOCK_MUTANTS } from './locks.js';
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SNAPSHOT_AND_KEY_MUTANTS,
   ...MEMBER_MUTANTS,
   ...HISTORY_MUTANTS,
+  ...KEPT_MUTANTS,
   ...LOCK_MUTANTS,
   ...LIMIT_MUTANTS,
   ...RIGHTS_MUTANTS,

@@ -41,7 +41,9 @@ const space = z.strictObject({
   freeBytes: uint
     .nullable()
     .describe('The free space on the disk of its data; null if it is unknown, or without `limits.freeBytes`'),
-  dataBytes: uint.nullable().describe('The size of all keys and values; null without `limits.dataBytes`'),
+  dataBytes: uint
+    .nullable()
+    .describe('The size of all keys, values and kept changes; null without `limits.dataBytes`'),
   dataBytesMax: uint.describe('`limits.dataBytes`; absent if there is no such limit').optional(),
 });
 

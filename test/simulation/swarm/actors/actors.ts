@@ -5,6 +5,7 @@ import { bullmq } from './bullmq.js';
 import { burst } from './burst.js';
 import { children } from './children.js';
 import { contenders } from './contenders.js';
+import { editors } from './editors.js';
 import { etcd } from './etcd.js';
 import { etcdWatcher } from './etcd-watcher.js';
 import { guest } from './guest.js';
@@ -42,6 +43,7 @@ export const ACTORS: readonly Actor[] = [
   tickets,
   transfers,
   lister,
+  editors,
   keys,
   quitters,
   watcher,
