@@ -2,8 +2,8 @@
 const STATEMENT_START = /^(?=[a-z])/im;
 const DECLARATION = /^(?:async )?(?:const|function\*?|class) (\w+)/;
 /** In a pattern of ava, an asterisk would also match other titles. */
-const PLAIN_TEST = /^test(?:\.serial)?\(\s*(?:'([^'*\\]+)'|"([^"*\\]+)"),/;
-const DECLARES_TESTS = /^\s*(?:test|longTest)(?:\.serial)?\(/m;
+const PLAIN_TEST = /^\w+(?:\.serial)?\(\s*(?:'([^'*\\]+)'|"([^"*\\]+)"),/;
+const DECLARES_TESTS = /^(?:for \(|\w+(?:\.serial)?\(\s*['"`])/;
 
 /**
  * The titles of the tests in this source that are the same at both sizes. They use `test/size.ts`
@@ -11,7 +11,7 @@ const DECLARES_TESTS = /^\s*(?:test|longTest)(?:\.serial)?\(/m;
  */
 export function findFixedSizeTests(source) {
   const statements = source.split(STATEMENT_START).filter((text) => !/^(import |\/)/.test(text));
-  const [names, sized] = [new Set(['bySize', 'thinOut']), new Set()];
+  const [names, sized] = [new Set(['bySize', 'longTest', 'thinOut']), new Set()];
   for (const name of names)
     for (const text of statements.filter((each) => new RegExp(`\\b${name}\\b`).test(each))) {
       sized.add(text);

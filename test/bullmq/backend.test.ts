@@ -3,7 +3,10 @@
 import { once } from 'node:events';
 import { ConnectionClosedError, Job, type JobJson } from 'bullmq';
 import { Store } from '../../client/adapters/bullmq/store/store.js';
-import { createFlow, createInstance, simulate, TOKEN } from './instance.js';
+import { longTest } from '../size.js';
+import { createFlow, createInstance, simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 simulate('a job of a busy queue takes three commits, and leaves no key', async (t, { kv }, cluster) => {
   const { worker, queue, take } = createInstance(kv, { concurrency: 2 });
@@ -87,7 +90,7 @@ simulate('ids that were reserved before an obliterate drop no job', async (t, { 
   t.is(await queue.count(), 5);
 });
 
-simulate(
+simulateLong(
   'the parent of a flow that was cut short waits until it is added again',
   async (t, { queue, flows, take }) => {
     const flow = createFlow('parent', 120);

@@ -1,7 +1,10 @@
 /** A worker holds the claim of its next job while it fills slots, or has one and quick jobs. */
 
 import { Job, type JobJson, type JobsOptions } from 'bullmq';
-import { countRequests, createInstance, type Instance, simulate, TOKEN } from './instance.js';
+import { longTest } from '../size.js';
+import { countRequests, createInstance, type Instance, simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 /** Runs the jobs 0 and 1. Then 2 runs, and 3 is held. */
 async function warmUp({ queue, worker, take }: Instance, options: JobsOptions = {}) {
@@ -87,7 +90,7 @@ simulate('a job that is held can be removed', async (t, one) => {
   t.is(await next(), '4');
 });
 
-simulate('the jobs keep their order if the end of one is refused', async (t, one) => {
+simulateLong('the jobs keep their order if the end of one is refused', async (t, one) => {
   const { next } = await warmUp(one);
   await t.throwsAsync(next('x'.repeat(9 * 2 ** 20)), { code: 'too-large' });
   t.deepEqual([await next(), await next()], ['3', '4']);

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv';
 import { MIB, startNode } from '../server/http/harness.js';
+import { longTest } from '../size.js';
 import { createInstance, TOKEN } from './instance.js';
 
 const JOBS = 60;
@@ -17,7 +18,7 @@ async function openQueue(t: ExecutionContext) {
   return { ...one, service, ids };
 }
 
-test.serial('counts and the end of a job read no range in a transaction, which scans it', async (t) => {
+longTest.serial('counts and the end of a job read no range in a transaction, which scans it', async (t) => {
   const { queue, take, service } = await openQueue(t);
   for (let count = 0; count < 4; count += 1) await (await take())!.moveToCompleted(1, TOKEN, false);
   t.like(await queue.getJobCounts(), { waiting: JOBS - 4, completed: 2, active: 0 });

@@ -1,7 +1,10 @@
 /** Flows and bulks that take several transactions. */
 
 import type { FlowJob, JobsOptions } from 'bullmq';
-import { createFlow, createInstance, type Instance, simulate, TOKEN } from './instance.js';
+import { longTest, thinOut } from '../size.js';
+import { createFlow, createInstance, type Instance, simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 const CHILDREN = 120;
 
@@ -16,7 +19,7 @@ async function addFirstPart({ flows }: Instance, flow: FlowJob): Promise<void> {
   await flows.add({ ...flow, children }).catch(() => undefined);
 }
 
-for (const option of ['continueParentOnFailure', 'failParentOnFailure'])
+for (const option of thinOut(['continueParentOnFailure', 'failParentOnFailure'], 2))
   simulate(`with ${option}, a parent starts only once it has all its children`, async (t, one) => {
     const flow = createLargeFlow({ [option]: true });
     await addFirstPart(one, flow);
@@ -33,7 +36,7 @@ for (const options of [
   { removeDependencyOnFailure: true },
   { ignoreDependencyOnFailure: true, removeOnFail: true, removeOnComplete: true },
 ])
-  simulate(
+  simulateLong(
     `a repeated flow keeps what has ended, with ${Object.keys(options).join(', ')}`,
     async (t, one) => {
       const flow = createLargeFlow(options);
@@ -61,7 +64,7 @@ simulate('a parent is held until the children of its last child are added', asyn
   t.is(await one.queue.getJobState('parent'), 'waiting');
 });
 
-simulate('an add follows an earlier bulk, which ends at its first refusal', async (t, { kv }) => {
+simulateLong('an add follows an earlier bulk, which ends at its first refusal', async (t, { kv }) => {
   const { queue } = createInstance(kv);
   const bulk = Array.from({ length: 250 }, () => ({ name: 'bulk', data: '' }));
   const [, { id }] = await Promise.all([queue.addBulk(bulk), queue.add('last', '')]);

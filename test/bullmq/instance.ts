@@ -5,6 +5,7 @@ import { Store } from '../../client/adapters/bullmq/store/store.js';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
 import type { KVClient } from 'quorumkv';
 import { collectWarnings } from '../client/warnings.js';
+import type { Test } from '../needs.js';
 
 export const TOKEN = 'token';
 export const LOCK_MS = 2000;
@@ -45,11 +46,16 @@ export function countRequests(kv: KVClient): { count: number } {
 export type Instance = ReturnType<typeof createInstance>;
 type Body = (t: ExecutionContext, one: Instance, cluster: SimulatedCluster) => Promise<void>;
 
-export function simulate(title: string, body: Body): void {
-  test.serial(title, async (t) => {
-    // BullMQ starts real timers, which no test awaits.
-    collectWarnings(t, /seems to wait for real I\/O or a real timer/);
-    const cluster = simulateCluster({ seed: 1, nodes: 1 });
-    await cluster.until(() => body(t, createInstance(cluster.client()), cluster), '10m');
-  });
-}
+/** `simulateWith(longTest)` declares a test that only the long list runs. */
+export const simulateWith =
+  (declare: Test) =>
+  (title: string, body: Body): void => {
+    declare.serial(title, async (t) => {
+      // BullMQ starts real timers, which no test awaits.
+      collectWarnings(t, /seems to wait for real I\/O or a real timer/);
+      const cluster = simulateCluster({ seed: 1, nodes: 1 });
+      await cluster.until(() => body(t, createInstance(cluster.client()), cluster), '10m');
+    });
+  };
+
+export const simulate = simulateWith(test);

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Job, JobsOptions, JobState } from 'bullmq';
 import { overdraw, start } from '../server/admission/sdk-cluster.js';
+import { longTest, thinOut } from '../size.js';
 import { createInstance, TOKEN } from './instance.js';
 
 const LOCK_MS = 10_000;
@@ -19,7 +20,7 @@ async function takeJob(t: ExecutionContext, opts: JobsOptions = {}) {
   return { job, ownQueue, queue: root.queue, run, clock, time };
 }
 
-test('renews the lock of a running job, also beside a call on its queue that waits', async (t) => {
+longTest('renews the lock of a running job, also beside a call on its queue that waits', async (t) => {
   const { job, ownQueue, run, clock, time } = await takeJob(t);
   const paused = ownQueue.pause();
   for (let count = 0; count < 6; count += 1) {
@@ -39,7 +40,7 @@ const ENDS: readonly (readonly [state: JobState, opts: JobsOptions, end: (job: J
     ['delayed', { attempts: 2, backoff: 3_600_000 }, fail],
   ];
 
-for (const [state, opts, end] of ENDS)
+for (const [state, opts, end] of thinOut(ENDS, 4))
   test(`keeps the lock of a job until it is ${state}`, async (t) => {
     const { job, queue, run, time } = await takeJob(t, opts);
     t.true((await time(() => end(job))) > (2 * LOCK_MS) / 1000);
@@ -47,7 +48,7 @@ for (const [state, opts, end] of ENDS)
     t.like(await run(queue.getJob(job.id!)), { attemptsMade: 1, attemptsStarted: 1, stalledCounter: 0 });
   });
 
-test('stores the failures of many jobs, although their locks are renewed meanwhile', async (t) => {
+longTest('stores the failures of many jobs, although their locks are renewed meanwhile', async (t) => {
   const { clientOf, run } = await start(t, { sweeping: true });
   const root = createInstance(clientOf('root') as never);
   const concurrency = 40;

@@ -3,8 +3,10 @@
 import { Worker } from 'bullmq';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
 import { Store } from '../../client/adapters/bullmq/store/store.js';
-import { bySize } from '../size.js';
-import { createInstance, LOCK_MS, simulate, TOKEN } from './instance.js';
+import { bySize, longTest } from '../size.js';
+import { createInstance, LOCK_MS, simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 /** The pause between two polls. Each poll costs CPU time. */
 const POLL_MS = bySize({ short: 50, long: 0 });
@@ -54,7 +56,7 @@ simulate(
   },
 );
 
-simulate('a job can be removed from the moment that its lock is over', async (t, one, cluster) => {
+simulateLong('a job can be removed from the moment that its lock is over', async (t, one, cluster) => {
   await one.queue.addBulk(createJobs(2));
   await one.take();
   await cluster.sleep(10);
@@ -108,7 +110,7 @@ simulate('a job that was abandoned loses its lock while its worker polls', async
 });
 
 for (const finder of ['claim', 'check'])
-  simulate(
+  simulateLong(
     `the jobs of a dead worker return together if a ${finder} finds the first`,
     async (t, one, cluster) => {
       const { worker, take } = createInstance(cluster.client(), { stalledInterval: 100 });
@@ -146,7 +148,7 @@ simulate('a worker runs its first job before it has filled its slots', async (t,
   t.is(fetchedAtFirstRun, 1);
 });
 
-simulate('no lock runs out while quick jobs queue up behind slow fetches', async (t, one, cluster) => {
+simulateLong('no lock runs out while quick jobs queue up behind slow fetches', async (t, one, cluster) => {
   const [concurrency, total] = [40, bySize({ short: 60, long: 150 })];
   await one.queue.addBulk(createJobs(total));
   const runs: number[] = [];

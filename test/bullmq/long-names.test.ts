@@ -3,11 +3,14 @@
 import { FlowProducer, Queue, Worker } from 'bullmq';
 import { KEY_BYTES_MAX } from '../../api/limits.js';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
-import { createFlow, createInstance, LOCK_MS, simulate, TOKEN } from './instance.js';
+import { longTest } from '../size.js';
+import { createFlow, createInstance, LOCK_MS, simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 const LONG = 'x'.repeat(4100);
 
-simulate('a deduplication id of any length holds, and one that fits keeps its key', async (t, { kv }) => {
+simulateLong('a deduplication id of any length holds, and one that fits keeps its key', async (t, { kv }) => {
   const { queue, take } = createInstance(kv.namespace('tenant/'));
   const folder = 'tenant/bullmq/bull/queues/mail/adapter/deduplication/';
   const fitting = 'x'.repeat(KEY_BYTES_MAX - folder.length);

@@ -1,7 +1,10 @@
 /** Errors and results that are too long for one key. */
 
 import { once } from 'node:events';
-import { createFlow, simulate, TOKEN } from './instance.js';
+import { longTest } from '../size.js';
+import { createFlow, simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 /** Its quotes are escaped again at each level of JSON. */
 const createResult = (kilobytes: number) => Array.from({ length: kilobytes * 100 }, () => ({ a: 'b' }));
@@ -18,7 +21,7 @@ simulate('an error of 600 kB is stored and reported whole', async (t, { queue, t
   await listener.close();
 });
 
-simulate('ten errors of 120 kB are all kept, and go with their job', async (t, { kv, queue, take }) => {
+simulateLong('ten errors of 120 kB are all kept, and go with their job', async (t, { kv, queue, take }) => {
   const job = await queue.add('job', {}, { attempts: 10 });
   const errors = Array.from({ length: 10 }, (_, at) => new Error(String(at).repeat(120_000)));
   for (const error of errors) await (await take())!.moveToFailed(error, TOKEN);
@@ -28,7 +31,7 @@ simulate('ten errors of 120 kB are all kept, and go with their job', async (t, {
   t.is(await kv.count({ prefix: 'bullmq/bull/queues/mail/adapter/part/' }), 0);
 });
 
-simulate(
+simulateLong(
   'a result of 760 kB reaches getters, listeners and the parent',
   async (t, { kv, queue, flows, take, listen }) => {
     const result = createResult(76 * 10);
@@ -59,7 +62,7 @@ simulate('a job whose progress fills its key still ends', async (t, { queue, tak
   t.true(JSON.stringify((await queue.getJob(id!))!.progress) === JSON.stringify(progress));
 });
 
-simulate('beyond a request, an error is cut, and a result fails for good', async (t, { queue, take }) => {
+simulateLong('beyond a request, an error is cut, and a result fails for good', async (t, { queue, take }) => {
   const huge = 'x'.repeat(9 * 2 ** 20);
   const { id } = await queue.add('job', {}, { attempts: 5 });
   await (await take())!.moveToFailed(new Error(huge), TOKEN);

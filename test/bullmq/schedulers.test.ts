@@ -2,7 +2,10 @@
 
 import { Queue } from 'bullmq';
 import { bullmqBackend } from '../../client/adapters/bullmq.js';
-import { simulate, TOKEN } from './instance.js';
+import { longTest } from '../size.js';
+import { simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 simulate('an upsert leaves the job that waits in a paused queue', async (t, { queue }) => {
   await queue.pause();
@@ -42,24 +45,27 @@ simulate('with repeatPromotedJobs it does, and the scheduler goes on', async (t,
   t.like(await queue.getDelayed(), [{ id: `repeat:leap:${later}` }]);
 });
 
-simulate('with repeatPromotedJobs, a scheduler passes all the times that were promoted', async (t, one) => {
-  const queue = new Queue('mail', { connection: {} }, bullmqBackend(one.kv, { repeatPromotedJobs: true }));
-  const upsert = () => queue.upsertJobScheduler('leap', { pattern: '0 0 29 2 *' });
-  const runThree = async () => {
-    const times: unknown[] = [];
-    while (times.length < 3) {
-      times.push((await queue.getJobScheduler('leap'))?.next);
-      await queue.promoteJobs();
-      await (await one.take())!.moveToCompleted(1, TOKEN, false);
-    }
-    return times;
-  };
-  await upsert();
-  const times = await runThree();
-  await upsert();
-  t.deepEqual(await runThree(), times);
-  t.like(await queue.getJobCounts(), { completed: 6, delayed: 1 });
-});
+simulateLong(
+  'with repeatPromotedJobs, a scheduler passes all the times that were promoted',
+  async (t, one) => {
+    const queue = new Queue('mail', { connection: {} }, bullmqBackend(one.kv, { repeatPromotedJobs: true }));
+    const upsert = () => queue.upsertJobScheduler('leap', { pattern: '0 0 29 2 *' });
+    const runThree = async () => {
+      const times: unknown[] = [];
+      while (times.length < 3) {
+        times.push((await queue.getJobScheduler('leap'))?.next);
+        await queue.promoteJobs();
+        await (await one.take())!.moveToCompleted(1, TOKEN, false);
+      }
+      return times;
+    };
+    await upsert();
+    const times = await runThree();
+    await upsert();
+    t.deepEqual(await runThree(), times);
+    t.like(await queue.getJobCounts(), { completed: 6, delayed: 1 });
+  },
+);
 
 simulate('an unknown or invalid option of the backend throws', (t, { kv }) => {
   t.throws(() => bullmqBackend(kv, { prefix: 'app' } as never), { message: /prefix/ });

@@ -2,6 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { startProxiedNode } from '../client/proxied-node.js';
+import { longTest } from '../size.js';
 import { kv } from './kv.js';
 
 async function startScripts(t: ExecutionContext) {
@@ -16,7 +17,7 @@ async function startScripts(t: ExecutionContext) {
 const listUndos = (said: readonly string[]): string[] =>
   said.toReversed().flatMap((line) => line.split(/(?:to undo that:| &&) kv /).slice(1));
 
-test.serial('a quota loses the limit that is not given, and kv says how to restore it', async (t) => {
+longTest.serial('a quota loses the limit that is not given, and kv says how to restore it', async (t) => {
   const run = await startScripts(t);
   const changed = await run(
     'auth quota shop/ --keys 10 --bytes 1MiB',

@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import { backup } from '../../apps/cli/files/backup.js';
 import { systemClock } from '../../client/clock.js';
 import { hung, ok, problem, scripted, type Step } from '../client/scripted-server.js';
+import { longTest } from '../size.js';
 import { directory, kv } from './kv.js';
 
 const CONTENT = Buffer.from('qkvsnap\nall that there is');
@@ -57,7 +58,7 @@ test.serial('without a leader, the message explains how to back up a single node
   t.is(stderr, `kv: ${reason}; --consistency stale backs up the state of one node\n`);
 });
 
-test.serial('a backup to a pipe, and a restore from one', async (t) => {
+longTest.serial('a backup to a pipe, and a restore from one', async (t) => {
   const node = await scripted(t, liveNode(whole));
   const folder = await directory(t);
   const { code, stdout, stderr } = await kv(t, node.address, ['backup', '-', '--consistency', 'stale']);
@@ -71,7 +72,7 @@ test.serial('a backup to a pipe, and a restore from one', async (t) => {
   for (const dataDir of folders) t.deepEqual(readFileSync(join(dataDir, 'restore.snap')), SNAPSHOT);
 });
 
-test.serial('a backup through a proxy that sends no Content-Length', async (t) => {
+longTest.serial('a backup through a proxy that sends no Content-Length', async (t) => {
   const chunked: Step = (response) => void response.writeHead(200, { 'kv-revision': '7' }).end(SNAPSHOT);
   const node = await scripted(t, liveNode(chunked));
   const { stdout, stderr } = await kv(t, node.address, ['backup', '-']);
@@ -162,7 +163,7 @@ test.serial('a connection that breaks during the transfer is reported likewise',
   t.deepEqual(readdirSync(folder), []);
 });
 
-test.serial(
+longTest.serial(
   'a backup is restored into the root of a new volume, but not into a directory in use',
   async (t) => {
     const folder = await directory(t);

@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { failureOf } from '../../apps/cli/context.js';
 import { certificates } from '../integration/certificates.js';
+import { longTest } from '../size.js';
 import { kv } from './kv.js';
 
 /** The errors of a command that uses the SDK, and of two that contact a node directly. */
@@ -43,7 +44,7 @@ test('a certificate of an unknown authority: the error names --ca', async (t) =>
   }
 });
 
-test('an expired certificate: the error says to replace it', async (t) => {
+longTest('an expired certificate: the error says to replace it', async (t) => {
   for (const error of await errorsOf(t, -1, true)) {
     t.regex(error, /certificate has expired; replace the certificate of the node\n$/);
     t.notRegex(error, /nodes? running/);

@@ -2,6 +2,7 @@ import test from 'ava';
 import { hung, ok, problem, refusing, scripted } from '../client/scripted-server.js';
 import { kv, startKv } from './kv.js';
 import { startProxiedNode } from '../client/proxied-node.js';
+import { longTest } from '../size.js';
 import { twoMembers } from './two-members.js';
 
 test.serial('set, get, delete: a pipe gets exactly the bytes of a value', async (t) => {
@@ -17,7 +18,7 @@ test.serial('set, get, delete: a pipe gets exactly the bytes of a value', async 
   t.is((await store.entries()).size, 0);
 });
 
-test.serial('a value from standard input is stored byte for byte', async (t) => {
+longTest.serial('a value from standard input is stored byte for byte', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const bytes = Buffer.from([0, 0xff, 0x0a, 0xc3, 0x28, 0x0a]);
   t.is((await kv(t, address, ['set', 'raw', '-'], bytes)).code, 0);
@@ -72,7 +73,7 @@ test.serial('status of a node that waits for its peers before the first start', 
   t.is(stderr, 'kv: n1 is not in a cluster yet; /readyz of h:1 says what it is waiting for\n');
 });
 
-test.serial('a table is safe for the terminal', async (t) => {
+longTest.serial('a table is safe for the terminal', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   await kv(t, address, ['set', 'k', '\u001b[2Jgone\nline']);
   const { stdout } = await kv(t, address, ['get', 'k', '--output', 'table']);
@@ -100,7 +101,7 @@ test.serial('a write with an unknown outcome is reported as such', async (t) => 
   t.regex(stderr, /it is unknown whether the write was applied\n$/);
 });
 
-test.serial('usage errors: exit code 1, and the correct usage', async (t) => {
+longTest.serial('usage errors: exit code 1, and the correct usage', async (t) => {
   const cases: [string[], RegExp][] = [
     [['gte', 'k'], /Did you mean get\?/],
     [['get'], /missing required argument 'key'/],
@@ -121,7 +122,7 @@ test.serial('usage errors: exit code 1, and the correct usage', async (t) => {
   }
 });
 
-test.serial('help: every command has examples', async (t) => {
+longTest.serial('help: every command has examples', async (t) => {
   for (const command of ['get', 'set', 'delete', 'status', 'import', 'export']) {
     const { code, stdout } = await kv(t, 'localhost:1', [command, '--help']);
     t.is(code, 0);

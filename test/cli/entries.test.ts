@@ -11,7 +11,7 @@ import { headOf, readEntries, textOfEntry, type ReadOptions } from '../../apps/c
 import { ENTRY_CHARACTERS_MAX, readJson } from '../../apps/cli/files/json.js';
 import { FILE_FORMATS, parseDuration, parseEncoding, parseTtl } from '../../apps/cli/options.js';
 import { anyCharacter } from '../any-character.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 
 async function* streamOf(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) yield chunk;
@@ -274,7 +274,7 @@ test('refused input: the line, the cause and the remedy', async (t) => {
   await t.throwsAsync(read('nonsense', { format: 'jsonl' }), { message: /not JSON/ });
 });
 
-test('an endless entry is refused before it fills the memory', async (t) => {
+longTest('an endless entry is refused before it fills the memory', async (t) => {
   const part = 'x'.repeat(1 << 24);
   const endless = async function* (): AsyncGenerator<string> {
     yield '{"key":"a","value":"1"}\n{"key":"';

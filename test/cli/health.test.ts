@@ -2,9 +2,10 @@
 
 import test from 'ava';
 import { peersOf, testNodes } from '../server/startup/nodes.js';
+import { longTest } from '../size.js';
 import { kv } from './kv.js';
 
-test('health check fails for nodes without peers, each of which is a cluster', async (t) => {
+longTest('health check fails for nodes without peers, each of which is a cluster', async (t) => {
   const nodes = await testNodes(t, 3);
   for (const node of nodes) node.start();
   await Promise.all(nodes.map((node) => node.waitUntilReady()));

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { problem, scripted } from '../client/scripted-server.js';
+import { longTest } from '../size.js';
 import { kv } from './kv.js';
 import { twoMembers } from './two-members.js';
 
@@ -17,7 +18,7 @@ test('a refusal of the request is told once, and a fault of all nodes has its re
   t.regex(stderr, new RegExp(`^kv: no node could serve the request: ${addresses.join(', ')}: [^:;]+\n$`));
 });
 
-test('a mistyped name is reported, and a bad option is called as it was typed', async (t) => {
+longTest('a mistyped name is reported, and a bad option is called as it was typed', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const queueCommands = [
     'workers',

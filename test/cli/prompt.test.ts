@@ -4,6 +4,7 @@ import test from 'ava';
 import { quoteWord, splitWords } from '../../apps/cli/prompt/words.js';
 import { kv, startKv } from './kv.js';
 import { startProxiedNode } from '../client/proxied-node.js';
+import { longTest } from '../size.js';
 import { twoMembers } from './two-members.js';
 
 test('splitting a line into words', (t) => {
@@ -90,7 +91,7 @@ test('Ctrl-C ends a watch without an error', async (t) => {
   t.like(await done, { code: 130, stderr: '' });
 });
 
-test('a long script leaves no listeners behind, and Node.js warns of nothing', async (t) => {
+longTest('a long script leaves no listeners behind, and Node.js warns of nothing', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const run = (script: string, NODE_OPTIONS: string) => {
     const { child, done } = startKv(t, address, [], { NODE_OPTIONS });

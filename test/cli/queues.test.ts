@@ -2,6 +2,7 @@ import test from 'ava';
 import { clientOf } from '../client/helpers.js';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { waitFor } from '../integration/wait-for.js';
+import { longTest } from '../size.js';
 import { kv } from './kv.js';
 
 test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', async (t) => {
@@ -74,7 +75,7 @@ test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', 
   });
 });
 
-test('kv queue: limits a queue, and follows a job through its steps to its result', async (t) => {
+longTest('kv queue: limits a queue, and follows a job through its steps to its result', async (t) => {
   const { origin: url } = await (await startProxiedNode(t)).serve();
   const client = clientOf(t, url);
   const orders = client.queue('orders');

@@ -16,7 +16,7 @@ import { initialStatus } from '../../server/backups/backups.js';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { broken, problem, scripted } from '../client/scripted-server.js';
 import { fileWith } from '../configs/fixture.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { kv } from './kv.js';
 
 const SECRET = 's3cret-s3cret-s3cret';
@@ -207,7 +207,7 @@ test('kv shows no secret of its arguments', async (t) => {
   t.notRegex(String(stdout) + stderr, SHOWN);
 });
 
-test('no program shows a secret in an error of usage', async (t) => {
+longTest('no program shows a secret in an error of usage', async (t) => {
   const programs = bySize({
     short: ['kv', 'kv-server'],
     long: ['kv', 'kv-server', 'kv-gateway', 'kv-manager'],

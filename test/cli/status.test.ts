@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { Command } from 'commander';
 import { createProgram } from '../../apps/cli/program.js';
 import { scripted, ok } from '../client/scripted-server.js';
+import { longTest } from '../size.js';
 import { startKv } from './kv.js';
 import { twoMembers } from './two-members.js';
 
@@ -28,7 +29,7 @@ test('kv status has a line for each member with the long addresses of pods, too'
   t.regex(lines.join('\n'), /^n1 +leader .* 1\.2\.3 *\nn2 +unknown .* no .*\n\(not shown: .*http/m);
 });
 
-test('the latencies and the backups have a line for each row at 80 columns', async (t) => {
+longTest('the latencies and the backups have a line for each row at 80 columns', async (t) => {
   const call = {
     ...{ type: 'AppendEntries', isHeartbeat: true, from: 'quorumkv-0', to: 'quorumkv-1' },
     ...{ calls: 1_234_567, errors: 0, meanMs: 1.5, p50Ms: 1, p99Ms: 22.75, maxMs: 310 },
@@ -49,7 +50,7 @@ test('kv top has two lines of headings at 80 columns, and sizes with units', asy
   t.regex(lines[2] ?? '', /^shop +1200 +3\.3 MiB /, lines.join('\n'));
 });
 
-test('kv auth quotas shows people sizes and full quotas, and scripts the numbers', async (t) => {
+longTest('kv auth quotas shows people sizes and full quotas, and scripts the numbers', async (t) => {
   const quotas = [
     { prefix: 'a/', keys: 2, keysMax: 2, bytes: 14, bytesMax: 1_048_576 },
     { prefix: 'b/', keys: 7, bytes: 1_048_575, bytesMax: 1_048_576 },

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { fileWith } from '../configs/fixture.js';
 import { ok, problem, raw, scripted, type Step } from '../client/scripted-server.js';
+import { longTest } from '../size.js';
 import { kv } from './kv.js';
 
 type Steps = Readonly<Record<string, Step>>;
@@ -23,7 +24,7 @@ async function startNode(t: ExecutionContext, steps: Steps, member: object = {})
   return node.address;
 }
 
-test('health check fails if it can’t read the alarms', async (t) => {
+longTest('health check fails if it can’t read the alarms', async (t) => {
   const answers = [ok({ alarms: [] }), problem('overloaded'), raw(404, 'Not here'), raw(200, '<p>Log in')];
   let answer = answers[0]!;
   const address = await startNode(t, {
@@ -46,7 +47,7 @@ test('health check names the member whose own alarms are unknown', async (t) => 
   t.regex(stderr, /^kv: unhealthy: the alarms of n1 are unknown: /);
 });
 
-test('kv status fails if the leader or the named node has not reported', async (t) => {
+longTest('kv status fails if the leader or the named node has not reported', async (t) => {
   const address = await startNode(t, { '/status': problem('overloaded') }, { reachable: null });
   const cluster = await kv(t, address, ['status']);
   t.is(cluster.code, 1);

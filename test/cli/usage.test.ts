@@ -5,9 +5,10 @@ import { closeSync, openSync } from 'node:fs';
 import test from 'ava';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { refusing } from '../client/scripted-server.js';
+import { longTest } from '../size.js';
 import { kv } from './kv.js';
 
-test('a value that begins with a dash is refused with the remedy, and stored after --', async (t) => {
+longTest('a value that begins with a dash is refused with the remedy, and stored after --', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   for (const value of ['-param', '-Very', '-----BEGIN KEY-----\nx']) {
     const { code, stderr } = await kv(t, address, ['set', 'k', value]);
@@ -18,7 +19,7 @@ test('a value that begins with a dash is refused with the remedy, and stored aft
   t.regex(String(stdout), /^\d+\n-Very\n\d+\.\d+\.\d+\n$/);
 });
 
-test('kv help describes a subcommand, and refuses an unknown command', async (t) => {
+longTest('kv help describes a subcommand, and refuses an unknown command', async (t) => {
   const address = await refusing();
   const script = ['help', 'help put k', 'help queue add', 'help auth users set'].join('\n');
   const { code, stdout } = await kv(t, address, [], script);

@@ -9,7 +9,7 @@ import { createContext } from '../../client/namespace.js';
 import { settingsOf } from '../../client/settings.js';
 import { simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
 const codeOf = (error: unknown): string => (error as KVError).code;
@@ -99,7 +99,7 @@ async function startBurst() {
   return { cluster, kv, calls };
 }
 
-test("a burst outlasts the client's time limit, but not one that was given to a call", async (t) => {
+longTest("a burst outlasts the client's time limit, but not one that was given to a call", async (t) => {
   const { cluster, kv, calls } = await startBurst();
   const startMs = cluster.nowMs;
   const strict = kv.increment('n', 1, { timeoutMs: 50 }).catch(codeOf);
@@ -109,7 +109,7 @@ test("a burst outlasts the client's time limit, but not one that was given to a 
   t.true(cluster.nowMs - startMs > 100);
 });
 
-test('a burst fails within the time limit once the cluster stops answering', async (t) => {
+longTest('a burst fails within the time limit once the cluster stops answering', async (t) => {
   const { cluster, calls } = await startBurst();
   const settled = Promise.allSettled(calls);
   await cluster.run(75);
@@ -118,7 +118,7 @@ test('a burst fails within the time limit once the cluster stops answering', asy
   t.like(results.at(-2), { reason: { code: 'timeout', outcome: 'not-applied' } });
 });
 
-test('the requests of a burst start small, and again after a timeout', async (t) => {
+longTest('the requests of a burst start small, and again after a timeout', async (t) => {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
   const kv = cluster.client();
   const countAnswersByTime = async (calls: number) => {

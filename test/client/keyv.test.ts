@@ -5,6 +5,7 @@ import { Keyv as Keyv5, type KeyvStoreAdapter } from 'keyv';
 import { codecs, InvalidArgumentError } from 'quorumkv-client';
 import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { simulateCluster } from '../../apps/testing/index.js';
+import { longTest } from '../size.js';
 import { problem } from './scripted-server.js';
 import { entriesOf, setUp, testKeyvContract } from './keyv-contract.js';
 import { shareClock } from './proxied-node.js';
@@ -100,7 +101,7 @@ test('entries of version 0.1.0 are found', async (t) => {
   t.false((await stored.entries()).has('keyv/plain'));
 });
 
-test('clear only deletes entries of Keyv, also more than one write can delete', async (t) => {
+longTest('clear only deletes entries of Keyv, also more than one write can delete', async (t) => {
   const { store, node } = await setUp(t);
   const adapter = new KeyvQuorum({ endpoints: node.address, prefix: 'cache/' });
   t.teardown(() => adapter.disconnect());

@@ -7,6 +7,7 @@ import { createNamespace } from '../../apps/testing/client.js';
 import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
+import { longTest } from '../size.js';
 
 function start() {
   const cluster = simulateCluster({ seed: 1 });
@@ -62,37 +63,40 @@ test('a turn takes two entries, and a handover none but the release', async (t) 
   t.deepEqual([Math.min(...turns), Math.min(...handovers)], [2, 1]);
 });
 
-test('a long queue of one client drains in order, with one watch and a request for each turn', async (t) => {
-  const WAITERS = 100;
-  const cluster = new SimulatedCluster(1, new Random(1));
-  const namespace = createNamespace<string>('client', cluster, new Random(1), {});
-  const { transport } = namespace.context;
-  const [exchange, stream] = [transport.exchange.bind(transport), transport.stream.bind(transport)];
-  let [requests, streams] = [0, 0];
-  transport.exchange = (request) => ((requests += 1), exchange(request));
-  transport.stream = (request) => ((streams += 1), stream(request));
-  const lock = () => acquireLock(namespace, { key: 'l' }, { waitMs: 60_000 });
-  const order: number[] = [];
-  const takeTurn = async (at: number): Promise<void> => {
-    const held = await lock();
-    order.push(at);
-    await held.release();
-  };
-  await cluster.run(1000);
-  const holder = lock();
-  const turns = Array.from({ length: WAITERS }, (_, at) => takeTurn(at));
-  // So long that a lock which is handed over must be renewed.
-  await cluster.run(2500);
-  requests = 0;
-  const released = (await holder).release();
-  t.true(await cluster.run(60_000, () => order.length === WAITERS));
-  await cluster.run(cluster.world.nowMs + 100);
-  await Promise.all([released, ...turns]);
-  t.deepEqual([order, streams], [[...turns.keys()], 1]);
-  t.true(requests < 1.3 * WAITERS, `${requests} requests`);
-});
+longTest(
+  'a long queue of one client drains in order, with one watch and a request for each turn',
+  async (t) => {
+    const WAITERS = 100;
+    const cluster = new SimulatedCluster(1, new Random(1));
+    const namespace = createNamespace<string>('client', cluster, new Random(1), {});
+    const { transport } = namespace.context;
+    const [exchange, stream] = [transport.exchange.bind(transport), transport.stream.bind(transport)];
+    let [requests, streams] = [0, 0];
+    transport.exchange = (request) => ((requests += 1), exchange(request));
+    transport.stream = (request) => ((streams += 1), stream(request));
+    const lock = () => acquireLock(namespace, { key: 'l' }, { waitMs: 60_000 });
+    const order: number[] = [];
+    const takeTurn = async (at: number): Promise<void> => {
+      const held = await lock();
+      order.push(at);
+      await held.release();
+    };
+    await cluster.run(1000);
+    const holder = lock();
+    const turns = Array.from({ length: WAITERS }, (_, at) => takeTurn(at));
+    // So long that a lock which is handed over must be renewed.
+    await cluster.run(2500);
+    requests = 0;
+    const released = (await holder).release();
+    t.true(await cluster.run(60_000, () => order.length === WAITERS));
+    await cluster.run(cluster.world.nowMs + 100);
+    await Promise.all([released, ...turns]);
+    t.deepEqual([order, streams], [[...turns.keys()], 1]);
+    t.true(requests < 1.3 * WAITERS, `${requests} requests`);
+  },
+);
 
-test('a turn takes no more entries if each client has several waiters in a long queue', async (t) => {
+longTest('a turn takes no more entries if each client has several waiters in a long queue', async (t) => {
   const [CLIENTS, WAITERS, TURNS] = [17, 68, 17];
   const { cluster, client } = start();
   await cluster.until(async () => {

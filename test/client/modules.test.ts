@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { build } from 'esbuild';
+import { longTest } from '../size.js';
 import { consumer } from './consumer.js';
 import { ok, scripted } from './scripted-server.js';
 
@@ -28,7 +29,7 @@ test('require and import return the same module', async (t) => {
   t.is(stdout.trim(), 'true true ClosedError closed');
 });
 
-test('instanceof accepts errors of another copy of the package', async (t) => {
+longTest('instanceof accepts errors of another copy of the package', async (t) => {
   const directory = await consumer(t);
   for (const name of ['dist', 'package.json'])
     await cp(join('client', name), join(directory, 'copy', name), { recursive: true });

@@ -2,7 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { type KVClient, KVError } from 'quorumkv-client';
-import { thinOut } from '../size.js';
+import { longTest, thinOut } from '../size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { opsOf, PIPELINED } from './pipelines.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -72,7 +72,7 @@ test('an increment follows the set before it', async (t) => {
   t.deepEqual([counter, await kv.get('n')], [11, '11']);
 });
 
-for (const [name, first] of Object.entries({ ...WRITES, ...READS }))
+for (const [name, first] of thinOut(Object.entries({ ...WRITES, ...READS }), 3))
   test(`no call overtakes a slow ${name}`, async (t) => {
     const { kv, delay } = await setUp(t);
     const others = Object.entries(name in WRITES ? { ...WRITES, ...READS, ...FOLLOWERS } : WRITES);
@@ -184,7 +184,7 @@ test('jobs whose response is lost are added once, also if the first of them was 
   t.like(await queue.stats(), { waiting: 4 });
 });
 
-test('a lock does not wait for the end of a burst', async (t) => {
+longTest('a lock does not wait for the end of a burst', async (t) => {
   const { node, kv } = await setUp(t);
   const burst = Array.from({ length: 2000 }, (_, at) => kv.set(`k${at}`, ''));
   await Promise.all([kv.lock('lock'), ...burst]);
@@ -192,7 +192,7 @@ test('a lock does not wait for the end of a burst', async (t) => {
   t.true(batch.every(({ op, key }) => op === 'lock' || Number(key.slice(1)) < 1024));
 });
 
-test('a call that has waited for its key does not wait for the end of a later burst', async (t) => {
+longTest('a call that has waited for its key does not wait for the end of a later burst', async (t) => {
   const { node, kv } = await setUp(t);
   await kv.set('session', 'is open');
   const calls = [kv.get('early'), kv.set('early', '')];

@@ -7,6 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { type CallTrace, codecs, type Job, type KVError } from 'quorumkv-client';
 import { waitFor } from '../integration/wait-for.js';
+import { longTest } from '../size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 import type { Seen } from './scripted-server.js';
@@ -108,7 +109,7 @@ test('queue: lost responses double no job and use up no attempt', async (t) => {
   t.like(await queue.stats(), { waiting: 0, active: 0 });
 });
 
-test('queue: the workers of 1,000 queues share a few connections', async (t) => {
+longTest('queue: the workers of 1,000 queues share a few connections', async (t) => {
   const { node, server, kv } = await setUp(t);
   const sockets = new Set<unknown>();
   server.script((response, seen, socket) => {
@@ -261,7 +262,7 @@ test('queue: a wrong argument is named', async (t) => {
     t.like(await t.throwsAsync(Promise.resolve().then(call)), { name: 'InvalidArgumentError', field });
 });
 
-test('queue: many callers that await results share one watch, and one short poll', async (t) => {
+longTest('queue: many callers that await results share one watch, and one short poll', async (t) => {
   const { kv, node, server } = await setUp(t);
   const queue = kv.queue('slow', { keepResultMs: '1h' });
   const jobs = await Promise.all(NUMBERS.slice(0, 80).map(() => queue.enqueue('')));

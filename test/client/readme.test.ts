@@ -11,7 +11,7 @@ import { join, resolve } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { WAIT_MS } from '../integration/wait-for.js';
 import { blocksOf } from '../manual/blocks.js';
@@ -44,8 +44,9 @@ test('the examples compile and print what they show', async (t) => {
 });
 
 for (const page of ['queues', 'steps'])
-  test(`the examples of the page about ${page} compile and print what they show`, (t) =>
-    checkProgram(t, readPrograms(`docs/applications/${page}.md`)));
+  longTest(`the examples of the page about ${page} compile and print what they show`, (t) =>
+    checkProgram(t, readPrograms(`docs/applications/${page}.md`)),
+  );
 
 async function checkProgram(
   t: ExecutionContext,

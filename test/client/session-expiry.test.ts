@@ -3,6 +3,7 @@
 import test from 'ava';
 import { SessionExpiredError } from 'quorumkv-client';
 import { SESSION_WINDOW } from '../../api/limits.js';
+import { longTest } from '../size.js';
 import { byValue, clientOf, errorOf, held, LONG_TIMEOUTS, sessions } from './helpers.js';
 import { opError, opsOf, PIPELINED, results } from './pipelines.js';
 import { broken, granted, problem, raw, scripted, written, type Step } from './scripted-server.js';
@@ -105,7 +106,7 @@ test('concurrent writes in an expired session are handled separately; the new se
 });
 
 // Serial: a thousand requests at once would make the node of a concurrent test look hung.
-test.serial('writes that wait for a number in a session that ends use the next one', async (t) => {
+longTest.serial('writes that wait for a number in a session that ends use the next one', async (t) => {
   const blocking = held(expired);
   const node = await scripted(t, byValue({ blocking: blocking.step }));
   node.scriptSessions(granted('41'), granted('42'));

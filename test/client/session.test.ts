@@ -13,7 +13,7 @@ import {
   TimeoutError,
 } from 'quorumkv-client';
 import { SESSION_WINDOW } from '../../api/limits.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { startProxiedNode } from './proxied-node.js';
 import {
   byValue,
@@ -104,7 +104,7 @@ test('thousands of first writes share one timer while the session is opened, wit
 });
 
 // Serial: so many calls at once would make the node of a concurrent test look hung.
-test.serial('thousands of first writes that get no session are sent once there is one', async (t) => {
+longTest.serial('thousands of first writes that get no session are sent once there is one', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
   const refused = problem('no-leader');
@@ -171,7 +171,7 @@ test('a number is no longer pending once its call has ended', async (t) => {
 });
 
 // Serial: a thousand requests at once would make the node of a concurrent test look hung.
-test.serial(
+longTest.serial(
   'the window: a write waits for the oldest one, in order, and within its own time limit',
   async (t) => {
     const oldest = held(written());

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { MIB, startNode } from '../server/http/harness.js';
+import { longTest } from '../size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -55,7 +56,7 @@ test('concurrent calls of each method on single keys share requests', async (t) 
   }
 });
 
-test('each method on a single key takes a value that is too large for a transaction', async (t) => {
+longTest('each method on a single key takes a value that is too large for a transaction', async (t) => {
   const { port } = await startNode(t, { valueBytes: 8 * MIB });
   const kv = clientOf(t, `127.0.0.1:${port}`, { autoPipeline: true, discovery: false });
   const value = 'x'.repeat(4.1 * MIB);

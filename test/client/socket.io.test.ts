@@ -190,7 +190,7 @@ test('requests to a crashed server succeed without it within their default timeo
   t.like(await requests, [[{ id: a.browser.id }], ['a']]);
 });
 
-test('fetchSockets returns sockets whose data exceed the size of a value', async (t) => {
+longTest('fetchSockets returns sockets whose data exceed the size of a value', async (t) => {
   const { a, b } = await setUp(t);
   const data = 'x'.repeat(3 * VALUE_BYTES_MAX);
   b.io.sockets.sockets.get(b.browser.id!)!.data = data;
@@ -212,7 +212,7 @@ test('a server has one lease and one key, and its idle namespaces write nothing'
   t.deepEqual([(await a.kv.leases.list()).length, (await node.entries()).size], [2, 3]);
 });
 
-test('the end of a lease does not drop a large message that is under way', async (t) => {
+longTest('the end of a lease does not drop a large message that is under way', async (t) => {
   const { a, b } = await setUp(t);
   const seen: unknown[] = [];
   for (const event of ['large', 'small']) b.io.on(event, () => seen.push(event));

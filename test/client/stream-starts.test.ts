@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import { CompactedError } from 'quorumkv-client';
 import { PATHS } from '../../api/paths.js';
 import { waitFor } from '../integration/wait-for.js';
+import { longTest } from '../size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { broken, hung, ok, problem, refusing, type Step } from './scripted-server.js';
@@ -89,7 +90,7 @@ test('a client that knows only the new member learns of the others before its wa
   t.like((await events.next()).value, { value: 'old' });
 });
 
-test('a watch waits for the node with the history, if that is down for a moment', async (t) => {
+longTest('a watch waits for the node with the history, if that is down for a moment', async (t) => {
   const { store, member, fromRevision } = await startNewMember(t);
   const old = await store.serve(store.step, broken, broken, broken, store.step);
   const kv = clientOf(t, [member.address, old.address]);

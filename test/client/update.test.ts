@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { codecs, ConflictError, KVClient, type KVClientOptions } from 'quorumkv-client';
 import { kv as run } from '../cli/kv.js';
 import { assertProblem, postJson, startNode } from '../server/http/harness.js';
+import { longTest } from '../size.js';
 import { startProxiedNode } from './proxied-node.js';
 
 async function start(t: ExecutionContext, options: Partial<KVClientOptions> = {}) {
@@ -112,7 +113,7 @@ test('an update that conflicts until its time is over changes nothing, and names
   t.is(await kv.get('a'), 'other');
 });
 
-test('updates of one key run once each, in their places among the other calls', async (t) => {
+longTest('updates of one key run once each, in their places among the other calls', async (t) => {
   const { kv } = await start(t, { timeoutMs: 600_000 });
   let runs = 0;
   const count = (value = '0'): string => {

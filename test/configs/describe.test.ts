@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { parse } from 'yaml';
 import { describeConfig, maskSecret } from '../../configs/describe.js';
 import { loadConfig } from '../../configs/load.js';
+import { longTest } from '../size.js';
 import { load } from './fixture.js';
 
 test('a description uses the names of the file, and is read as the same configuration', (t) => {
@@ -23,7 +24,7 @@ http: { cors: ["https://app.example.com"] }
   t.deepEqual({ ...again, source: '' }, { ...config, source: '' });
 });
 
-test('property: any duration and size can be read back', (t) => {
+longTest('property: any duration and size can be read back', (t) => {
   const settings = fc.record({
     snapshotInterval: fc.integer({ min: 1, max: 86_400_000 }).map((n) => `${n}ms`),
     snapshotThreshold: fc.integer({ min: 1, max: 2 ** 40 }),

@@ -3,6 +3,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Command } from 'commander';
 import { withLongOptions } from '../../configs/sources/long-options.js';
+import { longTest } from '../size.js';
 import { fileWith } from './fixture.js';
 
 test('a long option may have one dash, and a value that looks like one stays', (t) => {
@@ -13,7 +14,7 @@ test('a long option may have one dash, and a value that looks like one stays', (
   t.is(rewrite('-cnode.yaml --check -other'), '-cnode.yaml --check -other');
 });
 
-test('kv-server takes -config and -id, and kv-manager and kv-gateway take -config', async (t) => {
+longTest('kv-server takes -config and -id, and kv-manager and kv-gateway take -config', async (t) => {
   const run = (program: string, ...args: string[]) =>
     promisify(execFile)(process.execPath, [`bin/${program}.js`, ...args]);
   const file = fileWith(t, "nodes: [{ id: 1, rpcAddr: '127.0.0.1:8001' }]\n");

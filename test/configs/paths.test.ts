@@ -9,6 +9,7 @@ import fc from 'fast-check';
 import { readPath } from '../../configs/checks/paths.js';
 import { findWarnings } from '../../configs/checks/warnings.js';
 import { directory } from '../cli/kv.js';
+import { longTest } from '../size.js';
 import { load, refused } from './fixture.js';
 
 const ID = 'raft: { nodeID: n1 }\n';
@@ -107,7 +108,7 @@ test('paths: ordinary ones stay as they are', (t) => {
   fc.assert(isKept, { seed: 54 });
 });
 
-test('paths: data that an earlier release has stored in a folder named ~ stays in use', async (t) => {
+longTest('paths: data that an earlier release has stored in a folder named ~ stays in use', async (t) => {
   const { cwd, home, run } = await openMachine(t);
   mkdirSync(path.join(cwd, '~/data'), { recursive: true });
   const check = () => run('kv-server', '--check', '--id', 'n1', '--data-dir', '~/data');
@@ -118,7 +119,7 @@ test('paths: data that an earlier release has stored in a folder named ~ stays i
   t.regex(await check(), /raft\.dataDir: could be \S+~\/data or \S+home\/data, which both exist/);
 });
 
-test('paths: options are read like settings', async (t) => {
+longTest('paths: options are read like settings', async (t) => {
   const { cwd, home, run } = await openMachine(t);
   writeFileSync(path.join(home, 'node.yaml'), ID);
   t.regex(await run('kv-server', '--check', '--config=~/node.yaml'), /nodeID: n1/);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { fileWith, load, problemsOf, refused } from './fixture.js';
 
 const ID = 'raft: { nodeID: n1 }\n';
@@ -40,7 +40,7 @@ test('backups are kept by number or by time, and mistakes in their settings show
   }
 });
 
-test('of 10,000 unknown keys, the first 100 are listed and the rest are counted', (t) => {
+longTest('of 10,000 unknown keys, the first 100 are listed and the rest are counted', (t) => {
   const problems = refused(t, ID + Array.from({ length: 10_000 }, (_, i) => `key${i}: 1\n`).join(''));
   t.is(problems.length, 101);
   t.regex(problems[99]!, /^F:101:1: key99: is not a known key; did you mean/);

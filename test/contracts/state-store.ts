@@ -14,7 +14,7 @@ export interface StateHarness {
 
 export interface StateContract {
   readonly harness: () => Promise<StateHarness>;
-  /** How many random histories to try. */
+  /** How many random histories to try. Below 20, the test of scans also makes fewer writes. */
   readonly runs: number;
 }
 
@@ -216,7 +216,7 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
     withHarness(async (harness) => {
       const store = await harness.open();
       const keys = Array.from({ length: 300 }, (_, i) => `k${String(i).padStart(3, '0')}`);
-      const last = 60;
+      const last = Math.min(60, 3 * contract.runs);
       const scans: Promise<Scan>[] = [];
       await new Promise<void>((resolve) => {
         const write = (index: number): void => {

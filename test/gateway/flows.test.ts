@@ -6,6 +6,7 @@ import { SESSION_WINDOW } from '../../api/limits.js';
 import { BinaryWriter, OP_KINDS } from '../../api/pipeline-codec.js';
 import { encodeLockValue } from '../../api/types/locks.js';
 import { waitFor } from '../integration/wait-for.js';
+import { longTest } from '../size.js';
 import { fakeNode, gatewayFor } from './fake-node.js';
 
 function connect(t: ExecutionContext, url: string) {
@@ -30,24 +31,27 @@ function refuse(response: ServerResponse): void {
 
 const UNLOCK = '{"key":"lock","id":"a"}';
 
-test('a write that waits for its limit keeps its number, and stops no other user and no release', async (t) => {
-  let isLimited = true;
-  const node = await fakeNode(t, ({ body }, response) =>
-    isLimited && body === '"limited"' ? refuse(response) : response.end('{}'),
-  );
-  const post = connect(t, await gatewayFor(t, [node.address]));
-  const limited = post('ann', '/set', '"limited"');
-  await waitFor('the first refusal', () => node.requests.length > 0);
-  for (let sent = 0; sent < SESSION_WINDOW + 64; sent += 64) {
-    const statuses = await Promise.all(Array.from({ length: 64 }, () => post('bob', '/set', '{}')));
-    t.deepEqual(new Set(statuses), new Set([200]));
-  }
-  t.is(await post('ann', '/unlock', UNLOCK), 200);
-  isLimited = false;
-  t.is(await limited, 200);
-  const attempts = node.requests.filter(({ body }) => body === '"limited"');
-  t.deepEqual(new Set(attempts.map(({ headers }) => headers['kv-session'])), new Set(['1/0/0']));
-});
+longTest(
+  'a write that waits for its limit keeps its number, and stops no other user and no release',
+  async (t) => {
+    let isLimited = true;
+    const node = await fakeNode(t, ({ body }, response) =>
+      isLimited && body === '"limited"' ? refuse(response) : response.end('{}'),
+    );
+    const post = connect(t, await gatewayFor(t, [node.address]));
+    const limited = post('ann', '/set', '"limited"');
+    await waitFor('the first refusal', () => node.requests.length > 0);
+    for (let sent = 0; sent < SESSION_WINDOW + 64; sent += 64) {
+      const statuses = await Promise.all(Array.from({ length: 64 }, () => post('bob', '/set', '{}')));
+      t.deepEqual(new Set(statuses), new Set([200]));
+    }
+    t.is(await post('ann', '/unlock', UNLOCK), 200);
+    isLimited = false;
+    t.is(await limited, 200);
+    const attempts = node.requests.filter(({ body }) => body === '"limited"');
+    t.deepEqual(new Set(attempts.map(({ headers }) => headers['kv-session'])), new Set(['1/0/0']));
+  },
+);
 
 test("a user's requests that a node holds take no connection from other users, or from its renewals", async (t) => {
   const node = await fakeNode(t, ({ body }, response) => body === '"held"' || response.end('{}'));

@@ -10,7 +10,7 @@ import { EventStore } from '../../apps/manager/event-store.js';
 import { directory, kv as runKv } from '../cli/kv.js';
 import { QUICK, clientOf } from '../client/helpers.js';
 import { WAIT_MS, waitFor } from '../integration/wait-for.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { WRITERS } from './clients.js';
 import { describeAs, readValues, startNamed, startProxy } from './proxy.js';
 
@@ -35,7 +35,7 @@ for (const [name, connect] of WRITERS)
       t.deepEqual([await readValues(local), await readValues(remote)], [{}, { n: '6' }]);
     });
 
-test('kv imports only through its tunnel, and takes no other cluster for a healthy member', async (t) => {
+longTest('kv imports only through its tunnel, and takes no other cluster for a healthy member', async (t) => {
   const { local, remote, tunnel } = await setUp(t);
   const file = join(await directory(t), 'keys.jsonl');
   const length = bySize({ short: 300, long: 3000 });

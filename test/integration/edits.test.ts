@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { directory, kv } from '../cli/kv.js';
+import { longTest } from '../size.js';
 import { startCluster } from './cluster.js';
 import { shared } from './shared-fixture.js';
 
@@ -18,7 +19,7 @@ const node = shared(async (scope) => {
   return { url, client };
 });
 
-test.serial('an import with a row that the cluster refuses changes nothing', async (t) => {
+longTest.serial('an import with a row that the cluster refuses changes nothing', async (t) => {
   const { url, client } = await node();
   const file = join(await directory(t), 'rows.csv');
   const head = 'key,value,ttlMs\nrows/good,fine,\n';
@@ -33,7 +34,7 @@ test.serial('an import with a row that the cluster refuses changes nothing', asy
   t.is(await client.get('rows/good'), 'fine');
 });
 
-test.serial('an import with a key that the user may not write changes nothing', async (t) => {
+longTest.serial('an import with a key that the user may not write changes nothing', async (t) => {
   const token = 'administrator-0123456789';
   const auth = { clients: [{ name: 'root', token, rights: 'admin' }], peerSecret: 'peers-0123456789-abc' };
   const cluster = await startCluster(t, { nodes: 1, settings: { auth } });

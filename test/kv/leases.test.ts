@@ -9,6 +9,7 @@ import { restoreFilter } from '../../kv/restore.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';
 import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from '../machine/machine.js';
+import { longTest } from '../size.js';
 
 const value = Buffer.from('v');
 const set = (key: string, lease?: number): Command => ({
@@ -52,7 +53,7 @@ test('the keys of a lease expire at one revision, never early, and not after a k
   t.is(machine.count(LEASE_COUNT_ROW), 0);
 });
 
-test('a lease takes any number of keys, and its end deletes them at one revision', (t) => {
+longTest('a lease takes any number of keys, and its end deletes them at one revision', (t) => {
   const machine = new Machine();
   machine.apply(0, { op: 'grant-lease', ttlMs: 5, id: 77 });
   machine.apply(0, ...Array.from({ length: LEASE_KEYS_MAX + 1 }, (_, at) => set(`k${at}`, 77)));
@@ -61,7 +62,7 @@ test('a lease takes any number of keys, and its end deletes them at one revision
   t.deepEqual(keysOf(machine), []);
 });
 
-test('lease ids are unique, and leases of the previous format have limits', (t) => {
+longTest('lease ids are unique, and leases of the previous format have limits', (t) => {
   const machine = new Machine(FIRST_FORMAT.largeLeases - 1);
   t.like(machine.apply(0, { op: 'grant-lease', ttlMs: 5, id: 77 })[0], { id: 77 });
   t.deepEqual(machine.apply(0, { op: 'grant-lease', ttlMs: 5, id: 77 }), [{ status: 'lease-exists' }]);

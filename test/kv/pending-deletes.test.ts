@@ -139,50 +139,53 @@ const step: fc.Arbitrary<Command[] | number> = fc.oneof(
   fc.nat(1),
 );
 
-test('beside pending deletes, results, quotas and the history are those of a plain map, however entries are batched', (t) => {
-  let mostPending = 0;
-  const agrees = fc.property(large, fc.array(step, { minLength: 4, maxLength: 8 }), (first, later) => {
-    const [machine, batched, model] = [createFilled(), createFilled(), new Model()];
-    for (const command of SETUP) model.apply(command);
-    for (const next of [first, ...later]) {
-      const revision = typeof next === 'number' ? (machine.pendingDeletes[next]?.revision ?? 0) : 0;
-      const commands = typeof next === 'number' ? [{ op: 'purge', revision, rowsMax: 300 } as const] : next;
-      for (const command of commands)
-        t.deepEqual(countsOf(machine.apply(2, command)[0]), model.apply(command));
-      batched.apply(2, ...commands);
-      t.deepEqual(batched.rows.get(CHAIN_ROW), machine.rows.get(CHAIN_ROW));
-      t.is(machine.count(KEY_COUNT_ROW) - countKeysLeft(machine.pendingDeletes), model.keys.size);
-      for (const { prefix, keys, bytes } of listQuotas(machine.rows)) {
-        const sizes = model.under(prefix).map((name) => model.keys.get(name)!.bytes);
-        t.deepEqual([keys, bytes], [sizes.length, sizes.reduce((sum, size) => sum + size, 0)]);
+longTest(
+  'beside pending deletes, results, quotas and the history are those of a plain map, however entries are batched',
+  (t) => {
+    let mostPending = 0;
+    const agrees = fc.property(large, fc.array(step, { minLength: 4, maxLength: 8 }), (first, later) => {
+      const [machine, batched, model] = [createFilled(), createFilled(), new Model()];
+      for (const command of SETUP) model.apply(command);
+      for (const next of [first, ...later]) {
+        const revision = typeof next === 'number' ? (machine.pendingDeletes[next]?.revision ?? 0) : 0;
+        const commands = typeof next === 'number' ? [{ op: 'purge', revision, rowsMax: 300 } as const] : next;
+        for (const command of commands)
+          t.deepEqual(countsOf(machine.apply(2, command)[0]), model.apply(command));
+        batched.apply(2, ...commands);
+        t.deepEqual(batched.rows.get(CHAIN_ROW), machine.rows.get(CHAIN_ROW));
+        t.is(machine.count(KEY_COUNT_ROW) - countKeysLeft(machine.pendingDeletes), model.keys.size);
+        for (const { prefix, keys, bytes } of listQuotas(machine.rows)) {
+          const sizes = model.under(prefix).map((name) => model.keys.get(name)!.bytes);
+          t.deepEqual([keys, bytes], [sizes.length, sizes.reduce((sum, size) => sum + size, 0)]);
+        }
+        mostPending = Math.max(mostPending, machine.pendingDeletes.length);
       }
-      mostPending = Math.max(mostPending, machine.pendingDeletes.length);
-    }
-    machine.purge();
-    t.is(
-      machine
-        .entries()
-        .map((entry) => entry.key)
-        .join(),
-      [...model.keys.keys()].sort().join(),
-    );
-    t.deepEqual(
-      [machine.count(leaseKeysRow(LEASE)), machine.rowsOf('a').length],
-      [model.leased.length, model.leased.length],
-    );
-    t.is(machine.rowsOf('x').length, machine.entries().filter(({ deadlineMs }) => deadlineMs > 0).length);
-    for (const [at, changed] of [...model.changes.entries()].slice(SETUP.length))
+      machine.purge();
       t.is(
-        changesAt(machine.rows, at + 1)
-          .map((change) => change.key)
-          .sort()
+        machine
+          .entries()
+          .map((entry) => entry.key)
           .join(),
-        changed.sort().join(),
+        [...model.keys.keys()].sort().join(),
       );
-  });
-  fc.assert(agrees, { seed: 42, numRuns: bySize({ short: 4, long: 20 }) });
-  t.true(mostPending > 1);
-});
+      t.deepEqual(
+        [machine.count(leaseKeysRow(LEASE)), machine.rowsOf('a').length],
+        [model.leased.length, model.leased.length],
+      );
+      t.is(machine.rowsOf('x').length, machine.entries().filter(({ deadlineMs }) => deadlineMs > 0).length);
+      for (const [at, changed] of [...model.changes.entries()].slice(SETUP.length))
+        t.is(
+          changesAt(machine.rows, at + 1)
+            .map((change) => change.key)
+            .sort()
+            .join(),
+          changed.sort().join(),
+        );
+    });
+    fc.assert(agrees, { seed: 42, numRuns: bySize({ short: 4, long: 20 }) });
+    t.true(mostPending > 1);
+  },
+);
 
 test('a large delete removes only its first keys, and a key that is set again is a new one', (t) => {
   const machine = createFilled();

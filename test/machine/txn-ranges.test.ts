@@ -14,7 +14,7 @@ import { KEY_ROWS } from '../../kv/rows.js';
 import type { Branches, CompareTxnCommand, NestedTxn } from '../../machine/compare-txn.js';
 import { MACHINE } from '../../machine/machine.js';
 import type { KeyOp } from '../../machine/operation.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { Machine } from './machine.js';
 
 const NOW_MS = 1000;
@@ -260,7 +260,7 @@ test('compares that are evaluated together choose the branches that each does by
   fc.assert(property, { numRuns: bySize({ short: 20, long: 100 }) });
 });
 
-test('a transaction has the same effect with any stretches as with none', (t) => {
+longTest('a transaction has the same effect with any stretches as with none', (t) => {
   const base = fill(2600);
   const positions = fc.nat(13).map((at) => at * 200);
   const { key, write, get, remove, branches } = createArbitraries(positions, EXPIRIES);

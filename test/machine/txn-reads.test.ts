@@ -5,6 +5,7 @@ import { PREFIX_KEYS_MAX } from '../../kv/operations/range-budget.js';
 import type { Command } from '../../machine/command.js';
 import type { CompareTxnCommand } from '../../machine/compare-txn.js';
 import { applyToRows } from '../../apps/testing/invariants/apply-to-rows.js';
+import { longTest } from '../size.js';
 import { Machine } from './machine.js';
 
 const set = (key: string, bytes = 1) => ({ op: 'set', key, value: Buffer.alloc(bytes, 'v') }) as const;
@@ -13,7 +14,7 @@ function txn(parts: Partial<CompareTxnCommand>): CompareTxnCommand {
   return { op: 'compare-txn', compares: [], then: [], else: [], ...parts };
 }
 
-test('a range with a limit keeps only that many keys, and counts and compares the others', (t) => {
+longTest('a range with a limit keeps only that many keys, and counts and compares the others', (t) => {
   const count = PREFIX_KEYS_MAX + 1;
   const keys = Array.from({ length: count }, (_, at) => `k${String(at).padStart(5, '0')}`);
   const command = txn({

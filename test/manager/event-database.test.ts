@@ -23,6 +23,7 @@ import { EventStore } from '../../apps/manager/event-store.js';
 import { startManager } from '../../apps/manager/manager.js';
 import { fakeNode } from '../gateway/fake-node.js';
 import { waitFor } from '../integration/wait-for.js';
+import { longTest } from '../size.js';
 
 const ALL = { limit: 10_000, type: undefined, heartbeats: true, calls: true, since: '' };
 const PAGE_BYTES = 4096;
@@ -96,25 +97,37 @@ test('a reader of the SQLite file sees one state while the manager writes', asyn
   t.like(count.get(), { total: 200 });
 });
 
-test('kv-manager refuses a file that is no database, leaves it alone, and names the remedy', async (t) => {
-  const node = await fakeNode(t, (_, response) => response.end('{"events":[],"members":[]}'));
-  const { folder, file } = createFolder(t);
-  const content = 'x'.repeat(PAGE_BYTES);
-  writeFileSync(file, content);
-  const args = ['--endpoints', node.address, '--listen', '127.0.0.1:0', '--db', file, '--output-dir', folder];
-  const manager = spawn(process.execPath, ['bin/kv-manager.js', ...args], {
-    stdio: ['ignore', 'ignore', 'pipe'],
-  });
-  t.teardown(() => void manager.kill());
-  const [message] = await Promise.all([text(manager.stderr), once(manager, 'exit')]);
-  t.regex(
-    message,
-    /events\.db: file is not a database; with kv-manager stopped, move .* to another directory/,
-  );
-  t.is(manager.exitCode, 1);
-  t.is(readFileSync(file, 'utf8'), content);
-  t.false(existsSync(`${file}-wal`));
-});
+longTest(
+  'kv-manager refuses a file that is no database, leaves it alone, and names the remedy',
+  async (t) => {
+    const node = await fakeNode(t, (_, response) => response.end('{"events":[],"members":[]}'));
+    const { folder, file } = createFolder(t);
+    const content = 'x'.repeat(PAGE_BYTES);
+    writeFileSync(file, content);
+    const args = [
+      '--endpoints',
+      node.address,
+      '--listen',
+      '127.0.0.1:0',
+      '--db',
+      file,
+      '--output-dir',
+      folder,
+    ];
+    const manager = spawn(process.execPath, ['bin/kv-manager.js', ...args], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
+    t.teardown(() => void manager.kill());
+    const [message] = await Promise.all([text(manager.stderr), once(manager, 'exit')]);
+    t.regex(
+      message,
+      /events\.db: file is not a database; with kv-manager stopped, move .* to another directory/,
+    );
+    t.is(manager.exitCode, 1);
+    t.is(readFileSync(file, 'utf8'), content);
+    t.false(existsSync(`${file}-wal`));
+  },
+);
 
 test('damage that a running manager finds is reported with its remedy, and not blamed on a node', async (t) => {
   const { folder, file } = createFolder(t);

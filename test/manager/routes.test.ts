@@ -11,6 +11,7 @@ import { LogTail } from '../../apps/manager/log-tail.js';
 import { type Manager, startManager } from '../../apps/manager/manager.js';
 import { fakeNode } from '../gateway/fake-node.js';
 import { waitFor } from '../integration/wait-for.js';
+import { longTest } from '../size.js';
 
 async function managerOf(t: ExecutionContext, endpoints: string, log: LogTail): Promise<Manager> {
   const folder = mkdtempSync(path.join(tmpdir(), 'manager-'));
@@ -38,7 +39,7 @@ test('the log of a manager without the token that nodes require says what to set
   t.regex(line.message, /refuses the credentials; set KV_TOKEN/);
 });
 
-test('kv-manager collects events with a KV_TOKEN that ends with a line break', async (t) => {
+longTest('kv-manager collects events with a KV_TOKEN that ends with a line break', async (t) => {
   const node = await fakeNode(t, (_, response) => response.end('{"events":[],"members":[]}'));
   const folder = mkdtempSync(path.join(tmpdir(), 'manager-'));
   t.teardown(() => rmSync(folder, { recursive: true }));

@@ -9,6 +9,7 @@ import { parse } from 'yaml';
 import { PATHS } from '../../api/paths.js';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { loadConfig } from '../../configs/load.js';
+import { longTest } from '../size.js';
 import { Addresses } from './addresses.js';
 import { blocksOf, readPage } from './blocks.js';
 import { matchesAll, matchesSome } from './output.js';
@@ -175,7 +176,7 @@ test("the README shows the first node's file as it is", (t) => {
   t.deepEqual(parse(text), parse(readPage('configs/config1.yaml')));
 });
 
-test('shell blocks parse, and the files of the repository that they name exist', (t) => {
+longTest('shell blocks parse, and the files of the repository that they name exist', (t) => {
   const shown = blocks.filter(({ language, page }) => language === 'sh' && !page.startsWith('client/'));
   for (const { text, where } of shown) {
     t.is(spawnSync('bash', ['-n'], { input: text, encoding: 'utf8' }).stderr, '', where);
@@ -218,7 +219,7 @@ test('the commands and options that the manual names exist, also where no test r
   t.deepEqual(unknown, []);
 });
 
-test('the single node without a file has valid options', (t) => {
+longTest('the single node without a file has valid options', (t) => {
   const shown = [...readPage('docs/operations/configuration.md').matchAll(/npx kv-server (--id [^`\n]+)/g)];
   t.true(shown.length > 0);
   for (const [, options = ''] of shown) {

@@ -12,6 +12,7 @@ import { simulateCluster } from '../../apps/testing/index.js';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { waitFor } from '../integration/wait-for.js';
 import { createBrowser } from '../testing/web-requests.js';
+import { longTest } from '../size.js';
 import { blocksOf, readPage } from './blocks.js';
 
 const findBlock = (page: string, name: string): string =>
@@ -67,7 +68,7 @@ test('the recipe for a logout ends all sessions of one user, also those in use o
   t.deepEqual([await phone('/'), await laptop('/')], ['200 ada', '200 nobody']);
 });
 
-test('the recipe that waits for queues misses no job that moves between them', async (t) => {
+longTest('the recipe that waits for queues misses no job that moves between them', async (t) => {
   const text = findBlock('docs/applications/testing-your-application.md', 'waitUntilIdle');
   const { waitUntilIdle } = await importSource<{
     waitUntilIdle: (kv: object, pause: () => Promise<unknown>) => Promise<number>;

@@ -10,6 +10,7 @@ import { keyIn } from '../../queues/layout.js';
 import { decodeJob, decodeStoredJob, encodeStoredJob } from '../../queues/records.js';
 import { decodeNamedSteps, decodeSteps, encodeSteps } from '../../queues/steps/step-records.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';
+import { longTest } from '../size.js';
 import { TestQueue, job, key, set } from './test-queue.js';
 
 const OTHER = 'other/queues/parts/';
@@ -82,7 +83,7 @@ test('a call needs the newest format, and the rights to both queues', (t) => {
   ]);
 });
 
-test('children are cancelled in bounded entries, but not those of a new job with the same id', (t) => {
+longTest('children are cancelled in bounded entries, but not those of a new job with the same id', (t) => {
   const family = new Family().start();
   family.call(600);
   family.settle({ action: 'cancel', id: 'p' });
@@ -94,7 +95,7 @@ test('children are cancelled in bounded entries, but not those of a new job with
   t.deepEqual(family.reports, ['completed']);
 });
 
-test('a parent learns of each child in a queue whose delete takes several entries', (t) => {
+longTest('a parent learns of each child in a queue whose delete takes several entries', (t) => {
   const family = new Family().start();
   family.call(1100);
   family.suspend(1100);
@@ -217,7 +218,7 @@ function failAndRetry(format?: number): number {
   return listQuotas(family.machine.rows)[0]!.bytes;
 }
 
-test('retries take a quota beyond its limit by one short report for each child at most', (t) => {
+longTest('retries take a quota beyond its limit by one short report for each child at most', (t) => {
   const bytes = failAndRetry();
   t.true(bytes > 150_000 && bytes < 200_000 + 100 * SHORT_REPORT_BYTES, `${bytes} bytes`);
 });

@@ -16,6 +16,7 @@ import {
   pageKey,
   type StepRecord,
 } from '../../queues/steps/step-records.js';
+import { longTest } from '../size.js';
 import { job, key, set, TestQueue } from './test-queue.js';
 
 const PAGE = Buffer.alloc(4100);
@@ -135,7 +136,7 @@ test('a transaction may not rewrite a large bucket of steps often, whatever its 
   t.is(queue.commit(...ops.slice(0, 2)).status, 'txn');
 });
 
-test('a new job passes over ids that a client has taken, without reading them all', (t) => {
+longTest('a new job passes over ids that a client has taken, without reading them all', (t) => {
   const queue = new Journals();
   const revision = queue.machine.index + 7;
   for (const part of range(6))
@@ -159,7 +160,7 @@ function crowdTail(first: StepRecord): Partial<StoredJob> {
 
 const IDS = range(560).map((at) => `j${at}`);
 
-test('a transaction is refused whose pages would write more keys than an entry can number', (t) => {
+longTest('a transaction is refused whose pages would write more keys than an entry can number', (t) => {
   const queue = new Journals();
   queue.write(IDS, () => crowdTail(toStep('s')));
   t.is(queue.commit(...IDS.map((id) => send(id, 'm'))).status, 'too-large');
@@ -175,7 +176,7 @@ function applyLate(queue: Journals, command: Command) {
   return queue.machine.applyEntries(0, [[...filler, command]]).at(-1);
 }
 
-test('an entry that has written many keys adds no reports and resets no steps', (t) => {
+longTest('an entry that has written many keys adds no reports and resets no steps', (t) => {
   const queue = new Journals();
   queue.enqueue(job('', { id: 'p' }));
   const parent = queue.take();
@@ -194,7 +195,7 @@ test('an entry that has written many keys adds no reports and resets no steps', 
   t.like(listReports(), [{ end: 'completed', value: result }]);
 });
 
-test('a repeated call does not run a child again whose failure has yet to be reported', (t) => {
+longTest('a repeated call does not run a child again whose failure has yet to be reported', (t) => {
   const queue = new Journals();
   queue.enqueue(job('', { id: 'p' }));
   const call = {

@@ -2,6 +2,7 @@ import test from 'ava';
 import { Random } from '../../apps/testing/random.js';
 import { decodeSteps } from '../../queues/steps/step-records.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';
+import { longTest } from '../size.js';
 import { job, key, TestQueue } from './test-queue.js';
 
 function claimJob(format?: number) {
@@ -15,7 +16,7 @@ function claimJob(format?: number) {
   return { queue, claim, step, measure };
 }
 
-test('a step writes the same few bytes however many came before it', (t) => {
+longTest('a step writes the same few bytes however many came before it', (t) => {
   const { queue, step, measure } = claimJob();
   const [first = 0, second = 0] = [0, 500].map((from) => {
     const before = measure();
@@ -25,7 +26,7 @@ test('a step writes the same few bytes however many came before it', (t) => {
   t.true(first + second < 4e6 && second < 1.05 * first, `${first} and ${second} bytes`);
 });
 
-test('many small steps in one transaction do not rewrite the large ones', (t) => {
+longTest('many small steps in one transaction do not rewrite the large ones', (t) => {
   for (const format of [undefined, FIRST_FORMAT.jobRecords]) {
     const { queue, step, measure } = claimJob(format);
     for (const name of 'abc') queue.commit(step(name, 250_000));
@@ -45,7 +46,7 @@ test('a received message is stored once, even if its worker sends it back', (t) 
   t.true(queue.get('a')!.stepBytes! < 9500);
 });
 
-test('outcomes are numbered without a gap, and each is found again on whichever page', (t) => {
+longTest('outcomes are numbered without a gap, and each is found again on whichever page', (t) => {
   const { queue, claim, step } = claimJob();
   const random = new Random(1);
   const finished = new Set<string>();

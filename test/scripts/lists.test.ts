@@ -79,6 +79,7 @@ test('a test counts as having one size only if no size can reach it', async (t) 
     'const ROWS = thinOut([1, 2], 2);',
     "test('directly', () => {\n  bySize();\n});",
     "test('after a text', () => {\n  `\nwords`;\n});",
+    "longTest('only long', () => {});",
     "test('by *', () => {});",
     `test.serial("it's fixed", () => {});`,
   ].join('\n');

@@ -1,5 +1,4 @@
 import { readdirSync } from 'node:fs';
-import test from 'ava';
 import { bySize, longTest, thinOut } from '../size.js';
 import { TESTED_ENGINES, withEngine } from '../persistence/engines.js';
 import { fileWith, kvServer, ready, seedFile, temporaryDirectory } from './process.js';
@@ -90,7 +89,7 @@ withRocksdbIfLong.serial('a single node whose RocksDB is missing serves all of i
 
 const REPLACED = /rocksdb can't be loaded under Node v\S+ on \S+: .*: using classic-level instead/;
 
-test.serial('a node with a missing engine in its configuration uses another one', async (t) => {
+longTest.serial('a node with a missing engine in its configuration uses another one', async (t) => {
   const directory = temporaryDirectory(t);
   const { file, url } = await seedFile(directory, engineSetting('rocksdb'));
   const check = await kvServer(t, ['--config', file, '--check'], withoutRocksdb(directory)).exit;

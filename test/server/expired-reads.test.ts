@@ -72,7 +72,7 @@ const READERS = [
   ['follower', 'stale', 9],
 ] as const;
 
-for (const [role, consistency, seed] of thinOut(READERS, 3))
+for (const [role, consistency, seed] of thinOut(READERS, 4))
   test.serial(`all ${consistency} reads of a ${role} find the same keys around an expiry`, async (t) => {
     const { walk, [role]: node } = await setUp(t, seed);
     await walk({ ...KEY_WAYS, ...RANGE_WAYS, ...DELETING_WAYS }, node, consistency);
@@ -94,7 +94,7 @@ for (const consistency of ['lease', 'stale'] as const) {
   });
 }
 
-test.serial('an export has no expired keys', async (t) => {
+longTest.serial('an export has no expired keys', async (t) => {
   const { follower, walk } = await setUp(t, 3);
   const exportKeys: Way = async ({ url }) => {
     const lines = (await runCli(t, url, ['export', '--timeout', '2m'])).stdout.toString().trim().split('\n');

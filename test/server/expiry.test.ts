@@ -70,7 +70,7 @@ test('only an entry deletes an expired key, and without a sweeper a read propose
   t.deepEqual([leader.node.appliedIndex, leader.node.keyCount], [revision + 1, 0]);
 });
 
-test('an idle hour and a new leader do not delay an expiry by more than an election', async (t) => {
+longTest('an idle hour and a new leader do not delay an expiry by more than an election', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const first = await cluster.leader();
   await setFor(cluster, first, 'a', 60_000);
@@ -83,7 +83,7 @@ test('an idle hour and a new leader do not delay an expiry by more than an elect
   t.true(cluster.clock.nowMs() >= setMs + 60_000 - 20, 'not early');
 });
 
-test('a cluster whose next key expires later writes nothing to its log until then', async (t) => {
+longTest('a cluster whose next key expires later writes nothing to its log until then', async (t) => {
   const cluster = await startCluster({ sweeping: true, without: ['verification'] });
   const leader = await cluster.leader();
   await setFor(cluster, leader, 'a', 60_000);

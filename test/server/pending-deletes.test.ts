@@ -87,57 +87,63 @@ test('a large delete takes effect at once, and its range is read and written bef
   }
 });
 
-test('watches of other keys go on beside a pending delete, and those of its keys get them all at its revision', async (t) => {
-  const cluster = await startCluster({ size: 1 });
-  const { clock } = cluster;
-  const { service, node } = await cluster.leader();
-  const lease = await clock.until(service.grantLease(1_000_000), 'a lease');
-  const ends = [() => service.update(DELETE), () => service.revokeLease(lease.id)];
-  for (const end of thinOut(ends, 2)) {
-    const leader = await fill(cluster, KEYS, lease.id);
-    const open = (prefix: string, after = node.appliedIndex): Promise<Watch> =>
-      clock.until(service.openWatch({ prefix }, { after, n: 0 }), 'a watch');
-    const [inside, live] = [await open('p/'), await open('z')];
-    const puts = await clock.until(
-      service.openWatch({ key: LAST, needsOnlyPuts: true }, undefined),
-      'a watch',
-    );
-    const { revision, deleted } = await clock.until<{ readonly revision: number; readonly deleted: number }>(
-      end(),
-      'the keys go',
-    );
-    await write(cluster, leader, 'z', 'v');
-    await write(cluster, leader, LAST, 'again');
-    t.like(
-      await clock.until(
-        service.lease(lease.id).catch(() => ({ keys: [] })),
-        'the lease',
-      ),
-      { keys: [] },
-    );
-    t.like(await drain(cluster, puts), [{ change: { kind: 'put' } }]);
-    t.like(await drain(cluster, live), [{ change: { key: 'z' } }]);
-    t.like(await drain(cluster, await open('z', revision - 1)), [{ change: { key: 'z' } }]);
-    t.like(await drain(cluster, await open('p/', revision)), [{ change: { key: LAST } }]);
-    t.deepEqual([deleted, inside.isReadable, inside.position], [KEYS.length, false, { seen: revision - 1 }]);
+longTest(
+  'watches of other keys go on beside a pending delete, and those of its keys get them all at its revision',
+  async (t) => {
+    const cluster = await startCluster({ size: 1 });
+    const { clock } = cluster;
+    const { service, node } = await cluster.leader();
+    const lease = await clock.until(service.grantLease(1_000_000), 'a lease');
+    const ends = [() => service.update(DELETE), () => service.revokeLease(lease.id)];
+    for (const end of thinOut(ends, 2)) {
+      const leader = await fill(cluster, KEYS, lease.id);
+      const open = (prefix: string, after = node.appliedIndex): Promise<Watch> =>
+        clock.until(service.openWatch({ prefix }, { after, n: 0 }), 'a watch');
+      const [inside, live] = [await open('p/'), await open('z')];
+      const puts = await clock.until(
+        service.openWatch({ key: LAST, needsOnlyPuts: true }, undefined),
+        'a watch',
+      );
+      const { revision, deleted } = await clock.until<{
+        readonly revision: number;
+        readonly deleted: number;
+      }>(end(), 'the keys go');
+      await write(cluster, leader, 'z', 'v');
+      await write(cluster, leader, LAST, 'again');
+      t.like(
+        await clock.until(
+          service.lease(lease.id).catch(() => ({ keys: [] })),
+          'the lease',
+        ),
+        { keys: [] },
+      );
+      t.like(await drain(cluster, puts), [{ change: { kind: 'put' } }]);
+      t.like(await drain(cluster, live), [{ change: { key: 'z' } }]);
+      t.like(await drain(cluster, await open('z', revision - 1)), [{ change: { key: 'z' } }]);
+      t.like(await drain(cluster, await open('p/', revision)), [{ change: { key: LAST } }]);
+      t.deepEqual(
+        [deleted, inside.isReadable, inside.position],
+        [KEYS.length, false, { seen: revision - 1 }],
+      );
 
-    await clock.until(new Promise<void>((resolve) => (inside.onReadable = resolve)), 'the watch is woken');
-    const events = await drain(cluster, inside);
-    t.like(events.pop(), { change: { kind: 'put', key: LAST } });
-    t.is(
-      events
-        .map(({ change }) => change.key)
-        .sort()
-        .join(),
-      KEYS.join(),
-    );
-    t.true(
-      events.every(
-        (event, at) => event.revision === revision && event.n === at + 1 && event.of === KEYS.length,
-      ),
-    );
-  }
-});
+      await clock.until(new Promise<void>((resolve) => (inside.onReadable = resolve)), 'the watch is woken');
+      const events = await drain(cluster, inside);
+      t.like(events.pop(), { change: { kind: 'put', key: LAST } });
+      t.is(
+        events
+          .map(({ change }) => change.key)
+          .sort()
+          .join(),
+        KEYS.join(),
+      );
+      t.true(
+        events.every(
+          (event, at) => event.revision === revision && event.n === at + 1 && event.of === KEYS.length,
+        ),
+      );
+    }
+  },
+);
 
 longTest('a new leader goes on with the purge, also on a node that has restarted', async (t) => {
   const cluster = await startCluster();
@@ -152,19 +158,22 @@ longTest('a new leader goes on with the purge, also on a node that has restarted
     t.deepEqual([rowsOf(one).filter(isKeyRow), chainOf(one)], [['kz'], chainOf(started)]);
 });
 
-test('a physical compaction beyond a pending delete ends once its rows and its history are gone', async (t) => {
-  for (const between of thinOut([['y'], []], 2)) {
-    const cluster = await startCluster({ size: 1, sweeping: true });
-    const { clock } = cluster;
-    const leader = await fill(cluster, KEYS);
-    const { service } = leader;
-    await clock.until(service.update(DELETE), 'the delete');
-    for (const key of [...between, 'z']) await write(cluster, leader, key, 'v');
-    await clock.until(service.compact(etcdRevisionOf(leader.store.newestChange), true), 'the compaction');
-    t.deepEqual(rowsOf(leader).filter(isKeyRow), [...between, 'z'].map(keyRow));
-    t.is(rowsOf(leader).filter((row) => 'dhp'.includes(row[0]!)).length, 1);
-  }
-});
+longTest(
+  'a physical compaction beyond a pending delete ends once its rows and its history are gone',
+  async (t) => {
+    for (const between of thinOut([['y'], []], 2)) {
+      const cluster = await startCluster({ size: 1, sweeping: true });
+      const { clock } = cluster;
+      const leader = await fill(cluster, KEYS);
+      const { service } = leader;
+      await clock.until(service.update(DELETE), 'the delete');
+      for (const key of [...between, 'z']) await write(cluster, leader, key, 'v');
+      await clock.until(service.compact(etcdRevisionOf(leader.store.newestChange), true), 'the compaction');
+      t.deepEqual(rowsOf(leader).filter(isKeyRow), [...between, 'z'].map(keyRow));
+      t.is(rowsOf(leader).filter((row) => 'dhp'.includes(row[0]!)).length, 1);
+    }
+  },
+);
 
 longTest('when many leases or keys expire at once, a write waits for about a thousand of them', async (t) => {
   for (const kind of ['leases', 'keys']) {

@@ -1,14 +1,14 @@
 import test from 'ava';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { SimulationFailure, describeFailure, simulate } from './run.js';
 import { testSeeds } from './search/test-seeds.js';
 
 // `test/real/sweeps/` has further seeds.
-testSeeds(1, bySize({ short: 3, long: 10 }));
+testSeeds(1, bySize({ short: 2, long: 10 }));
 
 test.serial('programs that use many features at once get what they were promised', async (t) => {
   let acknowledged = 0;
-  for (let seed = 1; seed <= bySize({ short: 2, long: 6 }); seed += 1) {
+  for (let seed = 1; seed <= bySize({ short: 1, long: 6 }); seed += 1) {
     try {
       acknowledged += (await simulate({ seed, workload: 'swarm' })).acknowledged;
     } catch (error) {
@@ -19,12 +19,15 @@ test.serial('programs that use many features at once get what they were promised
   t.true(acknowledged > bySize({ short: 30, long: 100 }), `${acknowledged} calls were acknowledged`);
 });
 
-test.serial('a seed of the swarm gives the same run again, and leaves the real clock in place', async (t) => {
-  const real = [Date.now, Math.random, setTimeout];
-  const first = await simulate({ seed: 6, workload: 'swarm' });
-  t.deepEqual(await simulate({ seed: 6, workload: 'swarm' }), first);
-  t.deepEqual([Date.now, Math.random, setTimeout], real);
-});
+longTest.serial(
+  'a seed of the swarm gives the same run again, and leaves the real clock in place',
+  async (t) => {
+    const real = [Date.now, Math.random, setTimeout];
+    const first = await simulate({ seed: 6, workload: 'swarm' });
+    t.deepEqual(await simulate({ seed: 6, workload: 'swarm' }), first);
+    t.deepEqual([Date.now, Math.random, setTimeout], real);
+  },
+);
 
 test('the same seed gives the same run, another seed a different one', async (t) => {
   const first = await simulate({ seed: 42 });

@@ -4,7 +4,7 @@ import test from 'ava';
 import { codecs, type ChannelSubscription, type KVClient } from 'quorumkv';
 import { simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 
 async function readUntilEnd(
   subscription: ChannelSubscription,
@@ -36,7 +36,7 @@ async function publishSome(kv: KVClient, random: Random, name: string) {
 }
 
 for (let seed = 1; seed <= Number(process.env['CHANNEL_SEEDS'] ?? bySize({ short: 1, long: 2 })); seed += 1)
-  test.serial(
+  longTest.serial(
     `all subscribers get each message once and in order through failovers, seed ${seed}`,
     async (t) => {
       const cluster = simulateCluster({ seed, faults: ['crash', 'partition'], faultsEveryMs: 600 });

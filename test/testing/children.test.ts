@@ -1,6 +1,6 @@
 import test from 'ava';
 import { codecs, type Job, type KVError } from 'quorumkv';
-import { bySize } from '../size.js';
+import { bySize, longTest, thinOut } from '../size.js';
 import { EMPTY, setUp } from './simulated-queue.js';
 
 /** The job `p` of the queue `jobs`, and a queue for its children in another namespace. */
@@ -105,7 +105,7 @@ const JOINS: Record<string, (calls: Promise<unknown>[], job: Job) => Promise<unk
     }),
 };
 
-for (const [name, join] of Object.entries(JOINS))
+for (const [name, join] of thinOut(Object.entries(JOINS), 4))
   test(`one retry of a dead parent repeats all children that have failed, and no other: ${name}`, async (t) => {
     const { cluster, queue, parts, work, result, callMany, findChild } = await setUpParent();
     const runs: string[] = [];
@@ -124,7 +124,7 @@ for (const [name, join] of Object.entries(JOINS))
     t.like(await cluster.until(() => parts.stats()), { ...EMPTY, completed: 40 });
   });
 
-test('a parent of many children runs a few times, and lists each of them once', async (t) => {
+longTest('a parent of many children runs a few times, and lists each of them once', async (t) => {
   const length = bySize({ short: 40, long: 150 });
   const { cluster, queue, parts, work, result, callMany } = await setUpParent();
   parts.work(({ value }) => cluster.sleep(50).then(() => value.padEnd(30_000)), { concurrency: 10 });

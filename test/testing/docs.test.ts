@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import ts from 'typescript';
+import { transformSync } from 'esbuild';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { FAULT_KINDS } from '../../apps/testing/faults/fault-kinds.js';
 import { blocksOf } from '../manual/blocks.js';
@@ -17,11 +17,8 @@ test('the examples of the guide print what their comments say', (t) => {
   const directory = mkdtempSync(path.join(ROOT, 'dist', 'example-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const file = path.join(directory, 'example.mjs');
-  for (const { text } of thinOut(examples, 3)) {
-    const { outputText } = ts.transpileModule(text, {
-      compilerOptions: { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext },
-    });
-    writeFileSync(file, outputText);
+  for (const { text } of thinOut(examples, 4)) {
+    writeFileSync(file, transformSync(text, { loader: 'ts', target: 'es2022' }).code);
     const printed = [...text.matchAll(/^console\.log.* \/\/ (.*)$/gm)].map(([, line]) => `${line}\n`);
     t.is(execFileSync(process.execPath, [file], { encoding: 'utf8' }), printed.join(''));
   }

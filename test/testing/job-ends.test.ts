@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { JobEvent } from 'quorumkv-client';
+import { longTest } from '../size.js';
 import { EMPTY, never, setUp } from './simulated-queue.js';
 
 async function collect<T>(items: AsyncIterable<T>, limit = Infinity): Promise<T[]> {
@@ -108,7 +109,7 @@ test('the oldest job is found among many priorities', async (t) => {
   });
 });
 
-test('many callers get their results soon, though their leader hangs', async (t) => {
+longTest('many callers get their results soon, though their leader hangs', async (t) => {
   const { cluster, queue, work } = setUp();
   const jobs = await cluster.until(() =>
     Promise.all(

@@ -1,5 +1,6 @@
 import test from 'ava';
 import { codecs, type KVError } from 'quorumkv';
+import { longTest } from '../size.js';
 import { setUp } from './simulated-queue.js';
 
 test('a result that is not JSON is read as it is, unless the queue names a codec', async (t) => {
@@ -35,7 +36,7 @@ async function setUpWaiters(count: number) {
   return { ...parts, log };
 }
 
-test('many callers learn of a result, a cancel, a deleted record and a deleted queue', async (t) => {
+longTest('many callers learn of a result, a cancel, a deleted record and a deleted queue', async (t) => {
   const { cluster, kv, queue, work, log } = await setUpWaiters(200);
   work(() => 'done');
   const changes: [() => Promise<unknown>, number, string[]][] = [

@@ -8,6 +8,7 @@ import { KVClient } from '../../client/client.js';
 import { createNamespace } from '../../apps/testing/client.js';
 import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { Random } from '../../apps/testing/random.js';
+import { longTest } from '../size.js';
 import { EMPTY, never, setUp } from './simulated-queue.js';
 
 const EIGHT = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
@@ -288,7 +289,7 @@ test('an enqueue does not overtake the job of an earlier transaction', async (t)
 });
 
 for (const limit of ['group', 'concurrency'])
-  test(`a cancelled job keeps its ${limit} until its handler or its claim has ended`, async (t) => {
+  longTest(`a cancelled job keeps its ${limit} until its handler or its claim has ended`, async (t) => {
     const { cluster, queue, work, runUntil, stats } = setUp();
     const options = { id: 'a', group: limit === 'group' ? 'g' : undefined };
     const restart = (value: string) =>

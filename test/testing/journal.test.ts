@@ -3,11 +3,12 @@
 import test from 'ava';
 import { type Job, UnrecoverableError } from 'quorumkv-client';
 import { collectWarnings } from '../client/warnings.js';
+import { longTest } from '../size.js';
 import { never, setUp, setUpJob } from './simulated-queue.js';
 
 const times = (length: number) => Array.from({ length }, (_, at) => String(at));
 
-test('no order is both shipped and refunded when its race ends within a millisecond', async (t) => {
+longTest('no order is both shipped and refunded when its race ends within a millisecond', async (t) => {
   const { cluster, queue, enqueue, work, runUntil } = setUp(1);
   await enqueue(...times(40));
   await cluster.until(() => Promise.all(times(20).map((id) => queue.send(id, 'cancel'))));
@@ -25,21 +26,24 @@ test('no order is both shipped and refunded when its race ends within a millisec
   t.is(ways.length, 40);
 });
 
-test('a look-up after a race keeps its claim and what it has deferred, also through a close', async (t) => {
-  const { cluster, log, work, get, runUntil } = await setUpJob();
-  const client = cluster.client();
-  const handler = async (job: Job) => {
-    await Promise.race([Promise.all([job.receive('a'), job.receive('b')]), job.sleep('limit', 100)]);
-    job.defer(() => log.push('released'));
-    log.push('begun');
-    await cluster.sleep(10_000);
-    log.push('ended');
-  };
-  const worker = work(handler, {}, client);
-  await runUntil(() => log.length > 0);
-  await cluster.until(() => worker.close().then(() => client.close()));
-  t.deepEqual([log, (await get())?.state], [['begun', 'ended', 'released'], 'completed']);
-});
+longTest(
+  'a look-up after a race keeps its claim and what it has deferred, also through a close',
+  async (t) => {
+    const { cluster, log, work, get, runUntil } = await setUpJob();
+    const client = cluster.client();
+    const handler = async (job: Job) => {
+      await Promise.race([Promise.all([job.receive('a'), job.receive('b')]), job.sleep('limit', 100)]);
+      job.defer(() => log.push('released'));
+      log.push('begun');
+      await cluster.sleep(10_000);
+      log.push('ended');
+    };
+    const worker = work(handler, {}, client);
+    await runUntil(() => log.length > 0);
+    await cluster.until(() => worker.close().then(() => client.close()));
+    t.deepEqual([log, (await get())?.state], [['begun', 'ended', 'released'], 'completed']);
+  },
+);
 
 test('a look-up keeps what it has deferred when a close stops another branch', async (t) => {
   const { cluster, log, work, note } = await setUpJob();
@@ -71,7 +75,7 @@ test('a job returns if its worker dies during work that it could not see', async
   t.like(await get(), { state: 'completed' });
 });
 
-test('a race keeps its winner when a look-up before it is slow in a later run', async (t) => {
+longTest('a race keeps its winner when a look-up before it is slow in a later run', async (t) => {
   const { cluster, log, work, note, get } = await setUpJob();
   const lookUpsMs = [10, 90_000];
   work(async (job) => {
@@ -155,7 +159,7 @@ for (const end of ['an error of its own', 'a snooze'])
     t.deepEqual([log.slice(-30), (await get())?.state], [times(30), 'completed']);
   });
 
-test('a reaction makes a failure final, even after another branch and a plain await', async (t) => {
+longTest('a reaction makes a failure final, even after another branch and a plain await', async (t) => {
   const { cluster, log, work, note, failOnce, get } = await setUpJob();
   let open = 0;
   work(async (job) => {
@@ -364,7 +368,7 @@ test('a cancel leaves no rejection unhandled, and reaches the finally', async (t
   t.deepEqual(log, ['finally']);
 });
 
-test('jobs that were lost once share a worker, and no new job waits for those lost twice', async (t) => {
+longTest('jobs that were lost once share a worker, and no new job waits for those lost twice', async (t) => {
   const { cluster, enqueue, work } = setUp(1);
   await enqueue(...times(20));
   const counts: number[] = [];
@@ -484,7 +488,7 @@ test('a subclass of UnrecoverableError is one, whatever its name', async (t) => 
   t.like(await get(), { state: 'dead', attempt: 1 });
 });
 
-test('a conflict in the transact of a step or of a job uses no attempt', async (t) => {
+longTest('a conflict in the transact of a step or of a job uses no attempt', async (t) => {
   const { cluster, kv, queue, errors, work } = setUp(1);
   work(
     async (job) => {

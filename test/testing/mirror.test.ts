@@ -11,7 +11,7 @@ import { createNamespace } from '../../apps/testing/client.js';
 import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { Random } from '../../apps/testing/random.js';
 import { simulateCluster, type SimulatedKV } from '../../apps/testing/index.js';
-import { thinOut } from '../size.js';
+import { longTest, thinOut } from '../size.js';
 
 const KEYS = ['m/a', 'm/b', 'm/c', 'm/d'];
 const LONG = { timeoutMs: 60_000 };
@@ -27,47 +27,50 @@ const roundsOf = (entries: ReadonlyMap<string, string>): number[] =>
   KEYS.map((key) => Number(entries.get(key)));
 
 for (const seed of thinOut([1, 2], 2))
-  test(`a mirror shows whole revisions in order during crashes and partitions, seed ${seed}`, async (t) => {
-    const cluster = simulateCluster({
-      seed,
-      faults: ['crash', 'crash-leader', 'partition', 'isolate-leader'],
-      faultsEveryMs: 150,
-    });
-    const [writer, reader] = [cluster.client(), cluster.client()];
-    // They put the keys on two pages, between which faults can happen.
-    const filler = Array.from({ length: LIST_LIMIT_MAX }, (_, at) => writer.set(`m/b/${at}`, '', LONG));
-    await cluster.until(() => Promise.all([...filler, writeRound(writer, 0)]));
-    const mirror = await cluster.until(() => reader.mirror('m/', LONG));
-    const shown: number[][] = [];
-    let losses = 0;
-    mirror.onChange(() => shown.push(roundsOf(mirror)));
-    mirror.onConnectionChange((isConnected) => (losses += Number(!isConnected)));
-    const hasLostContact = () => losses > 0;
-    const watched: number[] = [];
-    const watch = async () => {
-      for await (const event of reader.watch({ key: 'm/a' }, { initial: true, ...LONG }))
-        if (event.type === 'put' && watched.push(Number(event.value)) > 0 && Number(event.value) === 30)
-          return;
-    };
-    const write = async () => {
-      for (let round = 1; round <= 30; round += 1) {
-        await writeRound(writer, round);
-        await cluster.sleep(60);
-        // The faults of a seed may spare the mirror's node for a long time.
-        if (round === 15) while (!hasLostContact()) await cluster.sleep(60);
-      }
-      cluster.heal();
-      while (roundsOf(mirror)[0] !== 30) await cluster.sleep(10);
-    };
-    await cluster.until(() => Promise.all([write(), watch()]));
-    const rounds = Array.from({ length: 31 }, (_, round) => round);
-    t.deepEqual(
-      shown,
-      rounds.slice(1).map((round) => KEYS.map(() => round)),
-    );
-    t.deepEqual(watched, rounds.slice(watched[0]));
-    t.true(losses > 0);
-  });
+  longTest(
+    `a mirror shows whole revisions in order during crashes and partitions, seed ${seed}`,
+    async (t) => {
+      const cluster = simulateCluster({
+        seed,
+        faults: ['crash', 'crash-leader', 'partition', 'isolate-leader'],
+        faultsEveryMs: 150,
+      });
+      const [writer, reader] = [cluster.client(), cluster.client()];
+      // They put the keys on two pages, between which faults can happen.
+      const filler = Array.from({ length: LIST_LIMIT_MAX }, (_, at) => writer.set(`m/b/${at}`, '', LONG));
+      await cluster.until(() => Promise.all([...filler, writeRound(writer, 0)]));
+      const mirror = await cluster.until(() => reader.mirror('m/', LONG));
+      const shown: number[][] = [];
+      let losses = 0;
+      mirror.onChange(() => shown.push(roundsOf(mirror)));
+      mirror.onConnectionChange((isConnected) => (losses += Number(!isConnected)));
+      const hasLostContact = () => losses > 0;
+      const watched: number[] = [];
+      const watch = async () => {
+        for await (const event of reader.watch({ key: 'm/a' }, { initial: true, ...LONG }))
+          if (event.type === 'put' && watched.push(Number(event.value)) > 0 && Number(event.value) === 30)
+            return;
+      };
+      const write = async () => {
+        for (let round = 1; round <= 30; round += 1) {
+          await writeRound(writer, round);
+          await cluster.sleep(60);
+          // The faults of a seed may spare the mirror's node for a long time.
+          if (round === 15) while (!hasLostContact()) await cluster.sleep(60);
+        }
+        cluster.heal();
+        while (roundsOf(mirror)[0] !== 30) await cluster.sleep(10);
+      };
+      await cluster.until(() => Promise.all([write(), watch()]));
+      const rounds = Array.from({ length: 31 }, (_, round) => round);
+      t.deepEqual(
+        shown,
+        rounds.slice(1).map((round) => KEYS.map(() => round)),
+      );
+      t.deepEqual(watched, rounds.slice(watched[0]));
+      t.true(losses > 0);
+    },
+  );
 
 test('a mirror is not connected while no node has a leader, and then goes on', async (t) => {
   const cluster = simulateCluster({ seed: 3 });
@@ -169,7 +172,7 @@ test('a mirror loads again after a compaction, and after its cluster is replaced
 });
 
 for (const seed of thinOut([1, 2, 3], 3))
-  test(`after sync, a mirror has every acknowledged write, during faults, seed ${seed}`, async (t) => {
+  longTest(`after sync, a mirror has every acknowledged write, during faults, seed ${seed}`, async (t) => {
     const cluster = simulateCluster({
       seed,
       faults: ['crash', 'crash-leader', 'partition', 'isolate-leader'],

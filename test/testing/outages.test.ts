@@ -4,6 +4,7 @@ import test from 'ava';
 import { type Job, KVError } from 'quorumkv-client';
 import { rateLimitStore } from 'quorumkv/rate-limit';
 import { simulateCluster } from '../../apps/testing/index.js';
+import { thinOut } from '../size.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
@@ -28,7 +29,7 @@ const ENDINGS = {
 };
 
 for (const [ending, end] of Object.entries(ENDINGS)) {
-  for (const outageMs of [19_000, 90_000])
+  for (const outageMs of thinOut([19_000, 90_000], 2))
     test(`a handler that ${ending} during an outage of ${outageMs} ms completes its job`, async (t) => {
       const { cluster, kv, stop } = setUp();
       const queue = kv.queue('jobs', { maxAttempts: 1 });

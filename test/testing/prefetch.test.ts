@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import type { Job, JobOptions, WorkOptions } from '../../client/index.js';
+import { longTest } from '../size.js';
 import { isClaim, setUpWired } from './wired-queue.js';
 
 const count = (length: number): number[] => Array.from({ length }, (_, at) => at);
@@ -106,7 +107,7 @@ test('jobs with one attempt are claimed one by one', async (t) => {
   t.deepEqual([countClaims() >= 30, hasGivenBack()], [true, false]);
 });
 
-test('a queue with a rate gets no prefetch, so each claim starts a job', async (t) => {
+longTest('a queue with a rate gets no prefetch, so each claim starts a job', async (t) => {
   const { queue, work, ran, until, sleep } = await setUp(120);
   await until(queue.configure({ rate: { max: 60, perMs: '1h' } }));
   work((at) => (at === 40 ? sleep(500) : undefined));
@@ -114,7 +115,7 @@ test('a queue with a rate gets no prefetch, so each claim starts a job', async (
   t.deepEqual(ran, count(60));
 });
 
-test('prefetch exceeds no concurrency, and keeps the order within groups', async (t) => {
+longTest('prefetch exceeds no concurrency, and keeps the order within groups', async (t) => {
   const { work, ran, runUntil, sleep } = await setUp(200, (at) => ({ group: `g${at % 20}` }));
   let [running, most] = [0, 0];
   const handler = async (): Promise<void> => {

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import test from 'ava';
 import { codecs, type Job, UnrecoverableError } from 'quorumkv-client';
 import { simulateCluster } from '../../apps/testing/index.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { EMPTY, never, setUp } from './simulated-queue.js';
 
-test('a worker runs no more jobs than its concurrency, and keeps long ones claimed', async (t) => {
+longTest('a worker runs no more jobs than its concurrency, and keeps long ones claimed', async (t) => {
   const { cluster, errors, enqueue, work, stats } = setUp();
   await enqueue('a', 'b', 'c');
   const started: string[] = [];
@@ -23,7 +23,7 @@ test('a worker runs no more jobs than its concurrency, and keeps long ones claim
   t.like(await stats(), EMPTY);
 });
 
-test('an idle worker writes nothing, and starts a job at once, also under a new leader', async (t) => {
+longTest('an idle worker writes nothing, and starts a job at once, also under a new leader', async (t) => {
   const { cluster, kv, errors, enqueue, work, runUntil } = setUp();
   const startedMs: number[] = [];
   await enqueue('first');
@@ -112,22 +112,29 @@ test('a handler that returns after a failed check has not completed its job', as
   t.like(await stats(), EMPTY);
 });
 
-test('a handler that forgets to commit has not completed its job; a thrown object is kept as text', async (t) => {
-  const { cluster, queue, enqueue, work } = setUp();
-  await enqueue('forgets', 'has no writes', 'message', 'object');
-  work((job) => {
-    if (job.value === 'has no writes') return job.atomic();
-    if (job.value === 'forgets') return job.atomic().set('k', 'v');
-    const thrown: unknown = job.value === 'message' ? { message: 'declined' } : { status: 503 };
-    throw thrown;
-  });
-  await cluster.run(10_000);
-  const errors: unknown[] = [];
-  await cluster.until(async () => {
-    for await (const { error } of queue.jobs('dead')) errors.push(error?.split(';')[0]);
-  });
-  t.deepEqual(errors, ['the handler returned without committing job.atomic()', 'declined', '{"status":503}']);
-});
+longTest(
+  'a handler that forgets to commit has not completed its job; a thrown object is kept as text',
+  async (t) => {
+    const { cluster, queue, enqueue, work } = setUp();
+    await enqueue('forgets', 'has no writes', 'message', 'object');
+    work((job) => {
+      if (job.value === 'has no writes') return job.atomic();
+      if (job.value === 'forgets') return job.atomic().set('k', 'v');
+      const thrown: unknown = job.value === 'message' ? { message: 'declined' } : { status: 503 };
+      throw thrown;
+    });
+    await cluster.run(10_000);
+    const errors: unknown[] = [];
+    await cluster.until(async () => {
+      for await (const { error } of queue.jobs('dead')) errors.push(error?.split(';')[0]);
+    });
+    t.deepEqual(errors, [
+      'the handler returned without committing job.atomic()',
+      'declined',
+      '{"status":503}',
+    ]);
+  },
+);
 
 test('a worker that has lost its job is told so, and its commit changes nothing', async (t) => {
   const { cluster, kv, errors, enqueue, work, runUntil } = setUp();
@@ -190,7 +197,7 @@ test('closing the client stops its workers, and their jobs return', async (t) =>
   t.like(await stats(), { ...EMPTY, waiting: 1 });
 });
 
-test('a schedule gives its workers one job for each time, across a failover', async (t) => {
+longTest('a schedule gives its workers one job for each time, across a failover', async (t) => {
   const { cluster, queue, work } = setUp();
   const schedule = () => cluster.until(() => queue.schedule('tick', '*/2 * * * * *', 'value'));
   const { nextAt } = await schedule();
@@ -208,7 +215,7 @@ test('a schedule gives its workers one job for each time, across a failover', as
   t.false(await cluster.until(() => queue.unschedule('tick')));
 });
 
-test('under faults, every job has its effect once, and a seed gives the same run', async (t) => {
+longTest('under faults, every job has its effect once, and a seed gives the same run', async (t) => {
   async function simulate(seed: number) {
     const cluster = simulateCluster({
       seed,

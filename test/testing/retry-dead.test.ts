@@ -3,6 +3,7 @@
 import test from 'ava';
 import type { JobOptions, Queue } from 'quorumkv-client';
 import { sortByEnqueue } from '../../api/dead-jobs.js';
+import { longTest } from '../size.js';
 import { setUp } from './simulated-queue.js';
 
 const EVENTS = ['created', 'paid', 'shipped', 'delivered'];
@@ -24,7 +25,7 @@ async function retry(count: number, fill: (queue: Queue) => Promise<unknown>, co
 const addAll = (values: readonly string[], optionsOf: (value: string) => JobOptions) => (queue: Queue) =>
   Promise.all(values.map((value) => queue.enqueue(value, optionsOf(value))));
 
-test('retryDead keeps the order of a group whose jobs were enqueued at once', async (t) => {
+longTest('retryDead keeps the order of a group whose jobs were enqueued at once', async (t) => {
   t.deepEqual(
     await retry(
       4,
@@ -34,14 +35,14 @@ test('retryDead keeps the order of a group whose jobs were enqueued at once', as
   );
 });
 
-test('retryDead keeps the order of enqueues, whatever the order of the deaths', async (t) => {
+longTest('retryDead keeps the order of enqueues, whatever the order of the deaths', async (t) => {
   const fill = async (queue: Queue): Promise<void> => {
     for (const [at, id] of EVENTS.entries()) await queue.enqueue(id, { id, maxAttempts: 4 - at });
   };
   t.deepEqual(await retry(4, fill), EVENTS);
 });
 
-test('retryDead keeps the order of more jobs than a page has', async (t) => {
+longTest('retryDead keeps the order of more jobs than a page has', async (t) => {
   const values = Array.from({ length: 250 }, (_, at) => String(at));
   const fill = addAll(values, (value) => ({ maxAttempts: 1 + (Number(value) % 2) }));
   t.deepEqual(await retry(250, fill, 50), values);

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { simulateCluster } from '../../apps/testing/index.js';
-import { bySize, thinOut } from '../size.js';
+import { bySize, longTest, thinOut } from '../size.js';
 
 const now = '2027-03-01T00:00:00Z';
 
@@ -46,7 +46,7 @@ for (const nodes of thinOut([1, 3], 2))
     t.is(Math.round(entry!.ttlMs! / 60_000), 24 * 60);
   });
 
-test('a lock stays held through a skip', async (t) => {
+longTest('a lock stays held through a skip', async (t) => {
   const cluster = simulateCluster({ seed: 2 });
   const lock = await cluster.until(() => cluster.client().lock('leader', { ttlMs: '1h' }));
   await cluster.skip('2d');

@@ -3,6 +3,7 @@
 import test from 'ava';
 import type { Job } from 'quorumkv-client';
 import { LOANS_MAX } from '../../client/operations/queues/worker/slots.js';
+import { longTest } from '../size.js';
 import { never, setUp, setUpJob } from './simulated-queue.js';
 
 /** After the first approval, the worker can't see whether that branch has ended. */
@@ -42,7 +43,7 @@ test('with idleMs, a job keeps its slot', async (t) => {
   t.deepEqual(log, ['b']);
 });
 
-test('a job that gets no slot back releases what the holder of its slot waits for', async (t) => {
+longTest('a job that gets no slot back releases what the holder of its slot waits for', async (t) => {
   const { cluster, kv, log, errors, enqueue, work, send } = await setUpJob();
   await send('anna');
   work(async (job) => {
@@ -58,7 +59,7 @@ test('a job that gets no slot back releases what the holder of its slot waits fo
   t.deepEqual([log, errors], [['b in attempt 1', 'a in attempt 1'], []]);
 });
 
-test('a job that gets no slot for its step releases what it has deferred', async (t) => {
+longTest('a job that gets no slot for its step releases what it has deferred', async (t) => {
   const { cluster, kv, log, errors, enqueue, work, note } = await setUpJob();
   const print = async (job: Job) => {
     const lock = await kv.lock('printer', { waitMs: '1h' });
@@ -72,7 +73,7 @@ test('a job that gets no slot for its step releases what it has deferred', async
   t.deepEqual([log, errors], [['print b', 'print a'], []]);
 });
 
-test('a job with plain work beside a wait gets on, though long jobs keep taking its slot', async (t) => {
+longTest('a job with plain work beside a wait gets on, though long jobs keep taking its slot', async (t) => {
   const { cluster, log, enqueue, work, note } = await setUpJob();
   await enqueue('b', 'c', 'd');
   work(async (job) => {
@@ -94,13 +95,16 @@ test('the time in doubt does not make a later step reach runTimeoutMs', async (t
   t.deepEqual([errors, (await cluster.until(() => queue.get('a')))?.state], [[], 'completed']);
 });
 
-test('a worker keeps a bounded number of jobs in doubt, and the others wait in the cluster', async (t) => {
-  const { cluster, enqueue, work, stats } = setUp(1);
-  await enqueue(...Array.from({ length: LOANS_MAX + 3 }, (_, at) => String(at)));
-  work((job) => Promise.all([job.receive('answer'), never()]), { concurrency: 100 });
-  await cluster.run(900);
-  t.like(await stats(), { waiting: 0, active: LOANS_MAX, delayed: 3 });
-});
+longTest(
+  'a worker keeps a bounded number of jobs in doubt, and the others wait in the cluster',
+  async (t) => {
+    const { cluster, enqueue, work, stats } = setUp(1);
+    await enqueue(...Array.from({ length: LOANS_MAX + 3 }, (_, at) => String(at)));
+    work((job) => Promise.all([job.receive('answer'), never()]), { concurrency: 100 });
+    await cluster.run(900);
+    t.like(await stats(), { waiting: 0, active: LOANS_MAX, delayed: 3 });
+  },
+);
 
 test('a job that waits for a dropped step holds up no other', async (t) => {
   const { cluster, log, enqueue, work, note, send } = await setUpJob();

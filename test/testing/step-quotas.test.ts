@@ -6,6 +6,7 @@ import { createNamespace } from '../../apps/testing/client.js';
 import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { Random } from '../../apps/testing/random.js';
 import { KVClient } from '../../client/client.js';
+import { longTest } from '../size.js';
 
 async function fillQueue() {
   const random = new Random(1);
@@ -24,7 +25,7 @@ async function fillQueue() {
   return { queue, run, until, limit, charges: [] as string[] };
 }
 
-test('jobs with small steps and messages finish at a full quota of keys', async (t) => {
+longTest('jobs with small steps and messages finish at a full quota of keys', async (t) => {
   const { queue, run, until, limit, charges } = await fillQueue();
   await limit(4, 0);
   await t.throwsAsync(until(queue.enqueue('d')), { code: 'disk-full' });
@@ -55,7 +56,7 @@ test('a step without room runs once, says so, and is stored when room is made', 
   t.like(await until(queue.stats()), { completed: 3, failed: 0, needRoom: undefined });
 });
 
-test('a wait for room ends with a cancel, and with the close of its worker', async (t) => {
+longTest('a wait for room ends with a cancel, and with the close of its worker', async (t) => {
   const { queue, run, until, limit, charges } = await fillQueue();
   await limit(0, 100);
   const worker = queue.work((job) => job.step('charge', () => charges.push(job.id)), { onError: String });

@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import type { Job, JobOptions, Worker } from 'quorumkv-client';
+import { thinOut } from '../size.js';
 import { setUp } from './simulated-queue.js';
 
 const STEP_MS = 3000;
@@ -96,7 +97,7 @@ async function runOrder({ options, strike, snoozes }: Stop, shape: (typeof SHAPE
   return log.sort();
 }
 
-for (const [name, stop] of Object.entries(GOING_ON))
+for (const [name, stop] of thinOut(Object.entries(GOING_ON), 4))
   test(`after ${name}, only the run that finishes the job reaches the finally`, async (t) => {
     for (const [shape, run] of Object.entries(SHAPES)) {
       const expected = ['defer', `finally in the ${stop.inTime?.test(shape) ? 'first' : 'later'} run`];
@@ -104,7 +105,7 @@ for (const [name, stop] of Object.entries(GOING_ON))
     }
   });
 
-for (const [name, stop] of Object.entries(OVER))
+for (const [name, stop] of thinOut(Object.entries(OVER), 2))
   test(`after ${name}, the handler reaches its catch and its finally`, async (t) => {
     for (const [shape, run] of Object.entries(SHAPES))
       t.deepEqual(await runOrder(stop, run), ['catch', 'defer', 'finally in the first run'], shape);

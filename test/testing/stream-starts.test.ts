@@ -144,7 +144,7 @@ async function findMisses(seed: number, isFaultPlanted: boolean): Promise<string
 
 const SEEDS = Array.from({ length: Number(process.env['START_SEEDS'] ?? 1) }, (_, at) => at + 1);
 
-test.serial(
+longTest.serial(
   'a stream sees the later writes of its client, and those of others once it is ready',
   async (t) => {
     for (const seed of SEEDS) t.deepEqual(await findMisses(seed, false), [], `seed ${seed}`);

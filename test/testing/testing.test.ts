@@ -7,6 +7,7 @@ import { simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
 import { isSpare } from '../../raft/replication/thrifty.js';
 import type { LeaderState } from '../../raft/state.js';
+import { longTest, thinOut } from '../size.js';
 
 /** A typical application: it increments a counter, conditional on its revision. */
 async function increment(kv: SimulatedKV, key: string): Promise<void> {
@@ -22,7 +23,7 @@ async function increment(kv: SimulatedKV, key: string): Promise<void> {
   }
 }
 
-test('an application counts correctly while leaders crash and links are cut', async (t) => {
+longTest('an application counts correctly while leaders crash and links are cut', async (t) => {
   const cluster = simulateCluster({ seed: 7, faults: ['crash-leader', 'partition', 'flaky-network'] });
   let certain = 0;
   let doubtful = 0;
@@ -46,7 +47,7 @@ test('an application counts correctly while leaders crash and links are cut', as
   t.true(cluster.log().some((line) => line.includes('***')));
 });
 
-test('the same seed gives the same run, another one a different one', async (t) => {
+longTest('the same seed gives the same run, another one a different one', async (t) => {
   const runOf = async (seed: number): Promise<string> => {
     const cluster = simulateCluster({ seed, faults: ['crash', 'pause-leader'], faultsEveryMs: 100 });
     const kv = cluster.client();
@@ -142,7 +143,7 @@ test('a client has the rest of the SDK, too', async (t) => {
   });
 });
 
-test('a node takes as much as a real one, and large values make a run no less repeatable', async (t) => {
+longTest('a node takes as much as a real one, and large values make a run no less repeatable', async (t) => {
   const runOf = async (): Promise<number> => {
     const cluster = simulateCluster({ seed: 1 });
     const kv = cluster.client();
@@ -161,7 +162,7 @@ test('a node takes as much as a real one, and large values make a run no less re
   t.is(await runOf(), await runOf());
 });
 
-for (const seed of [1, 2])
+for (const seed of thinOut([1, 2], 2))
   test(`calls of every kind apply once and in order under faults, and repeatably, seed ${seed}`, async (t) => {
     const runOf = async (): Promise<unknown> => {
       const faults = [

@@ -4,7 +4,7 @@ import test from 'ava';
 import { codecs, type Tx } from 'quorumkv-client';
 import { simulateCluster, type SimulationOptions } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
-import { thinOut } from '../size.js';
+import { longTest, thinOut } from '../size.js';
 
 function setUp(options: SimulationOptions = { seed: 1 }) {
   const cluster = simulateCluster(options);
@@ -128,7 +128,7 @@ for (const isCompacted of [false, true])
     });
   });
 
-test('transactions on one key all succeed, in a few runs each, and no client starves', async (t) => {
+longTest('transactions on one key all succeed, in a few runs each, and no client starves', async (t) => {
   const { cluster, connect, kv } = setUp();
   let runs = 0;
   const add = async (tx: Tx<number>) => {
@@ -169,7 +169,7 @@ test('a transaction that always loses ends with a conflict, or at its signal', a
 });
 
 for (const seed of thinOut([1, 2], 2))
-  test(`transfers under faults keep their sum in every run, seed ${seed}`, async (t) => {
+  longTest(`transfers under faults keep their sum in every run, seed ${seed}`, async (t) => {
     const { cluster, kv, other } = setUp({ seed, faults: ['crash', 'partition'] });
     const random = new Random(seed);
     const accounts = ['a', 'b', 'c', 'd'];

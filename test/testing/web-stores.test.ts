@@ -4,7 +4,7 @@ import test from 'ava';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';
 import { rateLimitStore } from 'quorumkv/rate-limit';
-import { bySize, thinOut } from '../size.js';
+import { bySize, longTest, thinOut } from '../size.js';
 import { compareStores, MAX_AGE_MS, startExpress, startWorld, type WebWorld } from './web-requests.js';
 
 const MODULES = { session, rateLimit };
@@ -17,7 +17,7 @@ const readSession = ({ kv, run }: WebWorld) =>
   });
 
 for (const [seed, options] of thinOut(OPTIONS, 3).entries())
-  test.serial(
+  longTest.serial(
     `random requests get the answers of the stores in memory, with ${JSON.stringify(options)}`,
     (t) =>
       compareStores(

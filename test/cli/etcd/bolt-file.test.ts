@@ -8,6 +8,7 @@ import {
   fnv1a,
   type BoltEntry,
 } from '../../../apps/cli/files/etcd/sources/bolt-file.js';
+import { longTest } from '../../size.js';
 
 const PAGE_BYTES = 128;
 const OPTIONS = { seed: 1, numRuns: 300 };
@@ -94,7 +95,7 @@ const files = fc
   )
   .map(([entries, fanout, newerMeta]) => ({ entries, file: encodeFile(entries, fanout, newerMeta) }));
 
-test('a bbolt file yields the entries of its newest tree, whatever its shape', async (t) => {
+longTest('a bbolt file yields the entries of its newest tree, whatever its shape', async (t) => {
   const property = fc.asyncProperty(files, async ({ entries, file }) => {
     t.deepEqual(await readAll(file), entries);
   });

@@ -9,7 +9,7 @@ import type { Engine, EngineDatabase, Operation } from '../../../persistence/eng
 import { StorageError } from '../../../persistence/errors.js';
 import { reusedMemory } from '../../../persistence/reused-memory.js';
 import { ALL, del, openOn, put, rowsIn, valuesIn } from '../../contracts/engine.js';
-import { bySize } from '../../size.js';
+import { bySize, longTest } from '../../size.js';
 
 type Disk = Map<string, Buffer>;
 
@@ -120,7 +120,7 @@ test('outdated pages are removed, except those that open views need', async (t) 
   await again.close();
 });
 
-test('a long iteration reads each page a few times, and may end while it reads', async (t) => {
+longTest('a long iteration reads each page a few times, and may end while it reads', async (t) => {
   const disk: Disk = new Map();
   let pagesRead = 0;
   const engine = memoryEngine(disk, (pages) => (pagesRead += pages));

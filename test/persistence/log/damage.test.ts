@@ -14,7 +14,7 @@ import { openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { RecoveredLog } from '../../../persistence/log-store.js';
 import { ALL, appended, compacted, entriesOf, hardState, plain, reset } from '../../contracts/log-store.js';
 import { unexpected } from '../directories.js';
-import { bySize } from '../../size.js';
+import { bySize, longTest } from '../../size.js';
 import type { SimulatedDisk } from './simulated-disk.js';
 import { simulatedDisk } from './simulated-disk.js';
 
@@ -110,7 +110,7 @@ function offsetsIn(bytes: Buffer): number[] {
   return offsets.filter((at) => at <= used || at % 101 === 0);
 }
 
-test('a flipped bit in any byte is refused, or affects only unused data or the last write', async (t) => {
+longTest('a flipped bit in any byte is refused, or affects only unused data or the last write', async (t) => {
   const whole = await wholeLog();
   const names = [...whole.files.keys()].sort();
   t.true(names.length >= 3);
@@ -131,7 +131,7 @@ test('a flipped bit in any byte is refused, or affects only unused data or the l
   }
 });
 
-test('a file truncated anywhere is refused, or only the end of the log is lost', async (t) => {
+longTest('a file truncated anywhere is refused, or only the end of the log is lost', async (t) => {
   const whole = await wholeLog();
   const newest = [...whole.files.keys()].sort().at(-1);
   for (const [name, bytes] of whole.files) {

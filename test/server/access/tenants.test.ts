@@ -12,6 +12,7 @@ import type { MessageName } from '../../../api/etcd/messages.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { testNodes } from '../startup/nodes.js';
 import { destroySession } from '../../destroy-session.js';
+import { longTest } from '../../size.js';
 
 const ROOT = 'admin-0123456789';
 /** Per node. */
@@ -124,7 +125,7 @@ test('a lease with a foreign key can be neither used nor seen', async (t) => {
   t.is((await ask(alice, 'DELETE /leases/8')).status, 200);
 });
 
-test('long gRPC calls end with the rights of their client', async (t) => {
+longTest('long gRPC calls end with the rights of their client', async (t) => {
   const { ask, addUser, open, openStreams, untilContenders } = await start(t);
   await addUser('first');
   await ask(ROOT, 'POST /v3/lock/lock', { name: base64('app/l') });
@@ -150,7 +151,7 @@ test('long gRPC calls end with the rights of their client', async (t) => {
 });
 
 // Serial, since it sets the clock of the process.
-test.serial('gRPC streams end with the token or password that opened them, and no others', async (t) => {
+longTest.serial('gRPC streams end with the token or password that opened them, and no others', async (t) => {
   const { ask, addUser, logIn, openStreams } = await start(t);
   const bystander = await addUser('alice');
   await ask(ROOT, 'POST /v3/lock/lock', { name: base64('app/l') });
@@ -184,7 +185,7 @@ test.serial('gRPC streams end with the token or password that opened them, and n
   t.true(others.every(({ seen }) => seen.status === undefined));
 });
 
-test('the watches of a closed gRPC connection are released', async (t) => {
+longTest('the watches of a closed gRPC connection are released', async (t) => {
   const { ask, addUser, open } = await start(t);
   const alice = await addUser('alice');
   // From a revision, which saves each watch a round of consensus.
@@ -207,7 +208,7 @@ test('the watches of a closed gRPC connection are released', async (t) => {
   }
 });
 
-test('a waiter leaves the line when its connection is closed, by gRPC and as JSON', async (t) => {
+longTest('a waiter leaves the line when its connection is closed, by gRPC and as JSON', async (t) => {
   const { etcd, ask, addUser, open, untilContenders } = await start(t);
   const alice = await addUser('alice');
   const body = { name: base64('app/l') };

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { allowLongHold } from '../../../api/caller-timeout.js';
 import { parseMetadata } from '../../../server/etcd/protocol/exchange.js';
+import { longTest } from '../../size.js';
 import { addNetwork, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 import { codeOf, set } from './shared-cluster.js';
 
@@ -31,21 +32,24 @@ for (const failFast of [false, true])
       t.true(seconds > 5, `the limit holds: ${seconds} s`);
     });
 
-test('a client with a short time limit gets its turns beside one that keeps the limit used up', async (t) => {
-  const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 } });
-  const [patient, kv] = [clientOf('ann', { autoPipeline: false }), clientOf('ann', { timeoutMs: 200 })];
-  addNetwork(kv);
-  let isDone = false;
-  const load = times(8, async (at) => {
-    while (!isDone) await patient.set(`k${at}`, 'v');
-  });
-  const seconds = await time(async () => {
-    for (let at = 0; at < 20; at += 1) await kv.increment('n');
-  });
-  isDone = true;
-  await run(load);
-  t.true(seconds < 15, `${seconds} s`);
-});
+longTest(
+  'a client with a short time limit gets its turns beside one that keeps the limit used up',
+  async (t) => {
+    const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 } });
+    const [patient, kv] = [clientOf('ann', { autoPipeline: false }), clientOf('ann', { timeoutMs: 200 })];
+    addNetwork(kv);
+    let isDone = false;
+    const load = times(8, async (at) => {
+      while (!isDone) await patient.set(`k${at}`, 'v');
+    });
+    const seconds = await time(async () => {
+      for (let at = 0; at < 20; at += 1) await kv.increment('n');
+    });
+    isDone = true;
+    await run(load);
+    t.true(seconds < 15, `${seconds} s`);
+  },
+);
 
 test('a call with a short time limit that begins during a pause waits for its end', async (t) => {
   const { clientOf, clock, run } = await start(t, LIMITED);
@@ -99,16 +103,19 @@ test('large writes in turn are all served within their own time limits', async (
   t.true(seconds > 8, `the limit holds: ${seconds} s`);
 });
 
-test('callers that never ask again are all served if their turns come within their deadlines', async (t) => {
-  const { connect, run } = await start(t, { limits: { operationsPerSecond: 10 } });
-  const codes = new Set<string>();
-  const call = async (): Promise<void> => {
-    const connection = Object.assign(connect('ann'), { timeoutMs: allowLongHold(1000) });
-    for (let at = 0; at < 20; at += 1) codes.add(await codeOf(connection.request().update(set('k'))));
-  };
-  await run(times(7, call));
-  t.deepEqual([...codes], ['done']);
-});
+longTest(
+  'callers that never ask again are all served if their turns come within their deadlines',
+  async (t) => {
+    const { connect, run } = await start(t, { limits: { operationsPerSecond: 10 } });
+    const codes = new Set<string>();
+    const call = async (): Promise<void> => {
+      const connection = Object.assign(connect('ann'), { timeoutMs: allowLongHold(1000) });
+      for (let at = 0; at < 20; at += 1) codes.add(await codeOf(connection.request().update(set('k'))));
+    };
+    await run(times(7, call));
+    t.deepEqual([...codes], ['done']);
+  },
+);
 
 test('a limit holds a call for half of its stated time at most, which the SDK of 0.9.0 relies on', async (t) => {
   const { connect, time } = await start(t, { limits: { operationsPerSecond: 10 } });

@@ -13,6 +13,7 @@ import { leaseHandlers } from '../../../server/etcd/lease.js';
 import { CallRunner } from '../../../server/etcd/protocol/call-runner.js';
 import type { Exchange } from '../../../server/etcd/protocol/exchange.js';
 import { methodsOf } from '../../../server/etcd/protocol/methods.js';
+import { longTest } from '../../size.js';
 import { start } from './sdk-cluster.js';
 import { type SharedClusterOptions, codeOf, set, sets, startSharedCluster } from './shared-cluster.js';
 
@@ -87,7 +88,7 @@ for (const limit of ['requestsPerSecond', 'operationsPerSecond', 'bytesPerSecond
     }
   });
 
-test('the lane is no way around the rate of requests', async (t) => {
+longTest('the lane is no way around the rate of requests', async (t) => {
   const { call, run } = await startEtcd({ limits: { requestsPerSecond: 1 } });
   const revoke = () => call('etcdserverpb.Lease/LeaseRevoke', { ID: 1 });
   const outcomes = await run(Promise.all(Array.from({ length: 1100 }, revoke)));
@@ -109,7 +110,7 @@ test('the lane neither allows a release without the right, nor shows that the ke
   t.truthy(await read());
 });
 
-test('without any limit, a release passes the pipelines of its own user', async (t) => {
+longTest('without any limit, a release passes the pipelines of its own user', async (t) => {
   for (const release of Object.values(RELEASES)) {
     const { call, connect, rev, run } = await startEtcd({ pendingMax: 400 });
     const ann = connect('ann');
@@ -128,20 +129,23 @@ test('without any limit, a release passes the pipelines of its own user', async 
   }
 });
 
-test('a script that polls beyond the rate of its user does not cost that user a lock or a lease', async (t) => {
-  const { clientOf, clock, run } = await start(t, { limits: { requestsPerSecond: 10 }, sweeping: true });
-  const kv = clientOf('ann');
-  const [lock, lease] = [await run(kv.lock('lock', { ttlMs: 1000 })), await run(kv.lease({ ttlMs: 1000 }))];
-  const polls: Promise<unknown>[] = [];
-  for (let at = 0; at < 200; at += 1) {
-    polls.push(codeOf(clientOf('ann').get('k', { timeoutMs: 50 })));
-    await clock.run(20);
-  }
-  t.true((await run(Promise.all(polls))).filter((code) => code === 'done').length <= 51);
-  t.deepEqual([lock.isHeld(), lease.isAlive()], [true, true]);
-  await run(lock.release());
-  t.is(await run(clientOf('bob').get('lock')), undefined);
-});
+longTest(
+  'a script that polls beyond the rate of its user does not cost that user a lock or a lease',
+  async (t) => {
+    const { clientOf, clock, run } = await start(t, { limits: { requestsPerSecond: 10 }, sweeping: true });
+    const kv = clientOf('ann');
+    const [lock, lease] = [await run(kv.lock('lock', { ttlMs: 1000 })), await run(kv.lease({ ttlMs: 1000 }))];
+    const polls: Promise<unknown>[] = [];
+    for (let at = 0; at < 200; at += 1) {
+      polls.push(codeOf(clientOf('ann').get('k', { timeoutMs: 50 })));
+      await clock.run(20);
+    }
+    t.true((await run(Promise.all(polls))).filter((code) => code === 'done').length <= 51);
+    t.deepEqual([lock.isHeld(), lease.isAlive()], [true, true]);
+    await run(lock.release());
+    t.is(await run(clientOf('bob').get('lock')), undefined);
+  },
+);
 
 test('large results leave room for renewals in the budget of the lane', (t) => {
   const budget = new LaneBudget();

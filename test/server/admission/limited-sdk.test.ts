@@ -6,6 +6,7 @@ import { Random } from '../../../apps/testing/random.js';
 import type { KVClient } from '../../../client/client.js';
 import type { KVError } from '../../../client/errors.js';
 import type { Exchange } from '../../../client/transport/transport.js';
+import { longTest, thinOut } from '../../size.js';
 import { contextOf, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 
 const times = <T>(count: number, call: (at: number) => Promise<T>): Promise<T[]> =>
@@ -113,7 +114,7 @@ test('a write that could not connect until a short session has expired is sent i
   t.is(await run(kv.increment('n')), 1);
 });
 
-test('a limited burst with repeated keys outlasts a second without connections', async (t) => {
+longTest('a limited burst with repeated keys outlasts a second without connections', async (t) => {
   const { clientOf, clock, run } = await start(t, { limits: { operationsPerSecond: 100 } });
   const kv = clientOf('ann');
   let isDown = false;
@@ -130,7 +131,7 @@ test('a limited burst with repeated keys outlasts a second without connections',
   );
 });
 
-for (const autoPipeline of [true, false])
+for (const autoPipeline of thinOut([true, false], 2))
   test(`a limited client asks rarely, and with its oldest calls, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
     const { clientOf, clock, run } = await start(t);
     const kv = clientOf('ann', { autoPipeline });
@@ -169,7 +170,7 @@ const OBSTACLES: Readonly<Record<string, (kv: KVClient) => Promise<unknown>>> = 
 };
 
 for (const autoPipeline of [true, false])
-  for (const [name, obstruct] of Object.entries(OBSTACLES))
+  for (const [name, obstruct] of thinOut(Object.entries(OBSTACLES), 3))
     test(`a limited client that ${name} keeps and gives back its lock and lease, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
       const { clientOf, clock, time, run } = await start(t, { sweeping: true });
       const kv = clientOf('ann', { autoPipeline, timeoutMs: 100_000 });
@@ -221,7 +222,7 @@ test('writes that get no answer hold up no renewal, and only then is a second se
   t.deepEqual([lock.isHeld(), sessions], [true, 2]);
 });
 
-test('a limited client keeps its lock if the leader fails during a burst', async (t) => {
+longTest('a limited client keeps its lock if the leader fails during a burst', async (t) => {
   const { clientOf, clock, run } = await start(t, { limits: { operationsPerSecond: 10 }, sweeping: true });
   const kv = clientOf('ann');
   const lock = await run(kv.lock('lock'));
@@ -243,7 +244,7 @@ test('a limited client keeps its lock if the leader fails during a burst', async
   t.true(lock.isHeld());
 });
 
-test('calls that may pass a burst leave room for the others', async (t) => {
+longTest('calls that may pass a burst leave room for the others', async (t) => {
   const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 5 } });
   const kv = clientOf('ann');
   const askAgain = (): void => void kv.leases.grant(1000).then(askAgain, ignore);
@@ -264,7 +265,7 @@ const TEN_OPERATIONS = { limits: { operationsPerSecond: 10 }, sweeping: true };
 const addOne = (kv: KVClient, key: string, options = {}) =>
   kv.transact(async (tx) => void tx.set(key, String(Number((await tx.get(key)) ?? 0) + 1)), options);
 
-for (const keys of [90, 1])
+for (const keys of thinOut([90, 1], 2))
   test(`90 transactions on ${keys} keys only slow down`, async (t) => {
     const { clientOf, run } = await start(t, TEN_OPERATIONS);
     const kv = clientOf('ann');
@@ -316,7 +317,7 @@ function startWithWatches() {
   return { cluster, kv, clock, limit };
 }
 
-test('a mirror syncs under a limit', async (t) => {
+longTest('a mirror syncs under a limit', async (t) => {
   const { cluster, kv, limit } = startWithWatches();
   const mirror = await cluster.until(() => kv.mirror('m/'));
   await cluster.until(() => cluster.client().set('m/a', 'v'));
@@ -326,7 +327,7 @@ test('a mirror syncs under a limit', async (t) => {
 });
 
 for (const heldMs of [2000, 6000])
-  test(`a limited waiter uses a lock that is handed over to it after ${heldMs} ms`, async (t) => {
+  longTest(`a limited waiter uses a lock that is handed over to it after ${heldMs} ms`, async (t) => {
     const { cluster, kv, clock, limit } = startWithWatches();
     const other = cluster.client();
     await cluster.until(async () => {

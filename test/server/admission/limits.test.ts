@@ -8,6 +8,7 @@ import { createMetrics } from '../../../server/metrics/metrics.js';
 import { TENANT_SERIES_MAX } from '../../../server/metrics/tenant-metrics.js';
 import { configuredPrincipal } from '../../../server/access/principal.js';
 import type { ClientService } from '../../../server/service/service.js';
+import { longTest, thinOut } from '../../size.js';
 import { codeOf, failuresOf, renewal, set } from './shared-cluster.js';
 import { overdraw, start } from './sdk-cluster.js';
 
@@ -52,7 +53,7 @@ test('a user gets no limit of its own while a node could not read it', async (t)
   await t.throwsAsync(run(change), { code: 'upgrade-pending' });
 });
 
-test('a limited user keeps its lock, its lease and its claim during its own bulk load', async (t) => {
+longTest('a limited user keeps its lock, its lease and its claim during its own bulk load', async (t) => {
   const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 100 }, sweeping: true });
   const kv = clientOf('ann');
   const [lock, lease] = [await run(kv.lock('lock', { ttlMs: 1000 })), await run(kv.lease({ ttlMs: 1000 }))];
@@ -84,7 +85,7 @@ const ENDINGS: Readonly<Record<string, (job: Job) => unknown>> = {
 };
 
 for (const autoPipeline of [true, false])
-  for (const [ending, end] of Object.entries(ENDINGS))
+  for (const [ending, end] of thinOut(Object.entries(ENDINGS), 3))
     test(`a worker beyond its limit keeps its claims and delivers its results if a handler ${ending}, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
       const { clientOf, clock, run } = await start(t, { sweeping: true });
       const root = clientOf('root');
@@ -155,17 +156,20 @@ test('keep-alives and sessions are no way around a limit', async (t) => {
   }
 });
 
-test('a user whose renewals exceed its limit keeps its locks, and gets its other calls through', async (t) => {
-  const { clientOf, clock, time, run } = await start(t, {
-    limits: { operationsPerSecond: 2 },
-    sweeping: true,
-  });
-  const kv = clientOf('ann');
-  const locks = await run(times(8, (at) => kv.lock(`lock${at}`, { ttlMs: 3000 })));
-  await clock.run(20_000);
-  t.true((await time(() => kv.set('k', 'v'))) < 1);
-  t.true(locks.every((lock) => lock.isHeld()));
-});
+longTest(
+  'a user whose renewals exceed its limit keeps its locks, and gets its other calls through',
+  async (t) => {
+    const { clientOf, clock, time, run } = await start(t, {
+      limits: { operationsPerSecond: 2 },
+      sweeping: true,
+    });
+    const kv = clientOf('ann');
+    const locks = await run(times(8, (at) => kv.lock(`lock${at}`, { ttlMs: 3000 })));
+    await clock.run(20_000);
+    t.true((await time(() => kv.set('k', 'v'))) < 1);
+    t.true(locks.every((lock) => lock.isHeld()));
+  },
+);
 
 test('a claim counts once for each job that it gets', async (t) => {
   const { clientOf, time, run } = await start(t);

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Job, KVClientOptions, WorkOptions } from '../../../client/index.js';
 import type { Exchange, Request } from '../../../client/transport/transport.js';
+import { longTest } from '../../size.js';
 import { addNetwork, intercept, overdraw, start } from './sdk-cluster.js';
 
 const ignore = (): void => undefined;
@@ -208,21 +209,24 @@ test('a result does not pass its report by joining the result of another worker'
 });
 
 for (const autoPipeline of [true, false])
-  test(`free slots are filled while jobs end faster than a round trip (pipelines: ${autoPipeline})`, async (t) => {
-    const { kv, clock, run, work, sleep, fill } = await setUp(t, { autoPipeline });
-    await fill(200);
-    addNetwork(kv, () => 20);
-    let [started, running, fewest] = [0, 0, Infinity];
-    const handle = async (): Promise<void> => {
-      running += 1;
-      await sleep(10 * Math.min((started += 1), 80));
-      fewest = Math.min(fewest, (running -= 1));
-    };
-    const worker = work(handle, { concurrency: 80 });
-    await clock.when(() => started === 200, 'all jobs to start');
-    t.true(fewest >= 65, `${fewest} slots were in use`);
-    await run(worker.close());
-  });
+  longTest(
+    `free slots are filled while jobs end faster than a round trip (pipelines: ${autoPipeline})`,
+    async (t) => {
+      const { kv, clock, run, work, sleep, fill } = await setUp(t, { autoPipeline });
+      await fill(200);
+      addNetwork(kv, () => 20);
+      let [started, running, fewest] = [0, 0, Infinity];
+      const handle = async (): Promise<void> => {
+        running += 1;
+        await sleep(10 * Math.min((started += 1), 80));
+        fewest = Math.min(fewest, (running -= 1));
+      };
+      const worker = work(handle, { concurrency: 80 });
+      await clock.when(() => started === 200, 'all jobs to start');
+      t.true(fewest >= 65, `${fewest} slots were in use`);
+      await run(worker.close());
+    },
+  );
 
 for (const [name, handle] of Object.entries({
   returns: ignore,

@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import type { ClientService } from '../../../server/service/service.js';
+import { longTest, thinOut } from '../../size.js';
 import { sets, startSharedCluster } from './shared-cluster.js';
 
 const PAGE = { prefix: 'k', limit: 10, bytesMax: Infinity, reverse: false, keysOnly: false };
@@ -38,7 +39,7 @@ const LONG_READS: Readonly<Record<string, (service: ClientService, revision: num
   'a search for locks': (service) => service.lockPage({ prefix: 'k', limit: 10 }),
 };
 
-for (const [name, read] of Object.entries(LONG_READS)) {
+for (const [name, read] of thinOut(Object.entries(LONG_READS), 3)) {
   test(`${name} counts as one operation for each 100 rows`, async (t) => {
     const { connect, leader, revision, run } = await startWithKeys();
     await run(read(connect('ann').request(), revision));
@@ -65,7 +66,7 @@ for (const [name, read] of Object.entries(LONG_READS)) {
   });
 }
 
-test('a tenant has a bounded number of long reads in memory', async (t) => {
+longTest('a tenant has a bounded number of long reads in memory', async (t) => {
   const { connect, read, run } = await startWithKeys();
   const all = Array.from({ length: 64 }, () => connect('ann').request().lease(LEASE));
   await run(Promise.race(all));

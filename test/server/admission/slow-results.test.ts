@@ -2,6 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import type { Job, JobOptions } from '../../../client/index.js';
+import { longTest } from '../../size.js';
 import { start } from './sdk-cluster.js';
 
 const TTL_MS = 6000;
@@ -31,8 +32,9 @@ async function runJobs(t: ExecutionContext, count: number, options: JobOptions, 
   await run(worker.close());
 }
 
-test('each job runs once, although its result waits for longer than its claim lasts', (t) =>
-  runJobs(t, 100, {}, () => RESULT));
+longTest('each job runs once, although its result waits for longer than its claim lasts', (t) =>
+  runJobs(t, 100, {}, () => RESULT),
+);
 
 test('a commit that was in time keeps its claim beyond runTimeoutMs', (t) =>
   runJobs(t, 16, { runTimeoutMs: 1000 }, (job) => job.atomic({ result: RESULT }).commit()));

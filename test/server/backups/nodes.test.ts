@@ -11,6 +11,7 @@ import { keyIdOf, FILE_HEADER_BYTES } from '../../../snapshot/encryption/encrypt
 import { listNames, readEntries, temporaryTarget } from '../../backup/archive.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { peersOf, testNodes, type TestNode } from '../startup/nodes.js';
+import { longTest } from '../../size.js';
 import { get, set, whenAlarm, whenArchived, whenBackups } from './steps.js';
 
 async function takeSnapshot({ address }: TestNode): Promise<number> {
@@ -42,7 +43,7 @@ async function startCluster(t: ExecutionContext, count: number, backups: object 
   };
 }
 
-test('backups outlast an outage of the target, with snapshots and a change of the leader', async (t) => {
+longTest('backups outlast an outage of the target, with snapshots and a change of the leader', async (t) => {
   const { nodes, target, unmount, mount } = await startCluster(t, 3);
   for (const node of nodes)
     await waitFor('the report', async () => (await readMetric(node, 'kv_backup_archived_revision')) > 0);
@@ -74,7 +75,7 @@ test('backups outlast an outage of the target, with snapshots and a change of th
   }
 });
 
-test('an outage beyond backups.backlog gives up the log, and the gap is named', async (t) => {
+longTest('an outage beyond backups.backlog gives up the log, and the gap is named', async (t) => {
   const { nodes, unmount, mount } = await startCluster(t, 1, { backlog: '1KiB' });
   const node = nodes[0]!;
   unmount();

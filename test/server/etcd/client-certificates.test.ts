@@ -7,6 +7,7 @@ import { encode } from '../../../api/etcd/codec.js';
 import type { MessageName } from '../../../api/etcd/messages.js';
 import { certificates } from '../../integration/certificates.js';
 import { type TestNode, testNodes } from '../startup/nodes.js';
+import { longTest } from '../../size.js';
 
 type Identity = { readonly cert: string; readonly key: string } | undefined;
 
@@ -45,7 +46,7 @@ async function startNode(t: ExecutionContext, clientCertAuth: boolean) {
 
 const put = (key: string) => ['KV/Put', 'PutRequest', { key: Buffer.from(key) }] as const;
 
-test('with etcd.clientCertAuth, only clients with a certificate of the CA can connect', async (t) => {
+longTest('with etcd.clientCertAuth, only clients with a certificate of the CA can connect', async (t) => {
   const { connectAs, issue } = await startNode(t, true);
   const strangers = await certificates(t);
   t.is(await connectAs(await issue('anybody'))(...put('a')), status.OK);

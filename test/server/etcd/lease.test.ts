@@ -9,6 +9,7 @@ import { ENUMS, type Message, type MessageName, type Received } from '../../../a
 import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster } from '../cluster.js';
+import { longTest } from '../../size.js';
 
 type Id = number | bigint;
 
@@ -84,7 +85,7 @@ test('a failed keep-alive ends its stream without a further request', async (t) 
   await t.throwsAsync(keepAll(service, streamOf([1, 2], new Promise(() => undefined))), { is: failure });
 });
 
-test('a renewal outlives its leader, and may be for less than the time to live', async (t) => {
+longTest('a renewal outlives its leader, and may be for less than the time to live', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const { service, node } = await cluster.leader();
   const ask = <T>(answer: Promise<T>) => cluster.clock.until(answer, 'an answer');

@@ -58,55 +58,59 @@ longTest(
   },
 );
 
-test('the size of a transaction is checked at every depth, and before the rights of its sender', async (t) => {
-  const [node] = await testNodes(t, 1);
-  const [addr = ''] = await freeAddresses(1);
-  if (node === undefined) throw new Error('no node');
-  node.settings = { etcd: { addr }, auth: { peerSecret: 's'.repeat(32) } };
-  node.start();
-  await node.waitForResponse('/status', ({ text }) => /"stateFormat":([3-9]|\d\d)/.test(text));
-  const auth = async (path: string, message: object): Promise<string> => {
-    const init = { method: 'POST', body: JSON.stringify(message) };
-    const response = await fetch(`http://${addr}/v3/auth/${path}`, init);
-    const { error, token = '' } = (await response.json()) as { error?: string; token?: string };
-    t.is(error, undefined);
-    return token;
-  };
-  const nobody = { name: 'nobody', password: 'password' };
-  await auth('user/add', nobody);
-  await auth('user/add', { name: 'root', password: 'password' });
-  await auth('user/grant', { user: 'root', role: 'root' });
-  await auth('enable', {});
-  const metadata = new Metadata();
-  metadata.set('token', await auth('authenticate', nobody));
-  const client = new Client(addr, credentials.createInsecure());
-  t.teardown(() => client.close());
-  const call = (method: string, message: Uint8Array): Promise<string | undefined> =>
-    new Promise((resolve) => {
-      const same = (bytes: Buffer): Buffer => bytes;
-      const path = `/etcdserverpb.${method}`;
-      client.makeUnaryRequest(path, same, same, Buffer.from(message), metadata, (error) =>
-        resolve(error?.details),
-      );
+longTest(
+  'the size of a transaction is checked at every depth, and before the rights of its sender',
+  async (t) => {
+    const [node] = await testNodes(t, 1);
+    const [addr = ''] = await freeAddresses(1);
+    if (node === undefined) throw new Error('no node');
+    node.settings = { etcd: { addr }, auth: { peerSecret: 's'.repeat(32) } };
+    node.start();
+    await node.waitForResponse('/status', ({ text }) => /"stateFormat":([3-9]|\d\d)/.test(text));
+    const auth = async (path: string, message: object): Promise<string> => {
+      const init = { method: 'POST', body: JSON.stringify(message) };
+      const response = await fetch(`http://${addr}/v3/auth/${path}`, init);
+      const { error, token = '' } = (await response.json()) as { error?: string; token?: string };
+      t.is(error, undefined);
+      return token;
+    };
+    const nobody = { name: 'nobody', password: 'password' };
+    await auth('user/add', nobody);
+    await auth('user/add', { name: 'root', password: 'password' });
+    await auth('user/grant', { user: 'root', role: 'root' });
+    await auth('enable', {});
+    const metadata = new Metadata();
+    metadata.set('token', await auth('authenticate', nobody));
+    const client = new Client(addr, credentials.createInsecure());
+    t.teardown(() => client.close());
+    const call = (method: string, message: Uint8Array): Promise<string | undefined> =>
+      new Promise((resolve) => {
+        const same = (bytes: Buffer): Buffer => bytes;
+        const path = `/etcdserverpb.${method}`;
+        client.makeUnaryRequest(path, same, same, Buffer.from(message), metadata, (error) =>
+          resolve(error?.details),
+        );
+      });
+
+    const puts = (count: number): object => ({
+      success: Array.from({ length: count }, (_, at) => ({ request_put: { key: Buffer.from(String(at)) } })),
     });
+    const txn = (message: object): Promise<string | undefined> =>
+      call('KV/Txn', encode('TxnRequest', message));
+    const tooMany = 'etcdserver: too many operations in txn request';
+    t.is(await txn(puts(1000)), 'etcdserver: permission denied');
+    t.is(await txn(puts(1001)), tooMany);
+    t.is(await txn({ success: [{ request_txn: puts(1001) }] }), tooMany);
+    // No list is too long, but there are 100,000 compares in all.
+    const inner = { request_txn: { compare: Array.from({ length: 1000 }, () => ({})) } };
+    t.is(await txn({ failure: Array.from({ length: 100 }, () => inner) }), tooMany);
 
-  const puts = (count: number): object => ({
-    success: Array.from({ length: count }, (_, at) => ({ request_put: { key: Buffer.from(String(at)) } })),
-  });
-  const txn = (message: object): Promise<string | undefined> => call('KV/Txn', encode('TxnRequest', message));
-  const tooMany = 'etcdserver: too many operations in txn request';
-  t.is(await txn(puts(1000)), 'etcdserver: permission denied');
-  t.is(await txn(puts(1001)), tooMany);
-  t.is(await txn({ success: [{ request_txn: puts(1001) }] }), tooMany);
-  // No list is too long, but there are 100,000 compares in all.
-  const inner = { request_txn: { compare: Array.from({ length: 1000 }, () => ({})) } };
-  t.is(await txn({ failure: Array.from({ length: 100 }, () => inner) }), tooMany);
-
-  // The invalid last byte would give another error, so decoding stops before it.
-  const emptyFields = Buffer.alloc(2_000_001, Buffer.from([0x0a, 0]));
-  t.is(await call('KV/Txn', emptyFields), tooMany);
-  t.is(await call('KV/Range', emptyFields), 'etcdserver: request is too large');
-});
+    // The invalid last byte would give another error, so decoding stops before it.
+    const emptyFields = Buffer.alloc(2_000_001, Buffer.from([0x0a, 0]));
+    t.is(await call('KV/Txn', emptyFields), tooMany);
+    t.is(await call('KV/Range', emptyFields), 'etcdserver: request is too large');
+  },
+);
 
 test('a transaction with every field of the most compares and operations is decoded whole', (t) => {
   const filled = (name: MessageName): object =>

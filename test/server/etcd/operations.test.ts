@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { peersOf, testNodes } from '../startup/nodes.js';
+import { longTest } from '../../size.js';
 
 async function startCluster(t: ExecutionContext) {
   const nodes = await testNodes(t, 3);
@@ -34,7 +35,7 @@ async function startCluster(t: ExecutionContext) {
 
 const put = (key: string, value: string) => ({ key: btoa(key), value: btoa(value) });
 
-test('HashKV is the same on all nodes at one revision, and covers every page of the keys', async (t) => {
+longTest('HashKV is the same on all nodes at one revision, and covers every page of the keys', async (t) => {
   const members = await startCluster(t);
   const { call } = members[0]!;
   // The large values fill the first page.
@@ -95,7 +96,7 @@ test('the metrics of etcd.addr have the names and labels that the alerts of etcd
   t.true((await valuesOf('etcd_network_peer_round_trip_time_seconds_count{To=')).length >= 2);
 });
 
-test('without a quorum, /health and /readyz of etcd.addr answer 503, and /livez 200', async (t) => {
+longTest('without a quorum, /health and /readyz of etcd.addr answer 503, and /livez 200', async (t) => {
   const members = await startCluster(t);
   const statuses = await Promise.all(members.map(({ node }) => node.request('/status')));
   // The leader stays, since it is the last to notice.
@@ -114,20 +115,23 @@ test('without a quorum, /health and /readyz of etcd.addr answer 503, and /livez 
     t.is((await get(path))[0], 200, path);
 });
 
-test('after a put, no answer of the same node shows less, on the leader and on its followers', async (t) => {
-  for (const [at, { call, node }] of (await startCluster(t)).entries()) {
-    for (let round = 0; round < 5; round += 1) {
-      const key = btoa(`${at}/${round}`);
-      const { revision } = (await call('kv/put', { key })).header;
-      const answers = await Promise.all([
-        call('kv/range', { key, serializable: true }),
-        call('maintenance/status'),
-        call('auth/status'),
-        call('kv/deleterange', { key: btoa('missing') }),
-        call('lease/grant', { TTL: 60 }),
-      ]);
-      t.like(answers[0], { count: '1' }, node.id);
-      t.deepEqual(new Set(answers.map(({ header }) => header.revision)), new Set([revision]), node.id);
+longTest(
+  'after a put, no answer of the same node shows less, on the leader and on its followers',
+  async (t) => {
+    for (const [at, { call, node }] of (await startCluster(t)).entries()) {
+      for (let round = 0; round < 5; round += 1) {
+        const key = btoa(`${at}/${round}`);
+        const { revision } = (await call('kv/put', { key })).header;
+        const answers = await Promise.all([
+          call('kv/range', { key, serializable: true }),
+          call('maintenance/status'),
+          call('auth/status'),
+          call('kv/deleterange', { key: btoa('missing') }),
+          call('lease/grant', { TTL: 60 }),
+        ]);
+        t.like(answers[0], { count: '1' }, node.id);
+        t.deepEqual(new Set(answers.map(({ header }) => header.revision)), new Set([revision]), node.id);
+      }
     }
-  }
-});
+  },
+);

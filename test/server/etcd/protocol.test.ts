@@ -14,7 +14,7 @@ import { fromJson, toJson } from '../../../server/etcd/protocol/gateway/json.js'
 import { MessageReader, frame } from '../../../server/etcd/protocol/frames.js';
 import { EtcdError } from '../../../server/etcd/protocol/status.js';
 import { anyCharacter } from '../../any-character.js';
-import { bySize } from '../../size.js';
+import { bySize, longTest } from '../../size.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -103,7 +103,7 @@ test('messages are reassembled from any chunks', (t) => {
   t.throws(() => reader.next(), { instanceOf: EtcdError, message: 'etcdserver: request is too large' });
 });
 
-test('a message that comes byte by byte takes no more memory than others', (t) => {
+longTest('a message that comes byte by byte takes no more memory than others', (t) => {
   const message = frame(Buffer.alloc(1_000_000));
   const reader = new MessageReader(message.length);
   collectGarbage();

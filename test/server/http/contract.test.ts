@@ -14,7 +14,7 @@ import { encodeRecord } from '../../../server/access/records.js';
 import { openApiDocument, admissionErrors } from '../../../server/http/schema/openapi.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { mayBePriorityCall } from '../../../api/priority-lane.js';
-import { thinOut } from '../../size.js';
+import { longTest, thinOut } from '../../size.js';
 import { type Node, rawConnection, startNode } from './harness.js';
 import { type Example, KEY, addJob, exampleOf, send } from '../../operations/examples.js';
 import { encodeOps } from './binary-pipeline.js';
@@ -233,7 +233,7 @@ async function provoke(node: Node, operation: Route, sent: Example, code: ErrorC
   }
 }
 
-test('every documented failure is answered as documented', async (t) => {
+longTest('every documented failure is answered as documented', async (t) => {
   const node = await startNode(t);
   const clients = [
     { name: 'reader', sha256: sha256(READER), rights: 'read' },

@@ -8,7 +8,7 @@ import type { KeyOp } from '../../../machine/operation.js';
 import { JOB_PRIORITY_MAX } from '../../../api/queues.js';
 import { KEY_OPERATIONS } from '../../../machine/operations.js';
 import { keyAnswers } from '../../../server/http/schema/answers/keys.js';
-import { thinOut } from '../../size.js';
+import { longTest, thinOut } from '../../size.js';
 import { VALUE_BYTES_MAX, startNode, userAdmin } from './harness.js';
 
 const QUEUE = 'app/queues/q/';
@@ -234,7 +234,7 @@ for (const [op, definition] of Object.entries(KEY_OPERATIONS)) {
   });
 }
 
-test('no operation makes a value longer than limits.valueBytes, by any way', async (t) => {
+longTest('no operation makes a value longer than limits.valueBytes, by any way', async (t) => {
   const node = await start(t);
   const longest = '1'.repeat(VALUE_BYTES_MAX);
   for (const [op, cases] of Object.entries(CASES))
@@ -252,7 +252,7 @@ test('no operation makes a value longer than limits.valueBytes, by any way', asy
       }
 });
 
-test('no operation but a delete loses a job by a write to its record, by any way', async (t) => {
+longTest('no operation but a delete loses a job by a write to its record, by any way', async (t) => {
   const node = await start(t);
   const findJob = {
     method: 'GET',

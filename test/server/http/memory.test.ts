@@ -9,6 +9,7 @@ import test, { type ExecutionContext } from 'ava';
 import { MemoryBudget } from '../../../server/common/memory-budget.js';
 import { certificates } from '../../integration/certificates.js';
 import { waitFor } from '../../integration/wait-for.js';
+import { longTest } from '../../size.js';
 import { MIB, assertProblem, startNode } from './harness.js';
 
 /** More than the kernel takes for a client that does not read. */
@@ -42,7 +43,7 @@ test('incomplete bodies are charged, and refuse only further large ones', async 
   t.true((await put(900_000)).ok);
 });
 
-test('unread answers are charged, and refuse only large reads', async (t) => {
+longTest('unread answers are charged, and refuse only large reads', async (t) => {
   const memory = new MemoryBudget({ poolBytes: 100 * MIB });
   const pool = memory.pools.client;
   const { port, url, service } = await startNode(t, { memory, limits: LIMITS });

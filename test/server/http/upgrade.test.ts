@@ -11,6 +11,7 @@ import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
 import { certificates } from '../../integration/certificates.js';
 import { type Node, exchange, rawConnection, startNode } from './harness.js';
 import { onlyOn } from '../../needs.js';
+import { longTest } from '../../size.js';
 
 /** As Java's client and `curl --http2` send it. */
 const OFFER =
@@ -26,7 +27,7 @@ function sharedPort(t: ExecutionContext, tls?: Parameters<typeof startNode>[1]):
   return startNode(t, { ...tls, rpc: { endpoint: host.post }, upgrade: host });
 }
 
-test('an upgrade to HTTP/2 is answered as HTTP/1.1, however often it is requested', async (t) => {
+longTest('an upgrade to HTTP/2 is answered as HTTP/1.1, however often it is requested', async (t) => {
   const { port } = await sharedPort(t);
   const warnings: string[] = [];
   const listen = ({ name }: Error): void => void warnings.push(name);

@@ -6,6 +6,7 @@ import { WatchStream } from '../../../server/http/routes/watch/watch-stream.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { WatchItem } from '../../../server/service/service.js';
 import { waitFor } from '../../integration/wait-for.js';
+import { longTest } from '../../size.js';
 import { assertProblem, rawConnection, startNode } from './harness.js';
 
 test('changes are server-sent events with ids to resume from, and the last one says why they end', async (t) => {
@@ -103,7 +104,7 @@ test('a watch ends when its client disconnects, even without changes', async (t)
   await waitFor('the connection has ended', () => accepted.closed, 5000);
 });
 
-test('a stream that is not read holds the events of one watch, however many it has', async (t) => {
+longTest('a stream that is not read holds the events of one watch, however many it has', async (t) => {
   const { service } = await startNode(t);
   const value = 'v'.repeat(100_000);
   for (const key of ['a', 'b', 'c']) await service.put(key, value);

@@ -7,6 +7,7 @@ import type { JobInput } from '../../../queues/command.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { startCluster } from '../cluster.js';
+import { thinOut } from '../../size.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -105,7 +106,7 @@ test('a wait for a message that begins after a sleep lasts its whole time', asyn
   t.deepEqual(await minutesLeft(), [['a', 60]]);
 });
 
-for (const year of [1970, 2025])
+for (const year of thinOut([1970, 2025], 2))
   test(`a boot in ${year} gives no due time a second job, and ends no delay`, async (t) => {
     const { ask, update, enqueue, skew, settle, boot, ids } = await start();
     const { keepIdMs: _, ...retry } = JOB_DEFAULTS;

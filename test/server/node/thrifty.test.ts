@@ -4,6 +4,7 @@ import test from 'ava';
 import { CLIENTS_MS, POSTPONED_MS_MAX } from '../../../server/node/lazy-apply.js';
 import { type Cluster, type ClusterOptions, startCluster, type TestNode } from '../cluster.js';
 import { caughtUp, read, write } from '../requests.js';
+import { longTest } from '../../size.js';
 
 /** Resolves when no follower has had a client for a while, just after a write that one lacks. */
 async function begin(options: ClusterOptions = {}) {
@@ -48,7 +49,7 @@ test('a spare syncs once for each heartbeat, and followers without clients apply
   for (const { batches } of counts) t.true(batches <= 1 + (10 * ticks) / POSTPONED_MS_MAX);
 });
 
-test('without the setting, every follower syncs and applies each write', async (t) => {
+longTest('without the setting, every follower syncs and applies each write', async (t) => {
   const { cluster, leader, spare, chosen } = await begin({ raft: { thrifty: false } });
   const { counts } = await countWrites(cluster, leader, [spare, chosen]);
   for (const { appends, batches } of counts) t.true(appends >= 200 && batches > 100);
@@ -90,7 +91,7 @@ test('a read or a write on a spare waits for no heartbeat', async (t) => {
   }
 });
 
-test('a follower with stale readers gets each entry at once', async (t) => {
+longTest('a follower with stale readers gets each entry at once', async (t) => {
   const { cluster, leader, spare } = await begin();
   await read(cluster, spare, 'k', 'stale');
   await cluster.clock.run(100);

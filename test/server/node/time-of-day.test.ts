@@ -5,6 +5,7 @@ import { JOB_DEFAULTS } from '../../../api/queues.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import { DRIFT_MS_MAX } from '../../../server/node/time-of-day/time-of-day.js';
 import { startCluster, type TestNode } from '../cluster.js';
+import { longTest } from '../../size.js';
 
 const HOUR_MS = 3_600_000;
 const FORTY_DAYS_MS = 40 * 24 * HOUR_MS;
@@ -91,7 +92,7 @@ for (const size of [1, 3]) {
 }
 
 for (const skewMs of [FORTY_DAYS_MS, -FORTY_DAYS_MS])
-  test(`a leader whose clock stays ${skewMs} ms off is outvoted, also after an outage`, async (t) => {
+  longTest(`a leader whose clock stays ${skewMs} ms off is outvoted, also after an outage`, async (t) => {
     const { cluster, clock, skew, outage, stats, errorOf } = await start(3);
     skew(skewMs, ['n1']);
     await outage(60_000);

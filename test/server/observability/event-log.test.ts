@@ -8,6 +8,7 @@ import {
   recordLogLine,
   type EventLogOptions,
 } from '../../../server/observability/event-log.js';
+import { longTest } from '../../size.js';
 
 interface TestOptions extends EventLogOptions {
   readonly directory: string;
@@ -90,7 +91,7 @@ test('a node that restarts within its process has each event once', async (t) =>
   t.is((await openLog(given)).find({ limit: 10 }).length, 1);
 });
 
-test('memory and files are bounded', async (t) => {
+longTest('memory and files are bounded', async (t) => {
   const given = options(t);
   const log = await openLog(given);
   const details = { text: 'x'.repeat(900) };

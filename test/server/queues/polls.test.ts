@@ -13,6 +13,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import { faultOf } from '../../simulation/workload/exchange.js';
 import { restrictTo } from '../access/restrict.js';
 import { startCluster, type ClusterOptions } from '../cluster.js';
+import { longTest } from '../../size.js';
 
 const key = 'queues/mail/';
 const JOB = { value: Buffer.from('v'), delayMs: 0, ...JOB_DEFAULTS };
@@ -143,30 +144,33 @@ test('one poll serves a thousand queues, and ends the earlier one of its poller'
   t.deepEqual([earlier.outcome, later.outcome], [[], [{ index: 700, ready: 1 }]]);
 });
 
-test('the waits of a reader take no watches, leave room for others, and end when it leaves', async (t) => {
-  const { service, clock, poll } = await start();
-  const principal = {
-    name: 'eve',
-    keys: new KeyRights([{ prefix: 'queues/', right: 'read' }]),
-    isAdmin: false,
-  };
-  const reader = restrictTo(service, principal, () => new ServiceError('forbidden', ''));
-  const waiting = { waitMs: 60_000, signal: { aborted: false } };
-  const wait = track(reader.waitForJobs({ key, ...waiting }));
-  await clock.run(10);
-  t.is(service.watchStats().watches, 0);
-  const queues = Array<Interest>(POLL_ITEMS_MAX).fill({ key });
-  const polls = Array.from({ length: JOB_WAITERS_MAX / POLL_ITEMS_MAX / 2 }, () =>
-    track(reader.pollQueues({ queues, ...waiting })),
-  );
-  await clock.run(10);
-  t.deepEqual(polls.slice(-2), [{}, { outcome: 'overloaded' }]);
-  t.deepEqual(await poll({}, { queues, client: 'shop' }), {});
-  waiting.signal.aborted = true;
-  await clock.run(1000);
-  t.deepEqual([wait.outcome, polls[0]!.outcome], [false, []]);
-  t.deepEqual(await poll({}, { queues, client: 'eve' }), {});
-});
+longTest(
+  'the waits of a reader take no watches, leave room for others, and end when it leaves',
+  async (t) => {
+    const { service, clock, poll } = await start();
+    const principal = {
+      name: 'eve',
+      keys: new KeyRights([{ prefix: 'queues/', right: 'read' }]),
+      isAdmin: false,
+    };
+    const reader = restrictTo(service, principal, () => new ServiceError('forbidden', ''));
+    const waiting = { waitMs: 60_000, signal: { aborted: false } };
+    const wait = track(reader.waitForJobs({ key, ...waiting }));
+    await clock.run(10);
+    t.is(service.watchStats().watches, 0);
+    const queues = Array<Interest>(POLL_ITEMS_MAX).fill({ key });
+    const polls = Array.from({ length: JOB_WAITERS_MAX / POLL_ITEMS_MAX / 2 }, () =>
+      track(reader.pollQueues({ queues, ...waiting })),
+    );
+    await clock.run(10);
+    t.deepEqual(polls.slice(-2), [{}, { outcome: 'overloaded' }]);
+    t.deepEqual(await poll({}, { queues, client: 'shop' }), {});
+    waiting.signal.aborted = true;
+    await clock.run(1000);
+    t.deepEqual([wait.outcome, polls[0]!.outcome], [false, []]);
+    t.deepEqual(await poll({}, { queues, client: 'eve' }), {});
+  },
+);
 
 test('a follower lists the workers of the leader, until they stop asking', async (t) => {
   const { cluster, clock, poll, run } = await start({});

@@ -6,6 +6,7 @@ import { decodeJob, decodeSchedule, encodeSchedule } from '../../../queues/recor
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import { faultOf } from '../../simulation/workload/exchange.js';
 import { type Cluster, type TestNode, startCluster } from '../cluster.js';
+import { longTest } from '../../size.js';
 
 const key = 'queues/mail/';
 const value = Buffer.from('v');
@@ -165,7 +166,7 @@ async function startLateSchedule(settings: object = {}) {
   return { clock, leader, update, dueTimes: () => dueTimes(leader) };
 }
 
-test('a schedule misses no time while commits take longer than its period', async (t) => {
+longTest('a schedule misses no time while commits take longer than its period', async (t) => {
   const { clock, dueTimes } = await startLateSchedule();
   await clock.run(95_000);
   t.deepEqual(

@@ -7,6 +7,7 @@ import test from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { KVClient } from 'quorumkv-client';
 import { certificates } from '../../integration/certificates.js';
+import { longTest } from '../../size.js';
 import { peersOf, testNodes, type TestNode } from './nodes.js';
 
 async function ask(address: string, ca: string, pathname: string): Promise<string> {
@@ -30,7 +31,7 @@ test('the alarm is about the certificate in use, not about the file', async (t) 
   t.regex(await ask(httpAddr, ca, '/metrics'), /certificate-expires/);
 });
 
-test('a node also reports the alarms about the certificates of the others', async (t) => {
+longTest('a node also reports the alarms about the certificates of the others', async (t) => {
   const nodes = await testNodes(t, 2);
   const { ca, caFile, certFile, keyFile } = await certificates(t, { days: 3 });
   for (const node of nodes) {

@@ -5,6 +5,7 @@ import { KVClient } from 'quorumkv-client';
 import type { ListResponse } from '../../../api/types.js';
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import { kv } from '../../cli/kv.js';
+import { longTest } from '../../size.js';
 import { testNodes } from './nodes.js';
 
 const KEYS = ['a/1', 'a/b/2', 'a/b/c/3', 'a/d/4', 'a/e', 'z'];
@@ -41,7 +42,7 @@ test('a cursor stays at its revision; one without a known revision goes on at th
   t.deepEqual(keysOf(await list(`cursor=${cursorOf('999999>a/b/2')}`)), current, 'one of another cluster');
 });
 
-test('the SDK and kv list folders and count keys', async (t) => {
+longTest('the SDK and kv list folders and count keys', async (t) => {
   const { node, url, client } = await startFilled(t);
   const pages = [];
   for await (const page of client.namespace('a/').listPages({ delimiter: '/', pageSize: 2 }))

@@ -9,6 +9,7 @@ import { openLogFiles } from '../../../persistence/log/files/log-files.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { onLinux } from '../../needs.js';
 import { unexpected } from '../../persistence/directories.js';
+import { longTest } from '../../size.js';
 import { peersOf, testNodes, type TestNode } from './nodes.js';
 
 async function startWithKey(t: ExecutionContext, value = 'kept'): Promise<TestNode> {
@@ -68,7 +69,7 @@ onLinux('a moved directory is saved even without a snapshot, as after a restore'
   t.regex(await readAfterStart(node), /kept/);
 });
 
-test('moved directories that could not be saved work again once they are put back', async (t) => {
+longTest('moved directories that could not be saved work again once they are put back', async (t) => {
   const nodes = await testNodes(t, 3);
   for (const node of nodes) node.start(peersOf(nodes));
   for (const node of nodes) await node.waitUntilReady();
@@ -108,7 +109,7 @@ test('a stop saves nothing of a deleted directory, even if the node has noticed 
   t.false(fs.existsSync(node.dataDir));
 });
 
-test('a saved log has the term, the vote and the entries that are not applied', async (t) => {
+longTest('a saved log has the term, the vote and the entries that are not applied', async (t) => {
   const nodes = await testNodes(t, 2);
   for (const node of nodes) node.start(peersOf(nodes));
   for (const node of nodes) await node.waitUntilReady();
@@ -141,7 +142,7 @@ test('a saved log has the term, the vote and the entries that are not applied', 
   t.true(recovered.tail.some(({ data }) => Buffer.from(data).includes('undecided')));
 });
 
-test('a node saves its data beside those of another one', async (t) => {
+longTest('a node saves its data beside those of another one', async (t) => {
   const node = await startWithKey(t);
   const other = { ...(await findIdentity(node.dataDir))!, incarnation: 'other' };
   const words = await stopAfter(node, () => writeIdentity(node.dataDir, other));
@@ -151,7 +152,7 @@ test('a node saves its data beside those of another one', async (t) => {
   t.regex(await readAfterStart(node), /kept/);
 });
 
-test('a single node that could not save its data does not start without them', async (t) => {
+longTest('a single node that could not save its data does not start without them', async (t) => {
   const node = await startWithKey(t, 'x'.repeat(8192));
   // Afterwards the value is in a blob file that is not open, and in no cache.
   await node.restart();

@@ -9,6 +9,7 @@ import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
 import { positionOfRevision } from '../../../kv/layout/etcd-revision.js';
 import { startCluster, type Cluster, type TestNode } from '../../server/cluster.js';
 import { write } from '../../server/requests.js';
+import { longTest } from '../../size.js';
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
@@ -155,7 +156,7 @@ test('Compact holds on every node, and refuses a future or a compacted revision 
     );
 });
 
-test('a physical Compact waits for a snapshot that takes longer than a request may', async (t) => {
+longTest('a physical Compact waits for a snapshot that takes longer than a request may', async (t) => {
   const cluster = await startCluster({ size: 1, sweeping: true, stateDelaysMs: new Map([['n1', 500]]) });
   const { clock } = cluster;
   const leader = await cluster.leader();

@@ -9,6 +9,7 @@ import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { toJson } from '../../../../server/etcd/protocol/gateway/json.js';
 import { shared } from '../../../integration/shared-fixture.js';
 import { peersOf, testNodes } from '../../startup/nodes.js';
+import { longTest } from '../../../size.js';
 import { Gateway } from './checks.js';
 
 type Chunk = Received<'RangeResponse'>;
@@ -60,7 +61,7 @@ async function readAll(chunks: AsyncIterable<Chunk>): Promise<Chunk[]> {
   return all;
 }
 
-test.serial('the chunks of a RangeStream add up to the response of a Range', async (t) => {
+longTest.serial('the chunks of a RangeStream add up to the response of a Range', async (t) => {
   const { kv, open } = await started();
   const [before] = await readAll(open('Range', { key: Buffer.from('none') }));
   await kv.set('small/2700', 'changed');
@@ -97,7 +98,7 @@ test.serial('RangeStream refuses what etcd refuses', async (t) => {
   t.like(await gateway.post('kv/rangestream', '{}'), { status: 404 });
 });
 
-test.serial('a RangeStream stays at its revision while its client is slow', async (t) => {
+longTest.serial('a RangeStream stays at its revision while its client is slow', async (t) => {
   const { kv, open } = await started();
   const chunks = open('RangeStream', rangeOf('large'));
   await chunks.next();

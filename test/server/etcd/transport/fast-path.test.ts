@@ -22,7 +22,7 @@ import {
   STREAM_WINDOW_BYTES,
   type Http2Stream,
 } from '../../../../server/etcd/protocol/http2/http2.js';
-import { bySize } from '../../../size.js';
+import { bySize, longTest } from '../../../size.js';
 import { BLOCK, FrameClient, cancel, frameOf, headers, settings, windowUpdate } from './frame-client.js';
 
 const OPTIONS = { seed: 9113, numRuns: bySize({ short: 30, long: 150 }) };
@@ -283,7 +283,7 @@ test('HTTP/2: a paused stream gets no further window, and must keep to its own',
   t.deepEqual(await updates(fullFrames(3, half)), [`0 +${half}`], 'a closed stream counts, too');
 });
 
-test('HTTP/2: a client that leaves its replies unread is disconnected', async (t) => {
+longTest('HTTP/2: a client that leaves its replies unread is disconnected', async (t) => {
   const pings = repeat(CONTROL_FRAMES_MAX / 4, Buffer.concat([PING, settings()]));
   for (const isReading of [true, false]) {
     const client = await FrameClient.connect();

@@ -71,35 +71,38 @@ test('a follower serves no expired key, however late the sweeper is', async (t) 
   t.deepEqual([entries.map(({ key }) => key), count], [['stays'], 1]);
 });
 
-test('schedules under a full quota rest, are reported, delay no others, and go on once there is room', async (t) => {
-  const { clock, leader, service, update, stats } = await start({ size: 1 });
-  const { keepIdMs: _, ...retry } = JOB_DEFAULTS;
-  const yearly = { cron: '0 0 1 1 *', timeZone: 'UTC', missed: 'once', ...retry } as const;
-  const ops = numbers(300).flatMap((name) => [
-    {
-      op: 'set',
-      key: `tenant/queues/${name}/schedules/s`,
-      value: encodeSchedule({ ...yearly, nextAt: 2000 }),
-    } as const,
-    { op: 'set', key: `tenant/queues/${name}/schedule-values/s`, value } as const,
-  ]);
-  await update({ op: 'txn', checks: [], ops });
-  const limit = (keysMax: number) =>
-    clock.until(service.changeQuota({ op: 'quota', prefix: 'tenant/', keysMax, bytesMax: 0 }), 'a quota');
-  await limit(ops.length);
-  await clock.until(
-    service.putSchedule({ ...yearly, key: 'queues/mail/', name: 's', value, cron: '* * * * * *' }),
-    'a put',
-  );
-  let attempts = 0;
-  const { update: original } = service;
-  Object.assign(service, { update: (command: Update) => ((attempts += 1), original(command)) });
-  await clock.run(6300 - clock.nowMs());
-  t.true(attempts < 50, `${attempts} attempts`);
-  t.like(await stats('queues/mail/'), { waiting: 6 });
-  t.deepEqual(leader.schedules.blocked, { count: 300, prefix: 'tenant/' });
-  await limit(10_000);
-  await clock.run(2000);
-  t.is(leader.schedules.blocked, undefined);
-  t.like(await stats('tenant/queues/0299/'), { waiting: 1 });
-});
+longTest(
+  'schedules under a full quota rest, are reported, delay no others, and go on once there is room',
+  async (t) => {
+    const { clock, leader, service, update, stats } = await start({ size: 1 });
+    const { keepIdMs: _, ...retry } = JOB_DEFAULTS;
+    const yearly = { cron: '0 0 1 1 *', timeZone: 'UTC', missed: 'once', ...retry } as const;
+    const ops = numbers(300).flatMap((name) => [
+      {
+        op: 'set',
+        key: `tenant/queues/${name}/schedules/s`,
+        value: encodeSchedule({ ...yearly, nextAt: 2000 }),
+      } as const,
+      { op: 'set', key: `tenant/queues/${name}/schedule-values/s`, value } as const,
+    ]);
+    await update({ op: 'txn', checks: [], ops });
+    const limit = (keysMax: number) =>
+      clock.until(service.changeQuota({ op: 'quota', prefix: 'tenant/', keysMax, bytesMax: 0 }), 'a quota');
+    await limit(ops.length);
+    await clock.until(
+      service.putSchedule({ ...yearly, key: 'queues/mail/', name: 's', value, cron: '* * * * * *' }),
+      'a put',
+    );
+    let attempts = 0;
+    const { update: original } = service;
+    Object.assign(service, { update: (command: Update) => ((attempts += 1), original(command)) });
+    await clock.run(6300 - clock.nowMs());
+    t.true(attempts < 50, `${attempts} attempts`);
+    t.like(await stats('queues/mail/'), { waiting: 6 });
+    t.deepEqual(leader.schedules.blocked, { count: 300, prefix: 'tenant/' });
+    await limit(10_000);
+    await clock.run(2000);
+    t.is(leader.schedules.blocked, undefined);
+    t.like(await stats('tenant/queues/0299/'), { waiting: 1 });
+  },
+);
