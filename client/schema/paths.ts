@@ -46,11 +46,30 @@ export function listDifferences(one: unknown, other: unknown, path: Path = []): 
   );
 }
 
+/** More names than these are taken for the keys of a record. */
+const FIELDS_MAX = 16;
+
 /** Puts `items.0.id` and `items.1.id` into one group, since one schema is likely to cover both. */
 export function groupByField(paths: readonly Path[]): Path[][] {
+  return groupBy(paths, (names) => names.slice(-1));
+}
+
+/**
+ * Like `groupByField`, for paths that may end in the keys of a record. If there are many such as
+ * `seen.ada` and `seen.bob`, they form one group, so that a larger value has no more groups.
+ */
+export function groupByFieldOrRecord(paths: readonly Path[]): Path[][] {
+  const byField = groupByField(paths);
+  if (byField.length <= FIELDS_MAX) return byField;
+  const byParent = groupBy(paths, (names) => names.slice(-2, -1));
+  return byParent.length <= FIELDS_MAX ? byParent : groupBy(paths, () => []);
+}
+
+/** Groups the paths of equal length for which `select` returns the same names. */
+function groupBy(paths: readonly Path[], select: (names: Path) => Path): Path[][] {
   const groups = new Map<string, Path[]>();
   for (const path of paths) {
-    const key = encodePath([path.length, ...path.filter((name) => typeof name === 'string').slice(-1)]);
+    const key = encodePath([path.length, ...select(path.filter((name) => typeof name === 'string'))]);
     const group = groups.get(key) ?? [];
     group.push(path);
     groups.set(key, group);

@@ -147,6 +147,10 @@ const CASES: Record<string, [Schema, unknown]> = {
     z.object({ price, id: id.catch(uuid), at: time.catch(now) }),
     { price: 5, id: 1, at: 'x' },
   ],
+  'in place of a date that is out of range': [
+    z.object({ price, at: z.coerce.date().min(epoch()).catch(tomorrow) }),
+    { price: 5, at: '1960-01-01' },
+  ],
   'that a transform renames': [
     z.object({ id, time }).transform((old) => ({ key: old.id, at: old.time })),
     {},
@@ -214,6 +218,78 @@ test('the schema runs no more often for a long list than for a short one', (t) =
     return runs;
   };
   t.is(countRuns(100), countRuns(2));
+});
+
+const RECORDS: Record<string, [z.ZodType, unknown]> = {
+  dates: [z.number().transform(toDate), 1_700_000_000_000],
+  'dates in seconds': [z.number().transform((seconds) => toDate(seconds * 1000)), 1_700_000_000],
+  'nulls that become dates': [z.null().transform(epoch), null],
+  'random fallbacks': [z.string().catch(uuid), 1],
+  'objects with defaults': [z.object({ id, constant }), {}],
+};
+
+for (const [name, [item, value]] of Object.entries(RECORDS))
+  test(`the schema runs no more often for a large record of ${name} than for a small one`, (t) => {
+    const countRuns = (length: number) => {
+      let runs = 0;
+      const schema = z.preprocess(
+        (all) => ((runs += 1), all),
+        z.object({ price, all: z.record(z.string(), item) }),
+      );
+      const all = Object.fromEntries(Array.from({ length }, (_, at) => [`key${at}`, value]));
+      const { first, second } = writeAndRead(codecs.schema(schema), { price: 5, all });
+      t.deepEqual(first, second);
+      return runs;
+    };
+    t.true(countRuns(100) <= countRuns(2));
+  });
+
+test('beside a one-way transform, a time is stored as the caller gave it', (t) => {
+  const codec = codecs.schema(z.object({ price, at: z.coerce.date() }));
+  for (const at of ['2026-03-01T10:00:00+02:00', '2026-03-01', Date.now()])
+    t.is(codec.encode({ price: 5, at }), JSON.stringify({ price: 5, at }));
+});
+
+test('an optional field that a transform computes from the clock is no default', (t) => {
+  collectWarnings(t, /computed/);
+  const tick = () => ((offsetMs += 1000), now());
+  for (const clock of [now, tick])
+    for (const schema of [
+      z.object({ id, computed: z.date().optional() }).transform((old) => ({ ...old, computed: clock() })),
+      z
+        .object({ id, computed: z.number().optional() })
+        .transform((old) => ({ ...old, computed: clock().getTime() - 1e12 })),
+      z.object({
+        id,
+        computed: z
+          .number()
+          .optional()
+          .transform((ms = 5000) => toDate(clock().getTime() + ms)),
+      }),
+    ]) {
+      const { first, second } = writeAndRead(codecs.schema(schema), {});
+      t.like(second, { id: (first as { id: string }).id });
+      t.notDeepEqual(first, second);
+    }
+});
+
+test('NaN and an invalid Date get the fallback that the schema has for null', (t) => {
+  collectWarnings(t, /"(mean|since)"/);
+  const mean = z
+    .number()
+    .nullable()
+    .transform((x) => x ?? 0);
+  const since = z.coerce
+    .date()
+    .nullable()
+    .transform((x) => x ?? toDate('2020-01-01'));
+  const value = { mean: NaN, since: new Date(NaN) };
+  const codec = codecs.schema(z.object({ mean, since }));
+  for (const writer of [codec, codec.forUpdate!()])
+    t.is(writer.encode(value), '{"mean":0,"since":"2020-01-01T00:00:00.000Z"}');
+  t.throws(() => codecs.schema(z.object({ mean, since: z.coerce.date() })).encode(value), {
+    message: /^since: /,
+  });
 });
 
 test('an invalid Date does not become 1970, and NaN does not become 0', (t) => {

@@ -7,8 +7,8 @@
 import type { Path } from '../../json.js';
 import { createWarnOnce } from '../../warn-once.js';
 import { toComparable } from '../fingerprint.js';
-import { describeAt, encodePath, groupByField, listDifferences, listLeaves, readPath } from '../paths.js';
-import { ClockProbe, hasTime } from './clock-probe.js';
+import { describeAt, encodePath, listDifferences, listLeaves, readPath } from '../paths.js';
+import { awaitNextMs, ClockProbe, hasTime, mayBeFromClock } from './clock-probe.js';
 import { StoredInput } from './stored-input.js';
 
 const UNSTORABLE =
@@ -48,16 +48,24 @@ export class Defaults {
     return JSON.stringify(stored.json === json ? json : stored.keepKnown());
   }
 
-  /** Adds what the schema has filled in, and the times that it has put in place of other values. */
+  /**
+   * Adds what the schema has filled in, also a time in place of null or of a word. Whatever else the
+   * caller has given stays, unless `#makeReadsEqual` finds that its reads differ.
+   */
   #addDefaults(input: unknown, output: unknown, changes: readonly Path[]): unknown {
     const stored = new StoredInput(input, output, this.#validate);
     const isMissing = (path: Path) => readPath(stored.json, path) === undefined;
+    const times = changes.filter((path) => !isMissing(path) && hasTime(readPath(output, path)));
     if (changes.some(isMissing)) stored.add(changes.filter(isMissing));
-    const rest = changes.filter(
-      (path) => isMissing(path) || (readPath(input, path) !== undefined && hasTime(readPath(output, path))),
-    );
-    for (const group of groupByField(rest.filter((path) => stored.isLookedUp(path))))
+    const fallbacks = times.filter((path) => !/\d/.test(JSON.stringify(readPath(input, path))));
+    const rest = [...changes.filter(isMissing), ...fallbacks];
+    for (const group of stored.group(rest.filter((path) => stored.isLookedUp(path))))
       if (!stored.add(group)) stored.addInParts(group);
+    // A fallback for an invalid date shows only in a later millisecond, if the clock runs at all.
+    const suspects = times.filter((path) =>
+      mayBeFromClock(readPath(output, path), readPath(stored.json, path)),
+    );
+    if (suspects.length > 0 && !awaitNextMs()) for (const group of stored.group(suspects)) stored.add(group);
     return stored.keepKnown();
   }
 
@@ -76,7 +84,7 @@ export class Defaults {
     const misread = stored.listMisread();
     if (misread.length > 0) {
       const names = [...new Set(omitted.flatMap((path) => path.slice(-1)))];
-      for (const group of groupByField(misread)) addVarying(stored, group, names);
+      for (const group of stored.group(misread)) addVarying(stored, group, names);
       const rest = stored.listMisread();
       refuseDefaults(stored, rest);
       // A transform may mean to compute a field in each read, such as an age.
@@ -101,8 +109,9 @@ function addVarying(stored: StoredInput, paths: readonly Path[], names: Path): v
 }
 
 function refuseDefaults(stored: StoredInput, varying: readonly Path[]): void {
-  for (const path of varying) {
+  for (const [path = []] of stored.group(varying.filter((one) => stored.findDefault(one)))) {
     const field = stored.findDefault(path);
-    if (field !== undefined) throw new Error(describeAt(field, UNSTORABLE));
+    if (field !== undefined && !stored.isComputed(field, path))
+      throw new Error(describeAt(field, UNSTORABLE));
   }
 }

@@ -3,8 +3,16 @@
 import { isRecord, type Path } from '../../json.js';
 import { INSTANCE, toComparable } from '../fingerprint.js';
 import { keepKnownFields, listLookups } from '../known-fields.js';
-import { encodePath, groupByField, listDifferences, listPrefixes, readPath, writePath } from '../paths.js';
-import { hasTime } from './clock-probe.js';
+import {
+  encodePath,
+  groupByField,
+  groupByFieldOrRecord,
+  listDifferences,
+  listPrefixes,
+  readPath,
+  writePath,
+} from '../paths.js';
+import { awaitNextMs, hasTime } from './clock-probe.js';
 
 /** After this many failed trials, a write stores no further default. */
 const FAILURES_MAX = 256;
@@ -37,6 +45,36 @@ export class StoredInput {
     return listPrefixes(path).find(
       (field) => (readPath(this.json, field) ?? null) === null && this.isLookedUp(field),
     );
+  }
+
+  /** Groups the paths that are tried together. Only the schema can name a field that is missing. */
+  group(paths: readonly Path[]): Path[][] {
+    const isOmitted = (path: Path) => readPath(this.json, path) === undefined && this.isLookedUp(path);
+    return [
+      ...groupByField(paths.filter(isOmitted)),
+      ...groupByFieldOrRecord(paths.filter((path) => !isOmitted(path))),
+    ];
+  }
+
+  /**
+   * Whether a transform computes the output at `path` anew even if `field` has a value. A default
+   * would give way to that value.
+   */
+  isComputed(field: Path, path: Path): boolean {
+    const read = (json: unknown) => JSON.stringify(readPath(toComparable(this.#validate(json)), path));
+    const verdicts = listSamples(readPath(this.#output, field)).flatMap((sample) => {
+      const readSample = () => read(writePath(copy(this.json), field, sample));
+      try {
+        const first = readSample();
+        if (first === read(copy(this.json))) return true;
+        awaitNextMs();
+        return first !== readSample();
+      } catch {
+        // The field takes no value of this type.
+        return [];
+      }
+    });
+    return verdicts.length > 0 && verdicts.every(Boolean);
   }
 
   /** Where a read differs from the output. Throws if the schema refuses the JSON. */
@@ -122,6 +160,14 @@ function toOtherType(value: unknown): unknown {
   if (typeof value !== 'string') return value;
   if (/^-?\d+n$/.test(value)) return value.slice(0, -1);
   return /^\d{4}-.*Z$/.test(value) ? Date.parse(value) : value;
+}
+
+/** Inputs that a field with this output may accept. A date is moved, so that it is not "now". */
+function listSamples(output: unknown): unknown[] {
+  const other = toOtherType(output);
+  if (typeof other !== 'number') return [output, other];
+  const date = new Date(other - 1);
+  return [date, date.toJSON(), date.getTime()];
 }
 
 /** Leaves out whatever may have been a `Date`, a bigint, a collection or another instance. */
