@@ -137,7 +137,7 @@ export function loadConfig(
   const problems = withoutId ? [] : environment.problems;
   const warnings = findUnknownVariables(variables).map(
     ({ name, nearest }) =>
-      `${origins?.get(name) ?? `environment ${name}`}: is not a known variable, and is ignored; did you mean ${nearest}?`,
+      `${origins?.get(name) ?? `environment ${name}`}: is not a known variable, and is ignored${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
   );
   for (const [name, warning] of cutOff ?? [])
     if (VARIABLES.has(name) || document.references.has(name)) warnings.push(warning);

@@ -4,6 +4,7 @@
 
 import { closest } from 'fastest-levenshtein';
 import { z } from 'zod';
+import { isNear } from '../is-near.js';
 import {
   explainSeparator,
   readDurationMs,
@@ -205,10 +206,9 @@ export function oneOf<const Word extends string>(words: readonly Word[]) {
     const known = words.find((word) => word === normalizeWord(value));
     if (known !== undefined) return good(known);
     const choice = words.length === 1 ? words.join('') : `one of ${words.join(', ')}`;
-    const nearest =
-      typeof value === 'string' && words.length > 1
-        ? `; the nearest is ${closest(value.toLowerCase(), words)}`
-        : '';
+    const near =
+      typeof value === 'string' && words.length > 1 ? words.filter((word) => isNear(value, word)) : [];
+    const nearest = near.length > 0 ? `; the nearest is ${closest(String(value).toLowerCase(), near)}` : '';
     return bad(`${show(value)} is not known; give ${choice}${nearest}`);
   });
 }

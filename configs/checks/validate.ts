@@ -2,6 +2,7 @@
 
 import { distance } from 'fastest-levenshtein';
 import type { z } from 'zod';
+import { isNear } from '../is-near.js';
 import { formatPath, PROBLEMS_SHOWN_MAX, type Path, type Problem } from '../problem.js';
 import { FILE_SCHEMA, KNOWN_KEYS, type FileConfig } from '../schema.js';
 import { withoutKeysAt } from '../tree.js';
@@ -14,8 +15,8 @@ const COMPARED_LENGTH_MAX = 64;
 
 const sectionName = (path: Path): string => formatPath(path).replace(/\[\d+\]/g, '[]');
 
-/** The path of the known key that is most similar to an unknown one in `section`. */
-function nearestKey(section: Path, unknown: string): string {
+/** The end of a message, with the known key that is most similar. Empty if none is near. */
+function suggestKey(section: Path, unknown: string): string {
   const compared = unknown.slice(0, COMPARED_LENGTH_MAX).toLowerCase();
   let best = { key: '', cost: Infinity };
   for (const [name, keys] of KNOWN_KEYS) {
@@ -24,12 +25,12 @@ function nearestKey(section: Path, unknown: string): string {
     for (const key of keys) {
       const edits = distance(compared, key.toLowerCase());
       const cost = edits + (own || edits === 0 ? 0 : OTHER_SECTION_COST);
-      if (cost >= best.cost) continue;
+      if (cost >= best.cost || !isNear(compared, key)) continue;
       const parent = own ? formatPath(section) : name;
       best = { key: parent === '' ? key : `${parent}.${key}`, cost };
     }
   }
-  return best.key;
+  return best.key === '' ? '' : `; did you mean ${best.key}?`;
 }
 
 type Issue = z.core.$ZodIssue;
@@ -44,7 +45,7 @@ function problemsOf(issue: Issue): Problem[] {
   return issue.keys.map((key, index) => ({
     path: [...path, key],
     // The search for a similar key is too costly for the problems that are only counted.
-    message: `is not a known key${index < PROBLEMS_SHOWN_MAX ? `; did you mean ${nearestKey(path, key)}?` : ''}`,
+    message: `is not a known key${index < PROBLEMS_SHOWN_MAX ? suggestKey(path, key) : ''}`,
   }));
 }
 

@@ -1,6 +1,7 @@
 /** The names of the environment variables. That of a setting follows from the setting's name. */
 
 import { distance } from 'fastest-levenshtein';
+import { isNear } from '../is-near.js';
 import { KNOWN_KEYS } from '../schema.js';
 
 /** `backups.s3.accessKeyId` has the variable `KV_BACKUPS_S3_ACCESS_KEY_ID`. */
@@ -66,14 +67,17 @@ function isServiceLink(name: string, value: string): boolean {
 }
 
 /** A name that only lacks its section, as `KV_VALUE_BYTES` does, is as near as one with a typo. */
-function nearestVariable(unknown: string): string {
+function nearestVariable(unknown: string): string | undefined {
   const ending = unknown.slice('KV'.length);
   const costOf = (name: string): number => (name.endsWith(ending) ? 1 : distance(unknown, name));
-  return KNOWN.reduce((best, name) => (costOf(name) < costOf(best) ? name : best));
+  const near = KNOWN.filter((name) => name.endsWith(ending) || isNear(ending, name.slice('KV'.length)));
+  return near.sort((one, other) => costOf(one) - costOf(other))[0];
 }
 
-/** The variables that look like ours but are not, each with the known one that is most similar. */
-export function findUnknownVariables(env: NodeJS.ProcessEnv): { name: string; nearest: string }[] {
+/** The variables that look like ours but are not, each with a similar known one, if any. */
+export function findUnknownVariables(
+  env: NodeJS.ProcessEnv,
+): { name: string; nearest: string | undefined }[] {
   return Object.entries(env)
     .filter(([name, value = '']) => /^KV_/.test(name) && !KNOWN.includes(name) && !isServiceLink(name, value))
     .map(([name]) => ({ name, nearest: nearestVariable(name.toUpperCase()) }));

@@ -43,7 +43,7 @@ test('backups are kept by number or by time, and mistakes in their settings show
 longTest('of 10,000 unknown keys, the first 100 are listed and the rest are counted', (t) => {
   const problems = refused(t, ID + Array.from({ length: 10_000 }, (_, i) => `key${i}: 1\n`).join(''));
   t.is(problems.length, 101);
-  t.regex(problems[99]!, /^F:101:1: key99: is not a known key; did you mean/);
+  t.regex(problems[99]!, /^F:101:1: key99: is not a known key/);
   t.is(problems[100], '… and 9900 more problems');
 });
 
@@ -78,11 +78,17 @@ cluster:
   ]);
 });
 
+test('for a key that resembles no known one, nothing is suggested', (t) => {
+  for (const key of ['quota-backend-bytes', 'auto-compaction-mode', 'appendonly', 'x'])
+    t.deepEqual(refused(t, `${ID}${key}: 1`), [`F:2:1: ${key}: is not a known key`]);
+});
+
 test('for a misspelt or misplaced key, the nearest known one is suggested', (t) => {
   const suggestion = (text: string) => refused(t, ID + text)[0];
   const cases = [
     ['httpAdr: ":1"', 'httpAdr', 'httpAddr'],
     ['nodeId: x', 'nodeId', 'raft.nodeID'],
+    ['data-dir: x', 'data-dir', 'raft.dataDir'],
     ['peers: []', 'peers', 'cluster.peers'],
     ['http: { requestTimout: 1 }', 'http.requestTimout', 'http.requestTimeout'],
     ['limits: { rpcAddr: 1 }', 'limits.rpcAddr', 'rpcAddr'],
@@ -266,7 +272,7 @@ test('other values', (t) => {
   const one = (text: string) => refused(t, ID + text)[0];
   t.is(
     one('storage: { engine: leveldb }'),
-    'F:2:12: storage.engine: "leveldb" is not known; give one of auto, classic-level, rocksdb; the nearest is rocksdb',
+    'F:2:12: storage.engine: "leveldb" is not known; give one of auto, classic-level, rocksdb',
   );
   t.is(
     one('http: { cors: ["https://a.example/x"] }'),

@@ -78,11 +78,12 @@ test('a variable that the file refers to is left to the file', (t) => {
 });
 
 test('an unknown KV_ variable gets a warning with the nearest name', (t) => {
-  const env = { KV_BACKUP_TO: '/b', KV_VALUE_BYTES: '1', KV_PEERSECRET: SECRET };
+  const env = { KV_BACKUP_TO: '/b', KV_VALUE_BYTES: '1', KV_PEERSECRET: SECRET, KV_REST_API_URL: 'x' };
   t.deepEqual(findWarnings(loadConfig(undefined, { ...NODE, ...env })), [
     'environment KV_BACKUP_TO: is not a known variable, and is ignored; did you mean KV_BACKUPS_TO?',
     'environment KV_VALUE_BYTES: is not a known variable, and is ignored; did you mean KV_LIMITS_VALUE_BYTES?',
     'environment KV_PEERSECRET: is not a known variable, and is ignored; did you mean KV_PEER_SECRET?',
+    'environment KV_REST_API_URL: is not a known variable, and is ignored',
   ]);
   t.regex(
     findWarnings(loadConfig(undefined, { ...NODE, KV_PORT: '9000' })).join(),
