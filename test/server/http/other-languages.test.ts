@@ -67,6 +67,8 @@ test('null as an option gives the command that its absence gives', async (t) => 
     ['/set', { ...set, value: null, valueBase64: 'AA==', ttlMs: 60_000 }],
     ['/increment', { key: 'n', ttlMs: null }],
     ['/txn', { compares: [], then: [{ op: 'set', ...set, previous: null }], else: null }],
+    ['/txn', { ops: [{ op: 'set', ...SET }], then: null, else: null }],
+    ['/txn', { ops: null, then: [{ op: 'set', ...SET }] }],
     ['/queue/enqueue', { key: 'queues/a/', jobs: [{ value: 'v', id: null, delayMs: null, dedupe: null }] }],
     ['/queue/claim', { key: 'queues/a/', limit: null, ttlMs: null, worker: null }],
   ] as const) {
@@ -98,6 +100,16 @@ test('null as a condition, a value or a bound is refused, and nothing is written
   ] as const) {
     const { detail } = await assertProblem(t, await postJson(url + path, body), 400, 'bad-request', field);
     t.regex(detail, /null does not count as absent here$/);
+  }
+  t.deepEqual(service.proposed, []);
+});
+
+test('a transaction that mixes its two forms is told so', async (t) => {
+  const { url, service } = await startNode(t);
+  const ops = [{ op: 'set', ...SET }];
+  for (const other of [{ then: ops }, { compares: null, then: null }]) {
+    const response = await postJson(`${url}/txn`, { ops, ...other });
+    t.regex((await assertProblem(t, response, 400, 'bad-request', 'ops')).detail, /can't be combined with/);
   }
   t.deepEqual(service.proposed, []);
 });

@@ -50,8 +50,18 @@ export function parseTxn(
   body: JsonObject,
   options: ParseOptions,
 ): Parsed<AnyTxn, TxnResponse | CompareTxnResponse> {
-  const hasCompares = Object.keys(compareTxnBody.shape).some((name) => Object.hasOwn(body, name));
-  return hasCompares ? parseWithCompares(body, options) : parseWithChecks(body, options);
+  const findField = ({ shape }: z.ZodObject) => Object.keys(shape).find((name) => Object.hasOwn(body, name));
+  if (findField(compareTxnBody) === undefined) return parseWithChecks(body, options);
+  if (findField(txnBody) === undefined) return parseWithCompares(body, options);
+  // A client with one type for both forms sends null for the operations of the other one.
+  const given = Object.entries(body).filter(
+    ([name, list]) => list !== null || !['ops', 'then', 'else'].includes(name),
+  );
+  if (given.length < Object.keys(body).length) return parseTxn(Object.fromEntries(given), options);
+  throw badField(
+    String(findField(txnBody)),
+    `can't be combined with ${findField(compareTxnBody)}; send either checks and ops, or compares, then and else`,
+  );
 }
 
 function parseWithChecks(body: JsonObject, options: ParseOptions): Parsed<TxnCommand, TxnResponse> {
