@@ -158,3 +158,26 @@ test.serial('Ctrl-C while waiting for standard input', async (t) => {
   status.child.kill('SIGINT');
   t.is((await status.done).code, 130);
 });
+
+test.serial('get --verbose shows the expiry in its table', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const lines = ['set a 1 --ttl 90m', 'set b 1', 'get a --verbose', 'get b --verbose'];
+  const { stdout } = await kv(t, address, ['--output', 'table'], lines.join('\n'));
+  t.regex(stdout.toString(), /expires[^]*in 1h \d+min[^]*never/);
+});
+
+test.serial('only the table of all events leaves out the calls between nodes', async (t) => {
+  const node = await scripted(t, ok({ events: [] }));
+  const lines = [
+    'events list -o table',
+    'events filter AppendEntries -o table',
+    'events list',
+    'events --json',
+  ];
+  await kv(t, node.address, [], lines.join('\n'));
+  const queries = node.seen.map(({ query }) => query).filter((query) => query.has('limit'));
+  t.deepEqual(
+    queries.map((query) => query.get('calls')),
+    ['false', null, null, null],
+  );
+});

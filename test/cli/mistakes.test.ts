@@ -47,3 +47,34 @@ longTest('a mistyped name is reported, and a bad option is called as it was type
   t.is(lines.length, expected.length, stderr);
   for (const [at, message] of expected.entries()) t.regex(lines[at] ?? '', message);
 });
+
+test('a prefix that ends in * gets a warning with the right one, and a key gets none', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const lines = [
+    'auth allow shop deny a/*',
+    'auth quota b/** --keys 5',
+    'list --prefix c/*',
+    'delete --prefix d/*',
+    'export - --prefix e/*',
+    'queue list --namespace f/*',
+    `txn '{"ops": [{"op": "delete", "prefix": "g/*"}]}'`,
+    `txn '{"then": [{"op": "get", "prefix": "h/*"}]}'`,
+    'list *',
+    'set key* value*',
+    'delete key*',
+  ];
+  const { code, stderr } = await kv(t, address, [], lines.join('\n'));
+  t.is(code, 0, stderr);
+  t.is(stderr.match(/(?<=no pattern.* did you mean ).*(?=\?)/g)?.join(' '), "a/ b/ c/ d/ e/ f/ g/ h/ ''");
+});
+
+test('JSON that loses its quotes at the prompt gets a warning with the line to type', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const bare = ['set f {"on":true}', `set {g} ["it's", 1] --ttl 1h`];
+  const { stderr } = await kv(t, address, [], [...bare, 'set n [1]', `set t 'a {"b":1}'`].join('\n'));
+  const lines = stderr.match(/(?<=to keep the JSON, type: ).*/g) ?? [];
+  t.is(lines.length, 2);
+  const again = await kv(t, address, [], [...lines, 'get f', 'get {g}'].join('\n'));
+  t.is(again.stderr, '');
+  t.deepEqual(again.stdout.toString().split('\n').slice(2, 4), ['{"on":true}', `["it's", 1]`]);
+});

@@ -146,7 +146,10 @@ function addEvents(program: KVCommand): void {
   const { listEvents } = observability;
   const events = program
     .addGroup('events', 'Print the events of the cluster, newest last.', (context) => listEvents(context, {}))
-    .addHelpText('after', '\nHeartbeats are left out.')
+    .addHelpText(
+      'after',
+      '\nHeartbeats are left out. The table on a terminal omits all calls between nodes;\n`kv events filter AppendEntries` and `--output plain` show them.',
+    )
     .examples('\n  kv events list 50\n  kv events filter RequestVote\n  kv events export events.csv');
   events
     .add('list', 'Print the latest events, newest last.', (context, limit?: number) =>

@@ -15,11 +15,17 @@ const EVENTS_MAX = 10_000;
 interface EventFilter {
   readonly type?: string | undefined;
   readonly limit?: number | undefined;
+  /** Whether to include the calls between nodes. Default: true. */
+  readonly calls?: boolean;
 }
 
-async function fetchEvents(context: Context, { type, limit }: EventFilter): Promise<readonly ClusterEvent[]> {
+async function fetchEvents(
+  context: Context,
+  { type, limit, calls = true }: EventFilter,
+): Promise<readonly ClusterEvent[]> {
   const query = new URLSearchParams({ limit: String(limit ?? EVENTS_DEFAULT) });
   if (type !== undefined) query.set('type', type);
+  if (!calls) query.set('calls', 'false');
   const path = `${PATHS.clusterEvents}?${query.toString()}`;
   const { events, unreachable = [], warning } = (await getFromAny(context, path)) as EventsResponse;
   if (unreachable.length > 0) warn(`the events of unreachable nodes are missing: ${unreachable.join(', ')}`);
@@ -29,7 +35,9 @@ async function fetchEvents(context: Context, { type, limit }: EventFilter): Prom
 
 /** Prints the latest events, newest last, without heartbeats. */
 export async function listEvents(context: Context, filter: EventFilter): Promise<void> {
-  const events = await fetchEvents(context, filter);
+  // The calls between nodes would push all other events off the screen.
+  const calls = context.format !== 'table' || filter.type !== undefined;
+  const events = await fetchEvents(context, { calls, ...filter });
   const rows = events.map(({ time, node, type, durationMs, error, message, client }) => {
     const by =
       client === undefined ? '' : `, by ${client.name ?? 'an anonymous client'} from ${client.address}`;

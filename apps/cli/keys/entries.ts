@@ -1,7 +1,7 @@
 /** `kv get`, `kv set`, `kv incr`, `kv expire`, `kv delete` and `kv watch`. */
 
 import { TooLargeError } from 'quorumkv-client';
-import type { EntryOptions, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
+import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
 import { TXN_OPS_MAX } from '../../../api/limits.js';
 import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, describeDuration, print, printLine, printable, warn, write } from '../output.js';
@@ -28,13 +28,20 @@ export async function get(
     return EXIT.done;
   }
   const more = flags.verbose === true ? (['version', 'createRevision', 'lease'] as const) : [];
+  const expiry = flags.verbose === true ? [describeExpiry(entry)] : [];
   await print(
     format,
     [{ ...rest, key, ...wireValue(value), revision }],
-    ['key', 'value', 'revision', ...more],
-    [[key, cellOf(value), revision, ...more.map((name) => rest[name] ?? '')]],
+    ['key', 'value', 'revision', ...more, ...expiry.map(() => 'expires')],
+    [[key, cellOf(value), revision, ...more.map((name) => rest[name] ?? ''), ...expiry]],
   );
   return EXIT.done;
+}
+
+function describeExpiry({ expiresAt, ttlMs, lease }: KVKey): string {
+  if (expiresAt !== undefined) return new Date(expiresAt).toISOString();
+  if (ttlMs !== undefined) return `in ${describeDuration(ttlMs)}`;
+  return lease === undefined ? 'never' : 'with its lease';
 }
 
 /** `-` reads the value from standard input, except at the prompt, where it is the value. */

@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { queueKey, queueKeyError } from '../../../api/queues.js';
 import { decodeStdin, EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, print, printLine, warn } from '../output.js';
+import { warnIfPattern } from '../prefix-warning.js';
 import { parseJson, wireValue, type Value } from '../value.js';
 
 const withValue = <Name extends string>(op: Name) =>
@@ -94,6 +95,7 @@ function addWrite(client: Context['client'], atomic: Atomic<Value>, fields: z.ou
     atomic.increment(key, by, options);
   } else if (fields.op === 'delete') {
     const { op, key = '', prefix, ...options } = fields;
+    warnIfPattern(prefix);
     if (prefix === undefined) atomic.delete(key, options);
     else atomic.deletePrefix(prefix);
   } else {
@@ -120,6 +122,7 @@ async function compareTxn(
   { client, format, signal }: Context,
   { compares, then, else: otherwise }: z.infer<typeof compareTransaction>,
 ): Promise<number> {
+  for (const part of [...compares, ...then, ...otherwise]) warnIfPattern(part['prefix']);
   const decode = (list: z.infer<typeof parts>): unknown =>
     list.map(({ valueBase64, key, ...part }) => ({
       ...part,

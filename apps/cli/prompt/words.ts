@@ -1,5 +1,7 @@
 /** Splits a line of the prompt into words, as a shell does. */
 
+import { quoteForShell } from '../auth/apply-change.js';
+
 /** Throws an error for an unclosed quote. */
 export function splitWords(line: string): string[] {
   const words: string[] = [];
@@ -33,4 +35,21 @@ function escapes(next: string, quote: string | undefined): boolean {
 /** Quotes a word if necessary. */
 export function quoteWord(word: string): string {
   return /^[^\s"'\\]+$/.test(word) ? word : `"${word.replace(/["\\]/g, '\\$&')}"`;
+}
+
+/** If the line has bare JSON, whose quotes `splitWords` removes, returns a line that keeps them. */
+export function quoteBareJson(line: string): string | undefined {
+  const end = Math.max(line.lastIndexOf('}'), line.lastIndexOf(']')) + 1;
+  // The first bracket may be that of a key, such as `{user}/1`.
+  for (const { index } of [...line.matchAll(/(?<=\s)[[{]/g)].slice(0, 2)) {
+    const [head, json] = [line.slice(0, index), line.slice(index, end)];
+    try {
+      splitWords(head);
+      JSON.parse(json);
+      return json.includes('"') ? head + quoteForShell(json) + line.slice(end) : undefined;
+    } catch {
+      // The bracket is within quotes, or begins no JSON.
+    }
+  }
+  return undefined;
 }

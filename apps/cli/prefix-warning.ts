@@ -1,0 +1,30 @@
+/** A prefix is no pattern, but people who know Redis or a shell end it with `*`. */
+
+import type { Command } from 'commander';
+import { quoteForShell } from './auth/apply-change.js';
+import { warn } from './output.js';
+
+/** It is only a warning, since a key may contain `*`. */
+export function warnIfPattern(prefix: unknown): void {
+  if (typeof prefix !== 'string' || !prefix.endsWith('*')) return;
+  const meant = quoteForShell(prefix.replace(/(?<!\*)\*+$/, ''));
+  warn(
+    `a prefix is no pattern, so ${quoteForShell(prefix)} matches only keys with a literal *; did you mean ${meant}?`,
+  );
+}
+
+/**
+ * The values of the arguments and options that the command's usage calls `prefix`. A `--prefix`
+ * without a value makes a prefix of the first argument.
+ */
+export function listPrefixes(command: Command): Set<unknown> {
+  const values: readonly unknown[] = command.processedArgs;
+  const ofOptions = command.options
+    .filter(({ long, flags }) => long === '--prefix' || flags.endsWith('<prefix>'))
+    .map((option): unknown => command.getOptionValue(option.attributeName()))
+    .map((value) => (value === true ? values[0] : value));
+  return new Set([
+    ...values.filter((_, at) => command.registeredArguments[at]?.name() === 'prefix'),
+    ...ofOptions,
+  ]);
+}
