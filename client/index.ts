@@ -53,7 +53,7 @@ export {
   type KVErrorDetails,
 } from './errors.js';
 export { UnrecoverableError } from './operations/queues/unrecoverable-error.js';
-export type { NeedsCodec } from './operations/queues/missing-codec.js';
+export type * from './operations/queues/needs-codec.js';
 export type * from './operations/queues/types.js';
 export type * from './operations/queues/worker/types.js';
 export type { Lock, Semaphore } from './operations/locks/lock-types.js';

@@ -67,7 +67,7 @@ const OPTION_KINDS: Readonly<Record<OptionKind, (name: string, value: unknown) =
   ttl: checkTtl,
   date: checkDate,
   revision(name, value) {
-    checkRevision(value, name);
+    if (value !== null) checkRevision(value, name);
     return value;
   },
   lease(name, value) {
@@ -116,6 +116,8 @@ export function encodeOptions<Name extends WriteName>(
     throw invalidArgument(name, `${name} and ${other} contradict each other; give one of them`);
   if ('expiresAt' in fields && 'ttlMs' in fields)
     throw invalidArgument('expiresAt', 'expiresAt and ttlMs contradict each other; give one of them');
+  // The nodes refuse null, which some languages send for an option that is not set.
+  if (fields['ifRevision'] === null) Object.assign(fields, { ifRevision: undefined, ifAbsent: true });
   return fields as WireOptions<Name>;
 }
 

@@ -13,7 +13,7 @@ import {
   type ResponseReader,
   routeOf,
 } from '../calls/operation.js';
-import { invalidArgument } from '../errors.js';
+import { ConflictError, invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type {
   CallOptions,
@@ -109,6 +109,25 @@ function revisionOf(body: ResponseBody): { revision: string } {
   return { revision: stringField(body, 'revision') };
 }
 
+const UNUSED_REVISION = String(Number.MAX_SAFE_INTEGER);
+
+/**
+ * A delete has no `ifAbsent`. So for `ifRevision: null` it asks for a revision that no key has, and
+ * the refusal tells whether the key exists.
+ */
+export function deleteKey(
+  namespace: Namespace<unknown>,
+  key: string,
+  options: DeleteOptions,
+): Promise<boolean> {
+  const deleted = namespace.call(deleteOperation(namespace, key, options), options);
+  if (options.ifRevision !== null) return deleted;
+  return deleted.catch((error: unknown) => {
+    if (error instanceof ConflictError && error.currentRevision === null) return false;
+    throw error;
+  });
+}
+
 export function deleteOperation(
   namespace: Namespace<unknown>,
   key: string,
@@ -117,7 +136,7 @@ export function deleteOperation(
 ): Operation<boolean> {
   checkOptions('delete', options);
   const full = fullKey(namespace.prefix, key);
-  const { ifRevision } = options;
+  const ifRevision = options.ifRevision === null ? UNUSED_REVISION : options.ifRevision;
   checkRevision(ifRevision);
   const fields = ifRevision === undefined ? undefined : { ifRevision };
   return new KeyOperation('delete', full, (body) => stringField(body, 'status') === 'deleted', sending, {

@@ -2,10 +2,12 @@
 
 import test from 'ava';
 import {
+  type Codec,
   codecs,
   type Job,
   KVClient,
   type KVClientOptions,
+  type NeedsCodec,
   type Queue,
   type QueueOptions,
 } from 'quorumkv-client';
@@ -29,35 +31,41 @@ test('a value of the wrong type is answered with the line that sets its codec', 
   t.notRegex(await refuse(kv, undefined), /codec/);
 });
 
-test('the compiler refuses objects as jobs of a client that was created without a codec', async (t) => {
+test('a queue compiles on a union of clients, with spread options, and with jobs that are not read', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   await using kv = new KVClient([address]);
-  await using withOptions = new KVClient(address, { timeoutMs: '1m' });
-  await using fromOptions = new KVClient({ endpoints: address });
-  const queue = kv.queue<Mail>('mail');
-  // @ts-expect-error It takes strings.
-  await t.throwsAsync(queue.enqueue(mail), { message: /codecs\.json/ });
-  // @ts-expect-error It takes strings.
-  await t.throwsAsync(withOptions.queue<Mail>('mail', { keepResultMs: '1m' }).enqueue(mail));
-  // @ts-expect-error It takes strings.
-  await t.throwsAsync(fromOptions.namespace('n/').queue<Mail>('mail').enqueue(mail));
-  // @ts-expect-error It takes strings.
-  await t.throwsAsync(queue.schedule('daily', '0 0 * * *', mail));
-  // @ts-expect-error It takes strings.
-  t.throws(() => kv.atomic().enqueue(queue, mail));
-  // @ts-expect-error It takes no other input.
-  await t.throwsAsync(kv.queue<string, Mail>('mail').enqueue(mail));
-  // @ts-expect-error Its handler gets strings.
-  await queue.work((job: Job<Mail>) => job.value.to).close();
-  // @ts-expect-error Its handler gets strings.
-  await queue.work((job): Mail => job.value).close();
+  const json = kv.namespace('j/', { codec: codecs.json<Mail>() });
+  for (const client of [kv, json]) t.like(await client.queue('q').stats(), { waiting: 0 });
 
-  await kv.queue('mail', { keepResultMs: '1m' }).enqueue('ada', { id: 'a' });
-  // @ts-expect-error It holds strings.
-  t.is((await queue.get('a'))?.value?.to, undefined);
-  const worker = queue.work((job) => job.id);
-  t.is(await queue.result('a'), 'a');
+  const shared: object = { codec: codecs.json() };
+  await using spread = new KVClient(address, { ...shared });
+  await spread.queue<Mail>('q').enqueue(mail);
+  await kv.queue<Mail>('q', { ...shared, maxAttempts: 2 }).enqueue(mail);
+  let replaced = kv;
+  replaced = kv.namespace('j/', { codec: codecs.json<string>() });
+  await replaced.queue<Mail>('q').enqueue(mail);
+  await t.throwsAsync(kv.queue<Mail>('q').enqueue(mail), { message: /codecs\.json/ });
+
+  await kv.queue('ticks', { keepResultMs: '1m' }).enqueue('', { id: 'a' });
+  const worker = kv.queue<void>('ticks').work((job: Job<void>) => job.id);
+  t.is(await kv.queue('ticks').result('a'), 'a');
   await worker.close();
+});
+
+test('the deprecated types and generic factories of clients compile', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  await using kv: KVClient<string, never, string[]> = new KVClient([address], { codec: undefined });
+  // oxlint-disable-next-line typescript/no-deprecated -- declarations of programs may have it
+  const queue: Queue<Mail> | (NeedsCodec<Mail, unknown> & Queue) = kv.queue<Mail>('q');
+  t.like(await queue.stats(), { waiting: 0 });
+  const open = <V, I>(codec: Codec<V, I>) => [
+    new KVClient(address, { codec }),
+    new KVClient({ endpoints: address, codec }),
+  ];
+  for (await using client of open(codecs.json<Mail>())) {
+    await client.set('k', mail);
+    t.is((await client.get('k'))?.to, 'ada');
+  }
 });
 
 test('the compiler accepts objects as jobs wherever there may be a codec', async (t) => {

@@ -9,6 +9,7 @@ import { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import type { KnownCluster } from '../../transport/known-cluster.js';
 import { bodyWith, fieldOf } from '../../transport/response.js';
+import { createLockCheck } from '../checks.js';
 import { keyUpdateOperation, setOperation } from '../keys.js';
 import { findOwnLocks, followReleases } from './own-locks.js';
 
@@ -208,9 +209,8 @@ export class LockRequests {
   async #extendIfOwn(limits: CallOptions): Promise<boolean> {
     const { key, token } = this.#held;
     const own = { key: this.#namespace.prefix + key, value: this.value };
-    // An aborted request may have taken the lock anew, with a later token.
-    const isSameGrant = { key: own.key, operator: '<', createRevision: String(BigInt(token) + 1n) };
-    const body = { compares: [own, isSameGrant], then: [{ op: 'set', ...own, ttlMs: this.#spec.ttlMs }] };
+    const { compares } = createLockCheck(own.key, own.value, token);
+    const body = { compares, then: [{ op: 'set', ...own, ttlMs: this.#spec.ttlMs }] };
     const read = bodyWith<{ succeeded: boolean; revision: string }>('succeeded');
     const { succeeded, revision } = await this.#namespace.request('txn', { body }, read, limits);
     if (succeeded) this.#held = { key, token, revision };

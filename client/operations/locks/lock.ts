@@ -17,6 +17,7 @@ import type { Namespace } from '../../namespace.js';
 import type { LockOptions } from '../../options.js';
 import { checkOptions } from '../../settings.js';
 import { onAbort, settlesBefore } from '../../transport/signals.js';
+import { createLockCheck, registerHold } from '../checks.js';
 import { fullKey } from '../encoding.js';
 import { Renewer, ignoreKVError, ttlMsOf } from '../renewer.js';
 import { type KeyChange, KeyWaiter, waitMsOf } from './key-waiter.js';
@@ -208,7 +209,7 @@ class Acquisition {
     const renewer = new Renewer(clock, { name: this.#name, ttlMs, sentMs, closed, cluster, renew, onClose });
     if (renewer.isHeld()) {
       renewer.onStop(findOwnLocks(context).addHold(this.#namespace.prefix + key));
-      return createLock(grant, renewer, requests);
+      return createLock(this.#namespace, grant, renewer, requests);
     }
     // The response took so long that the lock may have expired.
     const abandoned = requests.abandon();
@@ -267,7 +268,12 @@ class Acquisition {
   }
 }
 
-function createLock({ key, token }: Grant, renewer: Renewer, requests: LockRequests): Lock {
+function createLock(
+  namespace: Namespace<unknown>,
+  { key, token }: Grant,
+  renewer: Renewer,
+  requests: LockRequests,
+): Lock {
   const release = async (): Promise<boolean> => {
     const wasHeld = renewer.isHeld();
     // The release is made at once, so that it precedes the caller's next calls on its key.
@@ -276,7 +282,7 @@ function createLock({ key, token }: Grant, renewer: Renewer, requests: LockReque
     if (requests.cluster.isReplaced()) await requests.abandon();
     return false;
   };
-  return Object.freeze<Lock>({
+  const lock = Object.freeze<Lock>({
     key,
     token,
     get signal() {
@@ -286,4 +292,7 @@ function createLock({ key, token }: Grant, renewer: Renewer, requests: LockReque
     isHeld: () => renewer.isHeld(),
     [Symbol.asyncDispose]: () => ignoreKVError(release()),
   });
+  const check = createLockCheck(namespace.prefix + key, requests.value, token);
+  registerHold(lock, { namespace, check, isHeld: () => renewer.isHeld() });
+  return lock;
 }

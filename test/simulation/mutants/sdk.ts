@@ -33,6 +33,20 @@ const MUTANTS: readonly Mutant[] = [
     features: ['quitters', 'operations-limit'],
   },
   {
+    name: 'lock-checked-by-its-holder',
+    breaks: 'the cluster decides the check of a lock, since its holder may have missed the loss',
+    original: 'checks.flatMap(({ compares }) => compares)',
+    replacement: '[]',
+    features: ['holder'],
+  },
+  {
+    name: 'mirror-keeps-deleted-key',
+    breaks: 'a mirror keeps the last valid value only of a key that exists',
+    original: '(entry === undefined || !keepLastValid)',
+    replacement: '!keepLastValid',
+    features: ['mirror'],
+  },
+  {
     name: 'end-guessed-from-age',
     breaks: 'only the cluster knows whether a job is over, so no `catch` runs on a guess',
     original: 'await isJobOver(this.queue, this.job, isOnPurpose);',

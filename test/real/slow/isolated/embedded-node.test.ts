@@ -123,12 +123,11 @@ test.serial('a client whose connect throws rejects its call, which was not appli
 
 test.serial('without a codec, the client of a node has strings, whatever the type argument', async (t) => {
   const node = await startNode<{ n: number }>({ raft: raftOf('typed') });
-  const annotated: Embedded.EmbeddedNode<{ n: number }> = node;
-  t.teardown(() => annotated.stop());
-  // @ts-expect-error It takes strings.
+  t.teardown(() => node.stop());
   await t.throwsAsync(node.kv.set('k', { n: 1 }), { message: /codecs\.json/ });
-  await node.kv.set('k', 'text');
-  t.is((await node.kv.get('k'))?.length, 4);
+  const strings: KVClient<unknown> = node.kv;
+  await strings.set('k', 'text');
+  t.is(await strings.get('k'), 'text');
 });
 
 test.serial('startNode names what is wrong with its arguments', async (t) => {

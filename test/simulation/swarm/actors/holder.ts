@@ -41,7 +41,9 @@ export const holder: Actor = {
   async run(context) {
     // A short one notices any delay, and a long one must also survive a brief outage.
     const ttlsMs = new Set([1000, 10_000, drawNumber(context.random, RANGES.ttlMs)]);
-    await Promise.all([...ttlsMs].map((ttlMs) => hold(context, ttlMs)));
+    const holds = [...ttlsMs].map((ttlMs) => hold(context, ttlMs));
+    if (context.random.chance(0.4)) holds.push(writeFenced(context, 'fence', 1000));
+    await Promise.all(holds);
   },
 };
 
@@ -64,4 +66,33 @@ async function hold(context: ActorContext, ttlMs: number): Promise<void> {
     outcome !== 'applied' || held.signal.aborted || !exists(),
     `a release has no effect: on a ${kind}`,
   );
+}
+
+/** A write with `check(lock)` must succeed while the lock is held, and never later. */
+async function writeFenced(context: ActorContext, key: string, ttlMs: number): Promise<void> {
+  const { kv, random, swarm, prefix } = context;
+  const rules = { isPatient: true, expected: ['lease-not-found'] } as const;
+  const isLock = random.chance(0.6);
+  const acquire = async () => (isLock ? kv.lock(key, { ttlMs }) : kv.election(key).campaign('me', { ttlMs }));
+  const { value: held } = await context.call('acquire', acquire, rules);
+  if (held === undefined) return;
+  const token = Number('token' in held ? held.token : held.revision);
+  const findEnd = () =>
+    swarm.ledger
+      .versions(prefix + key)
+      .find(({ revision, value }) => revision > token && value === undefined);
+  for (let count = 0; count < 3; count += 1) {
+    await context.sleepUpTo(0.05);
+    // As an operator does who breaks a lock. The holder notices that only later.
+    if (random.chance(0.3)) await context.call('delete', (options) => kv.delete(key, options));
+    const { value: result } = await context.call('commit', (options) =>
+      kv.atomic().check(held).increment('writes').commit(options),
+    );
+    if (result === undefined) continue;
+    const end = findEnd()?.revision ?? Infinity;
+    const isHeld = 'token' in held ? held.isHeld() : held.isLeader();
+    if (result.ok) invariant(Number(result.revision) <= end, 'a check is wrong: its lock had ended');
+    else invariant(end < Infinity || !isHeld, 'a check is wrong: its lock is still held');
+  }
+  await context.call('release', () => held[Symbol.asyncDispose](), rules);
 }

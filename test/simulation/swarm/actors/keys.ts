@@ -170,7 +170,11 @@ class Keys {
     const kind = context.random.pick(kinds);
     const revision = versions().at(context.random.pick([-1, -1, -2]))?.revision ?? 1;
     const condition: SetOptions =
-      kind === 'none' ? {} : { [kind]: kind !== 'ifRevision' || String(revision) };
+      kind === 'ifAbsent' && since % 2 === 1
+        ? { ifRevision: null }
+        : kind === 'none'
+          ? {}
+          : { [kind]: kind !== 'ifRevision' || String(revision) };
     /** After this many changes of the key. */
     const holds = (count: number): boolean => {
       const last = versions()[count - 1];

@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { codecs } from '../../../../client/codec.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 
@@ -26,7 +27,12 @@ export const mirror: Actor = {
         { writes: [write] },
       );
     };
-    await Promise.all([context.repeat(15, change), follow(context), context.repeat(2, () => load(context))]);
+    await Promise.all([
+      context.repeat(15, change),
+      follow(context),
+      followValid(context),
+      context.repeat(2, () => load(context)),
+    ]);
   },
 };
 
@@ -57,6 +63,36 @@ async function follow(context: ActorContext): Promise<void> {
     invariant(shown >= written, `a read is stale: a mirror is at ${shown} after sync, and not at ${written}`);
   });
   await context.until('its mirror', () => isDeepStrictEqual(sorted(copy), ledger.list(prefix)));
+  await copy.close();
+}
+
+/** With `keepLastValid`, only a key whose value is invalid may show an earlier one. */
+async function followValid(context: ActorContext): Promise<void> {
+  const { client, prefix, random, swarm } = context;
+  if (random.chance(0.5)) return;
+  const isValid = (value: string): boolean => Buffer.from(value).reduce((sum, byte) => sum + byte, 0) % 3 > 0;
+  const decode = (bytes: Uint8Array): string => {
+    const value = codecs.string.decode(bytes);
+    if (isValid(value)) return value;
+    throw new Error('the value is invalid');
+  };
+  const strict = client.namespace(prefix, { codec: { ...codecs.string, decode } });
+  const open = () => strict.mirror('', { keepLastValid: true, onDecodeError: () => undefined });
+  const { value: copy } = await context.call('mirror', open, { isPatient: true });
+  if (copy === undefined) return;
+  let before = new Map(copy);
+  copy.onChange(() => {
+    const expected = swarm.ledger
+      .list(prefix, Number(copy.revision))
+      .map(([key, value]) => [key, isValid(value) ? value : before.get(key)])
+      .filter(([, value]) => value !== undefined);
+    if (!isDeepStrictEqual(sorted(copy), expected))
+      swarm.cluster.fail(
+        new Error(`a mirror differs from the log: at ${copy.revision}, in its last valid values`),
+      );
+    before = new Map(copy);
+  });
+  await context.until('the end', () => !context.isActive);
   await copy.close();
 }
 

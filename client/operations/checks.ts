@@ -1,0 +1,85 @@
+/**
+ * The checks of `atomic()`. Each renewal gives a lock a new revision, so a transaction that checks
+ * a lock is sent with compares, which can test more than that.
+ */
+
+import { invalidArgument } from '../errors.js';
+import type { Namespace } from '../namespace.js';
+import type { ResponseBody } from '../transport/response.js';
+
+/** A condition on one key, which has the prefix of its namespace. */
+export interface Check {
+  readonly key: string;
+  readonly compares: readonly object[];
+  /** Whether the compares hold for this entry. A node tells only whether all of them did. */
+  readonly holdsFor: (entry: ResponseBody | undefined) => boolean;
+}
+
+/** A lock, a permit or a leadership. */
+export interface Hold {
+  readonly namespace: Namespace<unknown>;
+  readonly isHeld: () => boolean;
+  readonly check: Check;
+}
+
+const holds = new WeakMap<object, Hold>();
+
+/** Lets `atomic().check` take this object. */
+export function registerHold(handle: object, hold: Hold): void {
+  holds.set(handle, hold);
+}
+
+/** Throws for a lock of another client, which may have another cluster. */
+export function findHold(handle: object, { context }: Namespace<unknown>): Hold {
+  const hold = holds.get(handle);
+  if (hold?.namespace.context === context) return hold;
+  throw invalidArgument(
+    'key',
+    'key must be a string, or a lock, a permit or a leadership that this client has acquired',
+  );
+}
+
+export function createRevisionCheck(key: string, revision: string | null): Check {
+  return {
+    key,
+    compares: [{ key, revision }],
+    holdsFor: (entry) => Number(entry?.['revision'] ?? 0) === Number(revision),
+  };
+}
+
+/** The value is not enough: an aborted request may have taken the lock anew, with a later token. */
+export function createLockCheck(key: string, value: string, token: string): Check {
+  return {
+    key,
+    compares: [
+      { key, value },
+      { key, operator: '<', createRevision: String(BigInt(token) + 1n) },
+    ],
+    holdsFor: (entry) => entry?.['value'] === value && Number(entry['createRevision']) <= Number(token),
+  };
+}
+
+/** A transaction with compares. `convert` gives its response the form of one with checks. */
+export function toCompareTxn(checks: readonly Check[], ops: readonly ResponseBody[]) {
+  const body = {
+    compares: checks.flatMap(({ compares }) => compares),
+    then: ops,
+    else: checks.map(({ key }) => ({ op: 'get', key })),
+  };
+  const convert = (response: ResponseBody): ResponseBody => {
+    // The condition of a write has failed.
+    if (Array.isArray(response['failed'])) return response;
+    const results = response['results'] as readonly { readonly entries: readonly ResponseBody[] }[];
+    if (response['succeeded'] !== true) {
+      const failed = checks.filter(({ holdsFor }, at) => !holdsFor(results[at]?.entries[0]));
+      return { failed: [...new Set(failed.map(({ key }) => key))] };
+    }
+    return {
+      revision: response['revision'],
+      results: results.map((result, at) =>
+        ops[at]?.['op'] === 'increment' ? { counter: Number(result.entries[0]?.['value']) } : result,
+      ),
+    };
+  };
+  return { body, convert };
+}
