@@ -283,6 +283,7 @@ function describeComment(node: ts.Node): string {
   const items = tags.flatMap((tag) => {
     const [, first = '', rest = ''] = /^\{?(\w+)\}? ([\s\S]*)$/.exec(tag.text) ?? [];
     if (tag.name === 'example') return [];
+    if (tag.name === 'deprecated') return `- Deprecated. ${tag.text}`;
     return `- ${tag.name === 'throws' ? 'Fails with ' : ''}${code(first)}: ${rest.replaceAll('\n', ' ')}`;
   });
   const examples = tags.filter((tag) => tag.name === 'example').map((tag) => tag.text);

@@ -266,7 +266,7 @@ test('an optional field that a transform computes from the clock is no default',
           .optional()
           .transform((ms = 5000) => toDate(clock().getTime() + ms)),
       }),
-    ]) {
+    ] as Schema[]) {
       const { first, second } = writeAndRead(codecs.schema(schema), {});
       t.like(second, { id: (first as { id: string }).id });
       t.notDeepEqual(first, second);

@@ -47,6 +47,7 @@ test('a queue compiles on a union of clients, with spread options, and with jobs
   await t.throwsAsync(kv.queue<Mail>('q').enqueue(mail), { message: /codecs\.json/ });
 
   await kv.queue('ticks', { keepResultMs: '1m' }).enqueue('', { id: 'a' });
+  // oxlint-disable-next-line typescript/no-invalid-void-type -- programs write this
   const worker = kv.queue<void>('ticks').work((job: Job<void>) => job.id);
   t.is(await kv.queue('ticks').result('a'), 'a');
   await worker.close();

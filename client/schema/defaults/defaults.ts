@@ -49,8 +49,8 @@ export class Defaults {
   }
 
   /**
-   * Adds what the schema has filled in, also a time in place of null or of a word. Whatever else the
-   * caller has given stays, unless `#makeReadsEqual` finds that its reads differ.
+   * Adds what the schema has filled in, also a time in place of null or of a word. Whatever else
+   * the caller has given stays, unless `#makeReadsEqual` finds that its reads differ.
    */
   #addDefaults(input: unknown, output: unknown, changes: readonly Path[]): unknown {
     const stored = new StoredInput(input, output, this.#validate);
