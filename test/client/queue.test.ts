@@ -28,27 +28,30 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
 
 const NUMBERS = Array.from({ length: 640 }, (_, index) => index);
 
-test('queue: concurrent enqueues, claims and completions share requests, and keep their order', async (t) => {
-  const { kv, countRequests } = await setUp(t);
-  const queue = kv.queue('numbers', { codec: codecs.json<number>() });
-  const { signal } = new AbortController();
-  const jobs = await Promise.all(NUMBERS.map((n) => queue.enqueue(n, n === 300 ? { signal } : {})));
-  t.is(new Set(jobs.map(({ id }) => id)).size, NUMBERS.length);
-  t.is(countRequests(/enqueue/), 3);
-  const listed = await collect(queue.jobs('waiting'));
-  t.deepEqual(
-    listed.map(({ value }) => value),
-    NUMBERS,
-  );
+longTest(
+  'queue: concurrent enqueues, claims and completions share requests, and keep their order',
+  async (t) => {
+    const { kv, countRequests } = await setUp(t);
+    const queue = kv.queue('numbers', { codec: codecs.json<number>() });
+    const { signal } = new AbortController();
+    const jobs = await Promise.all(NUMBERS.map((n) => queue.enqueue(n, n === 300 ? { signal } : {})));
+    t.is(new Set(jobs.map(({ id }) => id)).size, NUMBERS.length);
+    t.is(countRequests(/enqueue/), 3);
+    const listed = await collect(queue.jobs('waiting'));
+    t.deepEqual(
+      listed.map(({ value }) => value),
+      NUMBERS,
+    );
 
-  const ran: number[] = [];
-  const worker = queue.work(({ value }) => ran.push(value), { concurrency: 64, ttlMs: '1h' });
-  await waitFor('all jobs have run', () => ran.length === NUMBERS.length);
-  await worker.close();
-  t.deepEqual(ran, NUMBERS);
-  t.is(countRequests(/claim|settle|pipeline/), 11);
-  t.like(await queue.stats(), { waiting: 0, active: 0, oldestAgeMs: null });
-});
+    const ran: number[] = [];
+    const worker = queue.work(({ value }) => ran.push(value), { concurrency: 64, ttlMs: '1h' });
+    await waitFor('all jobs have run', () => ran.length === NUMBERS.length);
+    await worker.close();
+    t.deepEqual(ran, NUMBERS);
+    t.is(countRequests(/claim|settle|pipeline/), 11);
+    t.like(await queue.stats(), { waiting: 0, active: 0, oldestAgeMs: null });
+  },
+);
 
 test('queue: enqueues that wait for an earlier request share the next one, unless aborted', async (t) => {
   const { node, server, kv, countRequests } = await setUp(t);

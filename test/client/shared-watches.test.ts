@@ -10,7 +10,7 @@ import { Random } from '../../apps/testing/random.js';
 import { gatewayFor } from '../gateway/fake-node.js';
 import { waitFor } from '../integration/wait-for.js';
 import { startNode, userAdmin } from '../server/http/harness.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { ok, problem, scripted, type Step } from './scripted-server.js';
@@ -81,7 +81,7 @@ test('a quiet watch survives a compaction, although others come and go', async (
   t.is(await nextValue(quiet!), 'woken');
 });
 
-test('a slow consumer leaves the stream, holds up nobody, and misses nothing', async (t) => {
+longTest('a slow consumer leaves the stream, holds up nobody, and misses nothing', async (t) => {
   const { store, kv, watchCount } = await connect(t);
   const [slow, quick] = await openWatches(t, kv, 2);
   const values = Array.from({ length: 12 }, (_, at) => String(at).padEnd(UNREAD_CHARS_MAX / 4, '.'));

@@ -100,7 +100,7 @@ test('rooms, bytes, acknowledgements and requests reach the other server', async
   t.deepEqual([...a.errors, ...b.errors, ...(await node.entries())], []);
 });
 
-test('broadcasts keep their order through broken connections', async (t) => {
+longTest('broadcasts keep their order through broken connections', async (t) => {
   const { node, a, b } = await setUp(t);
   const numbers = Array.from({ length: 60 }, (_, at) => at);
   const got = [a, b].map(({ browser }) => {

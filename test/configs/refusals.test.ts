@@ -106,7 +106,7 @@ test('for a misspelt or misplaced key, the nearest known one is suggested', (t) 
   ]);
 });
 
-test('the text itself: syntax, documents, aliases, tags, nesting, structure', (t) => {
+longTest('the text itself: syntax, documents, aliases, tags, nesting, structure', (t) => {
   t.deepEqual(refused(t, 'raft:\n  nodeID: [1\n'), [
     'F:3:1: not valid YAML: Flow sequence in block collection must be sufficiently indented and end with a ]; correct it here, or put the text in quotes',
   ]);

@@ -53,24 +53,27 @@ longTest(
   },
 );
 
-test("a user's requests that a node holds take no connection from other users, or from its renewals", async (t) => {
-  const node = await fakeNode(t, ({ body }, response) => body === '"held"' || response.end('{}'));
-  const post = connect(t, await gatewayFor(t, [node.address]));
-  for (let at = 0; at < 260; at += 1) void post('ann', '/set', '"held"');
-  await waitFor('all connections are taken', () => node.requests.length === 256);
-  const renewal = { key: 'lock', value: encodeLockValue('a', 'holder'), ifRevision: '3', ttlMs: 1000 };
-  const pipeline = new BinaryWriter();
-  pipeline.session(7, 0);
-  pipeline.op(OP_KINDS.json, 0, 'lock', '{"op":"unlock","id":"a"}');
-  const statuses = await Promise.all([
-    post('bob', '/set', '{}'),
-    post('ann', '/set', JSON.stringify(renewal)),
-    post('ann', '/leases/5/keep-alive', ''),
-    post('ann', '/pipeline', pipeline.end()),
-  ]);
-  t.deepEqual(statuses, [200, 200, 200, 200]);
-  t.is(node.requests.length, 260);
-});
+longTest(
+  "a user's requests that a node holds take no connection from other users, or from its renewals",
+  async (t) => {
+    const node = await fakeNode(t, ({ body }, response) => body === '"held"' || response.end('{}'));
+    const post = connect(t, await gatewayFor(t, [node.address]));
+    for (let at = 0; at < 260; at += 1) void post('ann', '/set', '"held"');
+    await waitFor('all connections are taken', () => node.requests.length === 256);
+    const renewal = { key: 'lock', value: encodeLockValue('a', 'holder'), ifRevision: '3', ttlMs: 1000 };
+    const pipeline = new BinaryWriter();
+    pipeline.session(7, 0);
+    pipeline.op(OP_KINDS.json, 0, 'lock', '{"op":"unlock","id":"a"}');
+    const statuses = await Promise.all([
+      post('bob', '/set', '{}'),
+      post('ann', '/set', JSON.stringify(renewal)),
+      post('ann', '/leases/5/keep-alive', ''),
+      post('ann', '/pipeline', pipeline.end()),
+    ]);
+    t.deepEqual(statuses, [200, 200, 200, 200]);
+    t.is(node.requests.length, 260);
+  },
+);
 
 test('the SDK gets the refusal of a limit at once, so that it can slow down', async (t) => {
   const node = await fakeNode(t, (_, response) => refuse(response));

@@ -5,7 +5,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../machine/command.js';
 import type { KeyOp } from '../../machine/operation.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { Machine } from './machine.js';
 
 const NOW_MS = 1000;
@@ -36,7 +36,7 @@ const COMMANDS: readonly (readonly [
   ],
 ];
 
-test('each kind of delete counts 7 keys beside 4,000 expired ones, and stores what 0.7.0 stores', (t) => {
+longTest('each kind of delete counts 7 keys beside 4,000 expired ones, and stores what 0.7.0 stores', (t) => {
   const digest = createHash('sha256');
   for (const [command, result] of COMMANDS) {
     const machine = fill(new Machine(10), 4007, (at) => at % 600 !== 0);

@@ -17,7 +17,7 @@ import {
   encodeRows,
 } from '../../snapshot/format.js';
 import { readSnapshot, type ReadSnapshot } from '../../snapshot/read.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 import { APPLIED, PLAIN, rowsOf, sample, sourceOf } from './samples.js';
 
 const HEADER: SnapshotHeader = {
@@ -201,7 +201,7 @@ test('another format and an unknown compression are distinguished from damage', 
   t.is((await errorIn(bytes, PLAIN))?.fault, 'unsupported');
 });
 
-test('a hundred thousand empty blocks are read without a deep stack', async (t) => {
+longTest('a hundred thousand empty blocks are read without a deep stack', async (t) => {
   t.is(await errorIn(fileOf(Array.from({ length: 100_000 }, () => [])), ZLIB_CODEC), undefined);
 });
 

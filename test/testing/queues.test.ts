@@ -136,7 +136,7 @@ longTest(
   },
 );
 
-test('a worker that has lost its job is told so, and its commit changes nothing', async (t) => {
+longTest('a worker that has lost its job is told so, and its commit changes nothing', async (t) => {
   const { cluster, kv, errors, enqueue, work, runUntil } = setUp();
   await enqueue('a');
   const jobs: Job[] = [];

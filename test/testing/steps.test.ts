@@ -3,6 +3,7 @@
 import test from 'ava';
 import type { Job } from 'quorumkv-client';
 import { messageOf } from '../../client/errors.js';
+import { longTest } from '../size.js';
 import { EMPTY, never, setUp, setUpJob } from './simulated-queue.js';
 
 test('a dead job goes on at the step that failed, with the same values and keys', async (t) => {
@@ -29,7 +30,7 @@ test('a dead job goes on at the step that failed, with the same values and keys'
   t.deepEqual(await cluster.until(() => queue.steps('a')), []);
 });
 
-test('a wait holds no worker, uses no attempt, and is seen by no catch or finally', async (t) => {
+longTest('a wait holds no worker, uses no attempt, and is seen by no catch or finally', async (t) => {
   const { cluster, kv, queue, log, errors, work, send, get } = await setUpJob();
   t.deepEqual([await send('early', 1), await send('early', 2)], ['sent', 'duplicate']);
   work(async (job) => {

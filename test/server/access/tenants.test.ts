@@ -89,7 +89,7 @@ async function statusesOf(calls: readonly { seen: { status: unknown } }[]): Prom
   return calls.map(({ seen }) => seen.status);
 }
 
-test('a lease with a foreign key can be neither used nor seen', async (t) => {
+longTest('a lease with a foreign key can be neither used nor seen', async (t) => {
   const { ask, addUser } = await start(t);
   const alice = await addUser('alice');
   for (const id of ['7', '8', '9']) await ask(ROOT, 'POST /leases', { id, ttlMs: 600_000 });

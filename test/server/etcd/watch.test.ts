@@ -14,6 +14,7 @@ import { waitFor } from '../../integration/wait-for.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 import { setOf } from '../requests.js';
+import { longTest } from '../../size.js';
 
 type Response = Message<'WatchResponse'>;
 
@@ -198,25 +199,28 @@ test('a revision that the cluster never had cancels the watch; one that a follow
   t.is(follower!.service.watchStats().watches, 2);
 });
 
-test('a delete that is applied with continuations arrives in one response, and spares other watches', async (t) => {
-  const cluster = await startCluster({ size: 1 });
-  const { clock } = cluster;
-  const leader = await cluster.leader();
-  const { service } = leader;
-  for (let first = 0; first < 3000; first += 1000) {
-    const ops = Array.from({ length: 1000 }, (_, at) => setOf(`a/${first + at}`, 'v'));
-    await clock.until(service.update({ op: 'txn', checks: [], ops }), 'a transaction');
-  }
-  const stream = openStream(t, cluster, leader);
-  await stream.create({ key: Buffer.from('a/'), range_end: Buffer.from('a0') });
-  const other = await clock.until(service.openWatch({ key: 'b' }, undefined), 'another watch');
-  await clock.until(service.update({ op: 'delete-prefix', prefix: 'a/' }), 'a delete');
-  t.false(other.isReadable);
-  const [deletes] = await stream.until(hasEvents);
-  t.is(new Set(deletes!.events!.map(({ kv }) => String(kv?.key))).size, 3000);
-  const next = await put(cluster, leader, 'a/next');
-  t.deepEqual(revisionsOf(await stream.until(hasEvents)), [next]);
-});
+longTest(
+  'a delete that is applied with continuations arrives in one response, and spares other watches',
+  async (t) => {
+    const cluster = await startCluster({ size: 1 });
+    const { clock } = cluster;
+    const leader = await cluster.leader();
+    const { service } = leader;
+    for (let first = 0; first < 3000; first += 1000) {
+      const ops = Array.from({ length: 1000 }, (_, at) => setOf(`a/${first + at}`, 'v'));
+      await clock.until(service.update({ op: 'txn', checks: [], ops }), 'a transaction');
+    }
+    const stream = openStream(t, cluster, leader);
+    await stream.create({ key: Buffer.from('a/'), range_end: Buffer.from('a0') });
+    const other = await clock.until(service.openWatch({ key: 'b' }, undefined), 'another watch');
+    await clock.until(service.update({ op: 'delete-prefix', prefix: 'a/' }), 'a delete');
+    t.false(other.isReadable);
+    const [deletes] = await stream.until(hasEvents);
+    t.is(new Set(deletes!.events!.map(({ kv }) => String(kv?.key))).size, 3000);
+    const next = await put(cluster, leader, 'a/next');
+    t.deepEqual(revisionsOf(await stream.until(hasEvents)), [next]);
+  },
+);
 
 test('a watch continues across an installed snapshot without a gap or a repeat', async (t) => {
   const creator = { intervalMs: 50, thresholdBytes: 1500, filesMax: 2, trailingLogBytes: 0 };

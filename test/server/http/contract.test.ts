@@ -265,7 +265,7 @@ longTest('every documented failure is answered as documented', async (t) => {
   assertAllGiven(t, 'failure', routes);
 });
 
-test('an internal error is a problem document, too', async (t) => {
+longTest('an internal error is a problem document, too', async (t) => {
   const node = await startNode(t);
   for (const operation of ROUTES.filter((one) => !INFALLIBLE.has(nameOf(one)))) {
     await seed(node);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { PIPELINE_OPS_MAX } from '../../../api/limits.js';
 import type { PipelineResponse } from '../../../api/types.js';
-import { bySize } from '../../size.js';
+import { bySize, longTest } from '../../size.js';
 import { VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 
 async function results(response: Response): Promise<PipelineResponse['results']> {
@@ -221,7 +221,7 @@ test('a transaction that is skipped passes that on to all its keys', async (t) =
   }
 });
 
-test('the values that transactions return count toward the limit of a pipeline', async (t) => {
+longTest('the values that transactions return count toward the limit of a pipeline', async (t) => {
   const { url, service } = await startNode(t);
   await service.put('k', 'v'.repeat(1024 * 1024));
   const ops = Array.from({ length: 10 }, (_, at) => ({

@@ -116,7 +116,7 @@ for (const skewMs of [FORTY_DAYS_MS, -FORTY_DAYS_MS])
     );
   });
 
-test('a single node follows a time that lasts, and its schedules come back with its clock', async (t) => {
+longTest('a single node follows a time that lasts, and its schedules come back with its clock', async (t) => {
   const { clock, leader, skew, stats, errorOf } = await start(1);
   await clock.until(leader.service.putSchedule(SCHEDULE), 'a schedule');
   skew(FORTY_DAYS_MS);

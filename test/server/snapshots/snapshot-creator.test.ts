@@ -6,6 +6,7 @@ import { startCluster } from '../cluster.js';
 import { write } from '../requests.js';
 import { SnapshotError, snapshotErrorOf } from '../../../snapshot/errors.js';
 import { defer, rowsOf } from '../../snapshot/samples.js';
+import { longTest } from '../../size.js';
 import { oneNode } from './one-node.js';
 
 test('stopping ends the pause between two blocks, and leaves no file', async (t) => {
@@ -93,7 +94,7 @@ test('the log is compacted only as far as the state is durable', async (t) => {
   t.deepEqual(await compactedBy(20, 0), []);
 });
 
-test('nodes that started together do not create their snapshots together', async (t) => {
+longTest('nodes that started together do not create their snapshots together', async (t) => {
   const intervalMs = 30_000;
   const creator = { ...RARE_SNAPSHOTS.creator, intervalMs, trailingLogBytes: 0 };
   const cluster = await startCluster({ snapshots: { ...RARE_SNAPSHOTS, creator } });

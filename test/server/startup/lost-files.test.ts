@@ -166,7 +166,7 @@ longTest('a single node that could not save its data does not start without them
   t.regex(await node.waitForLog('is damaged'), /kv restore/);
 });
 
-test('a node whose key file is lost goes on, and takes a new key', async (t) => {
+longTest('a node whose key file is lost goes on, and takes a new key', async (t) => {
   const node = (await testNodes(t, 1))[0]!;
   const keyFile = `${node.dataDir}.key`;
   fs.writeFileSync(keyFile, 'a'.repeat(64));

@@ -8,6 +8,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import type { ChangeEvent, Watch, WatchPosition, WatchQuery, WatchedKeys } from '../../../store/changes.js';
 import { WatchIndex } from '../../../store/watches/watch-index.js';
 import { Random } from '../../../apps/testing/random.js';
+import { longTest } from '../../size.js';
 import { ModelNode, type Write } from './model-node.js';
 
 const BACKLOG_BYTES_MAX = 20_000;
@@ -164,7 +165,7 @@ class Run {
   }
 }
 
-test('a watch has read exactly the events up to its position, whatever happens meanwhile', async (t) => {
+longTest('a watch has read exactly the events up to its position, whatever happens meanwhile', async (t) => {
   const totals = { events: 0, evictions: 0, compacted: 0 };
   for (let seed = 1; seed <= 20; seed += 1) {
     const run = new Run(seed);

@@ -23,6 +23,7 @@ import { EtcdError } from '../../../../server/etcd/protocol/status.js';
 import { waitFor } from '../../../integration/wait-for.js';
 import { BYTES_MAX, framed, readOutcome, serveGrpc, type ServeOptions } from './serve.js';
 import { destroySession } from '../../../destroy-session.js';
+import { bySize } from '../../../size.js';
 
 const PUT = 'etcdserverpb.KV/Put';
 const RANGE = 'etcdserverpb.KV/Range';
@@ -100,7 +101,9 @@ testBoth('a stream outlasts any number of cancelled ones', async (t, serve) => {
     await keepAlive(stream);
     stream.cancel();
   };
-  for (let round = 0; round < 30; round += 1) await Promise.all(Array.from({ length: 50 }, keepAliveOnce));
+  // Only the long size passes nghttp2's limit on cancelled streams.
+  for (let round = 0; round < bySize({ short: 3, long: 30 }); round += 1)
+    await Promise.all(Array.from({ length: 50 }, keepAliveOnce));
   await t.notThrowsAsync(keepAlive(lasting));
   lasting.cancel();
 });

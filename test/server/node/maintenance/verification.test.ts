@@ -7,6 +7,7 @@ import { MARK_EVERY_MS } from '../../../../server/node/maintenance/verification.
 import type { Cluster, TestNode } from '../../cluster.js';
 import { startCluster } from '../../cluster.js';
 import { write } from '../../requests.js';
+import { longTest } from '../../../size.js';
 
 /**
  * Replaces the record of `key` by another valid one, as only a mistake in the program or
@@ -102,7 +103,7 @@ test('while a node that could give a majority is away, no state counts as differ
   t.is(leader.found[0], `others differ: ${wrong!.id}`);
 });
 
-test('a node that replays its log to another state detects it, though nothing is written', async (t) => {
+longTest('a node that replays its log to another state detects it, though nothing is written', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   await write(cluster, leader, 'a', 'so long that no counter goes below zero');
