@@ -35,8 +35,10 @@ export function parseDate(text: string): Date {
   );
 }
 
-export function parseSize(text: string): number {
-  return unwrap(readSizeBytes(text, { min: 1, max: Number.MAX_SAFE_INTEGER }));
+export const parseSize = sizeFrom(1);
+
+export function sizeFrom(min: number): (text: string) => number {
+  return (text) => unwrap(readSizeBytes(text, { min, max: Number.MAX_SAFE_INTEGER }));
 }
 
 function unwrap(amount: Amount): number {
@@ -59,7 +61,7 @@ export const parseCount = countUpTo(Number.MAX_SAFE_INTEGER, 'a positive whole n
 export const parseConcurrency = countUpTo(128, 'a number from 1 to 128');
 export const parseRevisionBump = countUpTo(10 ** 13 - 1, 'a positive whole number of at most 13 digits');
 
-function countUpTo(max: number, what: string): (text: string) => number {
+export function countUpTo(max: number, what: string): (text: string) => number {
   return (text) => {
     const separator = explainSeparator(text);
     if (separator !== undefined) throw new InvalidArgumentError(`It ${separator}.`);
