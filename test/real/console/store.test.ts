@@ -355,3 +355,36 @@ test('every page that takes a prefix warns of a star at its end', async (t) => {
     t.regex(questions[0]!, warning);
   }
 });
+
+test('an erased value is never written back, and a rule is changed and removed', async (t) => {
+  const { connect, open } = await useStore();
+  const kv = connect(t);
+  const [prefix, key] = ['shared/kept/', 'shared/kept/<b>'];
+  await kv.keepHistory(prefix);
+  await kv.set(key, 'leaked');
+  await kv.delete(key);
+  await kv.eraseHistory(key);
+  const reader = await open(t, 'alice', `keys?prefix=${prefix}`);
+  t.regex((await readRows(reader, '.latest li'))[0]!, /^shared\/kept\/<b> deleted by admin from /);
+  t.is(await reader.locator('.latest button').count(), 0);
+
+  const page = await open(t, 'admin', `keys?prefix=${prefix}&key=${key}`);
+  page.on('dialog', (dialog) => void dialog.accept());
+  await page.locator('summary', { hasText: 'erased' }).click();
+  await page.getByText('This value was erased by admin').waitFor();
+  t.is(await button(page, 'Restore this one').count(), 0);
+  await button(page, 'Bring back').click();
+  await page.getByText('is erased or gone').waitFor();
+  t.false(await kv.has(key));
+
+  await button(page, 'Edit the rule').click();
+  await page.getByLabel('Changes of each key').fill('5');
+  await button(page, 'Save the rule').click();
+  await page.getByText('keeps 5 changes of each key').waitFor();
+  await button(page, 'Remove the rule').click();
+  await button(page, 'Keep history').waitFor();
+  t.deepEqual(await kv.historyRules(), []);
+  await kv.compact((await kv.set('later', '')).revision);
+  await page.reload();
+  await page.getByText(/its versions are gone.*backup.*kv keep/).waitFor();
+});

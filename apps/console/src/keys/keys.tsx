@@ -5,6 +5,7 @@ import { useRights } from '../rights.js';
 import { Detail } from './detail.js';
 import { LiveChanges } from './changes.js';
 import { FolderActions } from './folder/folder-actions.js';
+import { LatestChanges } from './folder/latest-changes.js';
 import { KeyList } from './list/key-list.js';
 import type { ListScope } from './list/listing.js';
 import { SearchResults } from './list/search-results.js';
@@ -19,7 +20,6 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
   const contains = route.params.get('contains') ?? '';
   const key = route.params.get('key') ?? undefined;
   const isNew = route.params.has('new');
-  const { mayWriteBelow } = useRights();
   const [reloads, setReloads] = useState(0);
   const reload = (): void => setReloads((before) => before + 1);
   // Another user may see other keys.
@@ -36,14 +36,7 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
   });
   return (
     <>
-      <div class="keys-title">
-        <h1>Keys</h1>
-        {mayWriteBelow(prefix) && (
-          <button type="button" onClick={() => goTo('keys', { prefix, new: '1' })}>
-            New key
-          </button>
-        )}
-      </div>
+      <Title prefix={prefix} />
       <form class="fields" role="search" onSubmit={search}>
         <Field label="Keys with prefix" name="prefix" defaultValue={prefix} key={`prefix ${prefix}`} />
         <Field label="Name contains" name="text" defaultValue={contains} key={`contains ${contains}`} />
@@ -68,6 +61,15 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
             />
           )}
           <LiveChanges prefix={prefix} />
+          {contains === '' && (
+            <LatestChanges
+              key={prefix}
+              prefix={prefix}
+              separator={separator}
+              round={round}
+              onChanged={reload}
+            />
+          )}
         </section>
         {(key !== undefined || isNew) && (
           <Detail
@@ -83,6 +85,20 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
         )}
       </div>
     </>
+  );
+}
+
+function Title({ prefix }: { readonly prefix: string }) {
+  const { mayWriteBelow } = useRights();
+  return (
+    <div class="keys-title">
+      <h1>Keys</h1>
+      {mayWriteBelow(prefix) && (
+        <button type="button" onClick={() => goTo('keys', { prefix, new: '1' })}>
+          New key
+        </button>
+      )}
+    </div>
   );
 }
 

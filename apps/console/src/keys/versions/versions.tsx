@@ -1,19 +1,18 @@
 /** The versions of a key that the history has, what each one changed, and a way back to it. */
 
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { HistoryResponse, HistoryVersion } from '../../../../../api/types/history.js';
 import type { WireValue } from '../../../../../api/types.js';
-import { type ApiError, apiErrorOf, call, withTimeout } from '../../api.js';
 import { ActionButton, PolledAlert } from '../../components.js';
-import { bytes, dateTime } from '../../format.js';
+import { bytes } from '../../format.js';
 import type { Action } from '../../hooks.js';
 import type { Entry } from '../entry.js';
 import { escapeKey } from '../escapes.js';
 import { Loading } from '../parts.js';
 import { findJsonLoss, sizeOfValue } from '../value.js';
 import { Diff, WholeValue } from './diff.js';
-
-const PAGE_VERSIONS = 10;
+import { isErased, readHistory, useLoaded, valueOf } from './history.js';
+import { Origin } from './origin.js';
 
 interface VersionsProps {
   readonly name: string;
@@ -26,7 +25,10 @@ interface VersionsProps {
 
 export function Versions(props: VersionsProps) {
   const [pages, setPages] = useState(1);
-  const { history, error } = useHistory(props.name, props.current?.revision, pages);
+  const { value: history, error } = useLoaded(
+    (signal) => readHistory(props.name, pages, signal),
+    [props.name, props.current?.revision, pages],
+  );
   const { versions = [], cursor = null } = history ?? {};
   return (
     <section class="versions" aria-label="Versions">
@@ -39,6 +41,7 @@ export function Versions(props: VersionsProps) {
           <Version key={identify(version)} {...props} version={version} previous={versions[at + 1]} />
         ))}
       </ol>
+      {history !== undefined && <OlderVersions history={history} />}
       {cursor !== null && (
         <button type="button" onClick={() => setPages(pages + 1)}>
           Older versions
@@ -52,33 +55,26 @@ export function Versions(props: VersionsProps) {
 const identify = (version: HistoryVersion): string =>
   `${version.revision} ${version.type === 'put' ? (version.version ?? 0) : 'deleted'}`;
 
-/** Loads the newest pages, and again whenever the key has another revision. */
-function useHistory(key: string, revision: string | undefined, pages: number) {
-  const [state, setState] = useState<{ readonly history?: HistoryResponse; readonly error?: ApiError }>({});
-  useEffect(() => {
-    const stop = new AbortController();
-    readHistory(key, pages, withTimeout(stop.signal)).then(
-      (history) => !stop.signal.aborted && setState({ history }),
-      (error: unknown) =>
-        !stop.signal.aborted && setState((before) => ({ ...before, error: apiErrorOf(error) })),
-    );
-    return () => stop.abort();
-  }, [key, revision, pages]);
-  return state;
-}
-
-async function readHistory(key: string, pages: number, signal: AbortSignal): Promise<HistoryResponse> {
-  const versions: HistoryVersion[] = [];
-  let cursor: string | null = '';
-  for (let read = 0; read < pages && cursor !== null; read += 1) {
-    const page: HistoryResponse = await call('history', {
-      query: { key, limit: PAGE_VERSIONS, cursor },
-      signal,
-    });
-    versions.push(...page.versions);
-    ({ cursor } = page);
-  }
-  return { versions, cursor };
+/** A list that reaches back to the creation of the key needs no remark. */
+function OlderVersions({ history: { versions, older, keptBy } }: { readonly history: HistoryResponse }) {
+  if (older !== 'gone' && !(older === 'unknown' && versions.length === 0)) return null;
+  return (
+    <p class="muted">
+      {older === 'gone' ? 'Older versions are gone.' : 'If it was deleted, its versions are gone.'} A backup
+      may have them: see <code>kv restore --only-key</code>.{' '}
+      {keptBy === undefined ? (
+        <>
+          An administrator can keep future changes with their authors, on the page of the folder or with{' '}
+          <code>kv keep</code>.
+        </>
+      ) : (
+        <>
+          The rule for {escapeKey(keptBy)} keeps the changes since it was made, within the limits that{' '}
+          <code>kv keep</code> shows.
+        </>
+      )}
+    </p>
+  );
 }
 
 interface VersionProps extends VersionsProps {
@@ -99,9 +95,10 @@ function Version(props: VersionProps) {
           <span>revision {version.revision}</span>
           {isCurrent && <span class="tag">current</span>}
           {version.type === 'delete' && <span class="tag danger">{version.reason ?? 'deleted'}</span>}
+          {isErased(version) && <span class="tag">erased</span>}
           <small>
-            {version.type === 'put' && <span>{bytes(sizeOfValue(version))}</span>}
-            {version.time !== undefined && <time dateTime={version.time}>{dateTime(version.time)}</time>}
+            {version.type === 'put' && !isErased(version) && <span>{bytes(sizeOfValue(version))}</span>}
+            <Origin origin={version} />
           </small>
         </summary>
         {isOpen && <Changes {...props} isCurrent={isCurrent} />}
@@ -110,17 +107,19 @@ function Version(props: VersionProps) {
   );
 }
 
-function valueOf(version: HistoryVersion | undefined): WireValue | undefined {
-  if (version?.type !== 'put') return undefined;
-  return version.valueBase64 === undefined ? { value: version.value } : { valueBase64: version.valueBase64 };
-}
-
 function Changes(props: VersionProps & { readonly isCurrent: boolean }) {
   const { version, previous, current, isCurrent, action, onRestore } = props;
   const value = valueOf(version);
   const isRestorable = value !== undefined && !isCurrent;
   const [view, setView] = useState('previous');
-  const knowsPrevious = previous !== undefined || (version.type === 'put' && version.version === 1);
+  const knowsPrevious =
+    previous === undefined ? version.type === 'put' && version.version === 1 : !isErased(previous);
+  if (version.type === 'put' && version.erased !== undefined)
+    return (
+      <p class="changes muted">
+        This value was erased <Origin origin={version.erased} />
+      </p>
+    );
   return (
     <div class="changes">
       {isRestorable && (

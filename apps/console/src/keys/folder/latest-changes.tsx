@@ -1,0 +1,105 @@
+/** The changes that rules keep for a folder. A deleted key is found here, and brought back. */
+
+import { useState } from 'preact/hooks';
+import type { KeptChangeSummary } from '../../../../../api/types/history.js';
+import { ApiError } from '../../api.js';
+import { ActionButton, Outcome } from '../../components.js';
+import { linkTo, useAction } from '../../hooks.js';
+import { useRights } from '../../rights.js';
+import { replaceEntry } from '../entry.js';
+import { escapeKey } from '../escapes.js';
+import type { ListScope } from '../list/listing.js';
+import { Escaped } from '../parts.js';
+import { readHistory, readKeptChanges, useLoaded, valueOf } from '../versions/history.js';
+import { Origin } from '../versions/origin.js';
+import { FolderRule } from './folder-rule.js';
+
+const READ_TIMEOUT_MS = 10_000;
+
+interface LatestChangesProps extends ListScope {
+  /** The changes are loaded again when this number changes, like the keys. */
+  readonly round: number;
+  readonly onChanged: () => void;
+}
+
+export function LatestChanges({ prefix, separator, round, onChanged }: LatestChangesProps) {
+  const { isAdmin, mayWrite } = useRights();
+  const [pages, setPages] = useState(1);
+  const { value, error } = useLoaded(
+    (signal) => readKeptChanges(prefix, pages, signal),
+    [prefix, pages, round],
+  );
+  const action = useAction(onChanged);
+  const { changes = [], cursor = null, keptBy } = value ?? {};
+  const isEmpty = changes.length === 0 && cursor === null;
+  if ((value ?? error) === undefined || (isEmpty && keptBy === undefined && !prefix.endsWith(separator)))
+    return null;
+  const mayBringBack = (change: KeptChangeSummary): boolean =>
+    change.type === 'delete' &&
+    mayWrite(change.key) &&
+    changes.find(({ key }) => key === change.key) === change;
+  return (
+    <section class="versions latest" aria-label="Latest changes">
+      <h3>Latest changes</h3>
+      {error !== undefined && <p class="muted">They can't be read: {error.message}</p>}
+      {error === undefined && isEmpty && (
+        <p class="muted">
+          {keptBy === undefined
+            ? 'None are kept for this folder. With a rule, an administrator can keep them with their authors.'
+            : 'None are kept so far.'}
+        </p>
+      )}
+      <ol>
+        {changes.map((change, at) => (
+          <li key={at}>
+            <a href={linkTo('keys', { prefix, key: change.key })}>
+              <Escaped text={change.key} />
+            </a>
+            {change.type === 'delete' && <span class="tag danger">{change.reason ?? 'deleted'}</span>}
+            {mayBringBack(change) && (
+              <ActionButton
+                class="inline"
+                action={action}
+                question={askToBringBack(change)}
+                work={() => bringBack(change)}
+              >
+                Bring back
+              </ActionButton>
+            )}
+            <small>
+              <Origin origin={change} />
+            </small>
+          </li>
+        ))}
+      </ol>
+      {cursor !== null && (
+        <button type="button" onClick={() => setPages(pages + 1)}>
+          Earlier ones
+        </button>
+      )}
+      {(action.message ?? action.error) !== undefined && <Outcome action={action} />}
+      {isAdmin && <FolderRule prefix={prefix} round={round} action={action} />}
+    </section>
+  );
+}
+
+function askToBringBack({ key }: KeptChangeSummary): string {
+  return `Bring ${escapeKey(key)} back with its last value? It will have no lease and no time to live.`;
+}
+
+async function bringBack({ key, revision }: KeptChangeSummary): Promise<string> {
+  const name = escapeKey(key);
+  const { versions } = await readHistory(key, 1, AbortSignal.timeout(READ_TIMEOUT_MS));
+  const [latest] = versions;
+  if (latest !== undefined && latest.revision !== revision)
+    throw new ApiError('revision-mismatch', `Another client has changed ${name}: nothing was written.`);
+  // The transaction that deleted the key may also have written it, and nobody saw that value.
+  const value = valueOf(versions.find((version) => version.revision !== revision));
+  if (value === undefined)
+    throw new ApiError(
+      'revision-compacted',
+      `The last value of ${name} is erased or gone. A backup may have it.`,
+    );
+  await replaceEntry(undefined, { key, ...value });
+  return `Brought ${name} back.`;
+}

@@ -1,0 +1,68 @@
+/** Reads the versions of a key, and the kept changes of a prefix. */
+
+import { useEffect, useState } from 'preact/hooks';
+import type {
+  HistoryResponse,
+  HistoryVersion,
+  KeptChangesResponse,
+} from '../../../../../api/types/history.js';
+import type { WireValue } from '../../../../../api/types.js';
+import { type ApiError, apiErrorOf, call, withTimeout } from '../../api.js';
+
+const PAGE_ROWS = 10;
+
+/** Loads a value, and again whenever one of the `inputs` changes. */
+export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, inputs: readonly unknown[]) {
+  const [state, setState] = useState<{ readonly value?: T; readonly error?: ApiError }>({});
+  useEffect(() => {
+    const stop = new AbortController();
+    load(withTimeout(stop.signal)).then(
+      (value) => !stop.signal.aborted && setState({ value }),
+      (error: unknown) =>
+        !stop.signal.aborted && setState((before) => ({ ...before, error: apiErrorOf(error) })),
+    );
+    return () => stop.abort();
+  }, inputs);
+  return state;
+}
+
+export async function readHistory(key: string, pages: number, signal: AbortSignal): Promise<HistoryResponse> {
+  const { all, last } = await readPages<HistoryResponse>('history', { key }, pages, signal);
+  return { ...last, versions: all.flatMap(({ versions }) => versions) };
+}
+
+export async function readKeptChanges(
+  prefix: string,
+  pages: number,
+  signal: AbortSignal,
+): Promise<KeptChangesResponse> {
+  const { all, last } = await readPages<KeptChangesResponse>('history/changes', { prefix }, pages, signal);
+  return { ...last, changes: all.flatMap(({ changes }) => changes) };
+}
+
+async function readPages<Page extends { readonly cursor: string | null }>(
+  path: string,
+  query: Readonly<Record<string, string>>,
+  pages: number,
+  signal: AbortSignal,
+) {
+  const read = (cursor?: string) =>
+    call<Page>(path, { query: { limit: PAGE_ROWS, cursor, ...query }, signal });
+  let last = await read();
+  const all = [last];
+  while (all.length < pages && last.cursor !== null) {
+    last = await read(last.cursor);
+    all.push(last);
+  }
+  return { all, last };
+}
+
+export function isErased(version: HistoryVersion | undefined): boolean {
+  return version?.type === 'put' && version.erased !== undefined;
+}
+
+/** Undefined for a deletion, and for an erased value. */
+export function valueOf(version: HistoryVersion | undefined): WireValue | undefined {
+  if (version?.type !== 'put' || isErased(version)) return undefined;
+  return version.valueBase64 === undefined ? { value: version.value } : { valueBase64: version.valueBase64 };
+}
