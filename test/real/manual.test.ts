@@ -31,6 +31,16 @@ test.serial('the first job outlasts a restart', async (t) => {
   t.deepEqual(await reader.follow('docs/applications/first-job.md'), []);
 });
 
+test.serial('a feature flag survives a typo, and is reverted', async (t) => {
+  t.timeout(PAGES_MS_MAX);
+  const reader = new Reader(t);
+  await reader.enterClone();
+  t.deepEqual(await reader.follow('docs/applications/feature-flags.md'), []);
+  await waitFor('the program has the old value after the typo', () =>
+    /is invalid.*\s+10 %/.test(reader.screen('third')),
+  );
+});
+
 test.serial('getting started takes a cluster through a kill, a snapshot, a join and a restore', async (t) => {
   t.timeout(PAGES_MS_MAX);
   const reader = new Reader(t);

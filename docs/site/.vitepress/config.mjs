@@ -25,7 +25,7 @@ const SECTIONS = {
     'Call the store': [
       'client/README.md',
       'client/STORES.md',
-      ...inFolder('docs/applications', 'publish', 'http-api', 'etcd', 'runtimes'),
+      ...inFolder('docs/applications', 'feature-flags', 'publish', 'http-api', 'etcd', 'runtimes'),
     ],
     'Run jobs': inFolder(
       'docs/applications',
