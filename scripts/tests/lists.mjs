@@ -35,7 +35,7 @@ export const LONG = [
   // An operator's mistakes with files and addresses.
   'mistakes',
   // What people see.
-  ...['manual', 'console', 'terminal'],
+  ...['manual', 'console', 'terminal', 'kept-changes'],
   // The answers of etcd, and of BullMQ on Valkey.
   ...['differential', 'etcdctl', 'etcd-conformance', 'etcd-watch', 'etcd-wire-format'],
   ...['bullmq/differential', 'bullmq/full-quota', 'bullmq/restore'],
