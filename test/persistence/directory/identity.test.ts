@@ -74,7 +74,7 @@ test('another format, and an invalid identity, are refused', (t) =>
     await openIdentity(dataDir, NODE1);
     const made = JSON.parse(await readFile(file, 'utf8')) as object;
     const cases: [unknown, StorageFault, RegExp][] = [
-      [{ formatVersion: 13, anything: true }, 'unusable', /format 13, newer than the 12/],
+      [{ formatVersion: 14, anything: true }, 'unusable', /format 14, newer than the 13/],
       [{ formatVersion: 2, anything: true }, 'unusable', /format 2, older than the 3 .*kv export/],
       [{ ...made, formatVersion: 0 }, 'damaged', /formatVersion/],
       [{ ...made, incarnation: undefined }, 'damaged', /incarnation/],

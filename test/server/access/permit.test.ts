@@ -68,6 +68,7 @@ const REQUESTS: Readonly<Record<string, (service: ClientService) => Promise<unkn
   set: (service) => service.update(set('a/k')),
   get: (service) => service.read(['a/k'], 'linearizable'),
   list: (service) => service.list({ limit: 9, bytesMax: 99, reverse: false, keysOnly: false }, 'lease'),
+  'kept changes': (service) => service.keptChanges({ prefix: 'a/', limit: 1 }, 'linearizable'),
   history: (service) => service.keyHistory({ key: 'a/k', limit: 1 }, 'linearizable'),
   missingLease: (service) => service.lease(404),
   watch: (service) => service.openWatch({ key: 'a/k' }, { after: 5, n: 0 }),

@@ -401,7 +401,7 @@ test.serial(
     const text = readFileSync(identity, 'utf8');
     const refusals: readonly (readonly [string, string, RegExp])[] = [
       [foreign, text, /belongs to the cluster \S+, not other: [^\n]*another raft\.dataDir \(KV_DATA_DIR\)/],
-      [file, text.replace('"formatVersion": 12', '"formatVersion": 13'), /has format 13, newer than the 12/],
+      [file, text.replace('"formatVersion": 13', '"formatVersion": 14'), /has format 14, newer than the 13/],
       [file, text.replace('node1', 'node7'), /identity\.json is damaged: its checksum/],
     ];
     for (const [config, content, message] of refusals) {
