@@ -7,9 +7,9 @@
  * don't, and neither does a check that fails, as it does without permission.
  */
 
-import type { BigIntStats } from 'node:fs';
+import { statSync, type BigIntStats } from 'node:fs';
 import { stat, type FileHandle } from 'node:fs/promises';
-import type { StoragePart } from '../errors.js';
+import { StorageError, type StoragePart } from '../errors.js';
 import { errorCode } from '../files.js';
 
 export interface LostFile {
@@ -20,6 +20,11 @@ export interface LostFile {
 export interface Loss extends LostFile {
   /** A flush of the state makes up for its write-ahead log, but for none of its other files. */
   readonly part: StoragePart | 'write-ahead log';
+}
+
+/** Ends a store that would otherwise change files which may no longer be its own. */
+export function lostFileError({ file, how }: LostFile): StorageError {
+  return new StorageError('recoverable', `${file} was ${how} while the node ran; start the node again`);
 }
 
 /** Of many files, a `sample` covers only those whose turn it is. */
@@ -75,6 +80,24 @@ export async function checkFile(
 export async function findStableInode(file: string, handle: FileHandle): Promise<bigint | undefined> {
   const [named, opened] = await Promise.all([statFile(file), handle.stat({ bigint: true })]);
   return named === undefined || named.ino === opened.ino ? opened.ino : undefined;
+}
+
+/**
+ * Returns a check of whether the path still leads to the directory that it leads to now. A file in
+ * that directory must be open for writing, so that the directory keeps its inode.
+ */
+export function createDirectoryCheck(directory: string): () => LostFile | undefined {
+  const readInode = () => statSync(directory, { bigint: true, throwIfNoEntry: false })?.ino;
+  const inode = readInode();
+  return () => {
+    try {
+      const found = readInode();
+      if (found === inode) return undefined;
+      return { file: directory, how: found === undefined ? 'deleted' : 'replaced' };
+    } catch {
+      return undefined;
+    }
+  };
 }
 
 /** The least size of each file, by its path. */

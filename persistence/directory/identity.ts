@@ -25,7 +25,7 @@ const OLDEST_VERSION = 3;
 const NEWEST_VERSION = OLDEST_VERSION + STATE_FORMAT - 1;
 /** Added if the directory is encrypted, so that earlier releases refuse it as a newer one. */
 const ENCRYPTED = 100;
-const FILE = 'identity.json';
+export const IDENTITY_FILE = 'identity.json';
 /** If any of these exists without the file, its owner is unknown. */
 const DATA = ['log', 'state', 'snapshots', 'watermark.0', 'watermark.1'];
 
@@ -71,7 +71,7 @@ export interface ExpectedIdentity {
  * parsed; `write` when the disk fails.
  */
 export async function openIdentity(dataDir: string, expected: ExpectedIdentity): Promise<Identity> {
-  const file = path.join(dataDir, FILE);
+  const file = path.join(dataDir, IDENTITY_FILE);
   try {
     const text = (await ifExists(readFile(file, 'utf8'))) ?? (await create(dataDir, file, expected));
     return check(file, parse(file, text), expected);
@@ -91,7 +91,7 @@ export async function recordedEngine(dataDir: string): Promise<string | undefine
 /** Undefined if the file is missing or unreadable. */
 export async function findIdentity(dataDir: string): Promise<Identity | undefined> {
   try {
-    return parse(FILE, await readFile(path.join(dataDir, FILE), 'utf8'));
+    return parse(IDENTITY_FILE, await readFile(path.join(dataDir, IDENTITY_FILE), 'utf8'));
   } catch {
     return undefined;
   }
@@ -102,7 +102,7 @@ export async function checkIdentityFile(
   dataDir: string,
   { incarnation }: Identity,
 ): Promise<LostFile | undefined> {
-  const file = path.join(dataDir, FILE);
+  const file = path.join(dataDir, IDENTITY_FILE);
   const text = await ifExists(readFile(file, 'utf8'));
   if (text === undefined) return { file, how: 'deleted' };
   if (jsonOf(text) === undefined) return { file, how: 'truncated' };
@@ -120,7 +120,7 @@ export async function recordClusterId(
   identity: Identity,
   clusterId: string,
 ): Promise<Identity> {
-  const file = path.join(dataDir, FILE);
+  const file = path.join(dataDir, IDENTITY_FILE);
   if (identity.clusterId === clusterId) return identity;
   if (identity.clusterId !== null) {
     throw new StorageError(
@@ -146,14 +146,14 @@ export function stateFormatOf({ formatVersion }: Identity): number {
 
 /** Records durably that the state is about to have this format. Throws if the disk fails. */
 export function recordStateFormat(dataDir: string, stateFormat: number): void {
-  const file = path.join(dataDir, FILE);
+  const file = path.join(dataDir, IDENTITY_FILE);
   const identity = parse(file, readFileSync(file, 'utf8'));
   replaceFileSync(file, format({ ...identity, formatVersion: OLDEST_VERSION + stateFormat - 1 }));
 }
 
 /** Writes the identity file durably. */
 export function writeIdentity(directory: string, identity: Identity): Promise<void> {
-  return replaceFile(path.join(directory, FILE), format(identity));
+  return replaceFile(path.join(directory, IDENTITY_FILE), format(identity));
 }
 
 /** Returns the text of the new file. */

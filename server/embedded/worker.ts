@@ -4,6 +4,7 @@ import { Writable, type Duplex } from 'node:stream';
 import { parentPort, workerData } from 'node:worker_threads';
 import { loadEmbeddedConfig } from '../../configs/load.js';
 import { claimForThread } from '../../persistence/directory/claim.js';
+import { resolveLinks } from '../../persistence/files.js';
 import { LogOutput } from '../log-output.js';
 import { classifyFailure, describeFailure, NodeRunner } from '../node-runner.js';
 import type { Stopped } from '../assembly/stop-node.js';
@@ -58,7 +59,7 @@ export async function main(): Promise<void> {
     const given = loadEmbeddedConfig(settings, process.env, directory);
     const config = {
       ...given,
-      raft: { ...given.raft, dataDir: dataDir ?? given.raft.dataDir },
+      raft: { ...given.raft, dataDir: await resolveLinks(dataDir ?? given.raft.dataDir) },
     };
     await checkRuntime(config);
     checkDataDirectory(config.raft.dataDir);

@@ -18,7 +18,13 @@ import {
   syncDirectory,
   withFile,
 } from '../../files.js';
-import { createSizeCheck, type FileChecks } from '../../checks/file-checks.js';
+import {
+  createDirectoryCheck,
+  createSizeCheck,
+  lostFileError,
+  type FileChecks,
+  type LostFile,
+} from '../../checks/file-checks.js';
 import { damaged, orWriteError } from '../../errors.js';
 import { CRC_BYTES, readSafeInteger, withChecksum, verifyChecksum, writeSafeInteger } from '../../records.js';
 
@@ -67,9 +73,11 @@ export class BlobFiles {
   /** A start reads no sizes, so the files from before it only have to exist. */
   readonly #sizes: Map<string, number>;
   readonly #removeCheck: (() => void) | undefined;
+  readonly #checkDatabase: () => LostFile | undefined;
 
   private constructor(directory: string, numbers: readonly number[], checks: FileChecks | undefined) {
     this.#directory = directory;
+    this.#checkDatabase = createDirectoryCheck(path.dirname(directory));
     this.#newest = numbers.at(-1) ?? 0;
     this.#sizes = new Map(numbers.map((file) => [this.#fileOf(file), 0]));
     this.#removeCheck = checks?.add(
@@ -118,6 +126,7 @@ export class BlobFiles {
   }
 
   async #writeFile(file: number, parts: readonly Buffer[]): Promise<void> {
+    this.#requireOwnDirectory();
     if (this.#newest === 0) await makeSubdirectory(this.#directory);
     const name = this.#fileOf(file);
     const { O_CREAT, O_TRUNC, O_WRONLY } = constants;
@@ -191,9 +200,16 @@ export class BlobFiles {
   }
 
   async remove(file: number): Promise<void> {
+    this.#requireOwnDirectory();
     this.#sizes.delete(this.#fileOf(file));
     await this.#close(file);
     await rm(this.#fileOf(file), { force: true });
+  }
+
+  /** A copy that has taken the place of the database has files of the same names. */
+  #requireOwnDirectory(): void {
+    const lost = this.#checkDatabase();
+    if (lost !== undefined) throw lostFileError(lost);
   }
 
   #fileOf(file: number): string {

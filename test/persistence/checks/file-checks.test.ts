@@ -14,8 +14,10 @@ import {
 } from '../../../persistence/checks/file-checks.js';
 import { LogChecks } from '../../../persistence/checks/log-checks.js';
 import { parseTableList } from '../../../persistence/engine/table-list.js';
+import { openLogDirectory } from '../../../persistence/log/files/log-directory.js';
 import { openLogFiles } from '../../../persistence/log/files/log-files.js';
 import { NOTHING_APPLIED } from '../../../persistence/state-store.js';
+import { BlobFiles } from '../../../persistence/state/blobs/blob-files.js';
 import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
 import { onEachEngine } from '../engines.js';
@@ -100,6 +102,25 @@ test('a log file is found that was overwritten by an earlier copy of the same si
   await append(2, 10);
   fs.writeFileSync(file, copy);
   t.like(await checks.findLosses('sample'), [{ file }]);
+});
+
+test('neither the log nor the blobs change a copy that has taken their place', async (t) => {
+  const directory = path.join(await createDirectory(t), 'data');
+  const log = await openLogDirectory(directory, new LogChecks());
+  const segment = await log.create('1.log');
+  await segment.write(Buffer.from('an entry'), 0, 0);
+  const { files: blobs } = await BlobFiles.open(path.join(directory, 'values'));
+  await blobs.write([]);
+  fs.renameSync(directory, `${directory}.moved`);
+  fs.cpSync(`${directory}.moved`, directory, { recursive: true });
+  const names = fs.readdirSync(directory, { recursive: true });
+  const refusal = { name: 'StorageError', message: /was replaced while the node ran/ };
+  await t.throwsAsync(log.remove('1.log'), refusal);
+  await segment.close();
+  t.like(await t.throwsAsync(log.create('2.log'), refusal), { fault: 'recoverable' });
+  await t.throwsAsync(blobs.write([]), refusal);
+  await t.throwsAsync(blobs.remove(1), refusal);
+  t.deepEqual(fs.readdirSync(directory, { recursive: true }), names);
 });
 
 test('samples of files reach each file in turn', async (t) => {

@@ -1,4 +1,4 @@
-import { mkdir, readFile, readdir, rm, symlink, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, readdir, rename, rm, symlink, truncate, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
 import type { Database } from '../../../persistence/engine/database.js';
@@ -239,3 +239,18 @@ onLinux('a start reads 64 MiB of the tables of an engine that verifies its block
     t.is(Math.round(bytes / tableBytes), 1);
   }),
 );
+
+test('no checksums are written into a directory that has taken the place of the database', async (t) => {
+  await inTemporaryDirectory(async (root) => {
+    const directory = path.join(root, 'database');
+    await mkdir(directory);
+    const checksums = await checkTables(directory);
+    checksums.start(fail);
+    await checksums.stop();
+    await rename(directory, `${directory}.moved`);
+    await mkdir(directory);
+    await fillAll(directory);
+    await checksums.finish();
+    t.deepEqual((await readdir(directory)).sort(), NAMES);
+  });
+});

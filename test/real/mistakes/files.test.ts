@@ -10,11 +10,12 @@ import { testMistakes, type Mistake, type Scene, type Victims } from './mistake.
 type Action = 'deleted' | 'truncated' | 'replaced';
 /**
  * - `stops`: the node saves its data, names the file, and needs only another start.
+ * - `leaves`: it leaves the path alone, and names the directory to put back there.
  * - `warns`: it names the file, and goes on.
  * - `serves`: nothing that it needs is lost.
  * - `either`: it stops, unless the loss can't be seen at its next check. No write may be lost.
  */
-type Outcome = 'stops' | 'warns' | 'serves' | 'either';
+type Outcome = 'stops' | 'leaves' | 'warns' | 'serves' | 'either';
 type Variant = keyof typeof VARIANTS;
 /** The pattern is for paths within the data directory. */
 type FileKind = readonly [
@@ -66,13 +67,13 @@ const KINDS: readonly FileKind[] = [
   ['the folder of snapshots', /^snapshots$/, { deleted: 'warns' }, 'encryption'],
   [
     'every other file',
-    /^(lock\/|events\/|logtime|birthmark)|(LOG|LOCK|IDENTITY|OPTIONS-\d+|\.sums)$/,
+    /^(lock\/|events\/|logtime|birthmark|origin)|(LOG|LOCK|IDENTITY|OPTIONS-\d+|\.sums)$/,
     { deleted: 'serves', truncated: 'serves' },
   ],
-  ['the directory', /^$/, { deleted: 'stops', replaced: 'stops' }],
-  ['the directory', /^$/, { deleted: 'stops', replaced: 'stops' }, 'encryption'],
+  ['the directory', /^$/, { deleted: 'stops', replaced: 'leaves' }],
+  ['the directory', /^$/, { deleted: 'stops', replaced: 'leaves' }, 'encryption'],
   ['the directory', /^$/, { deleted: 'stops' }, 'LevelDB'],
-  ['the directory', /^$/, { replaced: 'stops' }, 'blobs'],
+  ['the directory', /^$/, { replaced: 'leaves' }, 'blobs'],
 ];
 
 /** Each row runs on a single node and on all nodes. These also run on one member of three. */
@@ -168,6 +169,30 @@ async function startAgain({ t, cluster, victims }: Scene): Promise<void> {
   await Promise.all(restarts);
 }
 
+/** Puts back the directory that each node names. If all members are copies, it accepts them. */
+async function putBack({ t, cluster, victims }: Scene): Promise<void> {
+  const findInOutput = (id: string, pattern: RegExp) => pattern.exec(cluster.logs(id).join('\n'));
+  let copies = 0;
+  for (const id of victims) {
+    t.is(await cluster.exitCode(id), 2);
+    const found = findInOutput(id, /^kv-server: .*all its data is in ([a-z ]+) (\S+)\. To/m);
+    t.truthy(found, cluster.logs(id).at(-1));
+    if (found![1] === 'the copy') copies += 1;
+    fs.rmSync(cluster.dataDir(id), { recursive: true, force: true });
+    fs.renameSync(found![2]!, cluster.dataDir(id));
+  }
+  for (const id of victims) cluster.start(id);
+  if (copies <= 1) return;
+  for (const id of victims) {
+    const [, acceptCopy] = await cluster.waitFor(`${id} waits`, () =>
+      findInOutput(id, /acceptCopy: (n\d@\w+)/),
+    );
+    await cluster.stop(id);
+    cluster.reload(id, (file) => ({ ...file, cluster: { ...(file['cluster'] as object), acceptCopy } }));
+  }
+  cluster.startAll();
+}
+
 async function stopAndStart({ t, cluster, victims, writer }: Scene): Promise<void> {
   const hasEnded = (): boolean => victims.some((id) => !cluster.isRunning(id));
   const before = writer.acknowledgedCount;
@@ -182,6 +207,7 @@ const EXPECTATIONS: Record<Outcome, (action: Action) => Partial<Mistake>> = {
     cause: new RegExp(`^kv-server: .*/n\\d/\\S+ was ${action}.* while the node ran`, 'm'),
     remedy: startAgain,
   }),
+  leaves: (action) => ({ ...EXPECTATIONS.stops(action), remedy: putBack }),
   warns: () => ({ cause: /the snapshot \S+ in \S+ was deleted or truncated[^]*created a snapshot/ }),
   serves: () => ({}),
   either: () => ({ remedy: stopAndStart }),
@@ -236,11 +262,7 @@ function listMoves(title: string, move: Move, settings: Partial<Mistake> = {}): 
     options: { raft: RAFT },
     make: (scene) => moveDirectories(scene, move),
     cause: /^kv-server: .* while the node ran/m,
-    async remedy(scene) {
-      for (const id of scene.victims)
-        scene.t.regex(scene.cluster.logs(id).join('\n'), /has saved all its data/);
-      await startAgain(scene);
-    },
+    remedy: putBack,
   }));
 }
 

@@ -35,15 +35,30 @@ async function readAfterStart(node: TestNode): Promise<string> {
   return (await node.request('/get?key=a')).text;
 }
 
-test('a stop saves a directory that was moved away, and the moved one counts as a copy', async (t) => {
+onLinux('a moved directory is completed, and its note ends once it is put back', async (t) => {
   const node = await startWithKey(t);
-  const moved = `${node.dataDir}.moved`;
-  t.regex(
-    await stopAfter(node, () => fs.renameSync(node.dataDir, moved)),
-    /was deleted or moved.*has saved all its data/,
-  );
-  t.deepEqual([await isCopy(node.dataDir), await isCopy(moved)], [false, true]);
+  const [moved, note] = [`${node.dataDir}.moved`, `${node.dataDir}.saved-in.txt`];
+  const words = await stopAfter(node, () => {
+    fs.renameSync(node.dataDir, moved);
+    fs.rmSync(path.join(moved, 'log'), { recursive: true });
+  });
+  t.regex(words, /was deleted or moved.*all its data is in its moved directory \S+\.moved/);
+  t.deepEqual([fs.existsSync(node.dataDir), await isCopy(moved), fs.existsSync(note)], [false, false, true]);
+  fs.renameSync(moved, node.dataDir);
   t.regex(await readAfterStart(node), /kept/);
+  t.false(fs.existsSync(note));
+});
+
+test('a directory is repaired in place after a job has deleted its old files, or all', async (t) => {
+  const node = await startWithKey(t);
+  for (const pattern of [/birthmark|identity/, /./]) {
+    const words = await stopAfter(node, () => {
+      for (const entry of fs.readdirSync(node.dataDir, { recursive: true, withFileTypes: true }))
+        if (entry.isFile() && pattern.test(entry.name)) fs.rmSync(path.join(entry.parentPath, entry.name));
+    });
+    t.regex(words, /has saved all its data/);
+    t.regex(await readAfterStart(node), /kept/);
+  }
 });
 
 onLinux('a moved directory is saved even without a snapshot, as after a restore', async (t) => {
@@ -65,11 +80,12 @@ onLinux('a moved directory is saved even without a snapshot, as after a restore'
     fs.rmSync(path.join(dataDir, 'snapshots'), { recursive: true });
     fs.renameSync(dataDir, `${dataDir}.moved`);
   });
-  t.regex(words, /has saved all/);
+  t.regex(words, /all its data is in/);
+  fs.renameSync(`${dataDir}.moved`, dataDir);
   t.regex(await readAfterStart(node), /kept/);
 });
 
-longTest('moved directories that could not be saved work again once they are put back', async (t) => {
+longTest('the moved directories of all members work again once they are put back', async (t) => {
   const nodes = await testNodes(t, 3);
   for (const node of nodes) node.start(peersOf(nodes));
   for (const node of nodes) await node.waitUntilReady();
@@ -82,16 +98,12 @@ longTest('moved directories that could not be saved work again once they are put
       fs.mkdirSync(dataDir);
       fs.writeFileSync(path.join(dataDir, 'log'), 'no log can be written here');
     });
-    t.regex(words, /could not save all.*put it back.*cluster\.acceptCopy/);
+    t.regex(words, /all its data is in/);
     fs.rmSync(dataDir, { recursive: true });
     fs.renameSync(`${dataDir}.moved`, dataDir);
   });
   await Promise.all(putBack);
   for (const node of nodes) node.start(peersOf(nodes));
-  const lines = await Promise.all(nodes.map((node) => node.waitForLog('acceptCopy: ')));
-  await Promise.all(nodes.map((node) => node.stop()));
-  for (const [at, node] of nodes.entries())
-    node.start({ ...peersOf(nodes), acceptCopy: /n\d@\w+/.exec(lines[at]!)![0] });
   for (const node of nodes)
     await node.waitForResponse('/get?key=a', ({ text }) => text.includes(write.value));
 });
@@ -147,7 +159,9 @@ longTest('a node saves its data beside those of another one', async (t) => {
   const other = { ...(await findIdentity(node.dataDir))!, incarnation: 'other' };
   const words = await stopAfter(node, () => writeIdentity(node.dataDir, other));
   t.deepEqual(await findIdentity(node.dataDir), other);
-  const dataDir = /has saved its own in (.+)\. To go on with that, set raft.dataDir/.exec(words)![1];
+  const dataDir = /all its data is in the copy (.+)\. To go on with that, .* set raft.dataDir/.exec(
+    words,
+  )![1];
   node.settings = { raft: { nodeID: node.id, bindAddr: node.address, dataDir } };
   t.regex(await readAfterStart(node), /kept/);
 });

@@ -1,0 +1,59 @@
+/**
+ * A note that tells later starts where a node has left its data, with one directory in each line.
+ * Without it, a supervisor's restart would turn a moved directory into an empty store.
+ */
+
+import { existsSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import path from 'node:path';
+import { statFile } from '../../../persistence/checks/file-checks.js';
+import { IDENTITY_FILE } from '../../../persistence/directory/identity.js';
+import { StorageError } from '../../../persistence/errors.js';
+import { makeDirectory, replaceFile } from '../../../persistence/files.js';
+import { RESTORE_FILE } from '../data/restore-backup.js';
+import type { StartOptions } from '../options.js';
+import { choosePathAside, listPathsAside } from './destination.js';
+
+const NOTE = 'saved-in.txt';
+
+export async function noteSavedData(dataDir: string, directory: string): Promise<void> {
+  const note = await choosePathAside(dataDir, NOTE);
+  const directories = new Set([...(await readNote(note)), directory]);
+  await makeDirectory(path.dirname(note), 0o777);
+  await replaceFile(note, `${[...directories].join('\n')}\n`);
+}
+
+/**
+ * Removes a note whose directories are all gone.
+ *
+ * @throws StorageError `unusable` if the node would start without data
+ */
+export async function reportSavedData({ config, logger, rejoin }: StartOptions): Promise<void> {
+  const { dataDir } = config.raft;
+  for (const note of listPathsAside(dataDir, NOTE)) {
+    const noted = await readNote(note);
+    if (noted.length === 0) continue;
+    const existing = await Promise.all(noted.map(mayHoldData));
+    const places = noted.filter((_, at) => existing[at]).join(' and ');
+    if (places === '') {
+      await rm(note).catch(() => undefined);
+      continue;
+    }
+    const hasData = [IDENTITY_FILE, RESTORE_FILE].some((name) => existsSync(path.join(dataDir, name)));
+    const text = `an earlier run left its data in ${places}, and ${dataDir} has ${hasData ? 'other data' : 'none'}. To go on with that run's data, put it in the place of ${dataDir} while the node is stopped, or set raft.dataDir to it. To do without it, delete ${note}`;
+    if (!hasData && rejoin === false) throw new StorageError('unusable', text);
+    logger.warn({ event: 'file-lost' }, text);
+  }
+}
+
+async function readNote(note: string): Promise<readonly string[]> {
+  const text = await readFile(note, 'utf8').catch(() => '');
+  return text.split('\n').filter((line) => line !== '');
+}
+
+function mayHoldData(directory: string): Promise<boolean> {
+  return statFile(path.join(directory, IDENTITY_FILE)).then(
+    (found) => found !== undefined,
+    () => true,
+  );
+}
