@@ -126,6 +126,8 @@ export interface Alarm {
     | 'backup-failing'
     | 'backup-conflict'
     | 'backup-gap'
+    | 'backup-unset'
+    | 'backup-unused'
     | 'disk-low'
     | 'disk-slow'
     | 'quota-near'

@@ -47,6 +47,8 @@ export interface ClusterEvidence {
   readonly mustJoin: boolean;
   /** `kv restore` has left a backup, so a new cluster is intended. */
   readonly hasBackupFile: boolean;
+  /** The ids of the nodes that it would join, and whose cluster did not begin with that backup. */
+  readonly lackingBackup: readonly string[];
   readonly isPod: boolean;
   /** The first voters of a new cluster, with this node. */
   readonly peers: readonly Peer[];

@@ -125,7 +125,7 @@ function decideRestore(owner: Partial<OwnerEvidence>, more: Partial<ClusterEvide
   return decideStart({
     about: 'cluster',
     ...{ mustJoin: false, hasBackupFile: false, isPod: false, isFounder: false, hasListened: true },
-    ...{ peers: nodes('a', 'b'), holders: [], empty: [], silent: [], dissenting: [] },
+    ...{ peers: nodes('a', 'b'), holders: [], empty: [], silent: [], dissenting: [], lackingBackup: [] },
     archive: {
       content: 'backups',
       isRequired: false,

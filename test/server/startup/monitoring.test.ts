@@ -11,12 +11,12 @@ test('samples report the free space that decides whether writes are refused', as
   t.teardown(() => rmSync(dataDir, { recursive: true }));
   const status = { freeBytes: 100 };
   const parts = {
-    data: {},
+    data: { claim: { dataDir } },
     local: {
       identity: { nodeId: 'n1' },
       running: { node: { keyCount: 0 }, space: { status } },
     },
-    settings: { config: { raft: { dataDir }, etcd: { addr: '' } } },
+    settings: { config: { etcd: { addr: '' } } },
     calls: { stats: () => [] },
     startup: { service: { status: () => ({}) } },
     metrics: { setAlarmSource: () => undefined },
