@@ -19,8 +19,6 @@ import type { Exchange, Request } from '../../client/transport/transport.js';
 import { bySize } from '../size.js';
 
 const ROUND_TRIP_MS = 100;
-/** The line carries this many requests in a round trip. */
-const LINE_REQUESTS = 140;
 const TIMEOUT_MS = 2.5 * ROUND_TRIP_MS;
 /** They need three round trips. */
 const CALLS = 300;
@@ -37,6 +35,8 @@ async function setUp(options: Partial<KVClientOptions> = {}) {
   const plain = createPlatform('client', cluster, new Random(2));
   const line = {
     isCut: false,
+    /** So many requests are answered in a round trip. Those that have timed out count too. */
+    capacity: 140,
     /** How far the client's clock has jumped, as it does while its event loop is blocked. */
     blockedMs: 0,
     /** Replaces the answers of the node. */
@@ -53,13 +53,14 @@ async function setUp(options: Partial<KVClientOptions> = {}) {
       return {
         async exchange(request) {
           const { nowMs } = cluster.world;
-          const ms = Math.max(0, (arrivalsMs.at(-LINE_REQUESTS) ?? 0) - nowMs) + ROUND_TRIP_MS;
+          const ms = Math.max(0, (arrivalsMs.at(-line.capacity) ?? 0) - nowMs) + ROUND_TRIP_MS;
           arrivalsMs.push(nowMs + ms);
           line.requests.push(request);
-          const isInTime = !line.isCut && ms < request.remainingMs;
-          await sleep(isInTime ? ms : request.remainingMs);
+          const limitMs = Math.min(request.remainingMs, request.responseMs ?? request.phaseMs);
+          const isInTime = !line.isCut && ms < limitMs;
+          await sleep(isInTime ? ms : limitMs);
           if (isInTime) return line.answer ?? transport.exchange(request);
-          return { kind: 'failed', sent: true, timedOutMs: request.remainingMs, cause: undefined };
+          return { kind: 'failed', sent: true, timedOutMs: limitMs, cause: undefined };
         },
         stream: (request) => transport.stream(request),
         destroy: () => transport.destroy(),
@@ -91,7 +92,7 @@ test('a burst of any operation in the table outlasts the time limit', async (t) 
     const [status = 200] = statuses;
     line.answer = { kind: 'response', status, headers: { 'kv-cluster': id }, body: Buffer.from('{}') };
     const calls = repeat(() =>
-      namespace.request<OperationName, void>(name as never, {} as never, () => undefined),
+      namespace.request<OperationName, undefined>(name as never, {} as never, () => undefined),
     );
     t.deepEqual(await settle(calls), ['ok'], name);
   }
@@ -124,6 +125,12 @@ for (const [name, call] of Object.entries(METHODS))
     const { kv, settle } = await setUp({ autoPipeline: false });
     t.deepEqual(await settle(repeat((key) => call(kv, key))), ['ok']);
   });
+
+test('a burst slows down for a node that cannot answer 128 requests within an attempt', async (t) => {
+  const { kv, line, settle } = await setUp({ timeoutMs: 1000, retry: { attemptTimeoutMs: 350 } });
+  line.capacity = 20;
+  t.deepEqual(await settle(repeat((prefix) => kv.list({ prefix }).next())), ['ok']);
+});
 
 test('a burst of mirror.sync outlasts the time limit', async (t) => {
   const { kv, settle } = await setUp();
