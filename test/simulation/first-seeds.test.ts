@@ -4,7 +4,7 @@ import { SimulationFailure, describeFailure, simulate } from './run.js';
 import { testSeeds } from './search/test-seeds.js';
 
 // `test/real/sweeps/` has further seeds.
-testSeeds(1, bySize({ short: 2, long: 10 }));
+testSeeds(1, bySize({ short: 3, long: 10 }));
 
 test.serial('programs that use many features at once get what they were promised', async (t) => {
   let acknowledged = 0;
@@ -29,7 +29,7 @@ longTest.serial(
   },
 );
 
-test('the same seed gives the same run, another seed a different one', async (t) => {
+longTest('the same seed gives the same run, another seed a different one', async (t) => {
   const first = await simulate({ seed: 42 });
   t.deepEqual(await simulate({ seed: 42 }), first);
   t.not((await simulate({ seed: 43 })).digest, first.digest);

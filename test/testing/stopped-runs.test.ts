@@ -97,7 +97,7 @@ async function runOrder({ options, strike, snoozes }: Stop, shape: (typeof SHAPE
   return log.sort();
 }
 
-for (const [name, stop] of thinOut(Object.entries(GOING_ON), 4))
+for (const [name, stop] of thinOut(Object.entries(GOING_ON), 7))
   test(`after ${name}, only the run that finishes the job reaches the finally`, async (t) => {
     for (const [shape, run] of Object.entries(SHAPES)) {
       const expected = ['defer', `finally in the ${stop.inTime?.test(shape) ? 'first' : 'later'} run`];
