@@ -1,5 +1,5 @@
 import test from 'ava';
-import { bySize } from '../size.js';
+import { longTest } from '../size.js';
 import { KVClient } from 'quorumkv-client';
 import { startCluster } from './cluster.js';
 import { checkWrites, startLoad } from './load.js';
@@ -41,25 +41,19 @@ test.serial(
   },
 );
 
-test.serial('every acknowledged write survives kill -9 of all nodes under load', async (t) => {
+longTest.serial('every acknowledged write survives kill -9 of all nodes under load', async (t) => {
   const cluster = await started();
   for (const id of cluster.ids) if (!cluster.isRunning(id)) await cluster.restart(id);
   const load = startLoad(t, cluster, 24);
-  for (let round = 1; round <= bySize({ short: 1, long: 2 }); round += 1) {
+  for (let round = 1; round <= 2; round += 1) {
     const before = load.acknowledged();
-    await cluster.waitFor(
-      'writes are acknowledged',
-      () => load.acknowledged() > before + bySize({ short: 50, long: 300 }),
-    );
+    await cluster.waitFor('writes are acknowledged', () => load.acknowledged() > before + 300);
     await Promise.all(cluster.ids.map((id) => cluster.kill9(id)));
     cluster.startAll();
     await cluster.ready();
   }
   const before = load.acknowledged();
-  await cluster.waitFor(
-    'writes are acknowledged again',
-    () => load.acknowledged() > before + bySize({ short: 30, long: 100 }),
-  );
+  await cluster.waitFor('writes are acknowledged again', () => load.acknowledged() > before + 100);
   await load.stop();
 
   await cluster.caughtUp();

@@ -17,6 +17,7 @@ import { Flood } from './flood.js';
 import { CONNECTIONS_MAX, GRPC_LOADS, READER_TOKEN, VALUES } from './loads.js';
 import { ADMIN_TOKEN, call } from './victim.js';
 import { destroySession } from '../destroy-session.js';
+import { thinOut } from '../size.js';
 
 const MIB = 1024 * 1024;
 const SCALE = 1 / 50;
@@ -82,7 +83,7 @@ const POOLS = {
   'unread events': 'client',
 } as const;
 
-for (const fastPath of [true, false]) {
+for (const fastPath of thinOut([true, false], 2)) {
   const path = fastPath ? 'fast path' : 'node:http2';
   for (const [title, caller] of Object.entries(POOLS)) {
     // node:http2 does not tell what it holds of a field block; a session is charged the most.

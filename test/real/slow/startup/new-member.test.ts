@@ -5,8 +5,8 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { parseAddress } from '../../../configs/address.js';
-import { type TestNode, testNodes } from './nodes.js';
+import { parseAddress } from '../../../../configs/address.js';
+import { type TestNode, testNodes } from '../../../server/startup/nodes.js';
 
 function createClient(t: ExecutionContext, address: string, discovery = true): KVClient {
   const kv = new KVClient(address, { discovery, timeoutMs: 60_000 });

@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { ROOT } from '../../scripts/launcher/cluster.js';
-import { Subprocess } from '../../scripts/launcher/subprocess.js';
-import { blocksOf, KILLED, readPage, stepsOf } from './blocks.js';
+import { ROOT } from '../../../../scripts/launcher/cluster.js';
+import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
+import { blocksOf, KILLED, readPage, stepsOf } from '../../../manual/blocks.js';
 
 test("the README's job is killed, starts again, and charges once", async (t) => {
   const cwd = mkdtempSync(path.join(tmpdir(), 'quorumkv-killed-job-'));
