@@ -8,6 +8,7 @@ import path from 'node:path';
 import { pipeline } from 'node:stream';
 import ava, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
+import { LONG_TIMEOUTS } from '../client/helpers.js';
 import { certificates } from '../integration/certificates.js';
 import { shared } from '../integration/shared-fixture.js';
 import { startNode } from '../server/http/harness.js';
@@ -44,7 +45,7 @@ const useEmbeddedNode = (neighbour: string): string => `
   ${neighbour};
   const results = [];
   for (const fastPath of [true, false]) {
-    const options = { temporary: true, client: { fastPath } };
+    const options = { temporary: true, client: { fastPath, timeoutMs: 60000 } };
     const node = await require('quorumkv/node').startNode({ raft: { nodeID: 'a' } }, options);
     const watch = node.kv.watch({ key: 'k' });
     await Promise.all([node.kv.set('k', 'v'), node.kv.set('other', '')]);
@@ -174,7 +175,7 @@ async function trace(t: ExecutionContext, name: string, code: string, options = 
     const untilSpan = async (path) => {
       while (!list().some((line) => line.includes(path))) await require('node:timers/promises').setTimeout(10);
     };
-    const kv = inSpan('creator', () => new KVClient('${url}'));
+    const kv = inSpan('creator', () => new KVClient('${url}', ${JSON.stringify(LONG_TIMEOUTS)}));
     ${code};
     await kv.close();
     return [...new Set(list())];`)) as string[];
