@@ -103,7 +103,7 @@ test('a revert changes nothing if its version is unknown or gone, or if the key 
   await admin.set('a', '2');
   t.like(await t.throwsAsync(admin.revert('a', { to: other.revision })), { field: 'to' });
 
-  const { keyHistory } = service;
+  const keyHistory = service.keyHistory.bind(service);
   service.keyHistory = (...args) => keyHistory(...args).finally(() => service.put('a', '3'));
   await t.throwsAsync(admin.revert('a'), { name: 'ConflictError' });
   service.keyHistory = keyHistory;

@@ -131,8 +131,11 @@ export class KeptModel {
       assert(rule !== undefined, 'a rule has outlived its removal');
       for (const key of new Set([...rule.changes.keys(), ...found.keys()])) {
         if (key.includes(FILLER)) continue;
-        const [expected, actual] = [rule.changes.get(key) ?? [], found.get(key) ?? []];
-        const newest = rule.wasFull ? expected.slice(Math.max(0, expected.length - actual.length)) : expected;
+        const expected: Change[] = rule.changes.get(key) ?? [];
+        const actual: Change[] = found.get(key) ?? [];
+        const newest: Change[] = rule.wasFull
+          ? expected.slice(Math.max(0, expected.length - actual.length))
+          : expected;
         assert.deepEqual(actual, newest, `the kept changes differ from the model: of ${key}`);
         this.compared += actual.length;
       }
