@@ -2,7 +2,7 @@
 
 import { HISTORY_RULES_MAX, HISTORY_RULE_DEFAULTS } from '../../api/types/history.js';
 import { decode, encode } from '../codec/fields.js';
-import { currentOrigin } from '../kept/note-change.js';
+import { currentOrigin } from '../keys/note-change.js';
 import { readRefs, storeChanges, trimRule, updateRule } from '../kept/store-changes.js';
 import { keyOfRow, keyRow } from '../key-order.js';
 import type { RemovalResult } from '../keys/expiry.js';

@@ -1,4 +1,4 @@
-/** Decides which changes of keys are kept. `store-changes.ts` stores them after the entry. */
+/** Decides which changes are kept. `kept/store-changes.ts` stores them after the entry. */
 
 import { timeOfDayMs } from '../layout/deadlines.js';
 import { findKeepRule, type Origin } from '../layout/kept-rows.js';
