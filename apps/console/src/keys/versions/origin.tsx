@@ -2,8 +2,13 @@ import type { ChangeOrigin } from '../../../../../api/types/history.js';
 import { dateTime } from '../../format.js';
 import { Escaped } from '../parts.js';
 
+interface OriginProps {
+  readonly origin: ChangeOrigin;
+  readonly isInSentence?: boolean;
+}
+
 /** Who made a change, from where, and when, as far as that is known. */
-export function Origin({ origin: { user, address, time } }: { readonly origin: ChangeOrigin }) {
+export function Origin({ origin: { user, address, time }, isInSentence }: OriginProps) {
   return (
     <>
       {(user ?? address) !== undefined && (
@@ -11,7 +16,7 @@ export function Origin({ origin: { user, address, time } }: { readonly origin: C
           {user !== undefined && (
             <>
               by{' '}
-              <strong class="author">
+              <strong>
                 <Escaped text={user} />
               </strong>{' '}
             </>
@@ -19,6 +24,7 @@ export function Origin({ origin: { user, address, time } }: { readonly origin: C
           {address !== undefined && `from ${address}`}
         </span>
       )}{' '}
+      {time !== undefined && isInSentence && 'on '}
       {time !== undefined && <time dateTime={time}>{dateTime(time)}</time>}
     </>
   );

@@ -117,7 +117,7 @@ function Changes(props: VersionProps & { readonly isCurrent: boolean }) {
   if (version.type === 'put' && version.erased !== undefined)
     return (
       <p class="changes muted">
-        This value was erased <Origin origin={version.erased} />
+        This value was erased <Origin origin={version.erased} isInSentence />.
       </p>
     );
   return (
