@@ -36,7 +36,8 @@ async function startScene(t: ExecutionContext, isEncrypted: boolean) {
   const [archive, keyFile] = [path.join(folder, 'archive'), path.join(folder, 'key')];
   writeFileSync(keyFile, randomBytes(32).toString('hex'));
   const cluster = await startCluster(t, {
-    raft: { trailingLog: 0 },
+    // A busy machine should not change who leads, since one user must write through a follower.
+    raft: { trailingLog: 0, electionTimeout: ['1s', '2s'], diskStallTimeout: '20s', loopStallTimeout: '20s' },
     settings: {
       auth: {
         clients: [{ name: 'admin', token: ADMIN_TOKEN, rights: 'admin' }],
