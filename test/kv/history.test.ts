@@ -15,7 +15,6 @@ import {
 import { blobsOf, decodeChanges, type HistoryChange } from '../../kv/older-formats/history.js';
 import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, type Row } from '../../kv/rows.js';
 import { Machine } from '../machine/machine.js';
-import { bySize } from '../size.js';
 
 const LEASE = 1;
 
@@ -178,7 +177,7 @@ test('after any sequence of commands, a history of format 4 has correct counters
         most = Math.max(most, there.length);
       }
     }),
-    { numRuns: bySize({ short: 100, long: 500 }) },
+    { numRuns: 500 },
   );
   t.true(most > 3);
   t.true(known > 100);
