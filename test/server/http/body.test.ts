@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { PassThrough } from 'node:stream';
 import test from 'ava';
@@ -17,6 +18,14 @@ test('a body is assembled from its chunks', async (t) => {
     sent.end();
     t.is((await body).toString(), pieces.join(''));
   }
+});
+
+test('a body that has arrived in several chunks is read whole, and its request ends', async (t) => {
+  const sent = Object.assign(request({ 'content-length': '4' }), { complete: true });
+  for (const piece of ['on', 'es', null]) sent.push(piece);
+  const ended = once(sent, 'end');
+  t.is((await readBody(sent, 4)).toString(), 'ones');
+  await ended;
 });
 
 test('a body that breaks off, or turns out too long, is refused', async (t) => {
