@@ -25,14 +25,26 @@ const METHODS = {
     for await (const version of kv.history(key)) return 'value' in version && version.value === value;
     return false;
   },
+  historyPages: async (kv, key, value) => {
+    for await (const { versions } of kv.historyPages(key))
+      return versions[0]?.type === 'put' && versions[0].value === value;
+    return false;
+  },
+  revert: async (kv, key, value) => {
+    await kv.delete(key);
+    await kv.revert(key);
+    return (await kv.get(key)) === value;
+  },
+  eraseHistory: async (kv, key) => (await kv.eraseHistory(key)).erased === 0,
 } satisfies Partial<Record<keyof KVClient, (kv: KVClient, key: string, value: string) => Promise<boolean>>>;
 
-/** Its reference says why. */
-const UNSHARED = ['history'];
+/** These work on the history. The reference of `history` says why that takes its own requests. */
+const UNSHARED = ['history', 'historyPages', 'revert', 'eraseHistory'];
 
 /** These are on many keys or on none, or return an object whose methods make the calls. */
 const OTHERS = `constructor atomic close compact count deletePrefix election lease list listPages mirror
-  namespace publish queue queues semaphore subscribe transact transaction watch`.split(/\s+/);
+  namespace publish queue queues semaphore subscribe transact transaction watch
+  historyRules keepHistory keptChanges removeHistoryRule`.split(/\s+/);
 
 test('each method of the client is known to be on a single key, or not', (t) => {
   const names = Object.entries(Object.getOwnPropertyDescriptors(KVClient.prototype))
