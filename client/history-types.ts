@@ -24,9 +24,17 @@ export interface RevertOptions extends CallOptions {
   to?: string | undefined;
 }
 
-/** What `revert` did. `revision` is that of its write, and `restored` that of the old version. */
+/**
+ * What `revert` did. `revision` is that of its write, and `restored` that of the old version. With
+ * `isExpiryLost`, that version had an expiry or a lease, but the key now has neither.
+ */
 export type RevertResult =
-  | { readonly type: 'put'; readonly revision: string; readonly restored: string }
+  | {
+      readonly type: 'put';
+      readonly revision: string;
+      readonly restored: string;
+      readonly isExpiryLost?: true;
+    }
   | { readonly type: 'delete' };
 
 /** A change that a rule keeps. `history` has its value. */

@@ -55,12 +55,31 @@ async function revertInTurn(
     );
   const ifRevision = latest.type === 'delete' ? undefined : latest.revision;
   if (target?.type === 'put') {
-    const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, keepTtl: true };
+    if (to === undefined && isRenewal(latest, target))
+      throw invalidArgument(
+        'to',
+        `the last write of ${JSON.stringify(key)} left its value as it was, and a revert can't put back an earlier expiry; name a revision from its history, or set the expiry`,
+      );
+    // A value that was permanent must not end with the expiry of the write that is undone.
+    const keepTtl = isExpiring(target) || !isExpiring(latest);
+    const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, keepTtl };
     const { revision } = await call(setOperation(raw, key, target.value, condition, sending));
-    return { type: 'put', revision, restored: target.revision };
+    const isExpiryLost = isExpiring(target) && !isExpiring(latest);
+    return { type: 'put', revision, restored: target.revision, ...(isExpiryLost && { isExpiryLost }) };
   }
   if (ifRevision !== undefined) await call(deleteOperation(raw, key, { ifRevision }, sending));
   return { type: 'delete' };
+}
+
+/** Always false for the answer of a node before 0.11.0. */
+function isExpiring(version: Version): boolean {
+  return version.type === 'put' && version.isExpiring === true;
+}
+
+function isRenewal(latest: Version, before: Version & { readonly type: 'put' }): boolean {
+  if (latest.type !== 'put' || !isExpiring(latest) || !isExpiring(before)) return false;
+  const { value } = latest;
+  return value.length === before.value.length && value.every((byte, at) => byte === before.value[at]);
 }
 
 /** Without a `target`, the last change has created the key. */

@@ -67,3 +67,9 @@ test('keep changes only the given limit, removes a rule, and explains mistakes',
   for (const [at, message] of Object.values(mistakes).entries())
     t.regex(stderr.split('\n')[at] ?? '', message);
 });
+
+test('revert warns of a lost expiry, and a dry run refuses the empty prefix as a delete does', async (t) => {
+  const run = await startPrompt(t);
+  const { stderr } = await run('set a 1 --ttl 1h', 'delete a', 'revert a', 'delete --prefix "" --dry-run');
+  t.regex(stderr, /^kv: .*now permanent.*\nkv: --prefix must not be empty\n$/);
+});

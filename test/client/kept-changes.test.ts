@@ -93,7 +93,33 @@ test('a revert undoes a creation or a whole transaction, in the order of the cal
   await kv.atomic().set('a', '3').set('a', '4', { ttlMs: '1h' }).commit();
   await kv.revert('a');
   const entry = await kv.getEntry('a');
-  t.deepEqual([entry?.value, entry?.ttlMs !== undefined], ['2', true]);
+  t.deepEqual([entry?.value, entry?.ttlMs !== undefined], ['2', false]);
+});
+
+test('a revert takes back an expiry or a lease, and says when it cannot put one back', async (t) => {
+  const { admin, compact } = await start(t);
+  await admin.keepHistory('config/');
+  const kv = admin.namespace('config/');
+  const read = async () => {
+    const { value, ttlMs, lease } = (await kv.getEntry('a', { verbose: true }))!;
+    return `${value} ${(ttlMs ?? lease) === undefined ? 'stays' : 'ends'}`;
+  };
+  const lease = await kv.leases.grant(3_600_000);
+  for (const ending of [{ ttlMs: 3_600_000 }, { expiresAt: new Date('2200-01-01') }, { lease }]) {
+    await kv.set('a', 'good');
+    await kv.set('a', 'bad', ending);
+    await compact();
+    t.like(await kv.revert('a'), { isExpiryLost: undefined });
+    t.is(await read(), 'good stays');
+    t.like(await kv.revert('a'), { isExpiryLost: true });
+    t.is(await read(), 'bad stays');
+
+    const { revision } = await kv.set('a', 'good', ending);
+    for (const value of ['renewed', 'renewed']) await kv.set('a', value, ending);
+    await t.throwsAsync(kv.revert('a'), { name: 'InvalidArgumentError', message: /name a revision/ });
+    await kv.revert('a', { to: revision });
+    t.is(await read(), 'good ends');
+  }
 });
 
 test('a revert changes nothing if its version is unknown or gone, or if the key changes meanwhile', async (t) => {

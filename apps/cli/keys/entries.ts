@@ -104,6 +104,7 @@ export async function remove(
   const { client, format, signal } = context;
   if (dryRun === true) {
     if (prefix !== true) throw new Error('--dry-run needs --prefix');
+    if (key === '') throw new Error('--prefix must not be empty');
     await list(context, key, { keysOnly: true });
     const count = await client.count({ prefix: key, signal });
     warn(`this would delete ${count} ${count === 1 ? 'key' : 'keys'}; nothing was changed`);
