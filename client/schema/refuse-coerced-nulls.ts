@@ -43,7 +43,10 @@ export function refuseCoercedNulls(
       .filter(isCoercion)
       .flat(),
   );
-  const coerced = changed.filter(({ path }) => coercedPaths.has(path));
+  const coerced = changed.filter(
+    ({ path, value: given }) =>
+      coercedPaths.has(path) || (given instanceof Date && readPath(output, path) === EPOCH),
+  );
   let [refused] = coerced;
   if (refused === undefined) return;
   const original = coerced.reduce<unknown>(

@@ -312,3 +312,8 @@ test('an invalid Date does not become 1970, and NaN does not become 0', (t) => {
   t.is(store(z.object({ when: z.number().catch(7) })), '{"when":7}');
   t.is(store(z.object({})), '{}');
 });
+
+test('an invalid date does not become 1970 behind a check of its type', (t) => {
+  const codec = codecs.schema(z.object({ at: z.string().nullable().pipe(z.coerce.date()) }));
+  t.throws(() => codec.encode({ at: new Date(NaN) }), { message: /^at: an invalid date is null/ });
+});
