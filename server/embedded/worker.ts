@@ -7,6 +7,7 @@ import { claimForThread } from '../../persistence/directory/claim.js';
 import { resolveLinks } from '../../persistence/files.js';
 import { LogOutput } from '../log-output.js';
 import { classifyFailure, describeFailure, NodeRunner } from '../node-runner.js';
+import { checkSavedData } from '../startup/lost-files/saved-data-note.js';
 import type { Stopped } from '../assembly/stop-node.js';
 import { LocalClients } from '../startup/local-clients.js';
 import type { ThreadData, ThreadReport, ThreadRequest } from './messages.js';
@@ -63,6 +64,8 @@ export async function main(): Promise<void> {
     };
     await checkRuntime(config);
     checkDataDirectory(config.raft.dataDir);
+    // The claim creates the directory, and `mv` would then put the saved one inside it.
+    await checkSavedData(config, rejoin);
     await claimForThread(config.raft.dataDir, config.storage.engine);
     const clients = new LocalClients(config);
     const node = new NodeRunner(config, {

@@ -6,10 +6,12 @@
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
+import type { Config } from '../../../configs/config.js';
 import { statFile } from '../../../persistence/checks/file-checks.js';
 import { IDENTITY_FILE } from '../../../persistence/directory/identity.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { makeDirectory, replaceFile } from '../../../persistence/files.js';
+import { isRecoveryDue } from '../data/requested-recovery.js';
 import { RESTORE_FILE } from '../data/restore-backup.js';
 import type { StartOptions } from '../options.js';
 import { choosePathAside, listPathsAside } from './destination.js';
@@ -24,26 +26,29 @@ export async function noteSavedData(dataDir: string, directory: string): Promise
 }
 
 /**
- * Removes a note whose directories are all gone.
+ * Resolves with warnings about data in other places. Removes a note whose directories are all gone,
+ * but only if the node has data: they may have been moved again, as into a folder at the path.
  *
  * @throws StorageError `unusable` if the node would start without data
  */
-export async function reportSavedData({ config, logger, rejoin }: StartOptions): Promise<void> {
-  const { dataDir } = config.raft;
+export async function checkSavedData(config: Config, rejoin: StartOptions['rejoin']): Promise<string[]> {
+  const { dataDir, nodeID } = config.raft;
+  const warnings: string[] = [];
   for (const note of listPathsAside(dataDir, NOTE)) {
     const noted = await readNote(note);
     if (noted.length === 0) continue;
     const existing = await Promise.all(noted.map(mayHoldData));
     const places = noted.filter((_, at) => existing[at]).join(' and ');
-    if (places === '') {
-      await rm(note).catch(() => undefined);
-      continue;
-    }
+    const where = places || `${noted.join(' and ')}, from where it was moved or deleted`;
     const hasData = [IDENTITY_FILE, RESTORE_FILE].some((name) => existsSync(path.join(dataDir, name)));
-    const text = `an earlier run left its data in ${places}, and ${dataDir} has ${hasData ? 'other data' : 'none'}. To go on with that run's data, put it in the place of ${dataDir} while the node is stopped, or set raft.dataDir to it. To do without it, delete ${note}`;
-    if (!hasData && rejoin === false) throw new StorageError('unusable', text);
-    logger.warn({ event: 'file-lost' }, text);
+    const text = `an earlier run left its data in ${where}, and ${dataDir} has ${hasData ? 'other data' : 'none'}. To go on with that run's data, put it in the place of ${dataDir} while the node is stopped, or set raft.dataDir to it. To do without it, delete ${note}`;
+    // Nobody can delete the note of a pod that does not start, or give that pod a flag.
+    const isRequested = config.recovery.rejoin.includes(nodeID) && isRecoveryDue(config, Date.now());
+    if (!hasData && rejoin === false && !isRequested) throw new StorageError('unusable', text);
+    if (places === '') await rm(note).catch(() => undefined);
+    else warnings.push(text);
   }
+  return warnings;
 }
 
 async function readNote(note: string): Promise<readonly string[]> {

@@ -1,7 +1,8 @@
-import { existsSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import type * as Embedded from '../../../server/embedded/index.js';
+import { onLinux } from '../../needs.js';
 import { temporaryFolder } from '../programs.js';
 
 /** By a variable, since the types of the package are made by the build that compiles this file. */
@@ -39,4 +40,32 @@ test.serial('a program may delete the directory of its node, and then stop that 
     await node.stop();
     t.false(existsSync(dataDir));
   }
+});
+
+onLinux.serial('a rollback under an embedded node keeps both directories whole', async (t) => {
+  const { startNode } = (await import(ENTRY)) as typeof Embedded;
+  const dataDir = path.join(temporaryFolder(t), 'data');
+  const [yesterday, broken] = [`${dataDir}.yesterday`, `${dataDir}.broken`];
+  const start = async () => {
+    const node = await startNode({ raft: { nodeID: 'embedded', dataDir } });
+    t.teardown(() => node.stop().catch(() => undefined));
+    return node;
+  };
+  const listState = () =>
+    readdirSync(path.join(dataDir, 'state'), { recursive: true, encoding: 'utf8' }).sort();
+  await (await start()).stop();
+  const files = listState();
+  cpSync(dataDir, yesterday, { recursive: true });
+  const node = await start();
+  await node.kv.set('a', 'today');
+  renameSync(dataDir, broken);
+  renameSync(yesterday, dataDir);
+  await t.throwsAsync(node.stop(), { code: 'data-directory' });
+  t.deepEqual(listState(), files);
+
+  renameSync(dataDir, yesterday);
+  await t.throwsAsync(start(), { message: /left its data in/ });
+  t.false(existsSync(dataDir));
+  renameSync(broken, dataDir);
+  t.is(await (await start()).kv.get('a'), 'today');
 });

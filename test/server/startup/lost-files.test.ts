@@ -49,6 +49,18 @@ onLinux('a moved directory is completed, and its note ends once it is put back',
   t.false(fs.existsSync(note));
 });
 
+test('a node whose saved data is gone from its place starts empty only on request', async (t) => {
+  const node = (await testNodes(t, 1))[0]!;
+  const note = `${node.dataDir}.saved-in.txt`;
+  fs.writeFileSync(note, `${node.dataDir}.moved\n`);
+  node.start();
+  t.regex(await node.waitForLog('left its data in'), /from where it was moved or deleted/);
+  t.false(fs.existsSync(node.dataDir));
+  node.settings = { recovery: { rejoin: [node.id], requestedAt: new Date().toISOString() } };
+  await readAfterStart(node);
+  t.false(fs.existsSync(note));
+});
+
 test('a directory is repaired in place after a job has deleted its old files, or all', async (t) => {
   const node = await startWithKey(t);
   for (const pattern of [/birthmark|identity/, /./]) {
