@@ -4,9 +4,9 @@ import type { StateStore } from '../../../persistence/state-store.js';
 import type { RowCounter } from '../../../persistence/state/cache/buffered-state-store.js';
 import type { InstallSnapshot, InstallSnapshotResponse } from '../../../raft/messages.js';
 import type { RaftState } from '../../../raft/state.js';
-import type { CreatorOptions, SnapshotHost } from '../../../server/snapshots/snapshot-host.js';
-import type { Snapshots } from '../../../server/snapshots/snapshots.js';
-import { createSnapshots } from '../../../server/snapshots/snapshots.js';
+import type { CreatorOptions, SnapshotHost } from '../../../snapshot/lifecycle/snapshot-host.js';
+import type { Snapshots } from '../../../snapshot/lifecycle/snapshots.js';
+import { createSnapshots } from '../../../snapshot/lifecycle/snapshots.js';
 import type { SnapshotFile } from '../../../snapshot/snapshot-id.js';
 import type { MemorySnapshotDisk } from '../../../apps/testing/memory/snapshot-directory.js';
 import { memorySnapshotDisk } from '../../../apps/testing/memory/snapshot-directory.js';
@@ -14,7 +14,7 @@ import type { SnapshotStore } from '../../../snapshot/store.js';
 import { Throttle } from '../../../snapshot/transfer/sender.js';
 import { openContent } from '../../../store/snapshots.js';
 import { written } from '../../contracts/state-store.js';
-import { APPLIED, PLAIN, defer, rowsOf, stateOf, storeInMemory } from '../../snapshot/samples.js';
+import { APPLIED, PLAIN, defer, rowsOf, stateOf, storeInMemory } from '../samples.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 
 export interface OneNode {

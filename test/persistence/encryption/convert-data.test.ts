@@ -1,8 +1,8 @@
 import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
-import { finishConversion } from '../../../server/startup/data/convert-data.js';
-import { inTemporaryDirectory } from '../../persistence/directories.js';
+import { finishConversion } from '../../../persistence/encryption/convert-data.js';
+import { inTemporaryDirectory } from '../directories.js';
 
 /** Writes files; their content distinguishes old from new. */
 async function write(dataDir: string, files: readonly string[], content: string): Promise<void> {

@@ -1,9 +1,9 @@
 /** Snapshots leave the last free disk space to the log and the state. */
 
 import test from 'ava';
-import { checkSpaceForState } from '../../../server/snapshots/disk-space.js';
+import { checkSpaceForState } from '../../../snapshot/lifecycle/disk-space.js';
 import { SnapshotError } from '../../../snapshot/errors.js';
-import { defer, rowsOf } from '../../snapshot/samples.js';
+import { defer, rowsOf } from '../samples.js';
 import type { OneNode } from './one-node.js';
 import { oneNode } from './one-node.js';
 

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { restoreNewest } from '../../../snapshot/restore-newest.js';
-import { identityCodec } from '../../../apps/testing/memory/identity-codec.js';
-import type { SnapshotFile } from '../../../snapshot/snapshot-id.js';
-import { SnapshotError } from '../../../snapshot/errors.js';
+import { restoreNewest } from '../../snapshot/restore-newest.js';
+import { identityCodec } from '../../apps/testing/memory/identity-codec.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
+import { SnapshotError } from '../../snapshot/errors.js';
 
 const soon = (task: () => void): void => void setImmediate(task);
 

@@ -2,8 +2,8 @@
 
 import { crc32 } from 'node:zlib';
 import test from 'ava';
-import { bytesOf, rowsOf } from '../../snapshot/samples.js';
-import { until } from '../rpc/fixtures.js';
+import { bytesOf, rowsOf } from '../samples.js';
+import { until } from '../../server/rpc/fixtures.js';
 import { oneNode } from './one-node.js';
 
 test('a member that is wiped during a transfer gets another snapshot, without interruption', async (t) => {

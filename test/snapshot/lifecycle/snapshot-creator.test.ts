@@ -2,10 +2,10 @@
 
 import test from 'ava';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
-import { startCluster } from '../cluster.js';
-import { write } from '../requests.js';
+import { startCluster } from '../../server/cluster.js';
+import { write } from '../../server/requests.js';
 import { SnapshotError, snapshotErrorOf } from '../../../snapshot/errors.js';
-import { defer, rowsOf } from '../../snapshot/samples.js';
+import { defer, rowsOf } from '../samples.js';
 import { longTest } from '../../size.js';
 import { oneNode } from './one-node.js';
 

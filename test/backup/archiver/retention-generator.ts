@@ -13,10 +13,10 @@ import { Random } from '../../../apps/testing/random.js';
 import { readCatalog } from '../../../backup/catalog.js';
 import type { Target } from '../../../backup/targets/target.js';
 import type { Entry } from '../../../raft/entry.js';
-import { Archiver } from '../../../server/backups/archiver.js';
-import type { CommittedLog } from '../../../server/backups/committed-log.js';
-import type { Clock } from '../../../server/common/ports.js';
-import { setEntry } from '../../backup/archive.js';
+import { Archiver } from '../../../backup/archiver/archiver.js';
+import type { CommittedLog } from '../../../backup/archiver/parts.js';
+import type { Clock } from '../../../configs/system/clock.js';
+import { setEntry } from '../archive.js';
 import { openBucket, type Bucket } from '../../simulation/lifecycle/bucket.js';
 
 const HOUR_MS = 3_600_000;
