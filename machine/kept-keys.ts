@@ -6,6 +6,12 @@ import { findKeepRule, findOverlappingRules, type KeepRule } from '../kv/layout/
 import type { Command } from './command.js';
 import { keysOf, mustApplyAlone } from './commands.js';
 
+/**
+ * The leader puts at most this many independent changes under rules into one entry, since each of
+ * them may copy a value of any size.
+ */
+export const KEPT_KEYS_PER_ENTRY = 16;
+
 /** The rule that keeps the changes of this key. */
 export function findRuleOfKey(rules: readonly KeepRule[], key: string): KeepRule | undefined {
   const rule = rules.length === 0 ? undefined : findKeepRule(rules, keyRow(key));

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { KEPT_KEYS_PER_ENTRY } from '../../kv/layout/kept-rows.js';
+import { KEPT_KEYS_PER_ENTRY } from '../../machine/kept-keys.js';
 import { commandsOf } from '../../machine/codec/batch.js';
 import type { Entry } from '../../raft/entry.js';
 import { GuardedService, fixedRights } from '../../server/access/guarded-service.js';

@@ -22,7 +22,7 @@ import { fullKey } from '../encoding.js';
 import { Renewer, ignoreKVError, ttlMsOf } from '../renewer.js';
 import { type KeyChange, KeyWaiter, waitMsOf } from './key-waiter.js';
 import { type Grant, LockRequests, type LockSpec, type Refusal } from './lock-requests.js';
-import type { Lock, Semaphore } from './lock-types.js';
+import type { Lock, Semaphore } from '../../lock-types.js';
 import { findOwnLocks } from './own-locks.js';
 
 /** A waiter asks again after this fraction of the time for which it keeps its place. */

@@ -55,6 +55,10 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  '0.10.0': {
+    'each method of the client is known to be on a single key, or not':
+      'It is no program: it fails for each new method, so that the method gets a test.',
+  },
   '0.9.0': {
     'the retry of a hanging job * finds its lock free': 'A handler lost its lock, and onError was not told.',
   },

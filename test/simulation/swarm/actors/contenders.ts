@@ -6,7 +6,7 @@
 import { encodeLockValue } from '../../../../api/types/locks.js';
 import type { KVClient } from '../../../../client/client.js';
 import { KVError } from '../../../../client/errors.js';
-import type { Lock } from '../../../../client/operations/locks/lock-types.js';
+import type { Lock } from '../../../../client/lock-types.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 import { LockLedger } from '../checks/lock-ledger.js';

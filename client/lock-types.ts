@@ -2,7 +2,7 @@
 
 /** The public types of locks and semaphores. */
 
-import type { LockOptions } from '../../options.js';
+import type { LockOptions } from './options.js';
 
 /** A lock that several clients hold at once. */
 export interface Semaphore {
