@@ -93,7 +93,7 @@ export function setOperation<V>(
   namespace: Namespace<V>,
   key: string,
   value: V,
-  options: SetOptions,
+  options: SetOptions<string | null>,
   sending = defaultSending(namespace),
 ): Operation<{ revision: string }> {
   checkOptions('set', options);
@@ -118,7 +118,7 @@ const UNUSED_REVISION = String(Number.MAX_SAFE_INTEGER);
 export function deleteKey(
   namespace: Namespace<unknown>,
   key: string,
-  options: DeleteOptions,
+  options: DeleteOptions<string | null>,
 ): Promise<boolean> {
   const deleted = namespace.call(deleteOperation(namespace, key, options), options);
   if (options.ifRevision !== null) return deleted;
@@ -131,7 +131,7 @@ export function deleteKey(
 export function deleteOperation(
   namespace: Namespace<unknown>,
   key: string,
-  options: DeleteOptions,
+  options: DeleteOptions<string | null>,
   sending = defaultSending(namespace),
 ): Operation<boolean> {
   checkOptions('delete', options);

@@ -24,7 +24,8 @@ for (const autoPipeline of [true, false])
       set: (key: string, value: string) => kv.set(key, value, ABSENT),
       lease: (key: string, value: string) => lease.set(key, value, ABSENT),
       transaction: (key: string, value: string) =>
-        kv.transaction({ then: [{ op: 'set', key, value, ...ABSENT }] }),
+        // Only JavaScript can write this. Programs read a `TransactionOp`, so its type has no null.
+        kv.transaction({ then: [{ op: 'set', key, value, ...(ABSENT as object) }] }),
     };
     for (const [key, write] of Object.entries(writes)) {
       await write(key, 'first');
