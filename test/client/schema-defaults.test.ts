@@ -151,6 +151,18 @@ const CASES: Record<string, [Schema, unknown]> = {
     z.object({ price, at: z.coerce.date().min(epoch()).catch(tomorrow) }),
     { price: 5, at: '1960-01-01' },
   ],
+  'in place of 0': [
+    z.object({ price, at: z.number().transform((ms) => ms || now().getTime() + 1500) }),
+    { price: 5, at: 0 },
+  ],
+  'in whole seconds in place of 0': [
+    z.object({ price, at: z.number().transform((ms) => ms || now().setMilliseconds(0)) }),
+    { price: 5, at: 0 },
+  ],
+  'in place of a delay': [
+    z.object({ price, at: z.number().transform((ms) => (ms < 1e12 ? now().getTime() + ms : ms)) }),
+    { price: 5, at: 1500 },
+  ],
   'that a transform renames': [
     z.object({ id, time }).transform((old) => ({ key: old.id, at: old.time })),
     {},

@@ -11,24 +11,15 @@ const CHECKED_FIELDS_MAX = 1024;
 /** A few milliseconds. Fake timers and some edge runtimes stop the clock. */
 const CLOCK_READS_MAX = 100_000;
 
-/** Captures the milliseconds within the second. */
-const TIME = /\b\d{10}(\d{3})n?\b|:\d\d\.(\d{3})/;
+const TIME = /\b\d{13}n?\b|:\d\d\.\d{3}/;
 
 /** True if the JSON text or the plain value has a time in milliseconds, or that of a `Date`. */
 export function hasTime(value: unknown): boolean {
   return (typeof value === 'string' || typeof value === 'number') && TIME.test(String(value));
 }
 
-/**
- * Whether a schema may have taken the time `made` from the clock in this very millisecond, and not
- * from `given`. It may have added whole seconds, as for "tomorrow".
- */
-export function mayBeFromClock(made: unknown, given: unknown): boolean {
-  const [, ofNumber, ofDate] = TIME.exec(String(made)) ?? [];
-  return Number(ofNumber ?? ofDate) === Date.now() % 1000 && toTimeMs(made) !== toTimeMs(given);
-}
-
-function toTimeMs(value: unknown): number {
+/** NaN if the value is no time. */
+export function toTimeMs(value: unknown): number {
   if (typeof value === 'string') return Number(value.replace(/n$/, '')) || Date.parse(value);
   return typeof value === 'number' ? value : NaN;
 }

@@ -8,7 +8,7 @@ import type { Path } from '../../json.js';
 import { createWarnOnce } from '../../warn-once.js';
 import { toComparable } from '../fingerprint.js';
 import { describeAt, encodePath, listDifferences, listLeaves, readPath } from '../paths.js';
-import { awaitNextMs, ClockProbe, hasTime, mayBeFromClock } from './clock-probe.js';
+import { awaitNextMs, ClockProbe, hasTime, toTimeMs } from './clock-probe.js';
 import { StoredInput } from './stored-input.js';
 
 const UNSTORABLE =
@@ -49,23 +49,27 @@ export class Defaults {
   }
 
   /**
-   * Adds what the schema has filled in, also a time in place of null or of a word. Whatever else
+   * Adds what the schema has filled in, also a time in place of null, 0 or a word. Whatever else
    * the caller has given stays, unless `#makeReadsEqual` finds that its reads differ.
    */
   #addDefaults(input: unknown, output: unknown, changes: readonly Path[]): unknown {
     const stored = new StoredInput(input, output, this.#validate);
     const isMissing = (path: Path) => readPath(stored.json, path) === undefined;
-    const times = changes.filter((path) => !isMissing(path) && hasTime(readPath(output, path)));
+    const isOtherTime = (path: Path) => {
+      const made = readPath(output, path);
+      return hasTime(made) && toTimeMs(made) !== toTimeMs(readPath(stored.json, path));
+    };
+    const times = changes.filter((path) => !isMissing(path) && isOtherTime(path));
     if (changes.some(isMissing)) stored.add(changes.filter(isMissing));
-    const fallbacks = times.filter((path) => !/\d/.test(JSON.stringify(readPath(input, path))));
+    const fallbacks = times.filter((path) => !/\d\d/.test(JSON.stringify(readPath(input, path))));
     const rest = [...changes.filter(isMissing), ...fallbacks];
     for (const group of stored.group(rest.filter((path) => stored.isLookedUp(path))))
       if (!stored.add(group)) stored.addInParts(group);
-    // A fallback for an invalid date shows only in a later millisecond, if the clock runs at all.
-    const suspects = times.filter((path) =>
-      mayBeFromClock(readPath(output, path), readPath(stored.json, path)),
-    );
-    if (suspects.length > 0 && !awaitNextMs()) for (const group of stored.group(suspects)) stored.add(group);
+    // Any other time that can be stored may be a fallback too. A read in a later millisecond shows
+    // that, so it is stored here only if the clock stands still.
+    const { json } = stored;
+    for (const group of stored.group(times.filter(isOtherTime))) stored.add(group);
+    if (stored.json !== json && awaitNextMs()) stored.json = json;
     return stored.keepKnown();
   }
 
