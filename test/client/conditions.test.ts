@@ -1,7 +1,7 @@
 /** Conditions on a key that may be missing, and on a lock. */
 
 import test, { type ExecutionContext } from 'ava';
-import type { Atomic, KVClient } from 'quorumkv-client';
+import type { Atomic, DeleteOptions, KVClient, SetOptions, TransactionOp } from 'quorumkv-client';
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -15,6 +15,13 @@ async function setUp(t: ExecutionContext, autoPipeline = true) {
 
 const ABSENT = { ifRevision: null };
 const LONG = { ttlMs: 600_000 };
+
+// The compiler checks that a program may read these conditions as strings.
+void [
+  (options: SetOptions): string | undefined => options.ifRevision,
+  (options: DeleteOptions): string | undefined => options.ifRevision,
+  (op: TransactionOp): string | undefined => (op.op === 'set' ? op.ifRevision : undefined),
+];
 
 for (const autoPipeline of [true, false])
   test(`ifRevision: null requires a missing key, with autoPipeline: ${autoPipeline}`, async (t) => {
