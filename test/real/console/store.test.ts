@@ -74,7 +74,7 @@ test('a user sees what each version changed, restores one, and is warned before 
   const { call, connect, open } = await useStore();
   const kv = connect(t);
   const [key, good] = ['app/config', '{"host":"db-1","port":5432}'];
-  const { revision } = await kv.set(key, good);
+  const { revision } = await kv.set(key, good, { ttlMs: TTL_MS });
   const bad = await kv.set(key, '{"host":"db-1","port":1}', { ttlMs: TTL_MS });
   const page = await open(t, 'alice', `keys?key=${key}`);
   const version = (at: string) =>
@@ -111,6 +111,40 @@ test('a user sees what each version changed, restores one, and is warned before 
   await button(page, 'Replace the JSON anyway').click();
   await page.locator('pre.value.text').waitFor();
   t.is(await kv.get(key), '{"port":5432,}');
+});
+
+test('a restore takes back an expiry and a lease, and warns if it cannot put them back', async (t) => {
+  const { connect, open } = await useStore();
+  const kv = connect(t);
+  const [prefix, key] = ['app/ending/', 'app/ending/a'];
+  await kv.keepHistory(prefix);
+  const lease = await kv.leases.grant(TTL_MS);
+  const good = await kv.set(key, 'good');
+  const bad = await kv.set(key, 'bad', { lease, ttlMs: TTL_MS });
+  const page = await open(t, 'admin', `keys?prefix=${prefix}&key=${key}`);
+  const questions: string[] = [];
+  page.on('dialog', (dialog) => {
+    questions.push(dialog.message());
+    void (questions.length === 1 ? dialog.accept() : dialog.dismiss());
+  });
+  for (const { revision } of [good, bad]) {
+    const row = page.locator('.versions li', {
+      has: page.getByText(`revision ${revision}`, { exact: true }),
+    });
+    await row.locator('summary').click();
+    await row.getByText('Restore this one').click();
+    await page.locator('.detail pre.value', { hasText: 'good' }).waitFor();
+  }
+  t.like(await kv.getEntry(key, { verbose: true }), { value: 'good', ttlMs: undefined, lease: undefined });
+
+  await kv.set(key, 'held', { lease });
+  await kv.leases.revoke(lease);
+  await page.reload();
+  await button(page, 'Bring back').click();
+  await page.getByText('Nothing was written.').waitFor();
+  t.false(await kv.has(key));
+  t.regex(questions.join('\n'), /^.*will lose its expiry.*(\n.*will be permanent.*){2}$/);
+  await kv.removeHistoryRule(prefix);
 });
 
 test('a deleted binary value is restored byte for byte', async (t) => {

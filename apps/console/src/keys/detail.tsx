@@ -54,7 +54,8 @@ export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) 
     return 'Saved.';
   };
   const restore = offersWrites
-    ? (value: WireValue) => save(entry, { key: name, ...value, ...keepExpiry(entry) })
+    ? (value: WireValue, wasExpiring: boolean) =>
+        save(entry, { key: name, ...value, ...(wasExpiring ? keepExpiry(entry) : { isPermanent: true }) })
     : undefined;
   const remove = async (seen: Entry): Promise<string> => {
     await deleteEntry(seen);

@@ -32,14 +32,18 @@ export function keepExpiry(entry: Entry | undefined): KeyExpiry {
   return { ttlMs: Math.max(1, Math.round(entry.expiresAtMs - performance.now())) };
 }
 
-export type Replacement = WireValue & KeyExpiry & { readonly key: string };
+/** The key stays on its lease, unless the replacement `isPermanent`. */
+export type Replacement = WireValue & KeyExpiry & { readonly key: string; readonly isPermanent?: true };
 
 /** @param seen the entry as the user has seen it; undefined if the key was missing */
-export async function replaceEntry(seen: Entry | undefined, write: Replacement): Promise<void> {
+export async function replaceEntry(
+  seen: Entry | undefined,
+  { isPermanent, ...write }: Replacement,
+): Promise<void> {
   const body: SetRequest = {
     ...write,
     // A set without it would take the key off its lease.
-    ...(seen?.lease !== undefined && { lease: seen.lease }),
+    ...(seen?.lease !== undefined && isPermanent !== true && { lease: seen.lease }),
     ...(seen === undefined ? { ifAbsent: true } : { ifRevision: seen.revision }),
   };
   const reason = seen === undefined ? 'This key exists already' : CHANGED;

@@ -10,7 +10,14 @@ import { replaceEntry } from '../entry.js';
 import { escapeKey } from '../escapes.js';
 import type { ListScope } from '../list/listing.js';
 import { Escaped } from '../parts.js';
-import { readHistory, readKeptChanges, useLoaded, valueOf } from '../versions/history.js';
+import {
+  EXPIRY_LOST,
+  isExpiring,
+  readHistory,
+  readKeptChanges,
+  useLoaded,
+  valueOf,
+} from '../versions/history.js';
 import { Origin } from '../versions/origin.js';
 import { FolderRule } from './folder-rule.js';
 
@@ -57,12 +64,7 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
             </a>
             {change.type === 'delete' && <span class="tag danger">{change.reason ?? 'deleted'}</span>}
             {mayBringBack(change) && (
-              <ActionButton
-                class="inline"
-                action={action}
-                question={askToBringBack(change)}
-                work={() => bringBack(change)}
-              >
+              <ActionButton class="inline" action={action} work={() => bringBack(change)}>
                 Bring back
               </ActionButton>
             )}
@@ -83,10 +85,6 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
   );
 }
 
-function askToBringBack({ key }: KeptChangeSummary): string {
-  return `Bring ${escapeKey(key)} back with its last value? It will have no lease and no time to live.`;
-}
-
 async function bringBack({ key, revision }: KeptChangeSummary): Promise<string> {
   const name = escapeKey(key);
   const { versions } = await readHistory(key, 1, AbortSignal.timeout(READ_TIMEOUT_MS));
@@ -94,12 +92,15 @@ async function bringBack({ key, revision }: KeptChangeSummary): Promise<string> 
   if (latest !== undefined && latest.revision !== revision)
     throw new ApiError('revision-mismatch', `Another client has changed ${name}: nothing was written.`);
   // The transaction that deleted the key may also have written it, and nobody saw that value.
-  const value = valueOf(versions.find((version) => version.revision !== revision));
+  const last = versions.find((version) => version.revision !== revision);
+  const value = valueOf(last);
   if (value === undefined)
     throw new ApiError(
       'revision-compacted',
       `The last value of ${name} is erased or gone. A backup may have it.`,
     );
+  const question = `Bring ${name} back with its last value?`;
+  if (!confirm(isExpiring(last) ? `${question} ${EXPIRY_LOST}` : question)) return 'Nothing was written.';
   await replaceEntry(undefined, { key, ...value });
   return `Brought ${name} back.`;
 }

@@ -11,6 +11,10 @@ import { type ApiError, apiErrorOf, call, withTimeout } from '../../api.js';
 
 const PAGE_ROWS = 10;
 
+export const EXPIRY_LOST =
+  'That version had an expiry or a lease, but the key will be permanent. ' +
+  'A lock would stay held, and a session would never end.';
+
 /** Loads a value, and again whenever one of the `inputs` changes. */
 export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, inputs: readonly unknown[]) {
   const [state, setState] = useState<{ readonly value?: T; readonly error?: ApiError }>({});
@@ -59,6 +63,10 @@ async function readPages<Page extends { readonly cursor: string | null }>(
 
 export function isErased(version: HistoryVersion | undefined): boolean {
   return version?.type === 'put' && version.erased !== undefined;
+}
+
+export function isExpiring(version: HistoryVersion | undefined): boolean {
+  return version?.type === 'put' && version.isExpiring === true;
 }
 
 /** Undefined for a deletion, and for an erased value. */

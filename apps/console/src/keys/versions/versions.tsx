@@ -11,7 +11,7 @@ import { escapeKey } from '../escapes.js';
 import { Loading } from '../parts.js';
 import { findJsonLoss, sizeOfValue } from '../value.js';
 import { Diff, WholeValue } from './diff.js';
-import { isErased, readHistory, useLoaded, valueOf } from './history.js';
+import { EXPIRY_LOST, isErased, isExpiring, readHistory, useLoaded, valueOf } from './history.js';
 import { Origin } from './origin.js';
 
 interface VersionsProps {
@@ -20,7 +20,7 @@ interface VersionsProps {
   readonly current: Entry | undefined;
   readonly action: Action;
   /** Absent if no version may be restored now. */
-  readonly onRestore: ((value: WireValue) => Promise<string>) | undefined;
+  readonly onRestore: ((value: WireValue, wasExpiring: boolean) => Promise<string>) | undefined;
 }
 
 export function Versions(props: VersionsProps) {
@@ -129,7 +129,11 @@ function Changes(props: VersionProps & { readonly isCurrent: boolean }) {
             <option value="current">What restoring it would change</option>
           </select>
           {onRestore && (
-            <ActionButton action={action} question={askToRestore(props, value)} work={() => onRestore(value)}>
+            <ActionButton
+              action={action}
+              question={askToRestore(props, value)}
+              work={() => onRestore(value, isExpiring(version))}
+            >
               Restore this one
             </ActionButton>
           )}
@@ -148,9 +152,13 @@ function Changes(props: VersionProps & { readonly isCurrent: boolean }) {
 
 function askToRestore({ name, version, current }: VersionProps, value: WireValue): string {
   const losesJson = findJsonLoss(current?.value, value.value ?? '') !== undefined;
+  const isPermanent = (current?.ttlMs ?? current?.lease) === undefined;
   return [
     `Write the value of revision ${version.revision} to ${escapeKey(name)}?`,
     ...(losesJson ? ['The stored value is JSON, and that one is not.'] : []),
-    ...(current === undefined ? ['The key will have no lease and no time to live.'] : []),
+    ...(isExpiring(version) && isPermanent ? [EXPIRY_LOST] : []),
+    ...(!isExpiring(version) && !isPermanent
+      ? ['The key will lose its expiry or its lease, since that version was permanent.']
+      : []),
   ].join(' ');
 }
