@@ -20,8 +20,8 @@ export const KEPT_MUTANTS: readonly Mutant[] = [
   {
     name: 'revert-has-no-condition',
     breaks: 'a revert overwrites no change that it has not seen',
-    original: '{ ifRevision, keepTtl: true }',
-    replacement: '{ keepTtl: true }',
+    original: '{ ifRevision, keepTtl }',
+    replacement: '{ keepTtl }',
     features: ['editors'],
   },
 ].map((mutant) => ({ ...mutant, workload: 'swarm' }));
