@@ -2,11 +2,20 @@ import { cpSync, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import type * as Embedded from '../../../server/embedded/index.js';
+import { waitFor } from '../../integration/wait-for.js';
 import { onLinux } from '../../needs.js';
 import { temporaryFolder } from '../programs.js';
 
 /** By a variable, since the types of the package are made by the build that compiles this file. */
 const ENTRY = 'quorumkv/node';
+
+/** An attempt fails if the node creates a file meanwhile. */
+async function deleteDirectory(directory: string): Promise<void> {
+  await waitFor('the directory is deleted', () => {
+    rmSync(directory, { recursive: true, force: true });
+    return true;
+  });
+}
 
 test.serial(
   'an embedded node whose directory is deleted fails, and starts again with its data',
@@ -17,7 +26,7 @@ test.serial(
     t.teardown(() => node.stop());
     const failure = new Promise<Embedded.NodeError>((resolve) => node.once('failure', resolve));
     await node.kv.set('kept', 'yes');
-    rmSync(settings.raft.dataDir, { recursive: true });
+    await deleteDirectory(settings.raft.dataDir);
     const { code, message } = await failure;
     t.is(code, 'disk');
     t.regex(message, /was deleted.*has saved all its data/);
@@ -36,7 +45,7 @@ test.serial('a program may delete the directory of its node, and then stop that 
     t.teardown(() => node.stop());
     t.is(await node.kv.count(), 0);
     await node.kv.set('a', value);
-    rmSync(dataDir, { recursive: true, maxRetries: 3 });
+    await deleteDirectory(dataDir);
     await node.stop();
     t.false(existsSync(dataDir));
   }

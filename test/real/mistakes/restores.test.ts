@@ -91,7 +91,7 @@ async function expectWait(scene: Scene, ids: readonly string[]): Promise<void> {
     t.is(status, 503);
     t.true(fs.existsSync(locateBackup(scene, id)));
   }
-  for (const endpoints of [ALL, others]) {
+  for (const endpoints of [ALL, others, [...ids]]) {
     const { code, text } = await checkHealth(scene, endpoints);
     t.is(code, 1);
     t.regex(text, advice);

@@ -66,7 +66,8 @@ test('a directory is repaired in place after a job has deleted its old files, or
   for (const pattern of [/birthmark|identity/, /./]) {
     const words = await stopAfter(node, () => {
       for (const entry of fs.readdirSync(node.dataDir, { recursive: true, withFileTypes: true }))
-        if (entry.isFile() && pattern.test(entry.name)) fs.rmSync(path.join(entry.parentPath, entry.name));
+        if (entry.isFile() && pattern.test(entry.name))
+          fs.rmSync(path.join(entry.parentPath, entry.name), { force: true });
     });
     t.regex(words, /has saved all its data/);
     t.regex(await readAfterStart(node), /kept/);
