@@ -2,6 +2,7 @@
 
 import { open, readdir, rename, rm, stat, statfs, truncate, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
+import { lostFileError, type LostFile } from '../../persistence/checks/file-checks.js';
 import { oneLine } from '../../persistence/errors.js';
 import { makeDirectory, readFully, syncDirectory, withFile } from '../../persistence/files.js';
 import type { FileEntry, SnapshotDirectory } from '../directory.js';
@@ -10,11 +11,20 @@ import { SnapshotError } from '../errors.js';
 /**
  * Creates the directory if necessary.
  *
+ * @param checkPath while it finds a loss, no file is changed, since it may be another directory's
  * @throws Error of the file system
  */
-export async function openSnapshotDirectory(directory: string): Promise<SnapshotDirectory> {
+export async function openSnapshotDirectory(
+  directory: string,
+  checkPath?: () => LostFile | undefined,
+): Promise<SnapshotDirectory> {
   await makeDirectory(directory);
   const fileOf = (name: string): string => path.join(directory, name);
+  const ownFileOf = (name: string): string => {
+    const lost = checkPath?.();
+    if (lost !== undefined) throw lostFileError(lost);
+    return fileOf(name);
+  };
   /** Files stay open from the first append on, so that a sync reports every failed write. */
   const appending = new Map<string, FileHandle>();
   const inFlight = new Set<Promise<unknown>>();
@@ -31,7 +41,7 @@ export async function openSnapshotDirectory(directory: string): Promise<Snapshot
     }
   }
   const handleOf = async (name: string): Promise<FileHandle> => {
-    const handle = appending.get(name) ?? (await open(fileOf(name), 'a'));
+    const handle = appending.get(name) ?? (await open(ownFileOf(name), 'a'));
     appending.set(name, handle);
     return handle;
   };
@@ -49,18 +59,18 @@ export async function openSnapshotDirectory(directory: string): Promise<Snapshot
     truncate: (name, bytes) =>
       run(`${name} cannot be truncated`, async () => {
         await close(name);
-        await truncate(fileOf(name), bytes);
+        await truncate(ownFileOf(name), bytes);
       }),
     rename: (from, to) =>
       run(`${from} cannot be renamed`, async () => {
         await close(from);
-        await rename(fileOf(from), fileOf(to));
+        await rename(ownFileOf(from), fileOf(to));
         await syncDirectory(directory);
       }),
     remove: (name) =>
       run(`${name} cannot be removed`, async () => {
         await close(name);
-        await rm(fileOf(name), { force: true });
+        await rm(ownFileOf(name), { force: true });
       }),
     read: (name, offset, bytes) => run(`${name} cannot be read`, () => readPart(fileOf(name), offset, bytes)),
     freeBytes: () => run('its free space is not known', () => freeBytesOf(directory)),

@@ -61,14 +61,16 @@ function withFileSystem(model: 'fat' | 'no-proc'): ClusterOptions {
   return { env: () => ({ NODE_OPTIONS: `--import=${preload}`, FILE_SYSTEM_MODEL: model }) };
 }
 
-/** A node appends events until it ends, and its engine may finish a compaction at any time. */
-const UNGUARDED = /^events|\.(sst|ldb)$/;
+/** A node appends events until it ends. */
+const UNGUARDED = /^events/;
+/** The engine may finish a compaction at any time. */
+const UNGUARDED_WITHOUT_PROC = /^events|\.(sst|ldb)$/;
 
-function hashFiles(directory: string): string[] {
+function hashFiles(directory: string, unguarded: RegExp): string[] {
   const hash = (file: string) => createHash('sha256').update(fs.readFileSync(file)).digest('hex');
   return fs
     .readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((name) => !UNGUARDED.test(name) && fs.statSync(path.join(directory, name)).isFile())
+    .filter((name) => !unguarded.test(name) && fs.statSync(path.join(directory, name)).isFile())
     .map((name) => `${name} ${hash(path.join(directory, name))}`)
     .sort();
 }
@@ -86,15 +88,20 @@ async function runForTwoDays(node: SingleNode): Promise<void> {
   await node.write('today');
 }
 
-async function checkRollback(t: ExecutionContext, node: SingleNode, script: string): Promise<string> {
+async function checkRollback(
+  t: ExecutionContext,
+  node: SingleNode,
+  script: string,
+  unguarded = process.platform === 'linux' ? UNGUARDED : UNGUARDED_WITHOUT_PROC,
+): Promise<string> {
   await runForTwoDays(node);
-  const files = hashFiles(node.locate('yesterday'));
+  const files = hashFiles(node.locate('yesterday'), unguarded);
   node.run(script);
   t.is(await node.stop(), 2);
   const saved = /^kv-server: .*all its data is in [a-z ]+ (\S+)\. To/m.exec(node.output())?.[1];
   t.truthy(saved, node.output());
   const isOperators = (line: string): boolean => !line.startsWith('saved-');
-  t.deepEqual(hashFiles(node.locate('n1')).filter(isOperators), files);
+  t.deepEqual(hashFiles(node.locate('n1'), unguarded).filter(isOperators), files);
   t.is(await node.start(), 'yesterday');
   t.true(node.output().includes(`an earlier run left its data in ${saved}`));
   await node.stop();
@@ -128,7 +135,10 @@ for (const [name, options] of Object.entries(VARIANTS)) {
 
 test.serial('without /proc, a rollback gets a copy of the moved directory', async (t) => {
   const node = await createNode(t, { raft, ...withFileSystem('no-proc') });
-  t.regex(await checkRollback(t, node, 'mv n1 broken; mv yesterday n1'), /^n1\.saved-/);
+  t.regex(
+    await checkRollback(t, node, 'mv n1 broken; mv yesterday n1', UNGUARDED_WITHOUT_PROC),
+    /^n1\.saved-/,
+  );
 });
 
 needs(MOUNT).serial('a rollback in the root of a volume keeps the data on that volume', async (t) => {
