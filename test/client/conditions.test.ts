@@ -16,12 +16,13 @@ async function setUp(t: ExecutionContext, autoPipeline = true) {
 const ABSENT = { ifRevision: null };
 const LONG = { ttlMs: 600_000 };
 
-// The compiler checks that a program may read these conditions as strings.
-void [
-  (options: SetOptions): string | undefined => options.ifRevision,
-  (options: DeleteOptions): string | undefined => options.ifRevision,
-  (op: TransactionOp): string | undefined => (op.op === 'set' ? op.ifRevision : undefined),
-];
+test('the compiler lets a program read the condition of its options as a string', (t) => {
+  const ofSet = (options: SetOptions): string | undefined => options.ifRevision;
+  const ofDelete = (options: DeleteOptions): string | undefined => options.ifRevision;
+  const ofOp = (op: TransactionOp): string | undefined => (op.op === 'set' ? op.ifRevision : undefined);
+  for (const read of [ofSet, ofDelete, ofOp])
+    t.is(read({ op: 'set', key: 'a', value: '', ifRevision: '7' }), '7');
+});
 
 for (const autoPipeline of [true, false])
   test(`ifRevision: null requires a missing key, with autoPipeline: ${autoPipeline}`, async (t) => {
