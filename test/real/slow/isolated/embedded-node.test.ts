@@ -98,7 +98,7 @@ test.serial('a directory serves one embedded node at a time, however it is spelt
   symlinkSync(raft.dataDir, link);
   await t.throwsAsync(startNode({ raft: { ...raft, dataDir: link } }), {
     code: 'data-directory',
-    message: /link is in use by another node of this process/,
+    message: /shared is in use by another node of this process/,
   });
   // The refusal must not have released the lock against other processes.
   const [address = ''] = await freeAddresses(1);
