@@ -150,7 +150,7 @@ test('reads, writes and leases pass a burst of listings, but a further listing w
   t.is(await late, 'timeout');
 });
 
-test('a burst fails within the time limit once the cluster stops answering', async (t) => {
+test('unbatched calls fail within their limit once the cluster stops answering', async (t) => {
   const { kv, line, settle } = await setUp();
   line.isCut = true;
   t.deepEqual(
