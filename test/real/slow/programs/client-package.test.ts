@@ -18,7 +18,6 @@ test('its types compile under lib ES2022 without any others, library checks incl
     const text = new KVClient(['http://localhost:8080']);
     const users = new KVClient({ endpoints: 'localhost:8080', codec: codecs.json<User>() });
     [text].push(new KVClient('h:1'), new KVClient('h:1', { codec: codecs.json<string>() }));
-    // @ts-expect-error there is no codec
     void text.queue<User>('q').enqueue({ name: 'x' });
     export async function main(): Promise<string> {
       const value: string | undefined = await text.get('k', { consistency: 'stale', timeoutMs: 5 });
