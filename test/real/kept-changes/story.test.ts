@@ -28,6 +28,13 @@ const ADMIN_TOKEN = 'admin-0123456789';
 const FIRST = `first-${randomBytes(16).toString('hex')}`;
 /** Long enough to be stored apart from its key. */
 const SECOND = `second-${randomBytes(3000).toString('hex')}`;
+/** A busy machine should not change who leads, since one user must write through a follower. */
+const RAFT = {
+  trailingLog: 0,
+  electionTimeout: ['1s', '2s'],
+  diskStallTimeout: '20s',
+  loopStallTimeout: '20s',
+};
 
 type Scene = Awaited<ReturnType<typeof startScene>>;
 
@@ -36,8 +43,7 @@ async function startScene(t: ExecutionContext, isEncrypted: boolean) {
   const [archive, keyFile] = [path.join(folder, 'archive'), path.join(folder, 'key')];
   writeFileSync(keyFile, randomBytes(32).toString('hex'));
   const cluster = await startCluster(t, {
-    // A busy machine should not change who leads, since one user must write through a follower.
-    raft: { trailingLog: 0, electionTimeout: ['1s', '2s'], diskStallTimeout: '20s', loopStallTimeout: '20s' },
+    raft: RAFT,
     settings: {
       auth: {
         clients: [{ name: 'admin', token: ADMIN_TOKEN, rights: 'admin' }],
@@ -102,7 +108,7 @@ async function joinBySnapshot({ cluster, call }: Scene, revision: number): Promi
       await call(id, 'POST', '/snapshot');
       return Number((await call(id, 'GET', '/status'))['firstLogIndex']) > revision;
     });
-  await cluster.addNode('n4', ['n1']);
+  await cluster.addNode('n4', ['n1'], RAFT);
   await cluster.restart('n4');
 }
 

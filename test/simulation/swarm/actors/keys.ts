@@ -169,7 +169,7 @@ class Keys {
     const since = versions().length;
     const kind = context.random.pick(kinds);
     const revision = versions().at(context.random.pick([-1, -1, -2]))?.revision ?? 1;
-    const condition: SetOptions =
+    const condition: SetOptions<string | null> =
       kind === 'ifAbsent' && since % 2 === 1
         ? { ifRevision: null }
         : kind === 'none'
