@@ -4,9 +4,10 @@ import { access, constants, readdir, readlink, type FileHandle } from 'node:fs/p
 import path from 'node:path';
 import { statFile, type Loss } from '../../../persistence/checks/file-checks.js';
 import { BIRTHMARK_FILE } from '../../../persistence/directory/copy-detection.js';
-import { findIdentity, type Identity } from '../../../persistence/directory/identity.js';
+import { findIdentity, IDENTITY_FILE, type Identity } from '../../../persistence/directory/identity.js';
 import { ifExists } from '../../../persistence/files.js';
 import { readWatermark } from '../../../persistence/log/watermark-file.js';
+import { RESTORE_FILE } from '../data/restore-backup.js';
 
 export interface Destination {
   /**
@@ -23,6 +24,8 @@ export interface OwnDirectory {
   /** Its open `birthmark.json`, which goes wherever the directory goes. */
   readonly birthmark: FileHandle | undefined;
   readonly identity: Identity;
+  /** Whether the path still leads to the folder of the node's own log. */
+  readonly hasLogFolder: () => boolean;
 }
 
 /** The event log creates its folder again, and `rm -r data/*` leaves hidden files. */
@@ -49,7 +52,7 @@ export async function findDestination(
   const hasAgedOut =
     !losses.some(({ part }) => part === 'watermark') &&
     (await statFile(path.join(dataDir, BIRTHMARK_FILE))) === undefined;
-  if (directory === dataDir || hasAgedOut || (status === 'deleted' && !(await hasFiles(dataDir)))) {
+  if (directory === dataDir || hasAgedOut || (status === 'deleted' && (await isCleared(own)))) {
     if (!(await holdsOtherData(own, term))) return { kind: 'in-place', directory: dataDir };
   } else if (directory !== undefined && (await findIdentity(directory))?.incarnation === identity.incarnation)
     return { kind: 'moved', directory };
@@ -98,7 +101,18 @@ async function listContent(dataDir: string) {
   return entries.filter(({ name }) => !LEFTOVER.test(name));
 }
 
-/** `find -type f -delete` leaves the folders. One that can't be read may have files. */
+/**
+ * Whether all files were deleted, and nobody has put other data there. `find -type f -delete`
+ * leaves the folders, where the node itself may have written tables or checksums since.
+ */
+async function isCleared({ dataDir, hasLogFolder }: OwnDirectory): Promise<boolean> {
+  if (!hasLogFolder()) return !(await hasFiles(dataDir));
+  for (const name of [BIRTHMARK_FILE, IDENTITY_FILE, RESTORE_FILE])
+    if ((await statFile(path.join(dataDir, name))) !== undefined) return false;
+  return !(await hasFiles(path.join(dataDir, 'log')));
+}
+
+/** A folder that can't be read may have files. */
 async function hasFiles(directory: string): Promise<boolean> {
   const entries = await listContent(directory).catch(() => undefined);
   if (entries === undefined) return true;

@@ -29,6 +29,12 @@ async function stopAfter(node: TestNode, mistake: () => unknown): Promise<string
   return String(errors[0]);
 }
 
+function deleteFiles({ dataDir }: TestNode, pattern: RegExp): void {
+  for (const entry of fs.readdirSync(dataDir, { recursive: true, withFileTypes: true }))
+    if (entry.isFile() && pattern.test(entry.name))
+      fs.rmSync(path.join(entry.parentPath, entry.name), { force: true });
+}
+
 async function readAfterStart(node: TestNode): Promise<string> {
   node.start();
   await node.waitUntilReady();
@@ -65,13 +71,24 @@ test('a directory is repaired in place after a job has deleted its old files, or
   const node = await startWithKey(t);
   for (const pattern of [/birthmark|identity/, /./]) {
     const words = await stopAfter(node, () => {
-      for (const entry of fs.readdirSync(node.dataDir, { recursive: true, withFileTypes: true }))
-        if (entry.isFile() && pattern.test(entry.name))
-          fs.rmSync(path.join(entry.parentPath, entry.name), { force: true });
+      deleteFiles(node, pattern);
+      // The node writes its checksums at any time, and so also just after the job.
+      fs.writeFileSync(path.join(node.dataDir, 'state', 'tables.sums'), '', { flag: 'a' });
     });
     t.regex(words, /has saved all its data/);
     t.regex(await readAfterStart(node), /kept/);
   }
+});
+
+test('a backup that is put among the emptied folders of a node stays there alone', async (t) => {
+  const node = await startWithKey(t);
+  const backup = path.join(node.dataDir, 'restore.snap');
+  const words = await stopAfter(node, () => {
+    deleteFiles(node, /./);
+    fs.writeFileSync(backup, 'a backup');
+  });
+  t.regex(words, /all its data is in the copy/);
+  t.deepEqual([fs.readFileSync(backup, 'utf8'), await findIdentity(node.dataDir)], ['a backup', undefined]);
 });
 
 onLinux('a moved directory is saved even without a snapshot, as after a restore', async (t) => {
