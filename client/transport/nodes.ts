@@ -189,7 +189,7 @@ export class NodePool {
 
   /** Sets the members as read when `index` was the latest configuration. Drops other nodes. */
   setMembers(addresses: readonly string[], index: number): void {
-    const origins = addresses.flatMap((address) => originOf(address, this.#scheme) ?? []);
+    const origins = addresses.flatMap((address) => this.#parseAddress(address) ?? []);
     this.#members = new Set(origins);
     this.#membersReadIndex = index;
     this.#others = this.#others.filter(({ origin }) => this.#members.has(origin) || origin === this.#leader);
@@ -223,6 +223,8 @@ export class NodePool {
 
   /** Nearly every response names a known node, whose address need not be parsed again. */
   #parseAddress(address: string): string | undefined {
+    // An embedded node without a port advertises port 0, which `node:http` would take for 80.
+    if (address.endsWith(':0')) return undefined;
     return this.#find(`${this.#scheme}://${address}`)?.origin ?? originOf(address, this.#scheme);
   }
 

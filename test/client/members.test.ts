@@ -3,6 +3,8 @@
 import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { PATHS } from '../../api/paths.js';
+import { systemPlatform } from '../../client/platform.js';
+import { NodePool } from '../../client/transport/nodes.js';
 import { clientOf, SHORT_ATTEMPTS } from './helpers.js';
 import {
   broken,
@@ -100,6 +102,12 @@ test('unreachable members do no harm', async (t) => {
   endpoint.script(either(members, found('v', hints(5))));
   const client = clientOf(t, endpoint.address);
   for (let again = 0; again < 10; again += 1) t.is(await client.get('k'), 'v');
+});
+
+test('a node without a port is no member to call', (t) => {
+  const nodes = new NodePool(['http://app:3000'], systemPlatform);
+  nodes.setMembers(['127.0.0.1:0', 'other:8080'], 5);
+  t.deepEqual(nodes.origins, ['http://app:3000', 'http://other:8080']);
 });
 
 test('no call waits for a leader with an unreachable address', async (t) => {
