@@ -123,11 +123,17 @@ test.serial('a client whose connect throws rejects its call, which was not appli
 
 test.serial('without a codec, the client of a node has strings, whatever the type argument', async (t) => {
   const node = await startNode<{ n: number }>({ raft: raftOf('typed') });
-  t.teardown(() => node.stop());
+  t.teardown(() => (node satisfies Embedded.EmbeddedNode<{ n: number }>).stop());
   await t.throwsAsync(node.kv.set('k', { n: 1 }), { message: /codecs\.json/ });
-  const strings: KVClient<unknown> = node.kv;
-  await strings.set('k', 'text');
-  t.is(await strings.get('k'), 'text');
+  await node.kv.set('k', 'text');
+  t.is((await node.kv.get('k')) satisfies string | undefined, 'text');
+});
+
+test.serial('a node with a type argument may get its codec from untyped options', async (t) => {
+  const shared: object = { codec: codecs.json() };
+  await using node = await startNode<{ n: number }>({ raft: raftOf('spread') }, { client: { ...shared } });
+  await node.kv.set('k', { n: 1 });
+  t.deepEqual((await node.kv.get('k')) satisfies { n: number } | undefined, { n: 1 });
 });
 
 test.serial('startNode names what is wrong with its arguments', async (t) => {
