@@ -14,7 +14,8 @@ export interface Example {
 }
 
 /** The lease, session, member or token that examples name; and their user or role. */
-export const ID = 7;
+/** Beyond the IDs that the cluster of a test gives to its own sessions and leases. */
+export const ID = 7_000_000;
 export const NAME = 'alice';
 export const PREFIX = 'app/';
 export const KEY = `${PREFIX}k`;

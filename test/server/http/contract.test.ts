@@ -16,7 +16,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import { mayBePriorityCall } from '../../../api/priority-lane.js';
 import { longTest, thinOut } from '../../size.js';
 import { type Node, rawConnection, startNode } from './harness.js';
-import { type Example, KEY, addJob, exampleOf, send } from '../../operations/examples.js';
+import { type Example, KEY, addJob, exampleOf, ID, send } from '../../operations/examples.js';
 import { encodeOps } from './binary-pipeline.js';
 
 const sha256 = (token: string): string => createHash('sha256').update(token).digest('hex');
@@ -107,7 +107,7 @@ async function assertDocumented(t: ExecutionContext, operation: Route, response:
 
 /** The token of alice, who has no role. */
 const NO_ROLE = 'idler-idler-idler';
-const TOKEN = { id: '7', sha256: sha256(NO_ROLE), createdMs: 0 };
+const TOKEN = { id: String(ID), sha256: sha256(NO_ROLE), createdMs: 0 };
 
 /** Creates what the valid requests refer to, and ends all disturbances. */
 async function seed({ service }: Node): Promise<void> {
@@ -122,7 +122,7 @@ async function seed({ service }: Node): Promise<void> {
   });
   await service.put(KEY, '1', 10);
   await addJob(service);
-  if (!(await service.leases()).some(({ id }) => id === 7)) await service.grantLease(1000, 7);
+  if (!(await service.leases()).some(({ id }) => id === ID)) await service.grantLease(1000, ID);
 }
 
 test('an independent validator accepts the document', async (t) => {

@@ -177,11 +177,12 @@ test.serial(
     };
     for (const hours of [1, -1]) {
       await set('long', 600_000);
-      await set('short', 3000);
       const setMs = performance.now();
+      await set('short', 3000);
       await setClock(hours * 3_600_000);
       t.is(await get('long'), 200);
-      if (performance.now() - setMs < 2900) t.is(await get('short'), 200, 'not early');
+      const status = await get('short');
+      if (performance.now() - setMs < 2900) t.is(status, 200, 'not early');
       await cluster.waitFor('the short one expires', async () => (await get('short')) === 404);
       t.true(performance.now() - setMs >= 2900, 'not early');
       t.is(await get('long'), 200);
