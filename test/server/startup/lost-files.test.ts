@@ -73,7 +73,8 @@ test('a directory is repaired in place after a job has deleted its old files, or
     const words = await stopAfter(node, () => {
       deleteFiles(node, pattern);
       // The node writes its checksums at any time, and so also just after the job.
-      fs.writeFileSync(path.join(node.dataDir, 'state', 'tables.sums'), '', { flag: 'a' });
+      const state = path.join(node.dataDir, 'state');
+      fs.appendFileSync(path.join(state, fs.readdirSync(state)[0]!, 'tables.sums'), '');
     });
     t.regex(words, /has saved all its data/);
     t.regex(await readAfterStart(node), /kept/);
