@@ -4,10 +4,10 @@ import { access, constants, readdir, readlink, type FileHandle } from 'node:fs/p
 import path from 'node:path';
 import { statFile, type Loss } from '../../../persistence/checks/file-checks.js';
 import { BIRTHMARK_FILE } from '../../../persistence/directory/copy-detection.js';
-import { findIdentity, IDENTITY_FILE, type Identity } from '../../../persistence/directory/identity.js';
+import { findIdentity, type Identity } from '../../../persistence/directory/identity.js';
+import { TABLE_CHECKSUMS_FILE } from '../../../persistence/engine/table-checksums.js';
 import { ifExists } from '../../../persistence/files.js';
 import { readWatermark } from '../../../persistence/log/watermark-file.js';
-import { RESTORE_FILE } from '../data/restore-backup.js';
 
 export interface Destination {
   /**
@@ -24,8 +24,6 @@ export interface OwnDirectory {
   /** Its open `birthmark.json`, which goes wherever the directory goes. */
   readonly birthmark: FileHandle | undefined;
   readonly identity: Identity;
-  /** Whether the path still leads to the folder of the node's own log. */
-  readonly hasLogFolder: () => boolean;
 }
 
 /** The event log creates its folder again, and `rm -r data/*` leaves hidden files. */
@@ -52,7 +50,7 @@ export async function findDestination(
   const hasAgedOut =
     !losses.some(({ part }) => part === 'watermark') &&
     (await statFile(path.join(dataDir, BIRTHMARK_FILE))) === undefined;
-  if (directory === dataDir || hasAgedOut || (status === 'deleted' && (await isCleared(own)))) {
+  if (directory === dataDir || hasAgedOut || (status === 'deleted' && !(await hasFiles(dataDir)))) {
     if (!(await holdsOtherData(own, term))) return { kind: 'in-place', directory: dataDir };
   } else if (directory !== undefined && (await findIdentity(directory))?.incarnation === identity.incarnation)
     return { kind: 'moved', directory };
@@ -101,22 +99,12 @@ async function listContent(dataDir: string) {
   return entries.filter(({ name }) => !LEFTOVER.test(name));
 }
 
-/**
- * Whether all files were deleted, and nobody has put other data there. `find -type f -delete`
- * leaves the folders, where the node itself may have written tables or checksums since.
- */
-async function isCleared({ dataDir, hasLogFolder }: OwnDirectory): Promise<boolean> {
-  if (!hasLogFolder()) return !(await hasFiles(dataDir));
-  for (const name of [BIRTHMARK_FILE, IDENTITY_FILE, RESTORE_FILE])
-    if ((await statFile(path.join(dataDir, name))) !== undefined) return false;
-  return !(await hasFiles(path.join(dataDir, 'log')));
-}
-
-/** A folder that can't be read may have files. */
+/** `find -type f -delete` leaves the folders. One that can't be read may have files. */
 async function hasFiles(directory: string): Promise<boolean> {
   const entries = await listContent(directory).catch(() => undefined);
   if (entries === undefined) return true;
-  for (const entry of entries)
+  // The node itself writes the checksums at any time, and they hold nobody's data.
+  for (const entry of entries.filter(({ name }) => !name.startsWith(TABLE_CHECKSUMS_FILE)))
     if (!entry.isDirectory() || (await hasFiles(path.join(directory, entry.name)))) return true;
   return false;
 }

@@ -35,6 +35,11 @@ function deleteFiles({ dataDir }: TestNode, pattern: RegExp): void {
       fs.rmSync(path.join(entry.parentPath, entry.name), { force: true });
 }
 
+function findDatabase({ dataDir }: TestNode): string {
+  const state = path.join(dataDir, 'state');
+  return path.join(state, fs.readdirSync(state)[0]!);
+}
+
 async function readAfterStart(node: TestNode): Promise<string> {
   node.start();
   await node.waitUntilReady();
@@ -68,28 +73,30 @@ test('a node whose saved data is gone from its place starts empty only on reques
 });
 
 test('a directory is repaired in place after a job has deleted its old files, or all', async (t) => {
-  const node = await startWithKey(t);
   for (const pattern of [/birthmark|identity/, /./]) {
+    // After a restart, RocksDB rewrites its first table, which would be the case of the next test.
+    const node = await startWithKey(t);
     const words = await stopAfter(node, () => {
       deleteFiles(node, pattern);
       // The node writes its checksums at any time, and so also just after the job.
-      const state = path.join(node.dataDir, 'state');
-      fs.appendFileSync(path.join(state, fs.readdirSync(state)[0]!, 'tables.sums'), '');
+      fs.appendFileSync(path.join(findDatabase(node), 'tables.sums'), '');
     });
     t.regex(words, /has saved all its data/);
     t.regex(await readAfterStart(node), /kept/);
   }
 });
 
-test('a backup that is put among the emptied folders of a node stays there alone', async (t) => {
+test('a node saves beside its emptied folders once they have a table, which may be a copy', async (t) => {
   const node = await startWithKey(t);
-  const backup = path.join(node.dataDir, 'restore.snap');
   const words = await stopAfter(node, () => {
     deleteFiles(node, /./);
-    fs.writeFileSync(backup, 'a backup');
+    fs.writeFileSync(path.join(findDatabase(node), '000123.sst'), 'the first file of a copy');
   });
   t.regex(words, /all its data is in the copy/);
-  t.deepEqual([fs.readFileSync(backup, 'utf8'), await findIdentity(node.dataDir)], ['a backup', undefined]);
+  t.is(await findIdentity(node.dataDir), undefined);
+  fs.rmSync(node.dataDir, { recursive: true });
+  fs.renameSync(/in the copy (\S+)\. To/.exec(words)![1]!, node.dataDir);
+  t.regex(await readAfterStart(node), /kept/);
 });
 
 onLinux('a moved directory is saved even without a snapshot, as after a restore', async (t) => {
