@@ -159,6 +159,10 @@ const CASES: Record<string, [Schema, unknown]> = {
     z.object({ price, at: z.number().transform((ms) => ms || now().setMilliseconds(0)) }),
     { price: 5, at: 0 },
   ],
+  'in whole seconds in place of a delay': [
+    z.object({ price, at: z.number().transform((ms) => (ms < 1e12 ? now().setMilliseconds(0) + ms : ms)) }),
+    { price: 5, at: 30_000 },
+  ],
   'in place of a delay': [
     z.object({ price, at: z.number().transform((ms) => (ms < 1e12 ? now().getTime() + ms : ms)) }),
     { price: 5, at: 1500 },

@@ -8,7 +8,7 @@ import type { Path } from '../../json.js';
 import { createWarnOnce } from '../../warn-once.js';
 import { toComparable } from '../fingerprint.js';
 import { describeAt, encodePath, listDifferences, listLeaves, readPath } from '../paths.js';
-import { awaitNextMs, ClockProbe, hasTime, toTimeMs } from './clock-probe.js';
+import { ClockProbe, hasTime, toTimeMs } from './clock-probe.js';
 import { StoredInput } from './stored-input.js';
 
 const UNSTORABLE =
@@ -49,7 +49,7 @@ export class Defaults {
   }
 
   /**
-   * Adds what the schema has filled in, also a time in place of null, 0 or a word. Whatever else
+   * Adds what the schema has filled in, also a time that is not the given one. Whatever else
    * the caller has given stays, unless `#makeReadsEqual` finds that its reads differ.
    */
   #addDefaults(input: unknown, output: unknown, changes: readonly Path[]): unknown {
@@ -65,11 +65,8 @@ export class Defaults {
     const rest = [...changes.filter(isMissing), ...fallbacks];
     for (const group of stored.group(rest.filter((path) => stored.isLookedUp(path))))
       if (!stored.add(group)) stored.addInParts(group);
-    // Any other time that can be stored may be a fallback too. A read in a later millisecond shows
-    // that, so it is stored here only if the clock stands still.
-    const { json } = stored;
+    // Any other time may come from a clock too, and a second read misses one that is rounded.
     for (const group of stored.group(times.filter(isOtherTime))) stored.add(group);
-    if (stored.json !== json && awaitNextMs()) stored.json = json;
     return stored.keepKnown();
   }
 
