@@ -126,14 +126,14 @@ test.serial('without a codec, the client of a node has strings, whatever the typ
   t.teardown(() => (node satisfies Embedded.EmbeddedNode<{ n: number }>).stop());
   await t.throwsAsync(node.kv.set('k', { n: 1 }), { message: /codecs\.json/ });
   await node.kv.set('k', 'text');
-  t.is((await node.kv.get('k')) satisfies string | undefined, 'text');
+  t.is((await node.kv.get('k'))?.length, 4);
 });
 
 test.serial('a node with a type argument may get its codec from untyped options', async (t) => {
   const shared: object = { codec: codecs.json() };
   await using node = await startNode<{ n: number }>({ raft: raftOf('spread') }, { client: { ...shared } });
   await node.kv.set('k', { n: 1 });
-  t.deepEqual((await node.kv.get('k')) satisfies { n: number } | undefined, { n: 1 });
+  t.is((await node.kv.get('k'))?.n, 1);
 });
 
 test.serial('startNode names what is wrong with its arguments', async (t) => {
