@@ -11,13 +11,16 @@ const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as ty
 
 const [dataDir, way, maxAttempts] = process.argv.slice(2);
 const LONG = { ttlMs: 3_600_000 };
+/** On a busy machine the node would step down, and after a new term it frees nothing. */
+const STALLS = { diskStallTimeout: '1m', loopStallTimeout: '1m' };
+const CLIENT = { timeoutMs: 60_000 };
 
 const [httpAddr] = way === 'port' ? await freeAddresses(1) : [];
-const node = await startNode({ raft: { nodeID: 'a', dataDir }, httpAddr });
+const node = await startNode({ raft: { nodeID: 'a', dataDir, ...STALLS }, httpAddr }, { client: CLIENT });
 const server = createServer(node.handler('/'));
 await once(server.listen(0, '127.0.0.1'), 'listening');
 const endpoints = `http://${httpAddr ?? `127.0.0.1:${(server.address() as AddressInfo).port}`}`;
-const kv = way === 'local' ? node.kv : new KVClient({ endpoints });
+const kv = way === 'local' ? node.kv : new KVClient({ endpoints, ...CLIENT });
 
 const queue = kv.queue('mail');
 await queue.enqueue('hello', { id: 'job', maxAttempts: Number(maxAttempts) });

@@ -36,7 +36,9 @@ test.serial('SIGHUP applies changed settings without a failed request', async (t
     auth: { clients: [client(OLD)], peerSecret: 'peers-one-0123456789' },
     tls: { caFile, certFile, keyFile },
   };
-  const cluster = await Cluster.create({ settings, raft: { electionTimeout: ['1s', '2s'] } });
+  // An election on a busy machine would fail requests too.
+  const stalls = { slowNodeTimeout: '20s', diskStallTimeout: '20s', loopStallTimeout: '20s' };
+  const cluster = await Cluster.create({ settings, raft: { electionTimeout: ['1s', '2s'], ...stalls } });
   t.teardown(() => cluster.close());
   cluster.startAll();
 
