@@ -1,6 +1,6 @@
 /**
- * The acknowledged writes of a run, and its invariants: a clean stop loses nothing or says so, and
- * no cluster replaces one that has newer data.
+ * The acknowledged writes of a run, and its invariants: a clean stop loses nothing or says so, no
+ * cluster replaces one that has newer data, and no node ignores a backup that it was given.
  */
 
 import type { Index } from '../../../raft/entry.js';
@@ -8,7 +8,7 @@ import { invariant } from '../../../raft/invariant.js';
 import type { Stopped } from '../../../server/assembly/stop-node.js';
 import { openBucket, type Bucket } from './bucket.js';
 import type { Machine } from './machine.js';
-import { listKeys, replayArchive } from './replay.js';
+import { listKeys, replayArchive, type BackupFile } from './replay.js';
 
 export interface Write {
   /** No key is written twice. */
@@ -29,13 +29,17 @@ export const LIFECYCLE_CASES = [
   'a copy that waits',
   'an outdated snapshot that rejoins',
   'an outdated snapshot that catches up',
+  'a node that joins the cluster of its backup',
+  'an unused backup that is restored on the other nodes too',
+  'an unused backup that gives way to the former data',
 ] as const;
 
 export class Ledger {
   readonly machines = new Set<Machine>();
   readonly cases = new Map<string, number>();
   readonly #bucket: Bucket;
-  readonly #clusterIds = new Set<string>();
+  /** By cluster id, the file that the cluster began with, if any. */
+  readonly #origins = new Map<string, BackupFile | undefined>();
   readonly #writes = new Set<Write>();
   readonly #archived = new Set<Write>();
   sent = 0;
@@ -90,9 +94,18 @@ export class Ledger {
   }
 
   /** @param keys those that the cluster starts with */
-  checkNewCluster({ address }: Machine, clusterId: string, keys: ReadonlySet<string>): void {
-    if (this.#clusterIds.has(clusterId)) return;
-    this.#clusterIds.add(clusterId);
+  checkNewCluster(
+    { address, volume: { backup } }: Machine,
+    clusterId: string,
+    keys: ReadonlySet<string>,
+  ): void {
+    if (this.#origins.has(clusterId)) return;
+    this.#origins.set(clusterId, backup);
+    if (backup !== undefined) {
+      // The operator has chosen to give up all later writes.
+      for (const write of this.#findMissing(keys)) this.#writes.delete(write);
+      return;
+    }
     if (keys.size > 0) this.count('a restore');
     const missing = this.#findMissing(keys);
     for (const other of this.machines) {
@@ -108,8 +121,12 @@ export class Ledger {
   }
 
   /** The machine is about to take part in consensus. */
-  checkSeat({ isDuplicate, address }: Machine): void {
+  checkSeat({ isDuplicate, address, clusterId, volume: { backup } }: Machine): void {
     invariant(!isDuplicate, () => `${address} takes the seat of the node whose volume it has copied`);
+    invariant(
+      backup === undefined || backup === this.#origins.get(clusterId!),
+      () => `${address} joins a cluster that did not begin with its backup`,
+    );
   }
 
   /** The cluster serves these keys, and has archived them: nothing excuses their loss any more. */

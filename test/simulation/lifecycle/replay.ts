@@ -22,6 +22,11 @@ export interface Replayed {
   readonly rows: Rows;
 }
 
+/** The file that `kv restore` leaves in a data directory. */
+export interface BackupFile extends BackupContent {
+  readonly keys: ReadonlySet<string>;
+}
+
 /** Undefined if there is no full backup to begin with. */
 export async function replayArchive(
   target: Target,
@@ -54,13 +59,13 @@ export function listKeys(replayed: Replayed | undefined): ReadonlySet<string> {
 }
 
 /** What a new cluster starts from. */
-export async function encodeBackup({ header, rows }: Replayed, firstIndex: Index): Promise<BackupContent> {
+export async function encodeBackup({ header, rows }: Replayed): Promise<BackupContent> {
   const encoder = new SnapshotEncoder(decodeFormat(rows.get(FORMAT_ROW)));
   const kept = [...rows].sort(([one], [other]) => (one < other ? -1 : 1)).filter(restoreFilter());
   const blocks = [encoder.header(header), encoder.block(encodeRows(kept)), encoder.footer().data];
   const source = readFrom(Buffer.concat(blocks));
   const verified = await readSnapshot({ source, codec });
-  return { file: 'the archive', source, verified, bump: undefined, id: verified.digest, firstIndex };
+  return { file: 'the archive', source, verified, bump: undefined, id: verified.digest };
 }
 
 function readFrom(data: Buffer): SnapshotSource {

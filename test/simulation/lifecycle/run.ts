@@ -12,6 +12,7 @@ import { Deployment, type Layout } from './deployment.js';
 import { EPISODES, moveOutdatedSnapshot } from './episodes.js';
 import { Ledger } from './ledger.js';
 import type { Environment } from './machine.js';
+import { restoreBackups } from './restores.js';
 
 /** They take turns, so that the first seeds have every one, whatever changes in the product. */
 const LAYOUTS: readonly Layout[] = [
@@ -78,4 +79,5 @@ async function play(deployment: Deployment): Promise<void> {
     await deployment.recover();
   }
   await moveOutdatedSnapshot(deployment);
+  await restoreBackups(deployment);
 }

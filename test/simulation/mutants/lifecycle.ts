@@ -27,6 +27,12 @@ const MUTANTS: readonly Mutant[] = [
     original: 'if (isOverseen(own, seats))',
     replacement: 'if (seats.some(({ log }) => log === undefined))',
   },
+  {
+    name: 'any-backup-taken-for-origin',
+    breaks: 'a node with a backup joins only a cluster that began with that backup',
+    original: 'backup === this.#backup.digest',
+    replacement: 'backup !== null',
+  },
 ];
 
 export const LIFECYCLE_MUTANTS = MUTANTS.map((mutant): Mutant => ({ ...mutant, workload: 'lifecycle' }));
