@@ -104,6 +104,11 @@ export const GRPC_LOADS: Loads = {
     framed('TxnRequest', { success: [{ request_range: rangeOf('large') }] }),
     'etcdserverpb.KV/Txn',
   ),
+  'unread answers to transactions on many connections'(flood, { etcd, scale }) {
+    const success = Array.from({ length: 6 }, () => ({ request_range: rangeOf('large') }));
+    const call = calls(1, callBlock('etcdserverpb.KV/Txn', AS_READER), framed('TxnRequest', { success }));
+    return flood.sendMany(300 * scale, etcd, [NO_WINDOW, call]);
+  },
   'unread events': unreadAnswers(
     1000,
     framed('WatchRequest', { create_request: { ...rangeOf('large'), start_revision: 1 } }),

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { AuthRequest } from '../../access/authenticator.js';
 import type { Charge } from '../../common/memory-budget.js';
 import type { Permit } from '../../access/permit.js';
-import { isLarge } from '../../http/turns.js';
+import { inTurn, isLarge } from '../../http/turns.js';
 import type { Caller, ClientService } from '../../service/service.js';
 import { Call } from './call.js';
 import type { Method } from './methods.js';
@@ -109,6 +109,28 @@ export function isReadOnly({ name, rights }: Method): boolean {
 export function chargeResponse(charge: Charge, method: Method, bytes: number): void {
   if (!isLarge(bytes) || !isReadOnly(method)) charge.set(bytes);
   else if (!charge.trySet(bytes)) throw tooManyRequests();
+}
+
+/**
+ * A large response that can't be refused is charged before it is encoded, and waits for its turn.
+ * Many calls end in one turn, and a connection that the budget closes keeps its bytes until that
+ * turn is over. Without this, the node would hold a copy for each of them.
+ */
+export function respondInTurn(exchange: Exchange, method: Method, response: object): void | Promise<void> {
+  const bytes = isReadOnly(method) ? 0 : measureBytes(response);
+  if (!isLarge(bytes)) return exchange.respond(response);
+  const charge = exchange.responseCharge;
+  charge?.set(bytes);
+  const isClosed = (): boolean => charge?.account.isClosed === true;
+  if (isClosed()) return undefined;
+  return Promise.resolve(inTurn(() => (isClosed() ? undefined : exchange.respond(response))));
+}
+
+/** The size of the keys and values in a message, at any depth. */
+function measureBytes(value: unknown): number {
+  if (typeof value !== 'object' || value === null) return 0;
+  if (value instanceof Uint8Array) return value.length;
+  return Object.values(value).reduce<number>((sum, field) => sum + measureBytes(field), 0);
 }
 
 /** Once the rights change, no message passes in either direction, whatever the handler does. */
