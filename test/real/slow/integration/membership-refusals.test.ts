@@ -44,7 +44,10 @@ test.serial(
   async (t) => {
     const links = new Links();
     t.teardown(() => links.close());
-    const cluster = await startCluster(t, { raftAddress: (id, bound) => links.open(id, bound) });
+    // On a busy machine, the leader must stay with the one follower that it still reaches.
+    const stalls = { slowNodeTimeout: '5s', diskStallTimeout: '20s', loopStallTimeout: '20s' };
+    const raft = { electionTimeout: ['500ms', '1s'], ...stalls };
+    const cluster = await startCluster(t, { raft, raftAddress: (id, bound) => links.open(id, bound) });
     const ask = asker(cluster);
     const leader = await cluster.leader();
     const [first = '', second = ''] = cluster.ids.filter((id) => id !== leader);
@@ -113,7 +116,7 @@ test.serial(
         `${second} was removed from the cluster; to add it, name the rpc addresses of members in cluster.join`,
       ),
     );
-    await cluster.addNode(second, [leader, first]);
+    await cluster.addNode(second, [leader, first], raft);
     cluster.start(second);
     await cluster.ready([second]);
     t.is((await cluster.http.get(cluster.url(second), 'k')).body['value'], 'v');
