@@ -266,6 +266,12 @@ test('beside a one-way transform, a time is stored as the caller gave it', (t) =
     t.is(codec.encode({ price: 5, at }), JSON.stringify({ price: 5, at }));
 });
 
+test('the times of a list are stored as given, although the schema rounds them', (t) => {
+  const day = z.coerce.date().transform((date) => new Date(new Date(date).setUTCHours(0, 0, 0, 0)));
+  const value = { price: 5, at: ['2026-03-04T10:20:30Z'] };
+  t.is(codecs.schema(z.object({ price, at: z.array(day) })).encode(value), JSON.stringify(value));
+});
+
 test('an optional field that a transform computes from the clock is no default', (t) => {
   collectWarnings(t, /computed/);
   const tick = () => ((offsetMs += 1000), now());
