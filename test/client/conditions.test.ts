@@ -1,7 +1,14 @@
 /** Conditions on a key that may be missing, and on a lock. */
 
 import test, { type ExecutionContext } from 'ava';
-import type { Atomic, DeleteOptions, KVClient, SetOptions, TransactionOp } from 'quorumkv-client';
+import type {
+  Atomic,
+  AtomicBuilder,
+  DeleteOptions,
+  KVClient,
+  SetOptions,
+  TransactionOp,
+} from 'quorumkv-client';
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -22,6 +29,18 @@ test('the compiler lets a program read the condition of its options as a string'
   const ofOp = (op: TransactionOp): string | undefined => (op.op === 'set' ? op.ifRevision : undefined);
   for (const read of [ofSet, ofDelete, ofOp])
     t.is(read({ op: 'set', key: 'a', value: '', ifRevision: '7' }), '7');
+});
+
+test('the compiler lets a program implement Atomic without the check of a lock', async (t) => {
+  const { kv } = await setUp(t);
+  const inner: Atomic = kv.atomic();
+  const prefixed: Atomic = {
+    ...inner,
+    check: (key, revision) => inner.check('shop/'.concat(key), revision),
+  };
+  const wrapper: Pick<KVClient, 'atomic'> = { atomic: () => prefixed };
+  await kv.set('shop/a', 'taken');
+  t.like(await wrapper.atomic().check('a', null).set('b', '').commit(), { ok: false });
 });
 
 for (const autoPipeline of [true, false])
@@ -97,7 +116,7 @@ test('the check of a lock outlasts a renewal, but no expiry that its holder has 
 test('a transaction has the same results with the check of a lock, also after a lost answer', async (t) => {
   const { store, node, kv } = await setUp(t);
   const lock = await kv.lock('lock', LONG);
-  const run = async (own: KVClient, begin: (atomic: Atomic) => Atomic) => {
+  const run = async (own: KVClient, begin: (atomic: AtomicBuilder) => Atomic) => {
     const queue = own.queue('q');
     await Promise.all(['a', 'b'].map((id) => queue.enqueue('job', { id })));
     const { revision } = await own.set('old/k', 'v');
