@@ -112,18 +112,19 @@ export function chargeResponse(charge: Charge, method: Method, bytes: number): v
 }
 
 /**
- * A large response that can't be refused is charged before it is encoded, and waits for its turn.
- * Many calls end in one turn, and a connection that the budget closes keeps its bytes until that
- * turn is over. Without this, the node would hold a copy for each of them.
+ * If there is no room for a large response that can't be refused, it is charged before it is
+ * encoded, and waits for its turn. Many calls end in one turn, and a connection that the budget
+ * closes keeps its bytes until that turn is over. So the node would hold a copy for each of them.
+ * While there is room, nothing waits, since a response that leaves at once takes none.
  */
 export function respondInTurn(exchange: Exchange, method: Method, response: object): void | Promise<void> {
-  const bytes = isReadOnly(method) ? 0 : measureBytes(response);
-  if (!isLarge(bytes)) return exchange.respond(response);
   const charge = exchange.responseCharge;
-  charge?.set(bytes);
-  const isClosed = (): boolean => charge?.account.isClosed === true;
-  if (isClosed()) return undefined;
-  return Promise.resolve(inTurn(() => (isClosed() ? undefined : exchange.respond(response))));
+  const bytes = isReadOnly(method) ? 0 : measureBytes(response);
+  if (charge === undefined || !isLarge(bytes) || charge.account.hasRoom(bytes - charge.bytes))
+    return exchange.respond(response);
+  charge.set(bytes);
+  if (charge.account.isClosed) return undefined;
+  return Promise.resolve(inTurn(() => (charge.account.isClosed ? undefined : exchange.respond(response))));
 }
 
 /** The size of the keys and values in a message, at any depth. */
