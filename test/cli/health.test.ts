@@ -1,6 +1,7 @@
 /** `kv health check` on nodes that do not form one cluster. */
 
 import test from 'ava';
+import { waitFor } from '../integration/wait-for.js';
 import { peersOf, testNodes } from '../server/startup/nodes.js';
 import { longTest } from '../size.js';
 import { kv } from './kv.js';
@@ -25,4 +26,19 @@ test('health check says what a node waits for that has no cluster yet', async (t
   const { code, stderr } = await kv(t, waiting!.address, ['health', 'check']);
   t.is(code, 1);
   t.regex(stderr, /^kv: unhealthy: no leader; .*n2/m);
+});
+
+longTest('health check names the node that knows no leader, if another one is ready', async (t) => {
+  const [waiting, absent, ready] = await testNodes(t, 3);
+  waiting!.start(peersOf([waiting!, absent!]));
+  ready!.start();
+  await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
+  await ready!.waitUntilReady();
+  let stderr = '';
+  // On a busy machine, `kv` may pass over the first endpoint.
+  await waitFor('the waiting node has answered first', async () => {
+    ({ stderr } = await kv(t, `${waiting!.address},${ready!.address}`, ['health', 'check']));
+    return stderr.includes('1 of 2 nodes are not ready');
+  });
+  t.regex(stderr, /^kv: unhealthy: n1 knows no leader;/m);
 });
