@@ -181,10 +181,14 @@ class Api {
     const inherited = new Map<Declaration, Field[]>();
     for (const field of this.#membersOf(declared).filter(isField)) {
       const { parent } = field;
-      if (parent !== declared && ts.isInterfaceDeclaration(parent) && this.#names.has(parent))
+      if (parent !== declared && this.#hasSection(parent))
         inherited.set(parent, [...(inherited.get(parent) ?? []), field]);
     }
     return inherited;
+  }
+
+  #hasSection(node: ts.Node): node is ts.InterfaceDeclaration {
+    return ts.isInterfaceDeclaration(node) && this.#names.has(node);
   }
 
   /** With those of base interfaces. A class that is not exported can't be constructed. */
@@ -203,12 +207,14 @@ class Api {
       const members = parent === undefined ? [] : this.#membersOf(parent);
       return members.filter((member) => isInherited(member, base));
     });
-    const overridden = own.filter(isField).map(nameOf);
+    const overridden = own.map(nameOf);
     return [...new Set([...own, ...inherited.filter((member) => !overridden.includes(nameOf(member)))])];
   }
 
   #methods(declared: Declaration, variable: string, level: string): string[] {
-    const methods = this.#membersOf(declared).filter(isMethod);
+    const methods = this.#membersOf(declared)
+      .filter(isMethod)
+      .filter(({ parent }) => parent === declared || !this.#hasSection(parent));
     return [...new Set(methods.map(nameOf))].map((name) => {
       const overloads = methods.filter((method) => nameOf(method) === name);
       const member = name.startsWith('[') ? `${variable}${name}` : `${variable}.${name}`;
