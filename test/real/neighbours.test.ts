@@ -19,18 +19,31 @@ const test = ava.serial;
 const NOCKS = ['nock-13', 'nock-14', 'nock-15'];
 const GLOBAL_AGENTS = ['global-agent-3', 'global-agent-4'];
 
-const installed = shared(async (scope) => {
-  const folder = await installPackages(scope, [
-    ...[...NOCKS, ...GLOBAL_AGENTS].map((alias) => `${alias}@npm:${alias.replace(/-(?=\d)/, '@')}`),
-    ...['api@1', 'sdk-trace-node@2', 'instrumentation-http'].map((name) => `@opentelemetry/${name}`),
-    ...['instrumentation-http-0.57@npm:@opentelemetry/instrumentation-http@0.57', 'msw@2'],
-  ]);
-  symlinkSync(ROOT, path.join(folder, 'node_modules/quorumkv'));
-  return folder;
-});
+const installOnce = (packages: string[]) =>
+  shared(async (scope) => {
+    const folder = await installPackages(scope, packages);
+    symlinkSync(ROOT, path.join(folder, 'node_modules/quorumkv'));
+    return folder;
+  });
+
+const withMocks = installOnce([
+  ...[...NOCKS, ...GLOBAL_AGENTS].map((alias) => `${alias}@npm:${alias.replace(/-(?=\d)/, '@')}`),
+  'msw@2',
+]);
+
+/** Each has a folder of its own, since they demand different releases of `@opentelemetry/api`. */
+const TRACING = {
+  'the newest instrumentation-http': ['sdk-trace', 'context-async-hooks', 'instrumentation-http'],
+  'instrumentation-http 0.57': [
+    'api@1.9',
+    'sdk-trace@2',
+    'context-async-hooks@2',
+    'instrumentation-http@0.57',
+  ],
+};
 
 /** Runs the body of an async function in a process of its own, and resolves with its result. */
-async function runProgram(body: string, env: Environment = {}): Promise<unknown> {
+async function runProgram(body: string, env: Environment = {}, installed = withMocks): Promise<unknown> {
   const folder = await installed();
   const program = `(async () => {${body}})().then((result) => console.log(JSON.stringify(result)));`;
   writeFileSync(path.join(folder, 'program.cjs'), program);
@@ -148,17 +161,20 @@ for (const name of GLOBAL_AGENTS)
     });
 
 /** Runs code with `kv`, `inSpan` and `untilSpan`. Resolves with each request's trace and URL. */
-async function trace(t: ExecutionContext, name: string, code: string, options = '{}') {
+async function trace(t: ExecutionContext, installed: () => Promise<string>, code: string, options = '{}') {
   const { url, service } = await startNode(t, { limits: { connectionsMax: 1000 } });
   // The client must learn no other address.
   service.leaderHint = undefined;
   service.leaderMembers = () => Promise.resolve({ ...service.clusterStatus(), members: [] });
-  return (await runProgram(`
-    const { NodeTracerProvider, SimpleSpanProcessor, InMemorySpanExporter } = require('@opentelemetry/sdk-trace-node');
+  const program = `
+    const api = require('@opentelemetry/api');
+    const { AsyncLocalStorageContextManager } = require('@opentelemetry/context-async-hooks');
+    const { TracerProvider, SimpleSpanProcessor, InMemorySpanExporter } = require('@opentelemetry/sdk-trace');
     const exporter = new InMemorySpanExporter();
-    const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
-    provider.register();
-    new (require('${name}').HttpInstrumentation)(${options});
+    const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
+    api.trace.setGlobalTracerProvider(provider);
+    api.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+    new (require('@opentelemetry/instrumentation-http').HttpInstrumentation)(${options});
     require('http');
     const { KVClient } = require('quorumkv');
     const names = new Map();
@@ -178,15 +194,18 @@ async function trace(t: ExecutionContext, name: string, code: string, options = 
     const kv = inSpan('creator', () => new KVClient('${url}', ${JSON.stringify(LONG_TIMEOUTS)}));
     ${code};
     await kv.close();
-    return [...new Set(list())];`)) as string[];
+    return [...new Set(list())];`;
+  return (await runProgram(program, {}, installed)) as string[];
 }
 
-for (const name of ['@opentelemetry/instrumentation-http', 'instrumentation-http-0.57']) {
+for (const [name, packages] of Object.entries(TRACING)) {
+  const installed = installOnce(packages.map((one) => `@opentelemetry/${one}`));
+
   test(`${name} exports no id of a session`, async (t) => {
     const code = `
       const store = require('quorumkv/session').fastifySessionStore(kv);
       await inSpan('login', () => require('node:util').promisify(store.get)('secret'))`;
-    const spans = await trace(t, name, code);
+    const spans = await trace(t, installed, code);
     t.deepEqual(
       spans.filter((line) => /login|secret/.test(line)),
       ['login /pipeline'],
@@ -202,7 +221,7 @@ for (const name of ['@opentelemetry/instrumentation-http', 'instrumentation-http
       await untilSpan('/queue/poll');
       await worker.close();
       await Promise.all(Array.from({ length: 140 }, (_, at) => inSpan('p' + at, () => kv.count({ prefix: 'p' + at }))))`;
-    const spans = await trace(t, name, code);
+    const spans = await trace(t, installed, code);
     t.deepEqual(
       spans.filter((line) => /^(first|creator)/.test(line)),
       ['first /get?key=first&consistency=stale'],
@@ -217,6 +236,6 @@ for (const name of ['@opentelemetry/instrumentation-http', 'instrumentation-http
   test(`${name} exports nothing of the client with the filter of the manual`, async (t) => {
     const manual = readFileSync(path.join(ROOT, 'client/RULES.md'), 'utf8');
     const options = /new HttpInstrumentation\((\{.*?\n\})\)/s.exec(manual)![1];
-    t.deepEqual(await trace(t, name, `await kv.set('k', 'v')`, options), []);
+    t.deepEqual(await trace(t, installed, `await kv.set('k', 'v')`, options), []);
   });
 }
