@@ -70,7 +70,10 @@ export function run(cwd: string, [file = '', ...args]: Command, env: Environment
       if (error === null) resolve(stdout.trim());
       else if (error.code === 'ENOENT')
         reject(new Error(`${file} is not installed; see docs/internals/testing.md`));
-      else reject(new Error(`${error.message}\n${stdout}`));
+      else {
+        const cause = error.killed === true ? `It was killed after ${COMMAND_MS_MAX} ms.\n` : '';
+        reject(new Error(`${cause}${error.message}\n${stdout}`));
+      }
     });
   });
 }
