@@ -133,7 +133,8 @@ test.serial('a node with a type argument may get its codec from untyped options'
   const shared: object = { codec: codecs.json() };
   await using node = await startNode<{ n: number }>({ raft: raftOf('spread') }, { client: { ...shared } });
   await node.kv.set('k', { n: 1 });
-  t.is((await node.kv.get('k'))?.n, 1);
+  const typed: Embedded.EmbeddedNode<{ n: number }> = node;
+  t.is((await typed.kv.get('k'))?.n, 1);
 });
 
 test.serial('startNode names what is wrong with its arguments', async (t) => {
