@@ -104,7 +104,7 @@ export async function checkHealth(context: Context): Promise<number> {
   const unknown = [shared.failure, ...examined.map((one) => one.unknown)].flatMap((text) => text ?? []);
   const nodes = [...examined.map(({ node }) => node), ...strangers];
   const unready = examined.map(({ node }) => node).filter(({ ready }) => !ready);
-  // A node that is ready has a leader, also if the one that has answered first knows none.
+  // If any node is ready, there is a leader, even if the node that gave the status knows none.
   const noLeader = unready.length < examined.length ? `${self} knows no leader` : 'no leader';
   const problems = [
     ...(strangers.length > 0 ? [describeStrangers(self, strangers)] : []),

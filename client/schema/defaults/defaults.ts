@@ -65,7 +65,7 @@ export class Defaults {
     const rest = [...changes.filter(isMissing), ...fallbacks];
     for (const group of stored.group(rest.filter((path) => stored.isLookedUp(path))))
       if (!stored.add(group)) stored.addInParts(group);
-    // Any other field may get its time from a clock too, and a second read misses a rounded one.
+    // Any other field may get its time from a clock too, and a second read misses a rounded time.
     const others = times.filter((path) => isOtherTime(path) && stored.isLookedUp(path));
     for (const group of stored.group(others)) stored.add(group);
     return stored.keepKnown();

@@ -114,8 +114,8 @@ export function chargeResponse(charge: Charge, method: Method, bytes: number): v
 /**
  * If there is no room for a large response that can't be refused, it is charged before it is
  * encoded, and waits for its turn. Many calls end in one turn, and a connection that the budget
- * closes keeps its bytes until that turn is over. So the node would hold a copy for each of them.
- * While there is room, nothing waits, since a response that leaves at once takes none.
+ * closes keeps its bytes until that turn is over. Encoding all responses at once would leave a copy
+ * for each call. While there is room, a response is sent at once, which frees its memory soonest.
  */
 export function respondInTurn(exchange: Exchange, method: Method, response: object): void | Promise<void> {
   const charge = exchange.responseCharge;
@@ -127,7 +127,7 @@ export function respondInTurn(exchange: Exchange, method: Method, response: obje
   return Promise.resolve(inTurn(() => (charge.account.isClosed ? undefined : exchange.respond(response))));
 }
 
-/** The size of the keys and values in a message, at any depth. */
+/** Adds up the bytes of the keys and values in a message and in its nested messages. */
 function measureBytes(value: unknown): number {
   if (typeof value !== 'object' || value === null) return 0;
   if (value instanceof Uint8Array) return value.length;

@@ -5,7 +5,7 @@ import type { Deployment } from './deployment.js';
 import type { Machine } from './machine.js';
 import { encodeBackup, listKeys, replayArchive, type BackupFile } from './replay.js';
 
-/** It begins on new machines with an empty bucket, so it can follow any episode. */
+/** The restores begin on new machines with an empty bucket, so they can follow any episode. */
 export async function restoreBackups(deployment: Deployment): Promise<void> {
   const { random, ledger, journal, bucket } = deployment.environment;
   if (deployment.layout.size === 1) return;
