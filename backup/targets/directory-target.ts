@@ -195,6 +195,11 @@ export class DirectoryTarget implements Target {
         this.#waiting.delete(start);
         this.#isBusy = true;
         void work()
+          .catch(async (error: unknown) => {
+            // If the whole target has gone, that is the cause to report.
+            if (errorCode(error) === 'ENOENT') await stat(this.location);
+            throw error;
+          })
           .then(resolve, fail)
           .finally(() => {
             signal?.removeEventListener('abort', abort);

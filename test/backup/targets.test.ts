@@ -1,6 +1,7 @@
 /** The directory target, and S3 without a real server, which `test/real/backups.test.ts` has. */
 
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -110,4 +111,15 @@ test('a directory whose volume has gone since the last write gets no object', as
   mkdirSync(target.location);
   await t.throwsAsync(target.put('second', Buffer.from('2')), { message: /mount it again/ });
   t.deepEqual(readdirSync(target.location), []);
+});
+
+test('a directory that goes during a write is named as the cause', async (t) => {
+  const target = new DirectoryTarget(await directory(t));
+  async function* chunks(): AsyncGenerator<Buffer> {
+    yield Buffer.from('1');
+    await rm(target.location, { recursive: true });
+  }
+  await t.throwsAsync(target.put('log/first', { chunks: chunks(), bytes: 1 }), {
+    message: `the directory ${target.location} does not exist`,
+  });
 });
