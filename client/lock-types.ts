@@ -24,7 +24,7 @@ export interface Lock extends AsyncDisposable {
   /**
    * The fencing token: larger for every later holder. Pass it to the resource that the lock
    * protects, which must refuse smaller tokens: a holder whose process was suspended may act before
-   * it notices that the lock is lost. For writes to this store, use `atomic().check(lock)`.
+   * it notices that the lock is lost. For writes to this store, use `checkLock`.
    */
   readonly token: string;
   /**

@@ -4,8 +4,10 @@
  */
 
 import { invalidArgument } from '../errors.js';
+import type { Lock } from '../lock-types.js';
 import type { Namespace } from '../namespace.js';
 import type { ResponseBody } from '../transport/response.js';
+import type { Atomic, Leadership } from '../types.js';
 
 /** A condition on one key, which has the prefix of its namespace. */
 export interface Check {
@@ -37,6 +39,18 @@ export function findHold(handle: object, { context }: Namespace<unknown>): Hold 
     'key',
     'key must be a string, or a lock, a permit or a leadership that this client has acquired',
   );
+}
+
+/**
+ * Makes a transaction require that a lock, a permit or a leadership is still held when it is
+ * applied, and returns that transaction. Otherwise `failed` has the lock's key. The lock may belong
+ * to any namespace.
+ *
+ * @throws {InvalidArgumentError} another client has acquired it.
+ */
+export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic<V> {
+  // A second signature of `check` would break typed mocks, and loops that carry a revision.
+  return (atomic as unknown as { check(lock: object): Atomic<V> }).check(lock);
 }
 
 export function createRevisionCheck(key: string, revision: string | null): Check {

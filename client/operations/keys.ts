@@ -93,7 +93,7 @@ export function setOperation<V>(
   namespace: Namespace<V>,
   key: string,
   value: V,
-  options: SetOptions<string | null>,
+  options: SetOptions,
   sending = defaultSending(namespace),
 ): Operation<{ revision: string }> {
   checkOptions('set', options);
@@ -109,6 +109,11 @@ function revisionOf(body: ResponseBody): { revision: string } {
   return { revision: stringField(body, 'revision') };
 }
 
+/** JavaScript may pass null. In the public type, that would break typed wrappers of `delete`. */
+export interface UntypedDeleteOptions extends Omit<DeleteOptions, 'ifRevision'> {
+  ifRevision?: string | null | undefined;
+}
+
 const UNUSED_REVISION = String(Number.MAX_SAFE_INTEGER);
 
 /**
@@ -118,7 +123,7 @@ const UNUSED_REVISION = String(Number.MAX_SAFE_INTEGER);
 export function deleteKey(
   namespace: Namespace<unknown>,
   key: string,
-  options: DeleteOptions<string | null>,
+  options: UntypedDeleteOptions,
 ): Promise<boolean> {
   const deleted = namespace.call(deleteOperation(namespace, key, options), options);
   if (options.ifRevision !== null) return deleted;
@@ -131,7 +136,7 @@ export function deleteKey(
 export function deleteOperation(
   namespace: Namespace<unknown>,
   key: string,
-  options: DeleteOptions<string | null>,
+  options: UntypedDeleteOptions,
   sending = defaultSending(namespace),
 ): Operation<boolean> {
   checkOptions('delete', options);

@@ -1,13 +1,13 @@
 /** Conditions on a key that may be missing, and on a lock. */
 
 import test, { type ExecutionContext } from 'ava';
-import type {
-  Atomic,
-  AtomicBuilder,
-  DeleteOptions,
-  KVClient,
-  SetOptions,
-  TransactionOp,
+import {
+  checkLock,
+  type Atomic,
+  type DeleteOptions,
+  type KVClient,
+  type SetOptions,
+  type TransactionOp,
 } from 'quorumkv-client';
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
@@ -20,7 +20,8 @@ async function setUp(t: ExecutionContext, autoPipeline = true) {
   return { store, node, kv: clientOf(t, node.address, { autoPipeline }) };
 }
 
-const ABSENT = { ifRevision: null };
+/** Only JavaScript can write this. */
+const ABSENT: object = { ifRevision: null };
 const LONG = { ttlMs: 600_000 };
 
 test('the compiler lets a program read the condition of its options as a string', (t) => {
@@ -43,6 +44,39 @@ test('the compiler lets a program implement Atomic without the check of a lock',
   t.like(await wrapper.atomic().check('a', null).set('b', '').commit(), { ok: false });
 });
 
+test('the compiler gives the wrappers of set, delete and check neither null nor a lock', async (t) => {
+  const { kv } = await setUp(t);
+  const seen: (string | undefined)[] = [];
+  const set: KVClient['set'] = (key, value, options) => {
+    seen.push(options?.ifRevision);
+    return kv.set(key, value, options);
+  };
+  const remove = (...[key, options]: Parameters<KVClient['delete']>): Promise<boolean> => {
+    seen.push(options?.ifRevision);
+    return kv.delete(key, options);
+  };
+  const atomic = kv.atomic();
+  const check = atomic.check.bind(atomic);
+  atomic.check = (key, revision) => check(key.toLowerCase(), revision);
+
+  const { revision } = await set('a', 'taken');
+  t.like(await atomic.check('A', null).commit(), { failed: ['a'] });
+  t.true(await remove('a', { ifRevision: revision }));
+  t.deepEqual(seen, [undefined, revision]);
+});
+
+test('the compiler infers the types of a loop that carries a revision', async (t) => {
+  const { kv } = await setUp(t);
+  let revision;
+  for (const value of ['1', '2']) {
+    const written = await kv.set('a', value, { ifRevision: revision });
+    const atomic = kv.atomic().check('a', written.revision);
+    const result = await atomic.set('a', `${value}!`).commit();
+    if (result.ok) revision = result.revision;
+  }
+  t.is(await kv.get('a'), '2!');
+});
+
 for (const autoPipeline of [true, false])
   test(`ifRevision: null requires a missing key, with autoPipeline: ${autoPipeline}`, async (t) => {
     const { kv } = await setUp(t, autoPipeline);
@@ -51,8 +85,7 @@ for (const autoPipeline of [true, false])
       set: (key: string, value: string) => kv.set(key, value, ABSENT),
       lease: (key: string, value: string) => lease.set(key, value, ABSENT),
       transaction: (key: string, value: string) =>
-        // Only JavaScript can write this. Programs read a `TransactionOp`, so its type has no null.
-        kv.transaction({ then: [{ op: 'set', key, value, ...(ABSENT as object) }] }),
+        kv.transaction({ then: [{ op: 'set', key, value, ...ABSENT }] }),
     };
     for (const [key, write] of Object.entries(writes)) {
       await write(key, 'first');
@@ -82,7 +115,7 @@ for (const [key, acquire] of Object.entries(HOLDS))
     const { kv } = await setUp(t);
     const locks = kv.namespace('locks/');
     const write = (held: Awaited<ReturnType<typeof acquire>>, value: string) =>
-      kv.atomic().check(held).set('data', value).commit();
+      checkLock(kv.atomic(), held).set('data', value).commit();
     const refusal = { ok: false, failed: [key] };
     const released = await acquire(locks);
     t.like(await write(released, 'first'), { ok: true });
@@ -105,18 +138,18 @@ test('the check of a lock outlasts a renewal, but no expiry that its holder has 
   const lock = await kv.lock('lock', { ttlMs: 60_000 });
   advance(21_000);
   await waitFor('it is renewed', async () => (await other.getEntry('lock'))?.revision !== lock.token);
-  t.like(await kv.atomic().check(lock).commit(), { ok: true });
-  t.throws(() => other.atomic().check(lock), { message: /that this client has acquired/ });
+  t.like(await checkLock(kv.atomic(), lock).commit(), { ok: true });
+  t.throws(() => checkLock(other.atomic(), lock), { message: /that this client has acquired/ });
   await store.pass(120_000);
   await waitFor('it has expired', async () => (await other.get('lock')) === undefined);
   t.true(lock.isHeld());
-  t.deepEqual(await kv.atomic().check(lock).set('k', 'v').commit(), { ok: false, failed: ['lock'] });
+  t.deepEqual(await checkLock(kv.atomic(), lock).set('k', 'v').commit(), { ok: false, failed: ['lock'] });
 });
 
 test('a transaction has the same results with the check of a lock, also after a lost answer', async (t) => {
   const { store, node, kv } = await setUp(t);
   const lock = await kv.lock('lock', LONG);
-  const run = async (own: KVClient, begin: (atomic: AtomicBuilder) => Atomic) => {
+  const run = async (own: KVClient, begin: (atomic: Atomic) => Atomic) => {
     const queue = own.queue('q');
     await Promise.all(['a', 'b'].map((id) => queue.enqueue('job', { id })));
     const { revision } = await own.set('old/k', 'v');
@@ -140,7 +173,7 @@ test('a transaction has the same results with the check of a lock, also after a 
     }
     return results;
   };
-  const checked = await run(kv.namespace('a/'), (atomic) => atomic.check(lock));
+  const checked = await run(kv.namespace('a/'), (atomic) => checkLock(atomic, lock));
   t.like(checked, [{ failed: ['x'] }, { failed: ['old/k'] }, { counters: [-2, -1] }]);
   t.deepEqual(checked, await run(kv.namespace('b/'), (atomic) => atomic));
 });
@@ -151,8 +184,10 @@ test('a step and the completion of a job can check a lock', async (t) => {
   const queue = kv.queue('q', { keepResultMs: '1m', maxAttempts: 1 });
   const worker = queue.work(
     async (job) => {
-      await job.step('count', ({ atomic }) => void atomic.check(lock).increment('n'));
-      await job.atomic({ result: 'done' }).check(lock).increment('n').commit();
+      await job.step('count', ({ atomic }) => void checkLock(atomic, lock).increment('n'));
+      await checkLock(job.atomic({ result: 'done' }), lock)
+        .increment('n')
+        .commit();
     },
     { onError: () => undefined },
   );

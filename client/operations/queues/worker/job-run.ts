@@ -6,7 +6,7 @@ import { createError, invalidArgument, type KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
 import { captureContext, rejectQuietly, toBase64 } from '../../../platform.js';
 import { checkFunction, checkOptions } from '../../../settings.js';
-import type { AtomicBuilder, CommitResult } from '../../../types.js';
+import type { Atomic, CommitResult } from '../../../types.js';
 import { bytesOf, checkDate, decodeValue, encodeValue } from '../../encoding.js';
 import { transact } from '../../transact/transact.js';
 import type { Tx } from '../../transact/types.js';
@@ -245,7 +245,7 @@ export class JobRun {
     };
   }
 
-  #createAtomic(result: unknown): AtomicBuilder<unknown> {
+  #createAtomic(result: unknown): Atomic<unknown> {
     const encoded = this.#encodeResult(result);
     return createAtomic(this.claim.queue.namespace, {
       onWrite: () => (this.#createCommitError ??= createUncommittedError),

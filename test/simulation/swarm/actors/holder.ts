@@ -1,6 +1,7 @@
 /** Holds locks, leaderships and leases for the whole run. Only an outage may take one away. */
 
 import type { KVClient } from '../../../../client/client.js';
+import { checkLock } from '../../../../client/operations/checks.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 import { RANGES } from '../draws/options.js';
@@ -68,7 +69,7 @@ async function hold(context: ActorContext, ttlMs: number): Promise<void> {
   );
 }
 
-/** A write with `check(lock)` must succeed while the lock is held, and never later. */
+/** A write with `checkLock` must succeed while the lock is held, and never later. */
 async function writeFenced(context: ActorContext, key: string, ttlMs: number): Promise<void> {
   const { kv, random, swarm, prefix } = context;
   const rules = { isPatient: true, expected: ['lease-not-found'] } as const;
@@ -86,7 +87,7 @@ async function writeFenced(context: ActorContext, key: string, ttlMs: number): P
     // As an operator does who breaks a lock. The holder notices that only later.
     if (random.chance(0.3)) await context.call('delete', (options) => kv.delete(key, options));
     const { value: result } = await context.call('commit', (options) =>
-      kv.atomic().check(held).increment('writes').commit(options),
+      checkLock(kv.atomic(), held).increment('writes').commit(options),
     );
     if (result === undefined) continue;
     const end = findEnd()?.revision ?? Infinity;

@@ -169,9 +169,9 @@ class Keys {
     const since = versions().length;
     const kind = context.random.pick(kinds);
     const revision = versions().at(context.random.pick([-1, -1, -2]))?.revision ?? 1;
-    const condition: SetOptions<string | null> =
+    const condition: SetOptions =
       kind === 'ifAbsent' && since % 2 === 1
-        ? { ifRevision: null }
+        ? ({ ifRevision: null } as object)
         : kind === 'none'
           ? {}
           : { [kind]: kind !== 'ifRevision' || String(revision) };
