@@ -4,6 +4,7 @@
  */
 
 import { invalidArgument } from '../errors.js';
+import { isRecord } from '../json.js';
 import type { Lock } from '../lock-types.js';
 import type { Namespace } from '../namespace.js';
 import type { ResponseBody } from '../transport/response.js';
@@ -24,6 +25,8 @@ export interface Hold {
   readonly check: Check;
 }
 
+const LOCK_RULE = 'lock must be a lock, a permit or a leadership that this client has acquired';
+
 const holds = new WeakMap<object, Hold>();
 
 /** Lets `atomic().check` take this object. */
@@ -35,10 +38,7 @@ export function registerHold(handle: object, hold: Hold): void {
 export function findHold(handle: object, { context }: Namespace<unknown>): Hold {
   const hold = holds.get(handle);
   if (hold?.namespace.context === context) return hold;
-  throw invalidArgument(
-    'key',
-    'key must be a string, or a lock, a permit or a leadership that this client has acquired',
-  );
+  throw invalidArgument('key', `key must be a string, and ${LOCK_RULE}`);
 }
 
 /**
@@ -49,6 +49,9 @@ export function findHold(handle: object, { context }: Namespace<unknown>): Hold 
  * @throws {InvalidArgumentError} another client has acquired it.
  */
 export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic<V> {
+  if (!isRecord(atomic) || typeof atomic.check !== 'function')
+    throw invalidArgument('atomic', 'atomic must be a transaction that atomic() has returned');
+  if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
   // A second signature of `check` would break typed mocks, and loops that carry a revision.
   return (atomic as unknown as { check(lock: object): Atomic<V> }).check(lock);
 }

@@ -178,6 +178,15 @@ test('a transaction has the same results with the check of a lock, also after a 
   t.deepEqual(checked, await run(kv.namespace('b/'), (atomic) => atomic));
 });
 
+test('checkLock refuses what is no transaction or no lock', async (t) => {
+  const { kv } = await setUp(t);
+  const acquiring = kv.lock('lock', LONG);
+  const lock = await acquiring;
+  t.throws(() => checkLock(kv as never, lock), { message: /atomic\(\) has returned/ });
+  for (const wrong of [undefined, lock.key, acquiring])
+    t.throws(() => checkLock(kv.atomic(), wrong as never), { message: /lock must be a lock/ });
+});
+
 test('a step and the completion of a job can check a lock', async (t) => {
   const { kv } = await setUp(t);
   const lock = await kv.lock('lock', LONG);
