@@ -4,11 +4,8 @@
  */
 
 import { invalidArgument } from '../errors.js';
-import { isRecord } from '../json.js';
-import type { Lock } from '../lock-types.js';
 import type { Namespace } from '../namespace.js';
 import type { ResponseBody } from '../transport/response.js';
-import type { Atomic, Leadership } from '../types.js';
 
 /** A condition on one key, which has the prefix of its namespace. */
 export interface Check {
@@ -25,7 +22,7 @@ export interface Hold {
   readonly check: Check;
 }
 
-const LOCK_RULE = 'lock must be a lock, a permit or a leadership that this client has acquired';
+export const LOCK_RULE = 'lock must be a lock, a permit or a leadership that this client has acquired';
 
 const holds = new WeakMap<object, Hold>();
 
@@ -39,21 +36,6 @@ export function findHold(handle: object, { context }: Namespace<unknown>): Hold 
   const hold = holds.get(handle);
   if (hold?.namespace.context === context) return hold;
   throw invalidArgument('key', `key must be a string, and ${LOCK_RULE}`);
-}
-
-/**
- * Makes a transaction require that a lock, a permit or a leadership is still held when it is
- * applied, and returns that transaction. Otherwise `failed` has the lock's key. The lock may belong
- * to any namespace.
- *
- * @throws {InvalidArgumentError} another client has acquired it.
- */
-export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic<V> {
-  if (!isRecord(atomic) || typeof atomic.check !== 'function')
-    throw invalidArgument('atomic', 'atomic must be a transaction that atomic() has returned');
-  if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
-  // A second signature of `check` would break typed mocks, and loops that carry a revision.
-  return (atomic as unknown as { check(lock: object): Atomic<V> }).check(lock);
 }
 
 export function createRevisionCheck(key: string, revision: string | null): Check {

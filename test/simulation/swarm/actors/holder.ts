@@ -1,7 +1,7 @@
 /** Holds locks, leaderships and leases for the whole run. Only an outage may take one away. */
 
 import type { KVClient } from '../../../../client/client.js';
-import { checkLock } from '../../../../client/operations/checks.js';
+import { checkLock } from '../../../../client/operations/check-lock.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 import { RANGES } from '../draws/options.js';

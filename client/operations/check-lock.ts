@@ -1,0 +1,20 @@
+import { invalidArgument } from '../errors.js';
+import { isRecord } from '../json.js';
+import type { Lock } from '../lock-types.js';
+import type { Atomic, Leadership } from '../types.js';
+import { LOCK_RULE } from './checks.js';
+
+/**
+ * Makes a transaction require that a lock, a permit or a leadership is still held when it is
+ * applied, and returns that transaction. Otherwise `failed` has the lock's key. The lock may belong
+ * to any namespace.
+ *
+ * @throws {InvalidArgumentError} another client has acquired it.
+ */
+export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic<V> {
+  if (!isRecord(atomic) || typeof atomic.check !== 'function')
+    throw invalidArgument('atomic', 'atomic must be a transaction that atomic() has returned');
+  if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
+  // A second signature of `check` would break typed mocks, and loops that carry a revision.
+  return (atomic as unknown as { check(lock: object): Atomic<V> }).check(lock);
+}
