@@ -128,6 +128,19 @@ async function startProxy(t: ExecutionContext, port?: number) {
   return { tunnels, env: { GLOBAL_AGENT_HTTP_PROXY: url, GLOBAL_AGENT_HTTPS_PROXY: url } };
 }
 
+/**
+ * Node.js 24 drops a socket that has data before a request gets it, and global-agent begins the
+ * handshake a tick earlier. Through a relay in the program's own thread, no answer comes that soon.
+ */
+const RELAY_TO_PROXY = `
+  const net = require('node:net');
+  const proxyPort = Number(new URL(process.env.GLOBAL_AGENT_HTTPS_PROXY).port);
+  const relay = net.createServer((socket) =>
+    require('node:stream').pipeline(socket, net.connect(proxyPort, '127.0.0.1'), socket, () => {}),
+  );
+  await require('node:events').once(relay.listen(0, '127.0.0.1'), 'listening');
+  process.env.GLOBAL_AGENT_HTTPS_PROXY = 'http://127.0.0.1:' + relay.unref().address().port;`;
+
 for (const name of GLOBAL_AGENTS)
   for (const isProxied of [true, false])
     test(`the options of TLS hold beside ${name}, ${isProxied ? 'through' : 'past'} the proxy`, async (t) => {
@@ -141,6 +154,7 @@ for (const name of GLOBAL_AGENTS)
       );
       const { env, tunnels } = await startProxy(t, port);
       const program = `
+        ${RELAY_TO_PROXY}
         require('${name}').bootstrap();
         const results = [];
         for (const tls of [${JSON.stringify({ ca, ...(await issue('ada')) })}, {}])
