@@ -5,11 +5,11 @@ import type { Atomic, Leadership } from '../types.js';
 import { LOCK_RULE } from './checks.js';
 
 /**
- * Makes a transaction require that a lock, a permit or a leadership is still held when it is
- * applied, and returns that transaction. Otherwise `failed` has the lock's key. The lock may belong
- * to any namespace.
+ * Makes a transaction commit only while a lock, a permit or a leadership is held, and returns the
+ * transaction. If the lock is released or lost, the result of `commit` has the lock's key in
+ * `failed`. The lock may belong to any namespace.
  *
- * @throws {InvalidArgumentError} another client has acquired it.
+ * @throws {InvalidArgumentError} another client has acquired the lock.
  */
 export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic<V> {
   if (!isRecord(atomic) || typeof atomic.check !== 'function')

@@ -109,7 +109,10 @@ function revisionOf(body: ResponseBody): { revision: string } {
   return { revision: stringField(body, 'revision') };
 }
 
-/** JavaScript may pass null. In the public type, that would break typed wrappers of `delete`. */
+/**
+ * JavaScript may pass `ifRevision: null`. The public type omits null, since typed wrappers of
+ * `delete` expect a string.
+ */
 export interface UntypedDeleteOptions extends Omit<DeleteOptions, 'ifRevision'> {
   ifRevision?: string | null | undefined;
 }
