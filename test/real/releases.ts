@@ -22,9 +22,10 @@ export const RELEASES = {
   '0.8.0': '9f0ead6',
   '0.9.0': '64d3a79',
   '0.10.0': 'a0dcf8c',
+  '0.11.0': '0e5aea8',
 } as const;
 /** The one that must be able to share a cluster with this release. */
-export const PREVIOUS_RELEASE = RELEASES['0.10.0'];
+export const PREVIOUS_RELEASE = RELEASES['0.11.0'];
 
 const UPGRADE_MS_MAX = 120_000;
 
