@@ -86,6 +86,7 @@ const SECTIONS = {
       'metrics',
       'limits',
       'formats',
+      'settings-files',
       'jobs',
       'http-rules',
       'kept-changes',

@@ -1,0 +1,54 @@
+/**
+ * Parses a .env file. The values are those of dotenv. But dotenv skips a line that it can't read,
+ * and `--prune` would then delete that line's key, so every line is checked here.
+ */
+
+import { parse } from 'dotenv';
+import { LineError } from '../../files/entry.js';
+import type { Setting, WarnOfLine } from './settings.js';
+
+const BLANKS = String.raw`[^\S\n]*`;
+const NAME = String.raw`(?:export[ \t]+)?(?<name>[\w.-]+)(?:${BLANKS}=|:[ \t])`;
+const QUOTED = ["'", '"', '`'].map((quote) => String.raw`${quote}(?:\\${quote}|[^${quote}])*${quote}`);
+const COMMENT = String.raw`${BLANKS}(?:#[^\n]*)?`;
+const VALUE = String.raw`${BLANKS}(?:${QUOTED.join('|')})${COMMENT}|(?<unquoted>[^\n]*)`;
+
+/** A comment, an assignment or a broken line. Only a value in quotes spans several lines. */
+const STATEMENT = new RegExp(
+  String.raw`(?:${COMMENT}|${BLANKS}${NAME}(?:${VALUE})|(?<broken>[^\n]+))\n`,
+  'gy',
+);
+
+export function parseEnv(text: string, warn: WarnOfLine): Setting {
+  const values = new Map(Object.entries(parse(text)));
+  const lineByName = new Map<string, number>();
+  let line = 1;
+  for (const match of `${text}\n`.matchAll(STATEMENT)) {
+    const { name, unquoted, broken } = match.groups ?? {};
+    if (broken !== undefined)
+      throw new LineError(
+        line,
+        'this is not NAME=value; a comment needs a #, and a value of several lines needs quotes',
+      );
+    if (name !== undefined) {
+      if (unquoted !== undefined) checkUnquoted(unquoted, line, warn);
+      if (!values.has(name)) throw new LineError(line, 'dotenv skips this name; choose another one');
+      if (/^[^'#]*\$\{\w/.test(match[0]))
+        warn(line, 'variables in a value are not expanded; put the value in single quotes if that is meant');
+      const earlier = lineByName.get(name);
+      if (earlier !== undefined)
+        warn(line, `the name of line ${earlier} is repeated, and its last value counts`);
+      lineByName.set(name, line);
+    }
+    line += match[0].split('\n').length - 1;
+  }
+  return values;
+}
+
+function checkUnquoted(value: string, line: number, warn: WarnOfLine): void {
+  const quote = /^\s*(['"`])/.exec(value)?.[1];
+  if (quote !== undefined && value.indexOf(quote) === value.lastIndexOf(quote))
+    throw new LineError(line, 'the quote that opens this value is not closed at the end of a line; close it');
+  if (/^([^#]*[^\s#])?#/.test(value))
+    warn(line, 'the value ends at its #, which begins a comment; put the value in quotes to keep all of it');
+}

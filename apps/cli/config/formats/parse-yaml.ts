@@ -1,0 +1,74 @@
+/** Parses YAML 1.2, with anchors and merge keys. */
+
+import {
+  isMap,
+  isScalar,
+  LineCounter,
+  parseAllDocuments,
+  visit,
+  type Document,
+  type ErrorCode,
+  type Node,
+} from 'yaml';
+import { LineError } from '../../files/entry.js';
+import { Digits, type Setting, type WarnOfLine } from './settings.js';
+
+/** The messages of the library quote the file, so only its codes are used. */
+const REASONS: Partial<Record<ErrorCode, string>> = {
+  DUPLICATE_KEY: 'this name is repeated; remove one of the two',
+  TAB_AS_INDENT: 'YAML allows no tabs as indentation; use spaces',
+  TAG_RESOLVE_FAILED: 'a value that begins with ! is a tag in YAML; put the value in quotes',
+  BAD_DQ_ESCAPE: 'a backslash begins an escape in double quotes; use single quotes',
+};
+const OTHER_REASON = 'this is not YAML; check the indentation, and put a value with punctuation in quotes';
+
+const OPTIONS = { schema: 'core', merge: true, stringKeys: true, resolveKnownTags: false } as const;
+
+export function parseYaml(text: string, warn: WarnOfLine): Setting {
+  const lineCounter = new LineCounter();
+  const findLine = ({ range }: Pick<Node, 'range'>): number => lineCounter.linePos(range?.[0] ?? 0).line;
+  const documents = parseAllDocuments(text, { lineCounter, ...OPTIONS });
+  const [fault] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
+  if (fault !== undefined)
+    throw new LineError(lineCounter.linePos(fault.pos[0]).line, REASONS[fault.code] ?? OTHER_REASON);
+  const [document, second] = documents.filter(({ contents }) => !isOmitted(contents));
+  if (document === undefined) return null;
+  if (second !== undefined)
+    throw new LineError(
+      findLine(second),
+      'a second document begins here; give each document a file of its own',
+    );
+  for (const { value } of isMap(document.contents) ? document.contents.items : [])
+    if (isScalar(value) && isOmitted(value)) {
+      warn(
+        findLine(value),
+        'this name has no value, and gets an empty one; a value that begins with # or & needs quotes',
+      );
+      value.value = '';
+    }
+  return convertDocument(document, findLine);
+}
+
+function isOmitted(node: unknown): boolean {
+  return isScalar(node) && node.value === null && node.source === '';
+}
+
+function convertDocument(document: Document, findLine: (node: Node) => number): Setting {
+  visit(document, {
+    Scalar(_, node) {
+      if (typeof node.value === 'number') node.value = new Digits(node.source ?? String(node.value));
+    },
+    Alias(_, node, ancestors) {
+      const target = node.resolve(document);
+      if (target === undefined)
+        throw new LineError(
+          findLine(node),
+          'a value that begins with * is an alias in YAML; put the value in quotes',
+        );
+      if (ancestors.includes(target))
+        throw new LineError(findLine(node), 'this alias is part of the value that it stands for; remove it');
+    },
+  });
+  // The default of 100 would refuse a file whose 101 flags share their defaults.
+  return document.toJS({ mapAsMap: true, maxAliasCount: 10_000 }) as Setting;
+}
