@@ -95,6 +95,7 @@ test('broken settings are refused with their place, and without their text', asy
     ['a.yaml', 'A: 1\nPW: hunter: 2', /^line 2: this is not YAML/],
     ['a.yaml', 'PW: {{ hunter }}', /^line 1: this is not YAML/],
     ['a.yaml', 'A: 1\n---\nPW: hunter', /^line 2: a second document/],
+    ['a.yaml', 'PW:\u00a0hunter\nA: 1', /^line 1: this line has a no-break space/],
     ['a.toml', 'PW = "hunter"', /--format/],
   ] as const) {
     const error = await t.throwsAsync(parseSettings(file, text), undefined, text);

@@ -29,8 +29,12 @@ export function parseYaml(text: string, warn: WarnOfLine): Setting {
   const findLine = ({ range }: Pick<Node, 'range'>): number => lineCounter.linePos(range?.[0] ?? 0).line;
   const documents = parseAllDocuments(text, { lineCounter, ...OPTIONS });
   const [fault] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
-  if (fault !== undefined)
-    throw new LineError(lineCounter.linePos(fault.pos[0]).line, REASONS[fault.code] ?? OTHER_REASON);
+  if (fault !== undefined) {
+    const { line } = lineCounter.linePos(fault.pos[0]);
+    if (text.split('\n')[line - 1]?.includes('\u00a0') === true)
+      throw new LineError(line, 'this line has a no-break space; replace it with a plain space');
+    throw new LineError(line, REASONS[fault.code] ?? OTHER_REASON);
+  }
   const [document, second] = documents.filter(({ contents }) => !isOmitted(contents));
   if (document === undefined) return null;
   if (second !== undefined)
