@@ -128,7 +128,7 @@ const CALL_OPTIONS = Object.freeze({
   atomicDelete: ['ifRevision'],
   atomicSet: Object.keys(WRITE_OPTIONS.set),
   watch: [...CALL_NAMES, 'fromRevision', 'initial', 'previous', 'onDecodeError'],
-  mirror: [...CALL_NAMES, 'onDecodeError', 'keepLastValid'],
+  mirror: [...CALL_NAMES, 'onDecodeError', 'keepLastValid', 'consistency', 'cache'],
   namespace: ['codec', 'failFast'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs', 'holder'],
   campaign: [...CALL_NAMES, 'ttlMs', 'waitMs'],

@@ -41,6 +41,7 @@ export function createWatchSource<V>(
     codec,
     closed,
     prefix: namespace.prefix,
+    endpoints: namespace.settings.endpoints,
     clock: context.clock,
     timeoutMs: namespace.settings.timeoutMs,
     startTimeLimit: (ms, isDefault) => new TimeLimit(context, ms, isDefault),
@@ -61,7 +62,7 @@ export function createWatchSource<V>(
       return context.starts.backdate(read, signal);
     },
     async readPage({ isUnordered, ...query }, limits) {
-      const options = { ...query, ...limits, consistency: 'linearizable' } as const;
+      const options = { ...query, ...limits, consistency: limits.consistency ?? 'linearizable' };
       const first = await listPages(raw, options, { isUnordered, onHeaders }).next();
       // Every listing has a page, and without `keysOnly` its entries have values.
       return first.value as unknown as RawPage;

@@ -15,9 +15,12 @@ export type MirrorChange<V = string> =
  * at one revision, shortly behind the cluster while it is connected.
  */
 export interface Mirror<V = string> extends ReadonlyMap<string, V>, AsyncDisposable {
-  /** The revision of the store that it shows. */
+  /** The revision of the store that it shows. It is `'0'` while the entries come from `cache`. */
   readonly revision: string;
-  /** Whether a node sends it the changes. If not, it keeps its entries, and keeps trying. */
+  /**
+   * Whether a node sends it the changes. If not, it keeps its entries, and keeps trying. It is
+   * false while the entries come from `cache` or from a `stale` load.
+   */
   readonly isConnected: boolean;
   /** Why it is not connected; undefined while it is. */
   readonly error: KVError | undefined;
@@ -36,6 +39,6 @@ export interface Mirror<V = string> extends ReadonlyMap<string, V>, AsyncDisposa
    * @throws {ClosedError} the mirror is closed.
    */
   sync(options?: CallOptions): Promise<void>;
-  /** Stops following the store. The entries stay readable. */
+  /** Stops following the store, and waits for a pending `cache.save`. The entries stay readable. */
   close(): Promise<void>;
 }

@@ -4,7 +4,7 @@ import type { TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
 import type { Codec } from '../../codec.js';
 import { invalidArgument, type KVError } from '../../errors.js';
-import type { CallOptions } from '../../options.js';
+import type { CallOptions, ReadOptions } from '../../options.js';
 import { checkKnownOptions } from '../../settings.js';
 import type { KVEntry, ListPage, WatchEvent } from '../../types.js';
 import { fullKey } from '../encoding.js';
@@ -32,11 +32,14 @@ export interface PageQuery {
   readonly prefix: string;
   readonly limit?: number | undefined;
   readonly cursor?: string | undefined;
-  /** Default: the latest one, read linearizably. */
+  /** Default: the latest one. */
   readonly revision?: string | undefined;
   /** It does not wait for the earlier writes of its client. */
   readonly isUnordered?: boolean;
 }
+
+/** Without a `consistency`, a page is read linearizably, whatever the client's default is. */
+type PageLimits = Omit<ReadOptions, 'revision'>;
 
 export type RawPage = Omit<ListPage<KVEntry<Uint8Array>>, 'folders'>;
 
@@ -55,6 +58,7 @@ export interface WatchSource<V> {
   readonly codec: Codec<V>;
   /** The prefix of its namespace. Targets and results are relative to it. */
   readonly prefix: string;
+  readonly endpoints: readonly string[];
   /** Aborted when the client or the namespace is closed. */
   readonly closed: readonly AbortSignal[];
   readonly clock: Clock;
@@ -76,7 +80,7 @@ export interface WatchSource<V> {
    * wait for no other call: an earlier `update` ends only after a write that is held.
    */
   holdWrites<T>(read: Promise<T>, signal?: AbortSignal): Promise<T>;
-  readPage(query: PageQuery, limits: CallOptions): Promise<RawPage>;
+  readPage(query: PageQuery, limits: PageLimits): Promise<RawPage>;
   summarize(prefix: string, since: bigint, limits: CallOptions): Promise<Summary>;
   /** Has no gaps or duplicates. It never ends, but throws when aborted or refused for good. */
   stream(target: WatchTarget, options: StreamOptions): AsyncIterable<StreamItem>;
@@ -98,7 +102,7 @@ export function fullTarget(namespace: string, target: WatchTarget): WatchTarget 
 export async function readFirstPage(
   source: WatchSource<unknown>,
   target: WatchTarget,
-  limits: CallOptions,
+  limits: PageLimits,
   order: Pick<PageQuery, 'isUnordered'> = {},
 ): Promise<RawPage> {
   if ('prefix' in target) return source.readPage({ ...target, ...order }, limits);
@@ -114,7 +118,7 @@ export async function readFirstPage(
 export async function* readCurrent(
   source: WatchSource<unknown>,
   target: WatchTarget,
-  limits: CallOptions,
+  limits: PageLimits,
   first?: RawPage,
 ): AsyncGenerator<RawPage, void> {
   let page = first ?? (await readFirstPage(source, target, limits));

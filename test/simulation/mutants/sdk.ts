@@ -47,6 +47,13 @@ const MUTANTS: readonly Mutant[] = [
     features: ['mirror'],
   },
   {
+    name: 'cached-mirror-is-connected',
+    breaks: 'a mirror that starts from its cache does not pass for a current one',
+    original: 'this.#apply(saved, 0n);',
+    replacement: 'return this.#apply(saved, 0n);',
+    features: ['mirror'],
+  },
+  {
     name: 'end-guessed-from-age',
     breaks: 'only the cluster knows whether a job is over, so no `catch` runs on a guess',
     original: 'await isJobOver(this.queue, this.job, isOnPurpose);',

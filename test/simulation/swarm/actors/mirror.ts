@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { codecs } from '../../../../client/codec.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
+import { drawOptions, OPTIONS } from '../draws/options.js';
 
 const KEYS = ['a', 'b', 'c', 'd'];
 
@@ -31,6 +32,7 @@ export const mirror: Actor = {
       context.repeat(15, change),
       follow(context),
       followValid(context),
+      restart(context),
       context.repeat(2, () => load(context)),
     ]);
   },
@@ -94,6 +96,42 @@ async function followValid(context: ActorContext): Promise<void> {
   });
   await context.until('the end', () => !context.isActive);
   await copy.close();
+}
+
+/** A mirror that starts from its cache or from a stale read must not pass for a current one. */
+async function restart(context: ActorContext): Promise<void> {
+  const { kv, prefix, random, swarm } = context;
+  const { ledger } = swarm;
+  let text: string | undefined;
+  let saved: unknown;
+  const cache = { load: () => text, save: (next: string) => (text = next) };
+  await context.repeat(4, async () => {
+    const written = ledger.changes.findLast(({ key }) => key.startsWith(prefix))?.revision ?? 0;
+    const before = text;
+    // A short limit makes the first load fail, also in a run without faults.
+    const timeoutMs = text !== undefined && random.chance(0.5) ? 1 : undefined;
+    const options = { cache, timeoutMs, ...drawOptions(OPTIONS.MirrorOptions, random) };
+    const { value: copy } = await context.call('mirror', () => kv.mirror('', options), { isPatient: true });
+    if (copy === undefined) return;
+    const check = (isCurrent: boolean): void => {
+      const revision = Number(copy.revision);
+      invariant(
+        !isCurrent || revision >= written,
+        `a read is stale: a new mirror is at ${revision}, and not at ${written}`,
+      );
+      const isCached = revision === 0 && isDeepStrictEqual(sorted(copy), saved);
+      if (isCached) context.reached('a mirror started from its cache');
+      invariant(
+        isCached || isDeepStrictEqual(sorted(copy), ledger.list(prefix, revision)),
+        `a mirror differs from the log: at ${revision}, after its start`,
+      );
+    };
+    check(copy.isConnected);
+    if (timeoutMs === undefined)
+      check(!('error' in (await context.call('sync', (limits) => copy.sync(limits)))));
+    await copy.close();
+    if (text !== before) saved = sorted(copy);
+  });
 }
 
 async function load(context: ActorContext): Promise<void> {
