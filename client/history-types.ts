@@ -26,7 +26,9 @@ export interface RevertOptions extends CallOptions {
 
 /**
  * What `revert` did. `revision` is that of its write, and `restored` that of the old version. With
- * `isExpiryLost`, that version had an expiry or a lease, but the key now has neither.
+ * `isExpiryLost`, that version had an expiry or a lease, but the key now has neither. With
+ * `isExpiryKept`, the key keeps its present expiry or lease in place of that version's. With
+ * `isUnchanged`, the key has the same value and expiry as before the call, or is still missing.
  */
 export type RevertResult =
   | {
@@ -34,8 +36,10 @@ export type RevertResult =
       readonly revision: string;
       readonly restored: string;
       readonly isExpiryLost?: true;
+      readonly isExpiryKept?: true;
+      readonly isUnchanged?: true;
     }
-  | { readonly type: 'delete' };
+  | { readonly type: 'delete'; readonly isUnchanged?: true };
 
 /** A change that a rule keeps. `history` has its value. */
 export interface KeptChange extends ChangeOrigin {

@@ -55,7 +55,9 @@ async function revertInTurn(
     );
   const ifRevision = latest.type === 'delete' ? undefined : latest.revision;
   if (target?.type === 'put') {
-    if (to === undefined && isRenewal(latest, target))
+    const isSameValue = latest.type === 'put' && areEqual(latest.value, target.value);
+    const isExpiryKept = isExpiring(target) && isExpiring(latest);
+    if (to === undefined && isSameValue && isExpiryKept)
       throw invalidArgument(
         'to',
         `the last write of ${JSON.stringify(key)} left its value as it was, and a revert can't put back an earlier expiry; name a revision from its history, or set the expiry`,
@@ -65,9 +67,18 @@ async function revertInTurn(
     const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, keepTtl };
     const { revision } = await call(setOperation(raw, key, target.value, condition, sending));
     const isExpiryLost = isExpiring(target) && !isExpiring(latest);
-    return { type: 'put', revision, restored: target.revision, ...(isExpiryLost && { isExpiryLost }) };
+    const isUnchanged = isSameValue && keepTtl;
+    return {
+      type: 'put',
+      revision,
+      restored: target.revision,
+      ...(isExpiryLost && { isExpiryLost }),
+      ...(isExpiryKept && { isExpiryKept }),
+      ...(isUnchanged && { isUnchanged }),
+    };
   }
-  if (ifRevision !== undefined) await call(deleteOperation(raw, key, { ifRevision }, sending));
+  if (ifRevision === undefined) return { type: 'delete', isUnchanged: true };
+  await call(deleteOperation(raw, key, { ifRevision }, sending));
   return { type: 'delete' };
 }
 
@@ -76,10 +87,8 @@ function isExpiring(version: Version): boolean {
   return version.type === 'put' && version.isExpiring === true;
 }
 
-function isRenewal(latest: Version, before: Version & { readonly type: 'put' }): boolean {
-  if (latest.type !== 'put' || !isExpiring(latest) || !isExpiring(before)) return false;
-  const { value } = latest;
-  return value.length === before.value.length && value.every((byte, at) => byte === before.value[at]);
+function areEqual(one: Uint8Array, other: Uint8Array): boolean {
+  return one.length === other.length && one.every((byte, at) => byte === other[at]);
 }
 
 /** Without a `target`, the last change has created the key. */

@@ -96,6 +96,19 @@ test('a revert undoes a creation or a whole transaction, in the order of the cal
   t.deepEqual([entry?.value, entry?.ttlMs !== undefined], ['2', false]);
 });
 
+test('a revert says when it leaves the key as it was, and does not skip back', async (t) => {
+  const { admin: kv } = await start(t);
+  const { revision } = await kv.set('a', 'good');
+  for (const value of ['bad', 'bad']) await kv.set('a', value);
+  t.like(await kv.revert('a'), { type: 'put', isUnchanged: true });
+  t.is(await kv.get('a'), 'bad');
+  t.like(await kv.revert('a', { to: revision }), { isUnchanged: undefined });
+  await kv.expire('a', 3_600_000);
+  t.like(await kv.revert('a'), { isUnchanged: undefined, isExpiryKept: undefined });
+  const deletion = await kv.atomic().delete('a').commit();
+  t.like(await kv.revert('a', { to: deletion.revision }), { type: 'delete', isUnchanged: true });
+});
+
 test('a revert takes back an expiry or a lease, and says when it cannot put one back', async (t) => {
   const { admin, compact } = await start(t);
   await admin.keepHistory('config/');
@@ -117,7 +130,7 @@ test('a revert takes back an expiry or a lease, and says when it cannot put one 
     const { revision } = await kv.set('a', 'good', ending);
     for (const value of ['renewed', 'renewed']) await kv.set('a', value, ending);
     await t.throwsAsync(kv.revert('a'), { name: 'InvalidArgumentError', message: /name a revision/ });
-    await kv.revert('a', { to: revision });
+    t.like(await kv.revert('a', { to: revision }), { isExpiryKept: true });
     t.is(await read(), 'good ends');
   }
 });

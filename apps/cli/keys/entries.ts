@@ -1,11 +1,12 @@
 /** `kv get`, `kv set`, `kv incr`, `kv expire`, `kv delete` and `kv watch`. */
 
-import { TooLargeError } from 'quorumkv-client';
+import { CompactedError, TooLargeError } from 'quorumkv-client';
 import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
 import { TXN_OPS_MAX } from '../../../api/limits.js';
 import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, describeDuration, print, printLine, printable, warn, write } from '../output.js';
 import { wireValue, type Value } from '../value.js';
+import { describeKeptVersion } from './history-hints.js';
 import { list } from './list.js';
 
 /** Size of the values deleted in one step: the history keeps them for a while. */
@@ -17,7 +18,13 @@ export async function get(
   flags: Pick<EntryOptions, 'verbose' | 'revision'>,
 ): Promise<number> {
   const { client, format, consistency, signal, isPrompt } = context;
-  const entry = await client.getEntry(key, { ...flags, consistency, signal });
+  const entry = await client
+    .getEntry(key, { ...flags, consistency, signal })
+    .catch(async (error: unknown) => {
+      if (!(error instanceof CompactedError) || flags.revision === undefined) throw error;
+      const hint = await describeKeptVersion(context, key, flags.revision);
+      throw hint === undefined ? error : new Error(`${error.message}; ${hint}`, { cause: error });
+    });
   if (entry === undefined) return notFound(key);
   const { value, revision, ...rest } = entry;
   if (format === 'plain') {

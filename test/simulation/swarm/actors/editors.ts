@@ -71,6 +71,10 @@ async function revert({ context, kv, isTenant, writers }: Editor): Promise<void>
     value.restored === expected && own?.value === ledger.get(prefix + KEY, Number(expected)),
     `a revert has put back the wrong version: ${value.restored} at ${value.revision}`,
   );
+  invariant(
+    (value.isUnchanged === true) === (own?.value === undone?.value),
+    `a revert is wrong about whether it has changed the value: at ${value.revision}`,
+  );
   context.reached('a change was reverted');
 }
 
