@@ -1,5 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { splitEscapes } from '../../apps/console/src/keys/escapes.js';
 import { looksSecret } from '../../apps/console/src/keys/secrets.js';
 import {
   findJsonLoss,
@@ -54,6 +55,19 @@ test('secrets are recognized by their names and by their values', (t) => {
   for (const text of values) t.true(looksSecret('k', text), text);
   for (const text of ['http://db:5432', '{"url":"http://db:5432","to":"a@b"}', 'reset your password', ''])
     t.false(looksSecret('k', text), text);
+});
+
+test('the key of a service is a secret, unlike the key of a table', (t) => {
+  for (const key of ['prod/STRIPE_KEY', 'STRIPE_KEY_LIVE', 'stripe_key', 'stripe-key', 'stripeKey'])
+    t.true(looksSecret(key, ''), key);
+  for (const key of ['key', 'my-key', 'sortKey', 'MONKEY', 'APP_KEYBOARD'])
+    t.false(looksSecret(key, ''), key);
+  for (const text of ['A=1\nSTRIPE_KEY=b', 'sk_test_b']) t.true(looksSecret('k', text), text);
+});
+
+test('only the line break at the end of a value is escaped', (t) => {
+  t.deepEqual(splitEscapes('a\nb\n\n', true), ['a\nb\n', '\\n', '']);
+  t.deepEqual(splitEscapes('a\r\n\tb\r\n', true), ['a\r\n\tb', '\\r\\n', '']);
 });
 
 test('indentation changes no number, escape, order or repeated name', (t) => {

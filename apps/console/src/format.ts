@@ -45,3 +45,7 @@ export function age(time: string): string {
   const ms = Date.now() - Date.parse(time);
   return ms < 1_000 ? 'just now' : `${duration(ms)} ago`;
 }
+
+/** One word for a POSIX shell, whatever the text contains. */
+export const quoteForShell = (text: string): string =>
+  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;

@@ -249,3 +249,25 @@ test('a secret is copied without being shown, and shown in colours on request', 
   await page.locator('.json-literal', { hasText: '5432' }).waitFor();
   t.deepEqual(await page.locator('.json-string').allInnerTexts(), ['"<b>"', '"hunter2"']);
 });
+
+test('on a phone, a link to a key shows it, also if the lists above it load later', async (t) => {
+  const gate = createGate();
+  const keys = Array.from({ length: 30 }, (_, at) => `app/${at}`);
+  const changes = keys.map((key, at) => ({ type: 'put', key, revision: String(99 - at) }));
+  const page = await consoleFor(t, 'keys?prefix=app/&key=app/1', {
+    get: () => ({ key: 'app/1', value: 'shown', revision: '1' }),
+    kv: (query) => gate.opened.then(() => listKeys(keys, query)),
+    'history/changes': () => gate.opened.then(() => ({ changes, cursor: null })),
+  });
+  await page.setViewportSize({ width: 390, height: 700 });
+  // Not every browser of a phone has scroll anchoring.
+  await page.evaluate("document.body.style.overflowAnchor = 'none'");
+  await page.locator('pre.value').waitFor();
+  gate.open();
+  for (const list of ['.rows', '.latest']) await page.locator(`${list} li`).first().waitFor();
+  await t.notThrowsAsync(
+    page.waitForFunction(`['.detail h2', 'pre.value']
+      .map((selector) => document.querySelector(selector).getBoundingClientRect())
+      .every(({ top, bottom }) => top >= 0 && bottom <= innerHeight)`),
+  );
+});

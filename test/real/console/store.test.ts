@@ -399,7 +399,10 @@ test('an erased value is never written back, and a rule is changed and removed',
   await kv.delete(key);
   await kv.eraseHistory(key);
   const reader = await open(t, 'alice', `keys?prefix=${prefix}`);
-  t.regex((await readRows(reader, '.latest li'))[0]!, /^shared\/kept\/<b> deleted by admin from /);
+  t.regex(
+    (await readRows(reader, '.latest li'))[0]!,
+    /^Revision \d+ by admin from .* shared\/kept\/<b> deleted$/,
+  );
   t.is(await reader.locator('.latest button').count(), 0);
 
   const page = await open(t, 'admin', `keys?prefix=${prefix}&key=${key}`);
@@ -421,4 +424,25 @@ test('an erased value is never written back, and a rule is changed and removed',
   await kv.compact((await kv.set('later', '')).revision);
   await page.reload();
   await page.getByText(/its versions are gone.*backup.*kv keep/).waitFor();
+});
+
+test('the changes of one revision are one group, with the command that undoes them', async (t) => {
+  const { connect, open } = await useStore();
+  const prefix = 'shared/my app/';
+  const kv = connect(t).namespace(prefix);
+  await kv.keepHistory('');
+  await kv.set('old', '1');
+  const deploy = kv.atomic().delete('old');
+  for (let count = 0; count < 12; count += 1) deploy.set(`new${count}`, '1');
+  const { revision } = await deploy.commit();
+  const page = await open(t, 'admin', `keys?prefix=${prefix}`);
+  const groups = await readRows(page, '.latest li');
+  t.is(groups.length, 2);
+  t.regex(groups[0]!, new RegExp(`^Revision ${revision} 13 changes by admin .*new11 .*old deleted`));
+  t.is(
+    await page.locator('.undo code').first().textContent(),
+    `kv revert --prefix 'shared/my app/' --revision ${revision}`,
+  );
+  await kv.removeHistoryRule('');
+  await connect(t).deletePrefix(prefix);
 });

@@ -4,7 +4,7 @@ import { Banner } from '../cluster/banners.js';
 import { Fact } from '../cluster/fact.js';
 import { NodeName } from '../cluster/node-name.js';
 import { PolledAlert } from '../components.js';
-import { age, bytes, count, dateTime, duration } from '../format.js';
+import { age, bytes, count, dateTime, duration, quoteForShell } from '../format.js';
 import { usePolled } from '../hooks.js';
 import { type Prompt, PromptButton, PromptDialog, usePrompts } from '../prompt.js';
 import { Coverage, FullBackups, Gaps } from './archive.js';
@@ -164,10 +164,6 @@ function BackupFacts({ backups }: BackupsProps) {
   );
 }
 
-/** One word for a POSIX shell, whatever the text contains. */
-const quote = (text: string): string =>
-  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
-
 function Restore({ target }: { readonly target: string }) {
   return (
     <section aria-label="Restore">
@@ -179,7 +175,7 @@ function Restore({ target }: { readonly target: string }) {
         add <code>--at TIME</code>. To bring back some keys into this cluster, give <code>--prefix</code> in
         place of <code>--data-dir</code>.
       </p>
-      <pre class="command">{`kv restore --from ${quote(target)} --data-dir data/node1`}</pre>
+      <pre class="command">{`kv restore --from ${quoteForShell(target)} --data-dir data/node1`}</pre>
     </section>
   );
 }

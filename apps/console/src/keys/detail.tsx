@@ -19,6 +19,7 @@ interface DetailProps {
 }
 
 const POLL_MS = 2_000;
+const USER_EVENTS = ['pointerdown', 'wheel', 'keydown'];
 
 /** An edit in progress, with the entry as it was when the edit began. */
 interface Draft {
@@ -116,13 +117,32 @@ function useFocus(name: string | undefined, isEditing: boolean, error: Error | u
   const section = useRef<HTMLElement>(null);
   const button = useRef<HTMLButtonElement>(null);
   const wasEditing = useRef(false);
-  useEffect(() => section.current?.scrollIntoView({ block: 'nearest' }), [name]);
+  useEffect(() => (section.current === null ? undefined : keepInView(section.current)), [name]);
   useEffect(() => section.current?.querySelector('.error')?.scrollIntoView({ block: 'nearest' }), [error]);
   useEffect(() => {
     if (wasEditing.current) button.current?.focus();
     wasEditing.current = isEditing;
   }, [isEditing]);
   return { section, button };
+}
+
+/**
+ * On a narrow screen, the section lies below lists that push it away as they load. The view follows
+ * it until the user acts, or until the returned function is called.
+ */
+function keepInView(section: HTMLElement): () => void {
+  const scroll = (): void => section.scrollIntoView({ block: 'nearest' });
+  const observer = new ResizeObserver(() => {
+    if (section.offsetLeft === section.parentElement?.offsetLeft) scroll();
+  });
+  const stop = (): void => {
+    observer.disconnect();
+    for (const type of USER_EVENTS) removeEventListener(type, stop);
+  };
+  for (const type of USER_EVENTS) addEventListener(type, stop);
+  observer.observe(document.body);
+  scroll();
+  return stop;
 }
 
 function Value({ entry }: { readonly entry: GetResponse }) {

@@ -6,7 +6,8 @@ const HIDDEN = String.raw`(?![\u200c\u200d\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u20
 const BYTE = String.raw`[\u{10fe80}-\u{10feff}]`;
 
 const IN_KEY = new RegExp(`(^ +|(?:${HIDDEN}|${BYTE})+|(?<! ) +$)`, 'u');
-const IN_VALUE = new RegExp(String.raw`((?:(?![\n\t]|\r\n)${HIDDEN})+)`, 'u');
+/** A browser shows tabs and line breaks, except for a line break at the very end. */
+const IN_VALUE = new RegExp(String.raw`((?:(?!\t|\r?\n(?!$))${HIDDEN})+)`, 'u');
 
 const NAMES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t', ' ': '␣' };
 

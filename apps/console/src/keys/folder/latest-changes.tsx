@@ -4,12 +4,11 @@ import { useState } from 'preact/hooks';
 import type { KeptChangeSummary } from '../../../../../api/types/history.js';
 import { ApiError } from '../../api.js';
 import { ActionButton, Outcome } from '../../components.js';
-import { linkTo, useAction } from '../../hooks.js';
+import { useAction } from '../../hooks.js';
 import { useRights } from '../../rights.js';
 import { replaceEntry } from '../entry.js';
 import { escapeKey } from '../escapes.js';
 import type { ListScope } from '../list/listing.js';
-import { Escaped } from '../parts.js';
 import {
   EXPIRY_LOST,
   isExpiring,
@@ -18,10 +17,11 @@ import {
   useLoaded,
   valueOf,
 } from '../versions/history.js';
-import { Origin } from '../versions/origin.js';
 import { FolderRule } from './folder-rule.js';
+import { groupByRevision, RevisionGroup } from './revision-group.js';
 
 const READ_TIMEOUT_MS = 10_000;
+const PAGE_REVISIONS = 10;
 
 interface LatestChangesProps extends ListScope {
   /** The changes are loaded again when this number changes, like the keys. */
@@ -41,10 +41,17 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
   const isEmpty = changes.length === 0 && cursor === null;
   if ((value ?? error) === undefined || (isEmpty && keptBy === undefined && !prefix.endsWith(separator)))
     return null;
-  const mayBringBack = (change: KeptChangeSummary): boolean =>
+  const groups = groupByRevision(changes);
+  const shown = groups.slice(0, pages * PAGE_REVISIONS);
+  const latestByKey = new Map(changes.toReversed().map((change) => [change.key, change]));
+  const renderAction = (change: KeptChangeSummary) =>
     change.type === 'delete' &&
     mayWrite(change.key) &&
-    changes.find(({ key }) => key === change.key) === change;
+    latestByKey.get(change.key) === change && (
+      <ActionButton class="inline" action={action} work={() => bringBack(change)}>
+        Bring back
+      </ActionButton>
+    );
   return (
     <section class="versions latest" aria-label="Latest changes">
       <h3>Latest changes</h3>
@@ -57,24 +64,18 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
         </p>
       )}
       <ol>
-        {changes.map((change, at) => (
-          <li key={at}>
-            <a href={linkTo('keys', { prefix, key: change.key })}>
-              <Escaped text={change.key} />
-            </a>
-            {change.type === 'delete' && <span class="tag danger">{change.reason ?? 'deleted'}</span>}
-            {mayBringBack(change) && (
-              <ActionButton class="inline" action={action} work={() => bringBack(change)}>
-                Bring back
-              </ActionButton>
-            )}
-            <small>
-              <Origin origin={change} />
-            </small>
-          </li>
+        {shown.map((group) => (
+          <RevisionGroup
+            key={group[0].revision}
+            prefix={prefix}
+            changes={group}
+            isKept={keptBy !== undefined}
+            mayContinue={cursor !== null && group.at(-1) === changes.at(-1)}
+            renderAction={renderAction}
+          />
         ))}
       </ol>
-      {cursor !== null && (
+      {(cursor !== null || shown.length < groups.length) && (
         <button type="button" onClick={() => setPages(pages + 1)}>
           Earlier ones
         </button>

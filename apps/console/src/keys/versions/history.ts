@@ -10,6 +10,8 @@ import type { WireValue } from '../../../../../api/types.js';
 import { type ApiError, apiErrorOf, call, withTimeout } from '../../api.js';
 
 const PAGE_ROWS = 10;
+/** Kept changes have no values, and one revision may have many. */
+const PAGE_CHANGES = 200;
 
 export const EXPIRY_LOST =
   'That version had an expiry or a lease, but the key will be permanent. ' +
@@ -40,7 +42,8 @@ export async function readKeptChanges(
   pages: number,
   signal: AbortSignal,
 ): Promise<KeptChangesResponse> {
-  const { all, last } = await readPages<KeptChangesResponse>('history/changes', { prefix }, pages, signal);
+  const query = { prefix, limit: String(PAGE_CHANGES) };
+  const { all, last } = await readPages<KeptChangesResponse>('history/changes', query, pages, signal);
   return { ...last, changes: all.flatMap(({ changes }) => changes) };
 }
 
