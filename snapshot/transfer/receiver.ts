@@ -57,6 +57,8 @@ export class SnapshotReceiver {
   /** Requests are processed one after the other. */
   #last: Promise<unknown> = Promise.resolve();
   #pending = 0;
+  /** See `repeatRefusal`. */
+  #refusal: { readonly id: SnapshotId; readonly reason: SnapshotRefusal } | undefined;
 
   constructor(options: ReceiverOptions) {
     this.#options = options;
@@ -74,10 +76,23 @@ export class SnapshotReceiver {
    * @param term of the leader that sends it
    */
   async take(chunk: SnapshotChunk, term: Term): Promise<ReceiverAnswer> {
+    const refusal = this.#refusal;
+    if (refusal?.id === chunk.snapshotId && chunk.data.length === 0) {
+      this.#refusal = undefined;
+      return refused(refusal.reason);
+    }
     if (this.#pending > REQUESTS_WAITING_MAX) return this.#expectedOffset(chunk.snapshotId);
     return this.#enqueue(() =>
       chunk.data.length === 0 ? this.#takeOffer(chunk, term) : this.#takeChunk(chunk),
     );
+  }
+
+  /**
+   * Refuses the waiting offers of this snapshot, and the next one that arrives. Verifying or
+   * restoring a large file outlasts the call of its last chunk, so the sender misses that answer.
+   */
+  repeatRefusal(id: SnapshotId, reason: SnapshotRefusal): void {
+    this.#refusal = { id, reason };
   }
 
   /**
@@ -112,6 +127,8 @@ export class SnapshotReceiver {
     const identity = parseSnapshotId(id);
     if (identity === undefined || !Number.isSafeInteger(totalBytes) || totalBytes <= 0)
       return refused('malformed');
+    // The call of an offer that has waited may have timed out too, so the refusal is kept.
+    if (this.#refusal?.id === id) return refused(this.#refusal.reason);
     const complete = this.#options.store.list().find((file) => file.id === id);
     if (complete !== undefined) {
       this.#options.received(complete);
@@ -182,7 +199,10 @@ export class SnapshotReceiver {
       this.#transfer = undefined;
       this.#options.failed(error);
       await incoming.abandon().catch(snapshotErrorOf);
-      return refused(error.fault === 'damaged' ? 'damaged' : 'failed');
+      const reason = error.fault === 'damaged' ? 'damaged' : 'failed';
+      // Requests follow the last chunk only if the sender has stopped waiting for its answer.
+      if (this.#pending > 1 && offset + data.length === totalBytes) this.repeatRefusal(id, reason);
+      return refused(reason);
     }
   }
 }

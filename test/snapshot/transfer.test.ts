@@ -276,6 +276,25 @@ test('a snapshot that does not match its id is dropped completely, and may be se
   t.is(await receiver.take(offer, TERM), 'received');
 });
 
+test('a refusal that comes too late for its call is repeated for the next offer, once', async (t) => {
+  const { bytes, file } = await prepared;
+  const store = await storeInMemory();
+  const receiver = new SnapshotReceiver({ store, ...PLAIN_FILES, received: () => undefined });
+  const offer = () => receiver.take(offerOf(file.id, bytes.length), TERM);
+  const damaged = Buffer.from(bytes);
+  damaged.writeUInt8(damaged.readUInt8(5000) ^ 1, 5000);
+  await offer();
+  // While the file is verified, the sender hears nothing, and offers it again and again.
+  const late = await Promise.all([
+    receiver.take(chunkOf(file, damaged, 0, bytes.length), TERM),
+    offer(),
+    offer(),
+  ]);
+  for (const answer of [...late, await offer()]) t.deepEqual(answer, refused('damaged'));
+  t.deepEqual(await offer(), { offset: 0 });
+  t.is(await receiver.take(chunkOf(file, bytes, 0, bytes.length), TERM), 'received');
+});
+
 test("a receiver that can't write reports it", async (t) => {
   const { bytes, file } = await prepared;
   const disk = memorySnapshotDisk();
