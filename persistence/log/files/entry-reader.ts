@@ -4,7 +4,7 @@ import type { Entry, Index } from '../../../raft/entry.js';
 import { readPayload } from '../../encryption/log-entries.js';
 import { damaged } from '../../errors.js';
 import { decodeBatchHead, forEachEntry, type VisitEntry } from './batch.js';
-import type { Extent } from './extents.js';
+import type { Extent, ExtentRange } from './extents.js';
 import { KINDS, recordAt } from './record.js';
 import { segmentName, type LogContext } from './segments.js';
 
@@ -21,16 +21,17 @@ const READ_BYTES_MAX = 512 * 1024;
  */
 async function* readExtents(
   files: LogContext,
-  extents: readonly Extent[],
+  { all, start, end }: ExtentRange,
   bytesMax: number,
 ): AsyncGenerator<readonly Entry[]> {
-  let next = 0;
-  for (let first = extents[next]; first !== undefined; first = extents[next]) {
+  let next = start;
+  for (let first = all[next]; first !== undefined && next < end; first = all[next]) {
     const { segment, at } = first;
     const limit = at + Math.min(bytesMax, READ_BYTES_MAX);
     let until = next + 1;
-    while (extents[until]?.segment === segment && (extents[until]?.end ?? Infinity) <= limit) until += 1;
-    const run = extents.slice(next, until);
+    while (until < end && all[until]?.segment === segment && (all[until]?.end ?? Infinity) <= limit)
+      until += 1;
+    const run = all.slice(next, until);
     const bytes = Buffer.allocUnsafeSlow((run.at(-1) ?? first).end - at);
     const bytesRead = await files.directory.read(segmentName(segment), at, bytes);
     for (const extent of run) yield entriesOf(files, extent, bytes.subarray(extent.at - at, bytesRead));
@@ -63,7 +64,7 @@ function entriesOf({ owner }: LogContext, extent: Extent, bytes: Buffer): readon
 /** @param extents those that hold entries `from`..`to`. See `LogStore.read`. */
 export async function readEntries(
   files: LogContext,
-  extents: readonly Extent[],
+  extents: ExtentRange,
   { from, to, bytesMax }: { readonly from: Index; readonly to: Index; readonly bytesMax: number },
 ): Promise<readonly Entry[]> {
   const entries: Entry[] = [];

@@ -15,8 +15,16 @@ export interface Extent {
   readonly last: Index;
 }
 
+/** The extents of `all` from position `start` up to, but without, position `end`. */
+export interface ExtentRange {
+  readonly all: readonly Extent[];
+  readonly start: number;
+  readonly end: number;
+}
+
 export class Extents {
   readonly #extentBytes: number;
+  /** Reads share this array, so entries are only added to it; a removal replaces it by a copy. */
   #all: Extent[] = [];
 
   /**
@@ -45,18 +53,35 @@ export class Extents {
   /** Removes the entries up to `base` and those above `last`. */
   keep(base: Index, last: Index): void {
     this.#keepBelow(last + 1);
-    this.#all = this.#all.filter((extent) => extent.last > base);
+    const dropped = this.#countBelow(base + 1);
+    // A start calls this for each file, and mostly drops nothing.
+    if (dropped > 0) this.#all = this.#all.slice(dropped);
   }
 
   #keepBelow(end: Index): void {
-    while ((this.#all.at(-1)?.first ?? -1) >= end) this.#all.pop();
-    const newest = this.#all.at(-1);
-    if (newest !== undefined && newest.last >= end)
-      this.#all[this.#all.length - 1] = { ...newest, last: end - 1 };
+    if ((this.#all.at(-1)?.last ?? -1) < end) return;
+    const count = this.#countBelow(end);
+    const cut = this.#all[count];
+    this.#all = this.#all.slice(0, count);
+    if (cut !== undefined && cut.first < end) this.#all.push({ ...cut, last: end - 1 });
   }
 
-  /** The extents with the entries `from`..`to`. Later calls of `put` do not change them. */
-  holding(from: Index, to: Index): readonly Extent[] {
-    return this.#all.filter(({ first, last }) => first <= to && last >= from);
+  /** The number of extents whose entries are all below `index`. */
+  #countBelow(index: Index): number {
+    let low = 0;
+    for (let high = this.#all.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if ((this.#all[middle]?.last ?? index) < index) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /**
+   * The extents with the existing entries `from`..`to`, which they keep whatever happens later.
+   * They are not copied, since a member asks for all that it lacks, and gets only the beginning.
+   */
+  holding(from: Index, to: Index): ExtentRange {
+    return { all: this.#all, start: this.#countBelow(from), end: this.#countBelow(to) + 1 };
   }
 }

@@ -16,7 +16,7 @@ import type { LogStore, RecoveredLog } from '../../log-store.js';
 import type { Aead } from '../../encryption/aead.js';
 import { batchEncoder, type EncodedWrite } from './batch.js';
 import { openLogDirectory, type LogDirectory, type LogFile } from './log-directory.js';
-import type { Extent, Extents } from './extents.js';
+import type { ExtentRange, Extents } from './extents.js';
 import { readEntries } from './entry-reader.js';
 import { recover, replay, type Replayed } from './replay.js';
 import { segmentName, type LogContext, type Segment } from './segments.js';
@@ -135,7 +135,7 @@ class FilesLogStore implements LogStore {
   /** The last write; each waits for the one before. */
   #writing: Promise<void> = Promise.resolve();
   /** Extents being read: their files must not be deleted. */
-  readonly #reading = new Set<readonly Extent[]>();
+  readonly #reading = new Set<ExtentRange>();
   #isRemoving = false;
   #base: Snapshot | undefined;
   #closing: Promise<void> | undefined;
@@ -243,8 +243,8 @@ class FilesLogStore implements LogStore {
   }
 
   #neededFrom(): number {
-    const extents = [this.#extents.all, ...this.#reading];
-    const needed = extents.map(([first]) => first?.segment ?? Infinity);
+    const ranges = [{ all: this.#extents.all, start: 0 }, ...this.#reading];
+    const needed = ranges.map(({ all, start }) => all[start]?.segment ?? Infinity);
     return Math.min(this.#writer.newest, ...needed);
   }
 }
