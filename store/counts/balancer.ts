@@ -7,6 +7,7 @@ import {
   STRETCH_KEYS,
   StretchCutter,
   addUsage,
+  countEndedBy,
   findStretch,
   type Stretch,
   type UsageChange,
@@ -28,24 +29,34 @@ export function balanceStretches(
 ): void {
   const counts = store.keyCounts;
   const isLarge = ({ keys }: Stretch): boolean => keys > 2 * stretchKeys;
+  /** Leaves only the large stretches unchecked, and returns whether there are any. */
+  const checkSizes = (): boolean => {
+    for (const stretch of counts.unchecked) {
+      if (isLarge(stretch)) continue;
+      counts.unchecked.delete(stretch);
+      joinNeighbours(counts, stretch, stretchKeys / 2);
+    }
+    return counts.unchecked.size > 0;
+  };
   const splitLarge = async (): Promise<number> => {
-    for (let large = counts.stretches.find(isLarge); large; large = counts.stretches.find(isLarge))
-      if (!(await split(store, state, large, stretchKeys))) return NEXT_INTERVAL;
+    do {
+      for (const stretch of counts.unchecked)
+        if (isLarge(stretch) && !(await split(store, state, stretch, stretchKeys))) return NEXT_INTERVAL;
+    } while (checkSizes());
     return UNTIL_CHANGE;
   };
-  store.host.schedule(INTERVAL_MS, () => {
-    joinSmall(counts, stretchKeys / 2);
-    return counts.stretches.some(isLarge) ? splitLarge() : UNTIL_CHANGE;
-  });
+  store.host.schedule(INTERVAL_MS, () => (checkSizes() ? splitLarge() : UNTIL_CHANGE));
 }
 
-function joinSmall(counts: KeyCounts, keysMax: number): void {
+/** Joins the stretch with as many of its neighbours as fit into `keysMax`. */
+function joinNeighbours(counts: KeyCounts, { gte, keys }: Stretch, keysMax: number): void {
+  if (keys > keysMax) return;
   const keysAt = (at: number): number => counts.stretches[at]?.keys ?? Infinity;
-  for (let first = 0; first < counts.stretches.length; first += 1) {
-    let last = first;
-    for (let keys = keysAt(first); keys + keysAt(last + 1) <= keysMax; keys += keysAt(last)) last += 1;
-    if (last > first) counts.join(first, last);
-  }
+  let first = countEndedBy(counts.stretches, gte);
+  let [last, sum] = [first, keys];
+  for (; sum + keysAt(first - 1) <= keysMax; sum += keysAt(first)) first -= 1;
+  for (; sum + keysAt(last + 1) <= keysMax; sum += keysAt(last)) last += 1;
+  if (last > first) counts.join(first, last);
 }
 
 /**

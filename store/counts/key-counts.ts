@@ -37,6 +37,8 @@ export class KeyCounts {
   #waiting: { readonly revision: Index; readonly read: () => void }[] = [];
   /** The starts of the stretches that have changed, or are gone, since the last batch. */
   readonly #unwritten = new Set<Row>();
+  /** The stretches whose size the balancer has yet to check. It removes those that are fine. */
+  readonly unchecked = new Set<Stretch>();
   /** Gets the changes of each batch. */
   onBatch: ((revision: Index, changes: readonly UsageChange[]) => void) | undefined;
 
@@ -56,7 +58,7 @@ export class KeyCounts {
 
   /** Starts from the table of stretches, unless it disagrees with the state's `total`. */
   load(rows: readonly StateRow[], total: Usage, format: number, revision: Index): void {
-    this.#stretches = decodeStretches(rows);
+    this.#replaceAll(decodeStretches(rows));
     this.#format = format;
     this.#revision = revision;
     this.#isSettled = false;
@@ -103,7 +105,10 @@ export class KeyCounts {
     const [gte, lt] = [parts[0]?.gte, parts.at(-1)?.lt];
     if (gte === undefined || lt === undefined) return;
     this.#stretches.splice(first, parts.length, { gte, lt, ...sumUsage(parts) });
-    for (const part of parts) this.#markUnwritten(part);
+    for (const part of parts) {
+      this.unchecked.delete(part);
+      this.#markUnwritten(part);
+    }
   }
 
   /** Replaces a stretch by its parts, unless it is gone. The last one gets the rest of its keys. */
@@ -114,13 +119,18 @@ export class KeyCounts {
     addUsage(last, sumUsage(parts), -1);
     addUsage(last, stretch);
     this.#stretches.splice(at, 1, ...parts);
-    for (const part of parts) this.#markUnwritten(part);
+    this.unchecked.delete(stretch);
+    for (const part of parts) {
+      this.unchecked.add(part);
+      this.#markUnwritten(part);
+    }
   }
 
   #add(change: UsageChange): void {
     const stretch = findStretch(this.#stretches, change.row);
     if (stretch === undefined) return;
     addUsage(stretch, change);
+    if (change.keys !== 0) this.unchecked.add(stretch);
     // A single stretch needs no row.
     if (this.#stretches.length > 1) this.#markUnwritten(stretch);
   }
@@ -133,7 +143,13 @@ export class KeyCounts {
 
   #reset({ keys, bytes }: Usage): void {
     for (const stretch of this.#stretches) this.#markUnwritten(stretch);
-    this.#stretches = [{ ...KEY_ROWS, keys, bytes }];
+    this.#replaceAll([{ ...KEY_ROWS, keys, bytes }]);
+  }
+
+  #replaceAll(stretches: Stretch[]): void {
+    this.#stretches = stretches;
+    this.unchecked.clear();
+    for (const stretch of stretches) this.unchecked.add(stretch);
   }
 
   #markUnwritten({ gte }: Stretch): void {

@@ -178,3 +178,15 @@ test('a prefix of any size can get a quota', async (t) => {
   t.like(await cluster.clock.until(leader.service.changeQuota(quota), 'a quota'), { status: 'set' });
   t.like(await cluster.clock.until(leader.service.quotas(), 'the quotas'), [{ keys, bytes: 8 * keys }]);
 });
+
+test('the balancer does not look at stretches that have not changed', async (t) => {
+  const { cluster, leader } = await startFilled();
+  const first = leader.store.keyCounts.stretches[0]!;
+  const { keys } = first;
+  let looks = 0;
+  Object.defineProperty(first, 'keys', { get: () => ((looks += 1), keys) });
+  const { length } = leader.store.keyCounts.stretches;
+  await fill(cluster, KEY_COUNT, KEY_COUNT + 2 * STRETCH_KEYS);
+  await cluster.clock.when(() => leader.store.keyCounts.stretches.length > length, 'a stretch is split');
+  t.is(looks, 0);
+});
