@@ -250,7 +250,8 @@ spec:
             httpGet: { path: /livez, port: client, scheme: HTTP }
             periodSeconds: 2
             timeoutSeconds: 3
-            failureThreshold: 300
+            # A day: a node reads its whole log before it listens, and a restart would begin anew.
+            failureThreshold: 43200
           livenessProbe:
             httpGet: { path: /livez, port: client, scheme: HTTP }
             periodSeconds: 10
