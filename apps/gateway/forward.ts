@@ -14,6 +14,7 @@ import { replacedFailure } from '../../client/transport/known-cluster.js';
 import { calculateResponseMs, type Exchange } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
 import { createSequenceNumbers } from './sequence-numbers.js';
+import { requestBackup } from './request-backup.js';
 import type { RequestKind } from './request-kind.js';
 import type { Streaming, Upstream } from './upstream.js';
 
@@ -113,10 +114,11 @@ async function forward(
       }
       const origin = nodes.pick(state.nodeRequest());
       const sentMs = clock.nowMs();
-      const { isStream } = kind;
+      const { isStream, isBackup = false } = kind;
       const limits = calculateLimits(channel, endMs, request.body, isStream || policy === 'at-most-once');
       const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
-      const exchange = await upstream.send({ origin, signal, isStream, headers: all, ...request, ...limits });
+      const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
+      const exchange = await (isBackup ? requestBackup(upstream, channel, sent) : upstream.send(sent));
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);

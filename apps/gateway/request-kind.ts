@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { OperationSpec, Retry } from '../../api/operations/operation.js';
 import { type NamedOperation, retryFor } from '../../api/operations/table.js';
+import { PATHS } from '../../api/paths.js';
 import { OP_KINDS, readRequest } from '../../api/pipeline-codec.js';
 import { isPriorityCall, mayBePriorityCall } from '../../api/priority-lane.js';
 import { WAIT_MS, WAIT_MS_MAX } from '../../api/queues.js';
@@ -25,6 +26,8 @@ export interface RequestKind {
   readonly takesSession: boolean;
   /** A watch, a long poll, a stream of events or a backup: it holds its connection for long. */
   readonly isStream: boolean;
+  /** Its answer begins only when the node has taken a snapshot. */
+  readonly isBackup?: boolean;
   /** In a browser the SDK has no user agent of its own, but it names its cluster. */
   readonly isFromSdk: boolean;
 }
@@ -49,7 +52,15 @@ export function kindOf(operation: OperationSpec | undefined, request: Request): 
     const isStale = target.searchParams.get('consistency') === 'stale';
     const route = isStream || isStale || method === 'OPTIONS' ? 'any' : (operation?.node ?? 'leader');
     const isLong = isStream || operation?.isLongPoll === true;
-    return { retry: 'read', route, takesSession: false, isFromSdk, isStream: isLong && method === 'GET' };
+    const isBackup = method === 'GET' && operation?.path === PATHS.snapshot;
+    return {
+      retry: 'read',
+      route,
+      isBackup,
+      takesSession: false,
+      isFromSdk,
+      isStream: isLong && method === 'GET',
+    };
   }
   const retry = operation === undefined ? 'at-most-once' : retryOfWrite(operation, request);
   const takesSession = retry === 'session' && !hasSession(headers);

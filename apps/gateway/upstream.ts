@@ -22,7 +22,7 @@ const CONNECTIONS_MAX = 256;
 /** Watches and backups per node. */
 const STREAMS_MAX = 4096;
 
-interface UpstreamRequest extends Omit<OutgoingRequest, 'url'>, RequestLimits {
+export interface UpstreamRequest extends Omit<OutgoingRequest, 'url'>, RequestLimits {
   readonly origin: string;
   /** The slot of the request's flow (`flows.ts`). */
   readonly slot: number;

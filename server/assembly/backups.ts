@@ -26,7 +26,7 @@ export function createBackups(parts: NodeParts, node: Node, snapshots: Snapshots
   const { clusterId } = node.configuration;
   const log = openCommittedLog(node, disk.logStore, wallMs);
   // Not through the service, which refuses all calls once the node has begun to stop.
-  const onDemand = new SnapshotsOnDemand(onDemandParts(parts, snapshots), node.state);
+  const onDemand = new SnapshotsOnDemand(onDemandParts(parts, snapshots), node.state, clock);
   return new Backups({
     node,
     snapshots,

@@ -127,7 +127,33 @@ test.serial('a node that hangs while creating the snapshot is skipped, too', asy
   t.is(other.seen.length, 0);
   mock.timers.tick(60_000);
   const { message } = await failure;
-  t.true(message.includes(`${stuck.address}: no response within 660000 ms; ${other.address}: 403`), message);
+  t.true(
+    message.includes(`${stuck.address}: its snapshot has shown no progress for 660 s; ${other.address}: 403`),
+    message,
+  );
+});
+
+test.serial('a backup waits while the snapshot grows, and fails once it no longer does', async (t) => {
+  const growingMs = 700_000;
+  let nowMs = 0;
+  const growing: Step = (response, seen, socket) => {
+    const snapshot = { phase: 'making', bytes: Math.min(nowMs, growingMs) };
+    (seen.path === '/status' ? ok({ id: 'n1', snapshot }) : hung)(response, seen, socket);
+  };
+  const node = await scripted(t, liveNode(growing));
+  const folder = await directory(t);
+  mockTimers(t);
+  const over = new AbortController();
+  const failure = t.throwsAsync(backUp(join(folder, 'all.snap'), node.address)).finally(() => over.abort());
+  await node.arrived(2);
+  // A request over loopback takes a few turns of the event loop, however busy the machine is.
+  for (; !over.signal.aborted; nowMs += 500) {
+    mock.timers.tick(500);
+    await new Promise(setImmediate);
+  }
+  t.true(nowMs > growingMs);
+  t.regex((await failure).message, /no progress for 660 s; check that node's log and disk/);
+  t.deepEqual(readdirSync(folder), []);
 });
 
 test.serial('a node that disappears during the transfer: an error after a minute, and no file', async (t) => {

@@ -301,3 +301,16 @@ test('the gateway waits for a limit only as long as its client does', async (t) 
   t.is((await fetch(`${url}/get?key=k`, { headers: { 'kv-timeout': '500' } })).status, 429);
   t.is(node.requests.length, 1);
 });
+
+test('a backup may take longer than the time limit of other requests', async (t) => {
+  let answer: (() => void) | undefined;
+  const node = await fakeNode(t, ({ url }, response) => {
+    if (url === '/snapshot') answer = () => response.end('the backup');
+  });
+  const url = await gatewayFor(t, [node.address], { timeout: 100 });
+  const backup = fetch(`${url}/snapshot`);
+  await waitFor('the request for the backup', () => answer !== undefined);
+  t.false((await fetch(`${url}/kv/later`)).ok);
+  answer!();
+  t.is(await (await backup).text(), 'the backup');
+});

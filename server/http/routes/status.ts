@@ -7,7 +7,7 @@ import { params } from '../schema/requests.js';
 import { STALL_MS, refuseBody } from './request.js';
 import { route } from './route.js';
 
-/** The timeout while a backup is prepared, which may require a snapshot of a large state. */
+/** The idle timeout while a backup is prepared. The server renews it if the client still waits. */
 const PREPARE_MS = 600_000;
 
 export const statusRoutes = [

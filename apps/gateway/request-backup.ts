@@ -1,0 +1,34 @@
+/** Requests a backup from one node, and waits for as long as the node's snapshot grows. */
+
+import { BACKUP_SILENCE_MS, waitForBackup } from '../../api/backup-wait.js';
+import { TIMER_MS_MAX } from '../../api/limits.js';
+import { PATHS } from '../../api/paths.js';
+import type { Channel } from '../../client/calls/attempt.js';
+import type { Exchange } from '../../client/transport/transport.js';
+import type { Streaming, Upstream, UpstreamRequest } from './upstream.js';
+
+export function requestBackup(
+  upstream: Upstream,
+  { clock, retry }: Channel,
+  given: UpstreamRequest & { readonly signal: AbortSignal },
+): Promise<Exchange | Streaming> {
+  const request = { ...given, phaseMs: retry.attemptTimeoutMs, responseMs: TIMER_MS_MAX };
+  const readStatus = async (remainingMs: number, signal: AbortSignal): Promise<unknown> => {
+    const answer = await upstream.send({
+      ...request,
+      path: PATHS.status,
+      isStream: false,
+      remainingMs,
+      signal,
+    });
+    if (answer.kind === 'streaming') answer.response.destroy();
+    return answer.kind === 'response' ? JSON.parse(answer.body.toString()) : undefined;
+  };
+  return waitForBackup({ clock, readStatus }, async (stalled) => {
+    const signal = AbortSignal.any([request.signal, stalled]);
+    const answer = await upstream.send({ ...request, remainingMs: TIMER_MS_MAX, signal });
+    return answer.kind === 'failed' && stalled.aborted
+      ? { ...answer, timedOutMs: BACKUP_SILENCE_MS }
+      : answer;
+  });
+}
