@@ -15,11 +15,15 @@ const TASKS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     watch: 'Print changes as they happen.',
     txn: 'Apply checks and writes atomically.',
     history: 'Print the earlier versions of a key.',
-    revert: 'Undo the last change of a key.',
+    revert: 'Undo a change of a key or a prefix.',
     keep: 'Keep changes of a prefix, with authors.',
     compact: 'Drop the history before a revision.',
     lease: 'Grant, keep alive and revoke leases.',
     lock: 'Run a command while holding a lock.',
+  },
+  'Configure programs:': {
+    apply: 'Give a prefix the keys of a file.',
+    exec: 'Run a command with keys as variables.',
   },
   'Run jobs:': {
     queue: 'Add, inspect and retry jobs; schedules.',

@@ -13,6 +13,7 @@ import { LIFECYCLE_MUTANTS } from './lifecycle.js';
 import { LIMIT_MUTANTS } from './limits.js';
 import { LOCK_MUTANTS } from './locks.js';
 import { MEMBER_MUTANTS } from './members.js';
+import { PLAN_MUTANTS } from './plans.js';
 import { QUEUE_MUTANTS } from './queues.js';
 import { QUOTA_MUTANTS } from './quotas.js';
 import { RIGHTS_MUTANTS } from './rights.js';
@@ -46,6 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMBER_MUTANTS,
   ...HISTORY_MUTANTS,
   ...KEPT_MUTANTS,
+  ...PLAN_MUTANTS,
   ...LOCK_MUTANTS,
   ...LIMIT_MUTANTS,
   ...RIGHTS_MUTANTS,

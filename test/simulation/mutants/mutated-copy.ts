@@ -6,7 +6,7 @@ import type { Mutant } from './mutants.js';
 import { COMPILED } from '../search/seed-runner.js';
 
 /** The folders of `dist` that the simulator does not import. */
-const UNUSED = /^(bundle|compile-cache|suites|types|ui|vendor|scripts|apps\/(?!testing|gateway)[^/]+)$/;
+const UNUSED = /^(bundle|compile-cache|suites|types|ui|vendor|scripts|apps\/(?!testing|gateway|cli)[^/]+)$/;
 
 /** Skips declarations, source maps and tests, which are most of the files. */
 const isExecutable = (file: string): boolean => !/\.(d\.ts|map|test\.js|tsbuildinfo)$/.test(file);

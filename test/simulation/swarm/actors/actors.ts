@@ -5,6 +5,7 @@ import { bullmq } from './bullmq.js';
 import { burst } from './burst.js';
 import { children } from './children.js';
 import { contenders } from './contenders.js';
+import { deployers } from './deployers.js';
 import { editors } from './editors.js';
 import { etcd } from './etcd.js';
 import { etcdWatcher } from './etcd-watcher.js';
@@ -44,6 +45,7 @@ export const ACTORS: readonly Actor[] = [
   transfers,
   lister,
   editors,
+  deployers,
   keys,
   quitters,
   watcher,

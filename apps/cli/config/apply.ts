@@ -1,0 +1,57 @@
+/** `kv apply`: gives a prefix the keys of a file, or those of another prefix. */
+
+import type { Context } from '../context.js';
+import { warn } from '../output.js';
+import { checkPrefix, readPrefix, readWholePrefix, type Keys } from './listing.js';
+import { PlanError, createPlan, nameKeys } from './plan.js';
+import { readSettings, type SettingsFormat } from './read-settings.js';
+import { runPlan, type PlanFlags } from './run-plan.js';
+
+export interface ApplyFlags extends PlanFlags {
+  readonly from?: string;
+  readonly prune?: boolean;
+  readonly format?: SettingsFormat;
+  readonly asJson?: boolean;
+}
+
+export async function apply(
+  context: Context,
+  prefix: string,
+  file: string | undefined,
+  flags: ApplyFlags,
+): Promise<void> {
+  checkPrefix(prefix);
+  const { prune = false } = flags;
+  const wanted = new Map(await readWanted(context, prefix, file, flags));
+  // A typo, or a decryption that has failed, must not empty the prefix.
+  if (wanted.size === 0)
+    throw new PlanError(`${file ?? flags.from} has no keys`, 'to empty a prefix, use kv delete --prefix');
+  const present = await (prune ? readWholePrefix : readPrefix)(context, prefix);
+  const staying: string[] = [];
+  for (const [key, state] of present.keys) {
+    if (wanted.has(key)) continue;
+    if (prune && state?.isExpiring !== true) wanted.set(key, undefined);
+    else staying.push(key);
+  }
+  const reason = prune ? 'since they have an expiry or a lease, as locks do' : 'unless you add --prune';
+  if (staying.length > 0) warn(`these other keys stay, ${reason}: ${nameKeys(staying)}`);
+  await runPlan(context, createPlan(present, wanted, { isWhole: prune }), flags);
+}
+
+async function readWanted(
+  context: Context,
+  prefix: string,
+  file: string | undefined,
+  { from, format, asJson }: ApplyFlags,
+): Promise<Keys> {
+  if (file !== undefined && from === undefined) {
+    const settings = await readSettings(file, { format, asJson }, context);
+    return new Map([...settings].map(([name, value]) => [prefix + name, { value }]));
+  }
+  if (file !== undefined || from === undefined) throw new Error('give either a file or --from PREFIX');
+  checkPrefix(from);
+  if (from.startsWith(prefix) || prefix.startsWith(from))
+    throw new PlanError(`${from} and ${prefix} overlap`, 'name two separate prefixes');
+  const { keys } = await readWholePrefix(context, from);
+  return new Map([...keys].map(([key, state]) => [prefix + key.slice(from.length), state]));
+}

@@ -1,0 +1,54 @@
+/** The commands of `kv` for configuration, with their options and help. */
+
+import { Option } from 'commander';
+import { parsePath } from '../../../configs/sources/path-option.js';
+import type { KVCommand } from '../command.js';
+import type { ApplyFlags } from './apply.js';
+import { exec } from './exec.js';
+import type { SETTINGS_FORMATS } from './read-settings.js';
+
+/** Repeated here, so that other commands start without loading the parsers. */
+const FORMATS: typeof SETTINGS_FORMATS = ['env', 'json', 'yaml'];
+
+export function addConfigCommands(program: KVCommand): void {
+  const apply = program
+    .add(
+      'apply <prefix> [file]',
+      'Show how a prefix differs from a .env, JSON or YAML file, and write that in one step. The file - is standard input.',
+      async (context, prefix: string, file: string | undefined, flags: ApplyFlags) =>
+        (await import('./apply.js')).apply(context, prefix, file, flags),
+    )
+    .examples(`
+  kv apply config/staging/ api.env
+  kv apply config/prod/ --from config/staging/ --prune
+  sops -d prod.yaml | kv apply config/prod/ - --format yaml --yes`)
+    .option('--from <prefix>', 'in place of a file: the keys of this prefix')
+    .option('--prune', 'delete the other keys of the prefix, also in its subfolders')
+    .addOption(
+      new Option('--format <format>', 'default: by the name of the file').choices(FORMATS).conflicts('from'),
+    )
+    .addOption(new Option('--as-json', 'store strings in quotes, for a JSON codec').conflicts('from'));
+  addPlanOptions(apply);
+  program
+    .add(
+      'exec <words...>',
+      'Run a command with the keys of prefixes as environment variables, and exit with its code.',
+      exec,
+    )
+    .usage('[options] <prefix...> -- <cmd...>')
+    .examples(`
+  kv exec config/prod/ --cache api.cache -- python app.py
+  kv exec config/all/ config/prod/ -- node server.js   the later prefix wins`)
+    .option(
+      '--cache <file>',
+      'save the variables here as plain text, and use them while the cluster is down',
+      parsePath,
+    );
+}
+
+export function addPlanOptions(command: KVCommand): void {
+  command
+    .option('--dry-run', 'only show what would change in the prefix')
+    .option('--show-values', 'show the old and new values in a script too')
+    .option('-y, --yes', 'change the prefix without asking');
+}

@@ -1,0 +1,78 @@
+/** `kv exec`: runs a command with keys as its environment variables. */
+
+import { EXIT, type Context } from '../context.js';
+import { warn } from '../output.js';
+import { runCommand } from '../run-command.js';
+import { checkPrefix, readPrefix, requireAllKeys } from './listing.js';
+import { nameKeys } from './plan.js';
+import { readWithCache, type Variables } from './variable-cache.js';
+
+/** The time that the command has to end after `kv` was killed. */
+const GRACE_MS = 10_000;
+
+const VARIABLE_NAME = /^[\w.-]+$/;
+
+export async function exec(
+  context: Context,
+  words: readonly string[],
+  { cache }: { readonly cache?: string },
+): Promise<number> {
+  if (context.isPrompt)
+    throw new Error('at the prompt, standard input is used for commands: run kv exec in a shell');
+  const { prefixes, command } = splitWords(words);
+  const read = () => readVariables(context, prefixes);
+  // Staging and production often have the same prefixes.
+  const source = JSON.stringify([context.endpoints.toSorted(), prefixes]);
+  const variables = await (cache === undefined ? read() : readWithCache(cache, source, read));
+  const env = { ...variables, ...process.env };
+  const overridden = Object.keys(variables).filter((name) => env[name] !== variables[name]);
+  if (overridden.length > 0)
+    warn(`these variables are set already, and keep their values: ${nameKeys(overridden)}`);
+  await context.client.close();
+  if (context.signal.aborted) return EXIT.error;
+  return runCommand(command, { env, graceMs: GRACE_MS, moreSignals: ['SIGUSR1', 'SIGUSR2'] }).catch(
+    (cause: unknown) => {
+      if (!(cause instanceof Error && 'code' in cause && cause.code === 'E2BIG')) throw cause;
+      throw new Error('the values are too large for an environment; move large ones into a subfolder', {
+        cause,
+      });
+    },
+  );
+}
+
+function splitWords(words: readonly string[]) {
+  // Commander drops the two dashes.
+  const dashes = process.argv.indexOf('--');
+  const command = dashes < 0 ? [] : process.argv.slice(dashes + 1);
+  if (command.length === 0 || command.length >= words.length)
+    throw new Error('give a prefix, two dashes and a command, as in: kv exec config/prod/ -- node app.js');
+  const prefixes = words.slice(0, -command.length);
+  for (const prefix of prefixes) checkPrefix(prefix);
+  return { prefixes, command };
+}
+
+/** Reads all prefixes at one revision. A later prefix wins. */
+async function readVariables(context: Context, prefixes: readonly string[]): Promise<Variables> {
+  const variables = new Map<string, string>();
+  let at: string | undefined;
+  for (const prefix of prefixes) {
+    const { keys, revision } = await readPrefix(context, prefix, at, context.consistency);
+    at = revision;
+    const skipped: string[] = [];
+    for (const [key, { value } = {}] of keys) {
+      const name = key.slice(prefix.length);
+      if (!VARIABLE_NAME.test(name)) skipped.push(key);
+      else if (typeof value === 'string' && !value.includes('\0')) variables.set(name, value);
+      else throw new Error(`the value of ${key} is binary, so no variable can hold it; store it as base64`);
+    }
+    if (skipped.length > 0)
+      warn(
+        `these keys are left out, since they are in subfolders or can't name a variable: ${nameKeys(skipped)}`,
+      );
+    if (skipped.length < keys.size) continue;
+    // The keys may be hidden, and that refusal must delete the cache.
+    await requireAllKeys(context, prefix);
+    throw new Error(`${prefix} has no key that can be a variable; check the prefix with kv list`);
+  }
+  return Object.fromEntries(variables);
+}

@@ -1,0 +1,165 @@
+/** What a prefix was at a revision: from the history of a node, or else from the kept changes. */
+
+import { CompactedError, InvalidArgumentError, type HistoryPage, type KeptChange } from 'quorumkv-client';
+import { INTERNALS, type Internals } from '../../../client/internals.js';
+import type { Value } from '../value.js';
+import { readPrefix, type Caller, type KeyState, type Keys, type Listing } from './listing.js';
+import { PlanError, refuseKeys } from './plan.js';
+
+const consistency = 'linearizable';
+
+const OTHER_WAYS =
+  'you can still apply the earlier file, revert single keys (kv revert KEY), or use a backup (kv restore --prefix)';
+
+type Version = HistoryPage<Value>['versions'][number];
+
+/** The versions of a key, back to a revision. */
+interface Trace {
+  readonly key: string;
+  /** The versions after that revision, the newest first. */
+  readonly later: readonly Version[];
+  /** The version at that revision. Without one, `later` ends with a creation, unless `isGone`. */
+  readonly found?: Version;
+  readonly isGone?: boolean;
+}
+
+/** The keys that existed at that revision. Throws a `PlanError` if any key is in doubt. */
+export async function readPast(caller: Caller, present: Listing, at: number): Promise<Keys> {
+  if (at === 0) return new Map();
+  try {
+    return (await readPrefix(caller, present.prefix, String(at))).keys;
+  } catch (error) {
+    if (!(error instanceof CompactedError)) throw error;
+  }
+  const keys = new Map(present.keys);
+  for (const { key, found } of await traceChangedKeys(caller, present, at)) {
+    if (found === undefined || found.type === 'delete') keys.delete(key);
+    else keys.set(key, found);
+  }
+  return keys;
+}
+
+async function traceChangedKeys(caller: Caller, present: Listing, at: number): Promise<Trace[]> {
+  const { prefix } = present;
+  await requireExtent(caller, prefix, at);
+  const changed = [
+    ...[...present.keys].flatMap(([key, state]) => (Number(state?.revision) > at ? { key } : [])),
+    ...(await listChanges(caller, prefix, at)),
+    // Writes during that listing may have pushed out all that it had yet to read of their key.
+    ...(await listChanges(caller, prefix, Number(present.revision))),
+  ];
+  const traces: Trace[] = [];
+  for (const key of new Set(changed.map((change) => change.key)))
+    traces.push(await traceKey(caller, key, at));
+  // The rule may have dropped changes meanwhile.
+  const { changesSince } = await requireExtent(caller, prefix, at);
+  refuseKeys(
+    traces.filter(({ isGone }) => isGone === true).map(({ key }) => key),
+    `these keys have changed so often, or were so large, that the rule lacks their values of revision ${at}`,
+    OTHER_WAYS,
+  );
+  refuseKeys(
+    at < changesSince ? listDoubtfulCreations(traces) : [],
+    `a rule may have dropped later changes, as it does for a busy key, so it is unknown whether these keys existed at revision ${at}`,
+    OTHER_WAYS,
+  );
+  return traces;
+}
+
+/**
+ * A key whose versions end with a creation may have had an earlier life, which later changes have
+ * pushed out. If the creation is its only version, that takes a limit of one change for each key.
+ * The limit was higher if a put of the same revision has left an older change of its key in place.
+ */
+function listDoubtfulCreations(traces: readonly Trace[]): string[] {
+  const revisionsWithRoom = new Set(
+    traces
+      .flatMap(({ later, found }) => (isKept(found) ? later : []))
+      .filter((version) => version.type === 'put' && isKept(version))
+      .map(({ revision }) => revision),
+  );
+  const isFirstLife = ([only, other]: readonly Version[]): boolean =>
+    only !== undefined && other === undefined && revisionsWithRoom.has(only.revision);
+  return traces
+    .filter(({ found, later }) => found === undefined && !isFirstLife(later))
+    .map(({ key }) => key);
+}
+
+/** Only a kept change has an author. */
+function isKept(version: Version | undefined): boolean {
+  return version?.address !== undefined;
+}
+
+async function traceKey({ client, signal }: Caller, key: string, at: number): Promise<Trace> {
+  const later: Version[] = [];
+  for await (const { versions, older } of client.historyPages(key, { consistency, signal })) {
+    for (const version of versions) {
+      if (Number(version.revision) <= at) return { key, later, found: version };
+      later.push(version);
+    }
+    if (older === 'gone') return { key, later, isGone: true };
+  }
+  return { key, later };
+}
+
+/** A read at a revision still has an erased value, which a revert must not bring back. */
+export async function isErased(caller: Caller, key: string, { value, revision }: KeyState): Promise<boolean> {
+  return value === undefined || (await traceKey(caller, key, Number(revision))).found?.type === 'erased';
+}
+
+/** The kept changes after a revision. A large delete is kept late, so only a put ends the search. */
+async function listChanges({ client, signal }: Caller, prefix: string, after: number): Promise<KeptChange[]> {
+  const changes: KeptChange[] = [];
+  for await (const change of client.keptChanges(prefix, { consistency, signal })) {
+    if (Number(change.revision) > after) changes.push(change);
+    else if (change.type === 'put') break;
+  }
+  return changes;
+}
+
+/** The latest revision that has changed the prefix. Only a rule knows of its deleted keys. */
+export async function findLatestRevision(caller: Caller, prefix: string): Promise<number> {
+  const [problem, remedy] = [
+    'the latest change is unknown',
+    'name it with --revision, as kv apply has printed it',
+  ];
+  await readExtent(caller, prefix, problem, remedy);
+  let latest = 0;
+  for await (const { type, revision } of caller.client.keptChanges(prefix, {
+    consistency,
+    signal: caller.signal,
+  })) {
+    latest = Math.max(latest, Number(revision));
+    if (type === 'put') break;
+  }
+  if (latest === 0) throw new PlanError(`${problem}: the rule has no change of ${prefix}`, remedy);
+  return latest;
+}
+
+/** Throws unless every key that has changed after that revision has a kept change. */
+async function requireExtent(caller: Caller, prefix: string, at: number) {
+  const problem = `the history no longer has revision ${at}`;
+  const extent = await readExtent(caller, prefix, problem, OTHER_WAYS);
+  if (at >= extent.keysSince) return extent;
+  throw new PlanError(
+    `${problem}, and the rule is too new or too full to go back further than ${extent.keysSince}`,
+    OTHER_WAYS,
+  );
+}
+
+/** Asks how far back the kept changes are complete. `problem` and `remedy` frame a refusal. */
+async function readExtent({ client, signal }: Caller, prefix: string, problem: string, remedy: string) {
+  const refuse = (cause: string): PlanError => new PlanError(`${problem}, and ${cause}`, remedy);
+  // The SDK has no method for the extent, but its retries carry the request through a failover.
+  const { namespace } = Reflect.get(client, INTERNALS) as Internals;
+  const query = { prefix, extent: 'true', limit: '1', consistency };
+  const { keptBy, keysSince, changesSince } = await namespace
+    .request('keptChanges', { query }, (body) => body, { signal })
+    .catch((error: unknown) => {
+      if (!(error instanceof InvalidArgumentError && error.field === 'extent')) throw error;
+      throw refuse('the nodes need an upgrade to 0.12.0 to revert a prefix from kept changes');
+    });
+  if (keptBy === undefined) throw refuse(`no rule of kv keep covers all of ${prefix}`);
+  if (keysSince === undefined) throw refuse('a large delete is still under way, or has filled the rule');
+  return { keysSince: Number(keysSince), changesSince: Number(changesSince ?? Infinity) };
+}

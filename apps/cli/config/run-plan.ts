@@ -1,0 +1,46 @@
+/** Shows a plan, asks, commits it, and prints its undo. */
+
+import { commandWords, quoteForShell } from '../auth/apply-change.js';
+import { confirm, type Context, type YesFlag } from '../context.js';
+import { cellOf, print, printLine, warn } from '../output.js';
+import type { KeyState } from './listing.js';
+import { commitPlan, type Plan, type PlannedChange } from './plan.js';
+
+export interface PlanFlags extends YesFlag {
+  readonly dryRun?: boolean;
+  readonly showValues?: boolean;
+}
+
+export async function runPlan(context: Context, plan: Plan, flags: PlanFlags): Promise<void> {
+  const changed = plan.changes.length;
+  if (changed === 0) return printLine(context.format, { changed }, 'nothing differs');
+  await showPlan(context, plan, flags);
+  if (flags.dryRun === true) return;
+  if (flags.yes !== true) await confirm(context, 'Make these changes?');
+  const revision = await commitPlan(context, plan);
+  await printLine(context.format, { changed, revision }, revision, `done, in revision ${revision}`);
+  const undo = commandWords('kv revert --prefix', [plan.present.prefix], ['--revision', revision]);
+  warn(`to undo this: ${undo.map(quoteForShell).join(' ')}`);
+}
+
+function showPlan({ format }: Context, { changes }: Plan, { yes, showValues }: PlanFlags): Promise<void> {
+  // Some CI services give a job a terminal.
+  const isPerson = process.stdin.isTTY && process.stdout.isTTY && yes !== true && !process.env['CI'];
+  const show = (state: KeyState | undefined) => (state?.value === undefined ? null : cellOf(state.value));
+  const rows = changes.map((change) => ({
+    action: nameAction(change),
+    key: change.key,
+    ...((showValues ?? isPerson) && { from: show(change.from), to: show(change.to) }),
+  }));
+  return print(
+    format,
+    rows,
+    Object.keys(rows[0] ?? {}),
+    rows.map((row) => Object.values(row)),
+  );
+}
+
+function nameAction({ from, to }: PlannedChange): string {
+  if (to === undefined) return 'delete';
+  return from === undefined ? 'create' : 'overwrite';
+}
