@@ -35,7 +35,7 @@ export const LONG = [
   // An operator's mistakes with files and addresses.
   'mistakes',
   // What people see.
-  ...['manual', 'console', 'terminal', 'kept-changes'],
+  ...['manual', 'console', 'terminal', 'kept-changes', 'configuration'],
   // The answers of etcd, and of BullMQ on Valkey.
   ...['differential', 'etcdctl', 'etcd-conformance', 'etcd-watch', 'etcd-wire-format'],
   ...['bullmq/differential', 'bullmq/full-quota', 'bullmq/restore'],
@@ -56,7 +56,7 @@ export const RELEASE = [
   ...['bullmq/nestjs', 'bullmq/releases', 'socket.io', 'adapters', 'keyv', 'keyv-6'],
   ...['postgresql', 'python-worker', 'neighbours', 'backups'],
   // The project's own tools.
-  ...['bench', 'sweeps/mutants'],
+  ...['bench', 'sweeps/mutants', 'sweeps/reverts'],
 ];
 
 /**

@@ -3,10 +3,13 @@
 import { CompactedError, InvalidArgumentError, type HistoryPage, type KeptChange } from 'quorumkv-client';
 import { INTERNALS, type Internals } from '../../../client/internals.js';
 import type { Value } from '../value.js';
-import { readPrefix, type Caller, type KeyState, type Keys, type Listing } from './listing.js';
+import { readPrefix, type Caller, type Keys, type Listing } from './listing.js';
 import { PlanError, refuseKeys } from './plan.js';
 
 const consistency = 'linearizable';
+
+/** Each key takes a request. */
+const TRACED_KEYS_MAX = 10_000;
 
 const OTHER_WAYS =
   'you can still apply the earlier file, revert single keys (kv revert KEY), or use a backup (kv restore --prefix)';
@@ -18,7 +21,7 @@ interface Trace {
   readonly key: string;
   /** The versions after that revision, the newest first. */
   readonly later: readonly Version[];
-  /** The version at that revision. Without one, `later` ends with a creation, unless `isGone`. */
+  /** The version at that revision. Without one, the key was created later, unless `isGone`. */
   readonly found?: Version;
   readonly isGone?: boolean;
 }
@@ -26,20 +29,35 @@ interface Trace {
 /** The keys that existed at that revision. Throws a `PlanError` if any key is in doubt. */
 export async function readPast(caller: Caller, present: Listing, at: number): Promise<Keys> {
   if (at === 0) return new Map();
-  try {
-    return (await readPrefix(caller, present.prefix, String(at))).keys;
-  } catch (error) {
-    if (!(error instanceof CompactedError)) throw error;
-  }
   const keys = new Map(present.keys);
-  for (const { key, found } of await traceChangedKeys(caller, present, at)) {
+  const traces = (await traceByHistory(caller, present, at)) ?? (await traceByRule(caller, present, at));
+  for (const { key, found } of traces) {
     if (found === undefined || found.type === 'delete') keys.delete(key);
     else keys.set(key, found);
   }
   return keys;
 }
 
-async function traceChangedKeys(caller: Caller, present: Listing, at: number): Promise<Trace[]> {
+/**
+ * The keys that have changed since a revision; undefined if that is compacted. A past listing alone
+ * would not do, since it has erased values and lacks expiries.
+ */
+async function traceByHistory(caller: Caller, present: Listing, at: number): Promise<Trace[] | undefined> {
+  const past = await readPrefix(caller, present.prefix, String(at)).catch((error: unknown) => {
+    if (!(error instanceof CompactedError)) throw error;
+  });
+  if (past === undefined) return undefined;
+  const replaced = [...past.keys].filter(
+    ([key, state]) => state?.revision !== present.keys.get(key)?.revision,
+  );
+  const traces = await traceKeys(caller, new Set(replaced.map(([key]) => key)), at);
+  if (traces.some(({ found }) => found === undefined)) return undefined;
+  const created = [...present.keys.keys()].filter((key) => !past.keys.has(key));
+  return [...traces, ...created.map((key) => ({ key, later: [] }))];
+}
+
+/** The keys that have changed since a revision, by the kept changes. */
+async function traceByRule(caller: Caller, present: Listing, at: number): Promise<Trace[]> {
   const { prefix } = present;
   await requireExtent(caller, prefix, at);
   const changed = [
@@ -48,9 +66,7 @@ async function traceChangedKeys(caller: Caller, present: Listing, at: number): P
     // Writes during that listing may have pushed out all that it had yet to read of their key.
     ...(await listChanges(caller, prefix, Number(present.revision))),
   ];
-  const traces: Trace[] = [];
-  for (const key of new Set(changed.map((change) => change.key)))
-    traces.push(await traceKey(caller, key, at));
+  const traces = await traceKeys(caller, new Set(changed.map(({ key }) => key)), at);
   // The rule may have dropped changes meanwhile.
   const { changesSince } = await requireExtent(caller, prefix, at);
   refuseKeys(
@@ -90,6 +106,14 @@ function isKept(version: Version | undefined): boolean {
   return version?.address !== undefined;
 }
 
+async function traceKeys(caller: Caller, keys: ReadonlySet<string>, at: number): Promise<Trace[]> {
+  if (keys.size > TRACED_KEYS_MAX)
+    throw new PlanError(`more than ${TRACED_KEYS_MAX} keys have changed after revision ${at}`, OTHER_WAYS);
+  const traces: Trace[] = [];
+  for (const key of keys) traces.push(await traceKey(caller, key, at));
+  return traces;
+}
+
 async function traceKey({ client, signal }: Caller, key: string, at: number): Promise<Trace> {
   const later: Version[] = [];
   for await (const { versions, older } of client.historyPages(key, { consistency, signal })) {
@@ -102,12 +126,7 @@ async function traceKey({ client, signal }: Caller, key: string, at: number): Pr
   return { key, later };
 }
 
-/** A read at a revision still has an erased value, which a revert must not bring back. */
-export async function isErased(caller: Caller, key: string, { value, revision }: KeyState): Promise<boolean> {
-  return value === undefined || (await traceKey(caller, key, Number(revision))).found?.type === 'erased';
-}
-
-/** The kept changes after a revision. A large delete is kept late, so only a put ends the search. */
+/** The kept changes after a revision. A large delete is kept late, so only a put ends them. */
 async function listChanges({ client, signal }: Caller, prefix: string, after: number): Promise<KeptChange[]> {
   const changes: KeptChange[] = [];
   for await (const change of client.keptChanges(prefix, { consistency, signal })) {

@@ -63,6 +63,11 @@ function checkChanges(changes: readonly PlannedChange[]): void {
     'these keys have or had an expiry or a lease, as locks do',
     'name a prefix without them, or change the keys one by one',
   );
+  refuseKeys(
+    changes.filter(({ to }) => to !== undefined && to.value === undefined).map(({ key }) => key),
+    'the old values of these keys were erased',
+    'revert the other keys one by one',
+  );
   if (keys.length > TXN_OPS_MAX)
     throw new PlanError(
       `${keys.length} keys differ, and one step changes at most ${TXN_OPS_MAX}`,
@@ -112,9 +117,7 @@ function createRangeCompare({ present, changes, unchanged, isWhole }: Plan): Com
 
 function toOperation({ key, from, to }: PlannedChange): TransactionOp<Value> {
   const ifRevision = from?.revision;
-  if (to === undefined) return { op: 'delete', key, ifRevision: ifRevision ?? '0' };
-  if (to.value === undefined)
-    throw new PlanError(`the wanted value of ${key} was erased`, 'set that key yourself');
+  if (to?.value === undefined) return { op: 'delete', key, ifRevision: ifRevision ?? '0' };
   const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision };
   return { op: 'set', key, value: to.value, ...condition };
 }

@@ -3,7 +3,7 @@
 import type { Context } from '../context.js';
 import { warn } from '../output.js';
 import { checkPrefix, isSame, readWholePrefix, type Caller, type Listing } from './listing.js';
-import { findLatestRevision, isErased, readPast } from './past.js';
+import { findLatestRevision, readPast } from './past.js';
 import { PlanError, createPlan, refuseKeys, type Plan } from './plan.js';
 import { runPlan, type PlanFlags } from './run-plan.js';
 
@@ -45,9 +45,7 @@ export async function planUndo(caller: Caller, prefix: string, revision: number)
     `these keys were changed again after revision ${revision}`,
     `revert them first, or undo all later changes too, with --to ${revision - 1}`,
   );
-  const plan = createPlan(present, new Map(keys.map((key) => [key, before.get(key)])), { isWhole: false });
-  await refuseErased(caller, plan);
-  return plan;
+  return createPlan(present, new Map(keys.map((key) => [key, before.get(key)])), { isWhole: false });
 }
 
 /** Makes the whole prefix what it was at a revision. */
@@ -61,20 +59,11 @@ export async function planReturn(caller: Caller, prefix: string, revision: numbe
       'to empty a prefix, use kv delete --prefix',
     );
   const keys = [...past.keys(), ...present.keys.keys()];
-  const plan = createPlan(present, new Map(keys.map((key) => [key, past.get(key)])), { isWhole: true });
-  await refuseErased(caller, plan);
-  return plan;
+  return createPlan(present, new Map(keys.map((key) => [key, past.get(key)])), { isWhole: true });
 }
 
 async function readPresent(caller: Caller, prefix: string, revision: number): Promise<Listing> {
   const present = await readWholePrefix(caller, prefix);
   if (revision <= Number(present.revision)) return present;
   throw new PlanError(`there is no revision ${revision} yet`, `the cluster is at ${present.revision}`);
-}
-
-async function refuseErased(caller: Caller, { changes }: Plan): Promise<void> {
-  const erasedKeys: string[] = [];
-  for (const { key, to } of changes)
-    if (to !== undefined && (await isErased(caller, key, to))) erasedKeys.push(key);
-  refuseKeys(erasedKeys, 'the old values of these keys were erased', 'revert the other keys one by one');
 }

@@ -90,6 +90,7 @@ const SECTIONS = {
       'jobs',
       'http-rules',
       'kept-changes',
+      'plans',
       'start',
       'backups',
       'etcd',

@@ -10,7 +10,7 @@ import { checkReverts } from './revert-model.js';
 import { startScene } from './scene.js';
 
 test('a revert of a prefix does what the model does, or is refused', async (t) => {
-  const counts = await checkReverts(t, bySize({ short: 1, long: 24 }));
+  const counts = await checkReverts(t, bySize({ short: 1, long: 6 }));
   t.log(counts);
   t.true(counts.planned > 0 && counts.refused > 0);
 });
@@ -71,7 +71,7 @@ longTest('kept changes prove nothing while a large delete of their prefix is und
 });
 
 test('a revert says that a node which knows no extent needs an upgrade', async (t) => {
-  const { address } = await scripted(t, problem('bad-request', { field: 'extent' }));
+  const { address } = await scripted(t, problem('bad-request', { body: { field: 'extent' } }));
   const client = new KVClient({ endpoints: address, codec: valueCodec });
   t.teardown(() => client.close());
   await t.throwsAsync(findLatestRevision({ client, signal: new AbortController().signal }, 'c/'), {

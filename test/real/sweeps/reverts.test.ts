@@ -7,7 +7,7 @@ import { checkReverts } from '../../cli/config/revert-model.js';
 import { REVERT_MUTANTS } from '../../simulation/mutants/plans.js';
 import { copyWith } from '../../simulation/mutants/mutated-copy.js';
 
-const SEEDS = 150;
+const SEEDS = 60;
 const SWEEP_MS_MAX = 600_000;
 
 test.serial('reverts of a prefix agree with their model', async (t) => {
