@@ -57,7 +57,9 @@ async function startScene(t: ExecutionContext) {
   const nodes = new Map(
     cluster.ids.map((id) => [id, new Subprocess([...server, path.join(cluster.folder, `${id}.yaml`)])]),
   );
-  const killAll = async () => void (await Promise.all([...nodes.values()].map((node) => node.kill())));
+  const killAll = async (): Promise<void> => {
+    await Promise.all([...nodes.values()].map((node) => node.kill()));
+  };
   t.teardown(killAll);
   const endpoints = cluster.ids.map((id) => cluster.addresses(id).http);
   const connect = (token: string): KVClient => {

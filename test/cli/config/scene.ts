@@ -43,7 +43,7 @@ export async function startScene(t: ExecutionContext) {
       for await (const { key, value } of client.list({ prefix })) values[key] = value;
       return values;
     },
-    compact: async (): Promise<void> => void (await client.compact((await client.set('other', '')).revision)),
+    compact: async () => client.compact((await client.set('other', '')).revision),
     /** Resolves with the token of a user who may write all keys but those with this prefix. */
     deny: async (prefix: string): Promise<string> => {
       await client.auth.setRole('editor', {
