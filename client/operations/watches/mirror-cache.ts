@@ -5,12 +5,11 @@
 
 import { type KVError, messageOf } from '../../errors.js';
 import { isRecord } from '../../json.js';
-import type { MirrorOptions } from '../../options.js';
+import type { MirrorCacheStorage } from '../../options.js';
 import { fromBase64, toBase64, warn } from '../../platform.js';
 import { withTimeout } from '../../transport/signals.js';
 import type { WatchSource } from './watch-source.js';
 
-type Storage = NonNullable<MirrorOptions['cache']>;
 type SavedEntry = readonly [key: string, revision: string, valueBase64: string];
 
 /** A value before the codec has decoded it. */
@@ -20,7 +19,7 @@ export interface RawValue {
 }
 
 export class MirrorCache {
-  readonly #storage: Storage;
+  readonly #storage: MirrorCacheStorage;
   readonly #source: WatchSource<unknown>;
   readonly #prefix: string;
   /** Keeps a program from starting with the copy of another cluster, or of other keys. */
@@ -33,7 +32,7 @@ export class MirrorCache {
   /** Resolves when the latest save has ended, and never rejects. */
   #saved = Promise.resolve();
 
-  constructor(storage: Storage, source: WatchSource<unknown>, prefix: string) {
+  constructor(storage: MirrorCacheStorage, source: WatchSource<unknown>, prefix: string) {
     this.#storage = storage;
     this.#source = source;
     this.#prefix = prefix;
