@@ -53,6 +53,17 @@ test('a queue compiles on a union of clients, with spread options, and with jobs
   await worker.close();
 });
 
+test('the options of a client of strings may be undefined', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const open = (token?: string) =>
+    new KVClient(address, token === undefined ? undefined : { auth: { token } });
+  await using kv = open();
+  const value: string | undefined = await kv.get('k');
+  t.is(value, undefined);
+  // @ts-expect-error other values need a codec
+  await new KVClient<Mail>(address, undefined).close();
+});
+
 test('the deprecated types and generic factories of clients compile', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   await using kv: KVClient<string, never, string[]> = new KVClient([address], { codec: undefined });

@@ -16,7 +16,7 @@ import type { KVClientOptions } from '../../client/options.js';
 import type { Platform } from '../../client/platform.js';
 import { settingsOf } from '../../client/settings.js';
 import type { Exchange, Request } from '../../client/transport/transport.js';
-import { bySize } from '../size.js';
+import { bySize, longTest } from '../size.js';
 
 const ROUND_TRIP_MS = 100;
 const TIMEOUT_MS = 2.5 * ROUND_TRIP_MS;
@@ -35,6 +35,7 @@ async function setUp(options: Partial<KVClientOptions> = {}) {
   const plain = createPlatform('client', cluster, new Random(2));
   const line = {
     isCut: false,
+    roundTripMs: ROUND_TRIP_MS,
     /** So many requests are answered in a round trip. Those that have timed out count too. */
     capacity: 140,
     /** How far the client's clock has jumped, as it does while its event loop is blocked. */
@@ -53,7 +54,7 @@ async function setUp(options: Partial<KVClientOptions> = {}) {
       return {
         async exchange(request) {
           const { nowMs } = cluster.world;
-          const ms = Math.max(0, (arrivalsMs.at(-line.capacity) ?? 0) - nowMs) + ROUND_TRIP_MS;
+          const ms = Math.max(0, (arrivalsMs.at(-line.capacity) ?? 0) - nowMs) + line.roundTripMs;
           arrivalsMs.push(nowMs + ms);
           line.requests.push(request);
           const limitMs = Math.min(request.remainingMs, request.responseMs ?? request.phaseMs);
@@ -80,7 +81,7 @@ async function setUp(options: Partial<KVClientOptions> = {}) {
   };
   await settle([kv.set('session', 'is open', { timeoutMs: 10_000 })]);
   line.requests.length = 0;
-  return { kv, namespace, line, settle };
+  return { kv, namespace, line, settle, sleep };
 }
 
 test('a burst of any operation in the table outlasts the time limit', async (t) => {
@@ -130,6 +131,27 @@ test('a burst slows down for a node that cannot answer 128 requests within an at
   const { kv, line, settle } = await setUp({ timeoutMs: 1000, retry: { attemptTimeoutMs: 350 } });
   line.capacity = 20;
   t.deepEqual(await settle(repeat((prefix) => kv.list({ prefix }).next())), ['ok']);
+});
+
+longTest('a burst does not slow down for a long round trip alone', async (t) => {
+  const { kv, line, settle } = await setUp({ timeoutMs: 1000, retry: { attemptTimeoutMs: 180 } });
+  await settle([kv.count()]);
+  t.deepEqual(
+    await settle(
+      repeat((prefix) => kv.list({ prefix }).next()),
+      5 * line.roundTripMs,
+    ),
+    ['ok'],
+  );
+});
+
+longTest('a client keeps 80 locks while answers take 1.6 s', async (t) => {
+  const { kv, line, settle, sleep } = await setUp({ timeoutMs: 10_000 });
+  const locks = Array.from({ length: 80 }, (_, at) => kv.lock(`locks/${at}`));
+  await settle(locks);
+  line.roundTripMs = 1600;
+  await settle([sleep(30_000)]);
+  t.is((await Promise.all(locks)).filter((lock) => lock.isHeld()).length, 80);
 });
 
 test('a burst of mirror.sync outlasts the time limit', async (t) => {
