@@ -1,12 +1,16 @@
 /**
- * Compiles the ES modules with tsc, and writes the entry points. Node.js loads them for `require`
- * too, so that it gets the same classes as `import`. A CommonJS copy serves Jest, which can't.
- * Another copy serves browsers and edge runtimes: in it, `web/NAME.ts` replaces `NAME.ts`.
+ * Compiles the ES modules into `dist/esm`, which is not packed. The package has three copies:
+ *
+ * - `node` has them joined into a few files. Node.js loads it for `require` too, so that it gets
+ *   the same classes as `import`.
+ * - `cjs` serves Jest, which can't require ES modules.
+ * - `web` serves browsers and edge runtimes: in it, `web/NAME.ts` replaces `NAME.ts`.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
+import { build } from 'rolldown';
 
 const ROOT = import.meta.dirname;
 const DIST = path.join(ROOT, 'dist');
@@ -48,10 +52,30 @@ for (const name of readdirSync(path.join(DIST, 'web/client/web'))) {
   const replaced = path.join(DIST, 'web/client', name);
   if (existsSync(replaced)) writeFileSync(replaced, `export * from './web/${name}';\n`);
 }
+// Node.js takes longer to find and link a hundred modules than to run them, so joining them halves
+// the CPU time of an import. The entries share their chunks, and so their classes.
+await build({
+  cwd: path.join(DIST, 'esm'),
+  input: ENTRIES.map((entry) => `./client/${entry}.js`),
+  platform: 'node',
+  external: (id) => !id.startsWith('.') && !path.isAbsolute(id),
+  output: {
+    dir: path.join(DIST, 'node'),
+    cleanDir: true,
+    chunkFileNames: 'shared-[name].js',
+    minifyInternalExports: false,
+    // The annotations let the bundler of an application drop what it does not use.
+    comments: { annotation: true, jsdoc: false, legal: false },
+  },
+});
+// `npm test -- --coverage` can map only the single modules to their source.
+const hasCoverage = process.env.NODE_V8_COVERAGE !== undefined;
+if (hasCoverage) cpSync(path.join(DIST, 'esm'), path.join(DIST, 'node'), { recursive: true });
 for (const entry of ENTRIES) {
   const name = path.basename(entry);
+  const target = hasCoverage ? `client/${entry}` : name;
   writeFileSync(path.join(DIST, `${name}.web.mjs`), `export * from './web/client/${entry}.js';\n`);
-  writeFileSync(path.join(DIST, `${name}.mjs`), `export * from './esm/client/${entry}.js';\n`);
+  writeFileSync(path.join(DIST, `${name}.mjs`), `export * from './node/${target}.js';\n`);
   writeFileSync(path.join(DIST, `${name}.cjs`), `module.exports = require('./cjs/client/${entry}.js');\n`);
   writeFileSync(path.join(DIST, `${name}.d.mts`), `export * from './types/client/${entry}.js';\n`);
 }

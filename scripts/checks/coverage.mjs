@@ -17,7 +17,7 @@ export function recordCoverage() {
 /** c8 would map every dependency and bundle before it leaves them out, which takes a minute. */
 function keepProduct(file) {
   // The package of the SDK has no source maps. Its copy in dist/ is the same code, and has them.
-  const text = readFileSync(file, 'utf8').replaceAll('/client/dist/esm/', '/dist/');
+  const text = readFileSync(file, 'utf8').replaceAll('/client/dist/node/', '/dist/');
   try {
     const record = JSON.parse(text);
     record.result = record.result.filter(({ url }) => !NO_PRODUCT.test(url));

@@ -1,11 +1,12 @@
 /** `require` and `import` must work on every supported release of Node.js. */
 
 import { execFile } from 'node:child_process';
-import { cp, symlink, writeFile } from 'node:fs/promises';
+import { cp, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { build } from 'esbuild';
+import * as sdk from 'quorumkv-client';
 import { longTest } from '../size.js';
 import { consumer } from './consumer.js';
 import { ok, scripted } from './scripted-server.js';
@@ -27,6 +28,14 @@ test('require and import return the same module', async (t) => {
   );
   const { stdout } = await run(process.execPath, [file]);
   t.is(stdout.trim(), 'true true ClosedError closed');
+});
+
+test('the joined files have each class once, and the names of the source', async (t) => {
+  const names = (await readdir('client/dist/node')).filter((name) => name.endsWith('.js'));
+  const texts = await Promise.all(names.map((name) => readFile(join('client/dist/node', name), 'utf8')));
+  t.is(texts.filter((text) => /class KVError |KVError = class/.test(text)).length, 1);
+  for (const [name, value] of Object.entries(sdk)) if (typeof value === 'function') t.is(value.name, name);
+  t.regex(t.throws(() => new sdk.KVClient([])).stack!, /at settingsOf .*\n +at new KVClient /);
 });
 
 longTest('instanceof accepts errors of another copy of the package', async (t) => {
