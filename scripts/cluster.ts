@@ -10,6 +10,8 @@ import { styleText } from 'node:util';
 import { Command } from 'commander';
 import type { StatusResponse } from '../api/types.js';
 import { parsePath } from '../configs/sources/path-option.js';
+import { locateConfigFile } from '../configs/sources/command-line.js';
+import { warnOfRepeatedOptions } from '../configs/sources/repeated-options.js';
 import { formatAddress, isWildcardHost, parseAddress } from '../configs/address.js';
 import type { Config } from '../configs/config.js';
 import { configuresNode } from '../configs/sources/env-file.js';
@@ -68,10 +70,15 @@ async function main(): Promise<void> {
       parsePath,
     )
     .option('--fresh', 'remove the data of earlier runs first')
-    .option('--logs', "print the nodes' logs, instead of writing each to <its data directory>.log")
-    .parse();
-  const { data, fresh, logs = false } = program.opts<{ data?: string; fresh?: boolean; logs?: boolean }>();
-  const files = program.args.length === 0 ? FILES : program.args;
+    .option('--logs', "print the nodes' logs, instead of writing each to <its data directory>.log");
+  const warn = (text: string): void => void process.stderr.write(`warning: ${text}\n`);
+  warnOfRepeatedOptions(program, warn);
+  const {
+    data,
+    fresh,
+    logs = false,
+  } = program.parse().opts<{ data?: string; fresh?: boolean; logs?: boolean }>();
+  const files = program.args.length === 0 ? FILES : program.args.map((file) => locateConfigFile(file, warn));
   if (program.args.length === 0 && configuresNode(process.env, process.cwd())) {
     if (data !== undefined || fresh === true)
       throw new Error('--data and --fresh are for nodes with a file; this one keeps its data in KV_DATA_DIR');

@@ -9,7 +9,7 @@ import { loadNodeConfig, type NodeInputs } from '../configs/load.js';
 import { ConfigError } from '../configs/problem.js';
 import { createReloader, findSystemdProblems, type ReloadedConfig } from '../configs/reload.js';
 import { findWarnings } from '../configs/checks/warnings.js';
-import { withLongOptions } from '../configs/sources/long-options.js';
+import { parseCommandLine } from '../configs/sources/command-line.js';
 import { parsePath } from '../configs/sources/path-option.js';
 import { USAGE_OUTPUT } from '../configs/sources/usage-error.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
@@ -108,7 +108,7 @@ function parseArguments(version: string): Options {
     .showHelpAfterError('(kv-server --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride();
-  return command.parse(withLongOptions(command)).opts<Options>();
+  return parseCommandLine(command).opts<Options>();
 }
 
 /** Prints to standard error what is wrong, where, and what to do. */

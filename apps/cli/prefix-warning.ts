@@ -1,4 +1,4 @@
-/** A prefix is no pattern, but people who know Redis or a shell end it with `*`. */
+/** A prefix is no pattern, but people who know Redis or a shell put a `*` into it. */
 
 import type { Command } from 'commander';
 import { quoteForShell } from './auth/apply-change.js';
@@ -6,11 +6,10 @@ import { warn } from './output.js';
 
 /** It is only a warning, since a key may contain `*`. */
 export function warnIfPattern(prefix: unknown): void {
-  if (typeof prefix !== 'string' || !prefix.endsWith('*')) return;
-  const meant = quoteForShell(prefix.replace(/(?<!\*)\*+$/, ''));
-  warn(
-    `a prefix is no pattern, so ${quoteForShell(prefix)} matches only keys with a literal *; did you mean ${meant}?`,
-  );
+  if (typeof prefix !== 'string' || !prefix.includes('*')) return;
+  const meant = prefix.replace(/(?<!\*)\*+$/, '');
+  const remedy = meant.includes('*') ? 'name each prefix in full' : `did you mean ${quoteForShell(meant)}?`;
+  warn(`a prefix is no pattern, so ${quoteForShell(prefix)} matches only keys with a literal *; ${remedy}`);
 }
 
 /**

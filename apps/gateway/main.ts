@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Command } from 'commander';
 import { pino } from 'pino';
-import { withLongOptions } from '../../configs/sources/long-options.js';
+import { parseCommandLine } from '../../configs/sources/command-line.js';
 import { parsePath } from '../../configs/sources/path-option.js';
 import { USAGE_OUTPUT } from '../../configs/sources/usage-error.js';
 import { watchFiles } from '../../configs/system/certificates.js';
@@ -52,7 +52,7 @@ function parseArguments(): GatewayOptions {
     .showHelpAfterError('(kv-gateway --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride();
-  return command.parse(withLongOptions(command)).opts<GatewayOptions>();
+  return parseCommandLine(command).opts<GatewayOptions>();
 }
 
 async function main(): Promise<void> {

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { pino } from 'pino';
-import { withLongOptions } from '../../configs/sources/long-options.js';
+import { parseCommandLine } from '../../configs/sources/command-line.js';
 import { parsePath } from '../../configs/sources/path-option.js';
 import { USAGE_OUTPUT } from '../../configs/sources/usage-error.js';
 import { formatAddress, isWildcardHost } from '../../configs/address.js';
@@ -63,7 +63,7 @@ function parseArguments(): Options {
     .showHelpAfterError('(kv-manager --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride();
-  return command.parse(withLongOptions(command)).opts<Options>();
+  return parseCommandLine(command).opts<Options>();
 }
 
 async function start(): Promise<void> {

@@ -48,7 +48,7 @@ longTest('a mistyped name is reported, and a bad option is called as it was type
   for (const [at, message] of expected.entries()) t.regex(lines[at] ?? '', message);
 });
 
-test('a prefix that ends in * gets a warning with the right one, and a key gets none', async (t) => {
+test('a prefix with a * and a repeated option get warnings, and a key with a * gets none', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const lines = [
     'auth allow shop deny a/*',
@@ -62,10 +62,17 @@ test('a prefix that ends in * gets a warning with the right one, and a key gets 
     'list *',
     'set key* value*',
     'delete key*',
+    'auth allow shop deny config/*/secrets/',
+    'set k v --ttl 1h --ttl=2h --ttl 3h -o json --output plain',
+    'set k v --ttl 1h --ttl 60m --json --json',
+    'version --token secret1 --token secret2',
   ];
   const { code, stderr } = await kv(t, address, [], lines.join('\n'));
   t.is(code, 0, stderr);
   t.is(stderr.match(/(?<=no pattern.* did you mean ).*(?=\?)/g)?.join(' '), "a/ b/ c/ d/ e/ f/ g/ h/ ''");
+  t.regex(stderr, /'config\/\*\/secrets\/' matches only keys with a literal \*; name each prefix/);
+  t.deepEqual(stderr.match(/\S+(?= is given more than once)/g), ['--output', '--ttl', '--token']);
+  t.notRegex(stderr, /secret\d/);
 });
 
 test('JSON that loses its quotes at the prompt gets a warning with the line to type', async (t) => {

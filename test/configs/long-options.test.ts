@@ -24,3 +24,15 @@ longTest('kv-server takes -config and -id, and kv-manager and kv-gateway take -c
       message: /node\.yaml\.gone: can't be read/,
     });
 });
+
+longTest('the programs warn of a repeated option, and find a sample file by its name', async (t) => {
+  const run = (program: string, ...args: string[]) =>
+    promisify(execFile)(process.execPath, [`bin/${program}.js`, '-c', 'lost.yaml', ...args]);
+  const { stdout, stderr } = await run('kv-server', '-config', 'config1.yaml', '--check');
+  t.regex(stdout, /nodeID: ["']?node1/);
+  t.regex(stderr, /--config is given more than once.*\n.*using configs.config1\.yaml/);
+  for (const program of ['kv-manager', 'kv-gateway'])
+    await t.throwsAsync(run(program, '--config', 'unmounted/config1.yaml'), {
+      message: /--config is given more than once.*\n.*unmounted.config1\.yaml: can't be read/,
+    });
+});

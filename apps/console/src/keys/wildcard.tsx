@@ -3,10 +3,11 @@
 import { escapeKey } from './escapes.js';
 
 function explainWildcard(prefix: string): string | undefined {
-  if (!prefix.endsWith('*')) return undefined;
+  if (!prefix.includes('*')) return undefined;
   const meant = escapeKey(prefix.replace(/\*+$/, ''));
-  const remedy =
-    meant === '' ? 'The empty prefix covers every key.' : `You probably mean the prefix ${meant} without it.`;
+  let remedy = `You probably mean the prefix ${meant} without it.`;
+  if (meant === '') remedy = 'The empty prefix covers every key.';
+  else if (meant.includes('*')) remedy = 'Name each prefix in full.';
   return `The * in ${escapeKey(prefix)} is not a wildcard, and matches only a * in a key. ${remedy}`;
 }
 
