@@ -86,3 +86,34 @@ test.serial('changes of users and roles name what they create and remove, and ca
   );
   t.is((await run(...listUndos(said), 'auth users --json')).stdout, before.stdout);
 });
+
+longTest.serial('a grant that narrows a right names both rules', async (t) => {
+  const run = await startScripts(t);
+  const { code, said } = await run(
+    'auth allow editor write config/',
+    'auth allow flags read config/flags/',
+    'auth allow guest deny config/secrets/',
+    'auth allow reader read config/',
+    'auth users set ann --roles editor,reader',
+    'auth users set root --roles admin,editor,flags',
+    'auth grant ann flags',
+    'auth grant ann flags guest',
+    'auth users set bob --roles flags,editor',
+    'auth allow flags read config/limits/',
+    'auth allow flags read config/limits/',
+    'auth allow editor read config/db/',
+    'auth allow editor deny config/keys/',
+  );
+  t.is(code, 0);
+  const editor = 'overrides write config/ of editor';
+  t.deepEqual(
+    said.filter((line) => !line.includes('created')).map((line) => line.split(';')[0]),
+    [
+      `kv: ann may not write config/flags/, since the rule read config/flags/ of flags ${editor}`,
+      `kv: ann may not read or write config/secrets/, since the rule deny config/secrets/ of guest ${editor}`,
+      `kv: bob may not write config/flags/, since the rule read config/flags/ of flags ${editor}`,
+      `kv: ann, bob may not write config/limits/, since the rule read config/limits/ of flags ${editor}`,
+      `kv: ann, bob may not write config/db/, since the rule read config/db/ of editor ${editor}`,
+    ],
+  );
+});

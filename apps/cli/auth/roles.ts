@@ -5,6 +5,7 @@ import { describeKeys } from '../../../api/rules.js';
 import type { Context, YesFlag } from '../context.js';
 import { print } from '../output.js';
 import { applyChange, commandWords, quoteForShell, type Effect } from './apply-change.js';
+import { warnIfRuleNarrows } from './narrowed-rights.js';
 
 export async function listRoles({ client, format, signal }: Context): Promise<void> {
   const { roles } = await client.auth.status({ signal });
@@ -31,7 +32,8 @@ const describeCreation = (name: string): Effect => ({
 
 export async function allow(context: Context, name: string, right: AccessRule['right'], prefix: string) {
   const { client, signal } = context;
-  const role = await findRole(context, name);
+  const status = await client.auth.status({ signal });
+  const role = status.roles.find((one) => one.name === name);
   const old = role?.rules.find((rule) => rule.prefix === prefix && rule.right !== right);
   const replaced = old && {
     report: `replaced the rule ${describeRule(old)} of ${name}`,
@@ -40,6 +42,7 @@ export async function allow(context: Context, name: string, right: AccessRule['r
   await applyChange(context, {}, role === undefined ? describeCreation(name) : replaced, () =>
     client.auth.setRole(name, { grant: [{ prefix, right }] }, { signal }),
   );
+  warnIfRuleNarrows(status, { role: name, right, prefix });
 }
 
 export async function forget(context: Context, name: string, prefix: string, flags: YesFlag): Promise<void> {

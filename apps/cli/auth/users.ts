@@ -9,6 +9,7 @@ import { LIMITS_HEAD, describeLimitUses, fetchTenants } from '../cluster/tenants
 import { decodeStdin, openStdin, type Context, type YesFlag } from '../context.js';
 import { print, warn } from '../output.js';
 import { applyChange, commandWords, type Effect } from './apply-change.js';
+import { warnIfRolesNarrow } from './narrowed-rights.js';
 
 type User = AuthResponse['users'][number];
 
@@ -61,7 +62,8 @@ export async function setUser(context: Context, name: string, flags: UserFlags):
 
 export async function changeUser(context: Context, name: string, flags: UserFlags, change: UserChange) {
   const { client, signal } = context;
-  const { users } = await client.auth.status({ signal });
+  const status = await client.auth.status({ signal });
+  const { users } = status;
   const before = users.find((user) => user.name === name);
   const effect =
     before === undefined
@@ -72,6 +74,7 @@ export async function changeUser(context: Context, name: string, flags: UserFlag
     const password = flags.password === true && { password: await firstLine(context) };
     await client.auth.setUser(name, { ...change, ...password }, { signal });
   });
+  warnIfRolesNarrow(status, name, change.roles ?? [...(before?.roles ?? []), ...(change.grant ?? [])]);
 }
 
 /** A new name with its roles is how a user is created, so that alone needs no question. */
