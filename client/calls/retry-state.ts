@@ -55,6 +55,8 @@ export class RetryState {
   #lastMiss: Failure | undefined;
   /** The last failure to connect, with its cause, such as a certificate that is not trusted. */
   #lastConnectionError: Failure | undefined;
+  /** The last node that has got the request, and has not answered in time. */
+  #silentOrigin: string | undefined;
 
   constructor(operation: Target, channel: Channel, startedMs: number) {
     this.#operation = operation;
@@ -104,6 +106,7 @@ export class RetryState {
     if (failure.nodeFailed !== true) this.#lastRefusal = failure;
     if (failure.askAnotherNode === true) this.#lastMiss = failure;
     if (failure.code === 'unavailable' && failure.cause !== undefined) this.#lastConnectionError = failure;
+    this.#silentOrigin = failure.silentOrigin ?? this.#silentOrigin;
     // Reads change nothing.
     if (failure.outcome === 'unknown' && this.#operation.retry !== 'read') this.#isUncertain = true;
     if (this.#mayRefuseRepetition(failure)) this.#isUncertain = true;
@@ -207,8 +210,16 @@ export class RetryState {
       withKey(reported, key) +
       tries +
       (other === undefined ? '' : link + other.message) +
+      this.#explainSilence(reported, other) +
       outcomeNote(outcome);
     return createError({ ...reported, outcome, message, key, cause: reported.cause ?? lastRefusal?.cause });
+  }
+
+  /** A node may wait longer for a leader than an attempt lasts, so that its refusal never arrives. */
+  #explainSilence({ code }: Failure, other: Failure | undefined): string {
+    const isUnexplained = (code === 'timeout' || code === 'unavailable') && !lacksLeader(other);
+    if (this.#silentOrigin === undefined || this.#operation.route === 'any' || !isUnexplained) return '';
+    return `; if ${this.#silentOrigin} is running, its cluster may have no majority, since a node holds calls while it waits for a leader`;
   }
 }
 

@@ -100,7 +100,11 @@ export class Sessions {
       request?.stop.abort();
     }
     const nodeFailed = request !== undefined;
-    return { origin: request?.origin, failure: { code: 'timeout', message, retryable: true, nodeFailed } };
+    const origin = request?.origin;
+    return {
+      origin,
+      failure: { code: 'timeout', message, retryable: true, nodeFailed, silentOrigin: origin },
+    };
   }
 
   /**

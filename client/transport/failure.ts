@@ -8,6 +8,8 @@ export interface Failure extends ErrorDetails {
   readonly retryAfterMs?: number | undefined;
   /** The node did not respond, or is shutting down: try another one next. */
   readonly nodeFailed?: boolean;
+  /** The node that has got the request, and has not answered in time. */
+  readonly silentOrigin?: string | undefined;
   /** The history of the node is too short, but that of another one may not be. */
   readonly askAnotherNode?: boolean;
   /** The node redirected the call to the leader (307). */
@@ -38,5 +40,6 @@ export function createTimeout(origin: string | undefined, ms: number, isHeld: bo
     message,
     retryable: true,
     outcome: origin === undefined ? 'not-applied' : 'unknown',
+    silentOrigin: origin,
   };
 }

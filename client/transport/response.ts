@@ -146,6 +146,7 @@ function failureWithoutResponse(origin: string, exchange: Exclude<Exchange, { ki
     retryable: true,
     outcome: exchange.sent ? 'unknown' : 'not-applied',
     nodeFailed: true,
+    silentOrigin: isTimeout && exchange.sent ? origin : undefined,
     cause: isTimeout ? undefined : cause,
   };
 }
