@@ -19,7 +19,9 @@ export function urlOf(endpoint: string, path: string, { tls }: Access): URL {
 }
 
 /** The address leads to another cluster than that of the command. */
-export class OtherClusterError extends Error {}
+export function describeOtherCluster(endpoint: string, clusterId: string): string {
+  return `from here, ${endpoint} leads to another cluster (${clusterId})`;
+}
 
 /** Reads the response to `openStream`, whatever its status. Rejects after `ms` without one. */
 export async function getFrom(
@@ -31,9 +33,10 @@ export async function getFrom(
 ) {
   const response = await openStream(context, urlOf(endpoint, path, context.access), ms, posted);
   const { id } = readFacts(response.headers);
-  if (id === undefined || id === (context.clusterId ?? id)) return readResponse(response, ms);
+  if (id === undefined || id === (context.clusterId ?? id))
+    return { clusterId: id, ...(await readResponse(response, ms)) };
   response.destroy();
-  throw new OtherClusterError(`from here, ${endpoint} leads to another cluster (${id})`);
+  throw new Error(describeOtherCluster(endpoint, id));
 }
 
 /** `body` is the parsed text; undefined if it is not JSON, such as a proxy's error page. */

@@ -1,21 +1,35 @@
-/** `kv health check` on nodes that do not form one cluster. */
+/** `kv health check` on nodes that do not form one cluster, or not the one that was meant. */
 
-import test from 'ava';
+import { rm } from 'node:fs/promises';
+import test, { type ExecutionContext } from 'ava';
+import { refusing } from '../client/scripted-server.js';
 import { waitFor } from '../integration/wait-for.js';
 import { peersOf, testNodes } from '../server/startup/nodes.js';
 import { longTest } from '../size.js';
-import { kv } from './kv.js';
+import { kv, type Outcome } from './kv.js';
 
-longTest('health check fails for nodes without peers, each of which is a cluster', async (t) => {
+/** Repeats the check until it says this, since a probe may time out on a busy machine. */
+function checkUntil(t: ExecutionContext, endpoints: string, text: string): Promise<Outcome> {
+  return waitFor(`the health check says: ${text}`, async () => {
+    const outcome = await kv(t, endpoints, ['health', 'check']);
+    const output = String(outcome.stdout) + outcome.stderr;
+    if (!outcome.stderr.includes(text) || output.includes('no response within')) throw new Error(output);
+    return outcome;
+  });
+}
+
+longTest.serial('health check fails for nodes without peers, each of which is a cluster', async (t) => {
   const nodes = await testNodes(t, 3);
   for (const node of nodes) node.start();
   await Promise.all(nodes.map((node) => node.waitUntilReady()));
   const [first, ...others] = nodes.map(({ address }) => address);
-  const { code, stdout, stderr } = await kv(t, [first, ...others].join(), ['health', 'check']);
-  t.is(code, 1);
-  t.is(String(stdout).match(/leads to another cluster/g)?.length, 2);
-  t.true(stderr.includes(`different clusters: that of n1 lacks ${others.join(', ')}. `), stderr);
-  t.regex(stderr, /lists no peers/);
+  const verdict = `different clusters: that of n1 lacks ${others.join(', ')}. `;
+  for (const endpoints of [[first, ...others].join(), [...others, first].join()]) {
+    const { code, stdout, stderr } = await checkUntil(t, endpoints, verdict);
+    t.is(code, 1);
+    t.is(String(stdout).match(/leads to another cluster/g)?.length, 2);
+    t.regex(stderr, /lists no peers/);
+  }
 });
 
 test('health check says what a node waits for that has no cluster yet', async (t) => {
@@ -28,17 +42,46 @@ test('health check says what a node waits for that has no cluster yet', async (t
   t.regex(stderr, /^kv: unhealthy: no leader; .*n2/m);
 });
 
-longTest('health check names the node that knows no leader, if another one is ready', async (t) => {
-  const [waiting, absent, ready] = await testNodes(t, 3);
-  waiting!.start(peersOf([waiting!, absent!]));
-  ready!.start();
-  await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
-  await ready!.waitUntilReady();
-  let stderr = '';
-  // On a busy machine, `kv` may pass over the first endpoint.
-  await waitFor('the waiting node has answered first', async () => {
-    ({ stderr } = await kv(t, `${waiting!.address},${ready!.address}`, ['health', 'check']));
-    return stderr.includes('1 of 2 nodes are not ready');
-  });
-  t.regex(stderr, /^kv: unhealthy: n1 knows no leader;/m);
+longTest.serial(
+  'health check names silent and waiting endpoints, with one verdict in any order',
+  async (t) => {
+    const [waiting, absent, ready] = await testNodes(t, 3);
+    waiting!.start(peersOf([waiting!, absent!]));
+    ready!.start();
+    await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
+    await ready!.waitUntilReady();
+    const cases = [
+      { other: waiting!.address, code: 1, says: 'is not ready: the first start waits' },
+      { other: await refusing(), code: 0, says: 'does not respond' },
+    ];
+    for (const { other, code, says } of cases)
+      for (const endpoints of [`${ready!.address},${other}`, `${other},${ready!.address}`]) {
+        const outcome = await checkUntil(t, endpoints, `the endpoint ${other} ${says}`);
+        t.is(outcome.code, code);
+        t.is(String(outcome.stdout), `n3\t${ready!.address}\thealthy\t-\n`);
+      }
+  },
+);
+
+longTest.serial('health check warns that a second restore of one backup has restored nothing', async (t) => {
+  const [source, first, second] = await testNodes(t, 3);
+  source!.start();
+  await source!.waitUntilReady();
+  const file = `${source!.dataDir}.snap`;
+  const restore = (dataDir: string): string => `restore '${file}' --data-dir '${dataDir}'`;
+  const script = [`backup '${file}'`, restore(first!.dataDir), restore(second!.dataDir)];
+  t.like(await kv(t, source!.address, [], script.join('\n')), { code: 0 });
+  first!.start();
+  await first!.waitUntilReady();
+  const joinAndCheck = async (): Promise<string> => {
+    second!.start({ join: [first!.address], learner: true });
+    await second!.waitUntilReady();
+    return (await checkUntil(t, first!.address, '')).stderr;
+  };
+  t.notRegex(await joinAndCheck(), /restored/);
+
+  await second!.stop();
+  await rm(second!.dataDir, { recursive: true });
+  await kv(t, first!.address, [], restore(second!.dataDir));
+  t.regex(await joinAndCheck(), /warning: n3: Nothing was restored on n3.* stop all nodes/);
 });

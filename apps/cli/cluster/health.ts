@@ -5,11 +5,9 @@ import { messageOf } from '../../../configs/problem.js';
 import type { Alarm, AlarmsResponse } from '../../../api/observability.js';
 import { PATHS } from '../../../api/paths.js';
 import { EXIT, type Context } from '../context.js';
-import { describeAnswer, getFrom, OtherClusterError, stringIn, tryEndpoints } from '../http.js';
+import { describeAnswer, describeOtherCluster, getFrom, stringIn, tryEndpoints, urlOf } from '../http.js';
 import { print, warn } from '../output.js';
-
-/** A healthy node responds at once. */
-const PROBE_MS_MAX = 3_000;
+import { PROBE_MS_MAX, rankEndpoints, surveyEndpoints, type EndpointReport } from './endpoints.js';
 
 /** Probes the readiness of a node; `reason` says why it is not ready. */
 export async function probeNode(context: Context, { id, http }: Pick<MemberStatus, 'id' | 'http'>) {
@@ -24,21 +22,43 @@ export async function probeNode(context: Context, { id, http }: Pick<MemberStatu
   }
 }
 
-/** A row for each endpoint that belongs to another cluster than the one that has answered. */
-async function findStrangers(context: Context) {
-  const waitMs = Math.min(context.timeoutMs, PROBE_MS_MAX);
-  const rows = context.endpoints.map(async (http) => {
-    try {
-      await getFrom(context, http, PATHS.livez, waitMs);
-      return [];
-    } catch (error) {
-      context.signal.throwIfAborted();
-      // An endpoint that is down may be a node that has left the cluster.
-      if (!(error instanceof OtherClusterError)) return [];
-      return [{ id: '-', http, reason: error.message, alive: true, ready: false }];
-    }
+/** The status from the best informed endpoint, and a report on each one if there are several. */
+async function fetchStatus(context: Context) {
+  const { client, endpoints, signal } = context;
+  const survey = async () => (endpoints.length > 1 ? rankEndpoints(await surveyEndpoints(context)) : []);
+  let reports = await survey();
+  if (reports[0]?.status !== undefined) return { status: reports[0].status, reports };
+  // The SDK keeps trying until its time limit, since the nodes may be starting.
+  const status = await client.cluster.status({ signal }).catch((error: unknown) => {
+    for (const report of reports) if (report.fault !== undefined) warn(describeFault(report));
+    throw error;
   });
-  return (await Promise.all(rows)).flat();
+  reports = await survey();
+  return { status: reports[0]?.status ?? status, reports };
+}
+
+function describeFault({ http, fault }: EndpointReport): string {
+  return `the endpoint ${http} ${fault?.text ?? ''}`;
+}
+
+/** Finds the endpoints of other clusters, and the faulty ones that have no row in the table. */
+function classifyEndpoints(
+  { clusterId: ownId, access }: Context,
+  reports: readonly EndpointReport[],
+  listed: readonly { readonly http: string }[],
+) {
+  const strangers = reports.flatMap(({ http, clusterId }) =>
+    clusterId === undefined || clusterId === (ownId ?? clusterId)
+      ? []
+      : [{ id: '-', http, reason: describeOtherCluster(http, clusterId), alive: true, ready: false }],
+  );
+  const rows = new Set([...listed, ...strangers].map(({ http }) => http));
+  const others = reports.filter(({ http }) => !rows.has(http) && !rows.has(urlOf(http, '/', access).host));
+  return {
+    strangers,
+    silent: others.filter(({ fault }) => fault?.isSilent === true),
+    failing: others.filter(({ fault }) => fault?.isSilent === false),
+  };
 }
 
 /** Rejects unless the node reports its alarms, or says that its release has none. */
@@ -86,14 +106,15 @@ async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http
 
 /** Exits with 1 unless all nodes are ready and agree, and no alarm is critical or unknown. */
 export async function checkHealth(context: Context): Promise<number> {
-  const { client, format, signal } = context;
-  const { id: self, leader, members, clusterId } = await client.cluster.status({ signal });
-  const own = { ...context, clusterId };
+  const { status, reports } = await fetchStatus(context);
+  const { id: self, leader, members, clusterId } = status;
+  const endpoints = reports.length > 0 ? reports.map(({ http }) => http) : context.endpoints;
+  const own = { ...context, clusterId, endpoints };
   // A node that waits at its start knows no members, but each endpoint says what it waits for.
   const probed = members.length > 0 ? members : context.endpoints.map((http) => ({ id: '-', http }));
-  const [examined, strangers, shared] = await Promise.all([
+  const { strangers, silent, failing } = classifyEndpoints(own, members.length > 0 ? reports : [], members);
+  const [examined, shared] = await Promise.all([
     Promise.all(probed.map((member) => examine(own, member))),
-    members.length > 0 && context.endpoints.length > 1 ? findStrangers(own) : [],
     tryToRead(
       own,
       tryEndpoints(own, 'the alarms of the cluster are unknown', (http, ms) => readAlarms(own, http, ms)),
@@ -111,6 +132,7 @@ export async function checkHealth(context: Context): Promise<number> {
     ...(leader === null ? [noLeader] : []),
     ...(unready.length > 0 ? [`${unready.length} of ${examined.length} nodes are not ready`] : []),
     ...(members.length === 0 ? unready.map(({ http, reason }) => `${http}: ${reason ?? ''}`) : []),
+    ...failing.map(describeFault),
     ...unknown,
   ];
   const healthy = problems.length === 0 && !alarms.some(({ level }) => level === 'critical');
@@ -125,9 +147,11 @@ export async function checkHealth(context: Context): Promise<number> {
     alarms,
     ...(unknown.length > 0 && { unknown }),
   };
-  await print(format, [document], ['node', 'http', 'health', 'reason'], rows);
+  await print(context.format, [document], ['node', 'http', 'health', 'reason'], rows);
   for (const { level, node, message, remedy } of alarms)
     warn(`${level}: ${node === undefined ? '' : `${node}: `}${message} ${remedy}`);
+  // A silent endpoint may be a node that has left the cluster. A silent member has failed its probe.
+  for (const report of silent) warn(`warning: ${describeFault(report)}`);
   if (healthy) return EXIT.done;
   warn(`unhealthy: ${problems.join('; ') || 'see above'}`);
   return EXIT.error;

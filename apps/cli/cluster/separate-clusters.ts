@@ -1,17 +1,13 @@
 /** Warns if the endpoints are in several clusters, as nodes without `cluster.peers` are. */
 
-import { PATHS } from '../../../api/paths.js';
 import type { ClusterStatusResponse } from '../../../api/types.js';
 import type { Context } from '../context.js';
-import { getFrom, stringIn } from '../http.js';
 import { printable, warn, write } from '../output.js';
-
-/** Short, since an endpoint that hangs delays the command by this. */
-const STATUS_MS_MAX = 3_000;
+import { surveyEndpoints } from './endpoints.js';
 
 export async function warnOfSeparateClusters(context: Context): Promise<void> {
   if (context.endpoints.length < 2) return;
-  const nodes = (await Promise.all(context.endpoints.map((http) => readStatus(context, http)))).flat();
+  const nodes = (await surveyEndpoints(context)).flatMap(({ status }) => status ?? []);
   const clusters = [...new Map(nodes.map((node) => [node.clusterId, node])).values()].filter(
     ({ members }) => members.length > 0,
   );
@@ -23,14 +19,6 @@ export async function warnOfSeparateClusters(context: Context): Promise<void> {
   if (clusters.some(({ members }) => members.length > 1))
     warn('check --endpoints; to move a node into another cluster, start it with --join and --rejoin');
   else await explainMerge(nodes);
-}
-
-async function readStatus(context: Context, endpoint: string): Promise<ClusterStatusResponse[]> {
-  const waitMs = Math.min(context.timeoutMs, STATUS_MS_MAX);
-  const response = await getFrom(context, endpoint, PATHS.clusterStatus, waitMs).catch(() => undefined);
-  context.signal.throwIfAborted();
-  const isStatus = response?.status === 200 && stringIn(response.body, 'cluster') !== undefined;
-  return isStatus ? [response.body as ClusterStatusResponse] : [];
 }
 
 /** The block has the addresses that the nodes advertise, since a file must agree with its entry. */
