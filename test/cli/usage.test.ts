@@ -46,3 +46,8 @@ test('kv says why it could not write its output', (t) => {
   t.is(status, 1);
   t.regex(String(stderr), /^kv: standard output can't be written: E[A-Z]+: .*\n$/);
 });
+
+longTest('kv help restore says that kept changes are restored', async (t) => {
+  const { stdout } = await kv(t, await refusing(), ['help', 'restore']);
+  t.regex(String(stdout).replace(/\s+/g, ' '), /Kept changes \(kv keep\) are restored/);
+});

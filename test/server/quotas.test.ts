@@ -132,7 +132,7 @@ test('a refusal names its one cause, also through a follower', async (t) => {
     /^this write would exceed the quota of 1 key for the prefix "shop\/"; del/,
   );
   await assertRefused('shop/a', 600, /^this write would exceed the quota of 512B for the prefix "shop\/"/);
-  await assertRefused('other', 900, /^this write would exceed the 768B that the cluster may store/);
+  await assertRefused('other', 900, /^this write would exceed the 768B that the cluster may store.*kv keep/);
   t.deepEqual(leader.space.quotas?.refusals.counts, { disk: 0, quota: 3, prefix: 6 });
   for (const { id } of cluster.nodes) fullDisks.add(id);
   await cluster.clock.when(() => cluster.nodes.every(({ space }) => space.disk !== 'roomy'), 'full disks');

@@ -79,7 +79,8 @@ function addRestoreCommand(program: KVCommand): void {
       'Start a new cluster from a backup file, or from any moment of the automatic backups: verifies the data ' +
         'and puts it into the empty data directory of every node, before their first start. Run it on each ' +
         'machine that has a node. New revisions start above those of the backup, by 30,000 for each second of ' +
-        'its age; sessions and the history of changes are not restored. With --prefix, it restores some keys ' +
+        'its age. Kept changes (kv keep) are restored, but sessions and all other history are not. ' +
+        'With --prefix, it restores some keys ' +
         'in a running cluster instead, and shows the changes first.',
       runRestore,
     )

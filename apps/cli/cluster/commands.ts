@@ -148,7 +148,7 @@ function addEvents(program: KVCommand): void {
     .addGroup('events', 'Print the events of the cluster, newest last.', (context) => listEvents(context, {}))
     .addHelpText(
       'after',
-      '\nHeartbeats are left out. The table on a terminal omits all calls between nodes;\n`kv events filter AppendEntries` and `--output plain` show them.',
+      '\nHeartbeats are left out. On a terminal, each run of calls between nodes is one line;\n`kv events filter AppendEntries` and `--output plain` show them one by one.',
     )
     .examples('\n  kv events list 50\n  kv events filter RequestVote\n  kv events export events.csv');
   events

@@ -6,11 +6,14 @@ import type { Context } from '../context.js';
 import { writeText } from '../files/output-file.js';
 import { getFromAny } from '../http.js';
 import { formatOf } from '../options.js';
-import { jsonLine, print, warn } from '../output.js';
+import { jsonLine, print, warn, type Cell } from '../output.js';
 
 const EVENTS_DEFAULT = 20;
 /** The most events that one request returns. */
 const EVENTS_MAX = 10_000;
+/** The table finds its calls among this many of the latest events, unless its limit is higher. */
+const CALL_EVENTS = 1_000;
+const EVENTS_HEAD = ['time', 'node', 'type', 'ms', 'message'];
 
 interface EventFilter {
   readonly type?: string | undefined;
@@ -19,15 +22,19 @@ interface EventFilter {
   readonly calls?: boolean;
 }
 
-async function fetchEvents(
+async function requestEvents(
   context: Context,
   { type, limit, calls = true }: EventFilter,
-): Promise<readonly ClusterEvent[]> {
+): Promise<EventsResponse> {
   const query = new URLSearchParams({ limit: String(limit ?? EVENTS_DEFAULT) });
   if (type !== undefined) query.set('type', type);
   if (!calls) query.set('calls', 'false');
-  const path = `${PATHS.clusterEvents}?${query.toString()}`;
-  const { events, unreachable = [], warning } = (await getFromAny(context, path)) as EventsResponse;
+  return (await getFromAny(context, `${PATHS.clusterEvents}?${query.toString()}`)) as EventsResponse;
+}
+
+/** Warns if events are missing. */
+async function fetchEvents(context: Context, filter: EventFilter): Promise<readonly ClusterEvent[]> {
+  const { events, unreachable = [], warning } = await requestEvents(context, filter);
   if (unreachable.length > 0) warn(`the events of unreachable nodes are missing: ${unreachable.join(', ')}`);
   if (warning !== undefined) warn(warning);
   return events;
@@ -35,15 +42,53 @@ async function fetchEvents(
 
 /** Prints the latest events, newest last, without heartbeats. */
 export async function listEvents(context: Context, filter: EventFilter): Promise<void> {
-  // The calls between nodes would push all other events off the screen.
-  const calls = context.format !== 'table' || filter.type !== undefined;
-  const events = await fetchEvents(context, { calls, ...filter });
-  const rows = events.map(({ time, node, type, durationMs, error, message, client }) => {
-    const by =
-      client === undefined ? '' : `, by ${client.name ?? 'an anonymous client'} from ${client.address}`;
-    return [time, node, type, durationMs?.toFixed(2), `${error ?? message}${by}`];
-  });
-  await print(context.format, events, ['time', 'node', 'type', 'ms', 'message'], rows);
+  if (context.format !== 'table' || filter.type !== undefined) {
+    const events = await fetchEvents(context, filter);
+    return print(context.format, events, EVENTS_HEAD, events.map(formatEvent));
+  }
+  // The other events get a request of their own, since the calls of a busy cluster crowd them out.
+  const { limit = EVENTS_DEFAULT } = filter;
+  const [others, latest] = await Promise.all([
+    fetchEvents(context, { limit, calls: false }),
+    requestEvents(context, { limit: Math.max(limit, CALL_EVENTS) }),
+  ]);
+  const ids = new Set(latest.events.map(({ id }) => id));
+  const events = [...others.filter(({ id }) => !ids.has(id)), ...latest.events];
+  events.sort((a, b) => a.time.localeCompare(b.time, 'en'));
+  return print('table', [], EVENTS_HEAD, groupCalls(events).slice(-limit).map(formatRun));
+}
+
+function formatEvent({ time, node, type, durationMs, error, message, client }: ClusterEvent): Cell[] {
+  const by =
+    client === undefined ? '' : `, by ${client.name ?? 'an anonymous client'} from ${client.address}`;
+  return [time, node, type, durationMs?.toFixed(2), `${error ?? message}${by}`];
+}
+
+/** Consecutive calls between nodes, or one event of another kind. */
+type EventRun = [ClusterEvent, ...ClusterEvent[]];
+
+function groupCalls(events: readonly ClusterEvent[]): EventRun[] {
+  const runs: EventRun[] = [];
+  for (const event of events) {
+    const run = runs.at(-1);
+    if (event.from !== undefined && run?.[0].from !== undefined) run.push(event);
+    else runs.push([event]);
+  }
+  return runs;
+}
+
+/** The row has the time of the last call, and the duration of the slowest one. */
+function formatRun(run: EventRun): Cell[] {
+  const [first] = run;
+  if (run.length === 1) return formatEvent(first);
+  const list = (field: 'node' | 'type' | 'to'): string =>
+    [...new Set(run.flatMap((event) => event[field] ?? []))].sort().join(', ');
+  const count = run.reduce((sum, { calls = 1 }) => sum + calls, 0);
+  const slowestMs = Math.max(...run.map(({ durationMs = 0 }) => durationMs));
+  const { error, to = '' } = run.findLast((event) => event.error !== undefined) ?? {};
+  const failure = error === undefined ? '' : `; the last error, to ${to}: ${error}`;
+  const message = `${count} calls to ${list('to')} since ${first.time}${failure}`;
+  return [run.at(-1)?.time, list('node'), list('type'), slowestMs.toFixed(2), message];
 }
 
 export async function eventStats(context: Context): Promise<void> {

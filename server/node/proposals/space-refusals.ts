@@ -35,7 +35,7 @@ export function describeRefusal(cause: RefusalCause | undefined): string {
   const { prefix, unit, max } = cause;
   const limit = unit === 'keys' ? `${max} ${max === 1 ? 'key' : 'keys'}` : formatSizeBytes(max);
   return prefix === ''
-    ? `this write would exceed the ${limit} that the cluster may store (limits.dataBytes); delete keys, or ask an administrator to raise that limit`
+    ? `this write would exceed the ${limit} that the cluster may store (limits.dataBytes), in which kept changes count too; ask an administrator to keep fewer changes (kv keep shows their size) or to raise that limit, or delete keys whose changes are not kept`
     : `this write would exceed the quota of ${limit} for the prefix ${JSON.stringify(prefix)}; delete keys with that prefix, or ask an administrator to raise its quota`;
 }
 
