@@ -215,7 +215,7 @@ export class RetryState {
     return createError({ ...reported, outcome, message, key, cause: reported.cause ?? lastRefusal?.cause });
   }
 
-  /** A node may wait longer for a leader than an attempt lasts, so that its refusal never arrives. */
+  /** A node may wait longer for a leader than an attempt lasts, so its refusal never arrives. */
   #explainSilence({ code }: Failure, other: Failure | undefined): string {
     const isUnexplained = (code === 'timeout' || code === 'unavailable') && !lacksLeader(other);
     if (this.#silentOrigin === undefined || this.#operation.route === 'any' || !isUnexplained) return '';

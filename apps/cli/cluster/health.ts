@@ -150,7 +150,7 @@ export async function checkHealth(context: Context): Promise<number> {
   await print(context.format, [document], ['node', 'http', 'health', 'reason'], rows);
   for (const { level, node, message, remedy } of alarms)
     warn(`${level}: ${node === undefined ? '' : `${node}: `}${message} ${remedy}`);
-  // A silent endpoint may be a node that has left the cluster. A silent member has failed its probe.
+  // A silent endpoint may be a node that has left the cluster. So it fails no check.
   for (const report of silent) warn(`warning: ${describeFault(report)}`);
   if (healthy) return EXIT.done;
   warn(`unhealthy: ${problems.join('; ') || 'see above'}`);
