@@ -1,6 +1,8 @@
 /** `kv keep`, `kv history` and `kv revert`. The prompt runs many commands in one process. */
 
+import assert from 'node:assert/strict';
 import test, { type ExecutionContext } from 'ava';
+import type { KVClient } from 'quorumkv-client';
 import { clientOf } from '../client/helpers.js';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { kv } from './kv.js';
@@ -16,6 +18,12 @@ async function startPrompt(t: ExecutionContext) {
     return { code, rows, stdout: String(stdout), stderr };
   };
   return { run, client: clientOf(t, address) };
+}
+
+async function commit(transaction: ReturnType<KVClient['atomic']>) {
+  const result = await transaction.commit();
+  assert(result.ok);
+  return result;
 }
 
 function assertLines(t: ExecutionContext, text: string, patterns: readonly string[]): void {
@@ -85,10 +93,10 @@ test('a revert says when it has not brought an earlier value back, and names the
   await client.set('lost/a', 'good');
   await client.atomic().deletePrefix('lost/').set('lost/a', 'bad').commit();
   await client.compact((await client.set('other', '')).revision);
-  const good = await client.atomic().set('a b', 'good').set('-d/a', 'good').set('gone', 'good').commit();
+  const good = await commit(client.atomic().set('a b', 'good').set('-d/a', 'good').set('gone', 'good'));
   await client.atomic().set('a b', 'never seen').set('a b', 'bad').commit();
   const bad = await client.set('a b', 'bad');
-  const deletion = await client.atomic().deletePrefix('-d/').delete('gone').commit();
+  const deletion = await commit(client.atomic().deletePrefix('-d/').delete('gone'));
   await client.set('-d/a', 'bad');
   for (const ttlMs of [7_200_000, 3_600_000]) await client.set('ttl', String(ttlMs), { ttlMs });
   const { code, stdout, stderr } = await run(
@@ -123,7 +131,7 @@ test('erasing names the compaction that takes a secret from watches, and warns i
   const { run, client } = await startPrompt(t);
   await client.keepHistory('c/', { changesMax: 2 });
   await client.atomic().set('c/a', 'secret').set('c/only', 'secret').set('plain', 'secret').commit();
-  const { revision } = await client.atomic().set('c/a', 'new').delete('plain').commit();
+  const { revision } = await commit(client.atomic().set('c/a', 'new').delete('plain'));
   const { code, stdout, stderr } = await run(
     ...['c/a', 'plain', 'c/only'].map((key) => `history ${key} --erase`),
   );
@@ -153,7 +161,7 @@ test('a deleted folder, a kept version and a shortened value lead to the command
   const { run, client } = await startPrompt(t);
   await client.keepHistory('c/');
   const long = `a${'😀'.repeat(3000)}`;
-  const { revision } = await client.atomic().set('c/d/a', long).set('other', '').commit();
+  const { revision } = await commit(client.atomic().set('c/d/a', long).set('other', ''));
   await client.deletePrefix('c/d/');
   await client.set('other', '1');
   await client.compact((await client.set('other', '2')).revision);

@@ -105,8 +105,9 @@ test('a revert says when it leaves the key as it was, and does not skip back', a
   t.like(await kv.revert('a', { to: revision }), { isUnchanged: undefined });
   await kv.expire('a', 3_600_000);
   t.like(await kv.revert('a'), { isUnchanged: undefined, isExpiryKept: undefined });
-  const deletion = await kv.atomic().delete('a').commit();
-  t.like(await kv.revert('a', { to: deletion.revision }), { type: 'delete', isUnchanged: true });
+  await kv.delete('a');
+  const [deletion] = await collect(kv.history('a'));
+  t.like(await kv.revert('a', { to: deletion!.revision }), { type: 'delete', isUnchanged: true });
 });
 
 test('a revert takes back an expiry or a lease, and says when it cannot put one back', async (t) => {

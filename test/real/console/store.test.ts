@@ -434,7 +434,8 @@ test('the changes of one revision are one group, with the command that undoes th
   await kv.set('old', '1');
   const deploy = kv.atomic().delete('old');
   for (let count = 0; count < 12; count += 1) deploy.set(`new${count}`, '1');
-  const { revision } = await deploy.commit();
+  await deploy.commit();
+  const { revision } = (await kv.getEntry('new0'))!;
   const page = await open(t, 'admin', `keys?prefix=${prefix}`);
   const groups = await readRows(page, '.latest li');
   t.is(groups.length, 2);
