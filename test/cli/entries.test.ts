@@ -216,9 +216,9 @@ test('refused input: the line, the cause and the remedy', async (t) => {
     [
       'a,1\nb,2\n',
       1,
-      /"a,1" is not JSON, and has no column "key"; a line must name the columns key and value/,
+      /this is not JSON, and has no column "key"; a line must name the columns key and value/,
     ],
-    ['# made today\n{"key":"a","value":"1"}', 1, /"# made today" is not JSON, and has no column "key"/],
+    ['# made today\n{"key":"a","value":"1"}', 1, /this is not JSON, and has no column "key"/],
     ['key,value,TTL\na,1,60', 1, /unknown column "TTL": give the time to live in milliseconds/],
     ['a,1\nkey,value\nz,2', 1, /"a,1" is above the header, but looks like an entry/],
     ['key,value,valueBase64\na,new,b2xk', 2, /there are two values/],
@@ -237,10 +237,10 @@ test('refused input: the line, the cause and the remedy', async (t) => {
     ['key,value,ttlMs\na,1,60.000\n', 2, /"ttlMs" must be a positive integer/],
     [Buffer.from('key,value\na,1\nb,M\xfcller\n', 'latin1'), 3, /not UTF-8: .*--encoding windows-1252/],
     ['{"key":"a","value":"1"}\n{"key":"b"', 2, /not JSON/],
-    ['{"key":"a","value":"1"\n{"key":"b","value":"1"}\n', 1, /does not end: a "}" is missing/],
+    ['{"key":"a","value":"1"\n{"key":"b","value":"1"}\n', 1, /or lacks its "}"/],
     ['{"key":"a","value":"1}\n{"key":"b","value":"1"}\n', 1, /not JSON/],
     ['{"key":"a","value":{"x":1}}', 1, /"value" must be a string: write "{\\"x\\":1}"/],
-    ['{\n"key":"a",\n"value":{\n"x":1}}', 1, /does not end: .* its value is an object/],
+    ['{\n"key":"a",\n"value":{\n"x":1}}', 1, /has a nested object .* "value" as strings/],
     ['[{"key":"a","value":"1"}\n', 2, /the "]" of the array is missing: is the file truncated\?/],
     ['{"key":"a","value":5}', 1, /"value" must be a string: write "5"/],
     ['{"key":"a","value":7587869753155676165}', 1, /"value" must be a string: put it in quotes$/],
@@ -377,6 +377,26 @@ test('a binary value of many megabytes is exported and imported again', async (t
   const value = Buffer.alloc(8 << 20, 0xff);
   const [[, , imported] = []] = await read(textOfEntry('jsonl', { key: 'a', value }));
   t.true(value.equals(imported as Buffer));
+});
+
+test('a file of settings leads to kv apply, and no message has its values', async (t) => {
+  const nested = { password: 'hunter2', ttl: 5, api: { key: 'hunter2' }, hosts: ['a'] };
+  const cases: [string, RegExp, ReadOptions?][] = [
+    ['PASSWORD=hunter2\nPORT=80\n', /kv apply/],
+    ['# was hunter2\r\nexport KEY="hunter2"', /kv apply/],
+    ['password: hunter2\napi:\n  key: hunter2\n', /kv apply/],
+    ['{"password": "hunter2"}', /kv apply/],
+    [JSON.stringify(nested), /kv apply/],
+    [JSON.stringify(nested, undefined, 2), /nested object.*kv apply/],
+    ['PW=hunter2\nSORT=id,key\n', /a column is missing/],
+    ['PW=hunter2\n', /not JSON/, { format: 'jsonl' }],
+    ['{"user": "somebody", "password": hunter2, "host": "localhost"}', /not JSON/],
+  ];
+  for (const [text, message, options] of cases) {
+    const onIgnored = (_: number, what: string) => void t.notRegex(what, /hunter/);
+    const error = await t.throwsAsync(read(text, { onIgnored, ...options }), { message }, text);
+    t.notRegex(error.message, /hunter/);
+  }
 });
 
 test('invalid entries', (t) => {

@@ -8,6 +8,7 @@ import { FILE_FORMATS, parseConcurrency, parseEncoding, parseRevisionBump, refus
 import type { FromEtcdFlags, MoveFlags } from './etcd/commands.js';
 import type { ExportFlags } from './export.js';
 import type { ImportFlags } from './import.js';
+import { CONCURRENCY_DEFAULT } from './write-window.js';
 
 /** The default time limit for one entry: longer than any failover. */
 const IMPORT_TIMEOUT_MS = 60_000;
@@ -24,7 +25,8 @@ function addImportCommand(program: KVCommand): void {
       'import',
       'Load JSON lines such as {"key": "...", "value": "..."} or {"key": "...", "valueBase64": "..."}, with an ' +
         'optional "ttlMs" or "expiresAt"; an array of such objects; or CSV with these columns, as saved by spreadsheets. ' +
-        'All entries are checked before the first one is written. Other clients must not write these keys meanwhile.',
+        'All entries are checked before the first one is written. Other clients must not write these keys meanwhile. ' +
+        'For a file of settings, such as a .env file, use kv apply.',
       runImport,
       IMPORT_TIMEOUT_MS,
     )
@@ -32,12 +34,16 @@ function addImportCommand(program: KVCommand): void {
   kv import backup.jsonl
   kv import people.csv
   zcat backup.jsonl.gz | kv import -
-  kv import big.jsonl --concurrency 64 --timeout 5m
+  kv import big.jsonl --concurrency 4 --timeout 5m
   kv import --from-etcd http://etcd1:2379 --follow
   kv import --from-etcd snapshot.db`)
     .summary('Load entries from JSON lines, an array of JSON objects, or CSV.')
     .argument('[file]', 'the file; - reads standard input, which is the default in a pipe', parsePath)
-    .option('--concurrency <n>', 'the number of concurrent writes', parseConcurrency, 16)
+    .option(
+      '--concurrency <n>',
+      'the number of concurrent writes; default: 16, and up to 512 for the small entries of a file',
+      parseConcurrency,
+    )
     .option('--no-check', 'write while reading; an invalid entry then stops the import halfway')
     .addOption(formatOption('detected from the content'))
     .option('--encoding <name>', 'default: UTF-8, or UTF-16 if detected', parseEncoding)
@@ -62,14 +68,17 @@ function addImportCommand(program: KVCommand): void {
 async function runImport(
   context: Context,
   file: string | undefined,
-  flags: ImportFlags & FromEtcdFlags & { readonly fromEtcd?: string },
+  flags: ImportFlags & Omit<FromEtcdFlags, 'concurrency'> & { readonly fromEtcd?: string },
 ): Promise<void> {
   if (flags.fromEtcd === undefined) {
     refuseFlags(flags, [...MOVE_FLAGS, 'bumpRevision'], 'needs --from-etcd');
     return (await import('./import.js')).importFile(context, file, flags);
   }
   if (file !== undefined) throw new Error('give a file or --from-etcd, not both');
-  return (await import('./etcd/commands.js')).importFromEtcd(context, flags.fromEtcd, flags);
+  return (await import('./etcd/commands.js')).importFromEtcd(context, flags.fromEtcd, {
+    concurrency: CONCURRENCY_DEFAULT,
+    ...flags,
+  });
 }
 
 function addExportCommand(program: KVCommand): void {

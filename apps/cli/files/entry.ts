@@ -2,9 +2,10 @@
 
 import { duplicateName } from '../../../api/json/scan.js';
 import { keyError, ttlError } from '../../../api/limits.js';
+import { messageOf } from '../../../configs/problem.js';
 import { readDate } from '../date.js';
 import type { DateOrder } from '../time.js';
-import { parseJson, type Value } from '../value.js';
+import type { Value } from '../value.js';
 import { decodeFields, findOrigin, isBase64, type Fields, type UnknownField } from './other-stores.js';
 
 export interface Entry {
@@ -44,6 +45,9 @@ export function atLine<T>(line: number, action: () => T): T {
   }
 }
 
+/** Such a file often has passwords, so a message with this hint quotes none of its text. */
+export const SETTINGS_HINT = 'to load settings from a .env, JSON or YAML file, use `kv apply PREFIX FILE`';
+
 export const FIELDS = ['key', 'value', 'valueBase64', 'ttlMs', 'expiresAt'] as const;
 
 /** Names may be written as `Key`, ` value ` or `ttl_ms`. */
@@ -72,9 +76,20 @@ export function checkIgnorable(kind: 'column' | 'field', name: string): void {
     throw new Error(`${unknown}: give binary values as "valueBase64", or remove it`);
 }
 
+/** The end of an error of `JSON.parse`, with a part of the input that may be a secret. */
+const QUOTED_INPUT = /, (?:\.{3})?".* is not valid JSON$/s;
+
+function parseDocument(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new Error(`not JSON: ${messageOf(error).replace(QUOTED_INPUT, '')}`, { cause: error });
+  }
+}
+
 /** Parses an entry in JSON; throws if it is invalid. */
 export function parseEntry(text: string, onIgnored?: (what: string) => void, order?: DateOrder): Entry {
-  const document = parseJson(text, '');
+  const document = parseDocument(text);
   if (typeof document !== 'object' || document === null || Array.isArray(document)) {
     throw new Error('expected an object with "key" and "value"');
   }
@@ -84,6 +99,8 @@ export function parseEntry(text: string, onIgnored?: (what: string) => void, ord
     throw new Error(
       'this is an answer of etcd: use --from-etcd, or import only its list, as "jq .kvs" prints it',
     );
+  if (!Object.keys(document).some((name) => fieldOf(name, ['key', 'value'])))
+    throw new Error(`this object has no fields "key" and "value"; ${SETTINGS_HINT}`);
   const fields: Record<string, unknown> = {};
   const unknown: UnknownField[] = [];
   for (const [name, value] of Object.entries(document)) {

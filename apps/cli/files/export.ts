@@ -12,6 +12,9 @@ import { createProgress } from './progress.js';
 /** Bytes per write. */
 const BATCH_BYTES = 64 << 10;
 
+/** Names such as `api.env`, `.env.local` and `api.yaml`, whose formats no export has. */
+const SETTINGS_FILE = /(?:\.env(?:\.(?!json)\w+)?|\.ya?ml)(?:\.gz)?$/i;
+
 export interface ExportFlags {
   readonly prefix?: string;
   readonly leased?: boolean;
@@ -65,6 +68,10 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   }
 
   await writeText(file, chunks()).finally(() => progress?.stop());
+  if (flags.format === undefined && format === 'jsonl' && SETTINGS_FILE.test(file))
+    warn(
+      `despite its name, ${file} has JSON lines for \`kv import\`; to give keys to a program as variables, use \`kv exec\``,
+    );
   if (revisions.size > 1)
     warn('the entries are of several revisions: the history no longer had that of the first page');
   if (leased > 0) warn(`${leased} keys on a lease were exported with a ttlMs; --no-leased leaves them out`);

@@ -13,6 +13,8 @@ import { readEntries, type ReadOptions } from './formats.js';
 import { openTemporaryFile } from './input.js';
 import { printable, printLine, warn } from '../output.js';
 import { createProgress } from './progress.js';
+import { RepeatedKeys } from './repeated-keys.js';
+import { WriteWindow } from './write-window.js';
 
 /** In how many sessions one entry is tried. Even a single expiry during a write is rare. */
 const SESSIONS_MAX = 3;
@@ -31,7 +33,8 @@ type Source = (signal: AbortSignal) => AsyncIterable<Buffer>;
 export interface ImportFlags extends ReadOptions {
   /** Whether all entries are checked before the first write. */
   readonly check: boolean;
-  readonly concurrency: number;
+  /** Default: see `WriteWindow`. */
+  readonly concurrency?: number;
 }
 
 export async function importFile(
@@ -45,6 +48,7 @@ export async function importFile(
   const stats = file === '-' ? undefined : await stat(file);
   const started = performance.now();
   const tally = new Tally();
+  const repeatedKeys = new RepeatedKeys();
   const progress = createProgress(stats?.size ?? 0);
   const options = { ...flags, onIgnored: createIgnoredWarning(name) };
   let source: Source = (signal) =>
@@ -61,8 +65,9 @@ export async function importFile(
       await checkEntries(context, readEntries(source(context.signal), options));
     }
     const isRereadable = flags.check || stats?.isFile() === true;
-    await load(context, source, { ...options, isRereadable }, (entry, bytesRead) => {
+    await load(context, source, { ...options, isRereadable }, ({ entry, line }, bytesRead) => {
       tally.add(entry);
+      repeatedKeys.add(entry.key, line);
       progress.update(bytesRead, tally.entries);
     });
   } catch (error) {
@@ -75,6 +80,8 @@ export async function importFile(
     progress.stop();
     await copy?.close();
   }
+  const repeats = repeatedKeys.describe(name);
+  if (repeats !== undefined) warn(repeats);
   const { entries, bytes, expired } = tally;
   if (expired > 0) warn(`${expired} entries had expired already, so their keys don't exist`);
   const elapsedMs = Math.round(performance.now() - started);
@@ -138,11 +145,12 @@ async function load(
   context: Context,
   source: Source,
   { concurrency, isRereadable, ...reading }: ImportFlags & { readonly isRereadable: boolean },
-  onWritten: (entry: Entry, bytesRead: number) => void,
+  onWritten: (written: EntryWithLine, bytesRead: number) => void,
 ): Promise<void> {
   const halt = new AbortController();
   const signal = AbortSignal.any([halt.signal, context.signal]);
-  /** By key, so that there is one write per key at a time. Invariant: at most `concurrency`. */
+  const window = new WriteWindow(concurrency);
+  /** The writes in the window by their keys, so that there is one write per key at a time. */
   const pending = new Map<string, Promise<void>>();
   const failures: unknown[] = [];
   let bytesRead = 0;
@@ -171,24 +179,28 @@ async function load(
       if (isTimedJobKey(read.entry.key)) yield read;
   }
 
-  const start = (entry: Entry, line: number) => {
+  const start = (entry: Entry, line: number, bytes: number) => {
     const writing = setWithRetry(context, entry, signal)
-      .then(() => onWritten(entry, bytesRead))
+      .then(() => onWritten({ entry, line }, bytesRead))
       .catch((error: unknown) => {
         failures.push(new LineError(line, messageOf(error), error));
         // The first failure shows the cause; the other writes would only repeat it.
         halt.abort();
       })
-      .finally(() => pending.delete(entry.key));
+      .finally(() => {
+        pending.delete(entry.key);
+        window.release(bytes);
+      });
     pending.set(entry.key, writing);
   };
 
   try {
     for await (const { entry, line } of entries()) {
       await pending.get(entry.key);
-      while (pending.size >= concurrency) await Promise.race(pending.values());
+      const bytes = Buffer.byteLength(entry.key) + Buffer.byteLength(entry.value);
+      await window.acquire(bytes);
       if (signal.aborted) break;
-      start(entry, line);
+      start(entry, line, bytes);
     }
   } catch (error) {
     // A failed write also stops reading; then the write is the error to report.

@@ -2,7 +2,7 @@
 
 import { bodyBytesMax } from '../../../api/limits.js';
 import type { DateOrder } from '../time.js';
-import { atLine, LineError, parseEntry, type EntryWithLine, type OnIgnored } from './entry.js';
+import { atLine, LineError, parseEntry, SETTINGS_HINT, type EntryWithLine, type OnIgnored } from './entry.js';
 
 /** Fits the largest configurable value, fully escaped. Bounds memory use for a damaged file. */
 export const ENTRY_CHARACTERS_MAX = bodyBytesMax(64 << 20);
@@ -48,7 +48,9 @@ class Splitter {
       if (this.#isInString || this.#depth === 0) return true;
       // Entries contain no objects. Searching for the end might read the whole file.
       if (this.#isNested)
-        this.#refuse('does not end: a "}" is missing, or its value is an object and must be a string');
+        this.#refuse(
+          `has a nested object or array, or lacks its "}": an import needs "key" and "value" as strings; ${SETTINGS_HINT}`,
+        );
     }
     this.text += token;
     if (this.text.length > ENTRY_CHARACTERS_MAX)

@@ -3,7 +3,7 @@
 import { pipeline } from 'node:stream';
 import { parse } from 'csv-parse';
 import type { DateOrder } from '../../time.js';
-import { atLine, entryOf, LineError, type EntryWithLine, type OnIgnored } from '../entry.js';
+import { atLine, entryOf, LineError, SETTINGS_HINT, type EntryWithLine, type OnIgnored } from '../entry.js';
 import { prepend } from '../input.js';
 import { ENTRY_CHARACTERS_MAX } from '../json.js';
 import {
@@ -111,8 +111,10 @@ async function readHead(chunks: AsyncIterable<string>, onIgnored: OnIgnored) {
   found ??= findHeader(lines, namesKeyAndValue) ?? findHeader(lines, namesKey);
   if (found === undefined) {
     const first = lines.findIndex((line) => line.trim() !== '');
-    const shown = JSON.stringify(lines[first]?.trim().slice(0, 40));
-    throw new LineError(first + 1, `${shown} is not JSON, and has no column "key"; ${EXPECTED}`);
+    throw new LineError(
+      first + 1,
+      `this is not JSON, and has no column "key"; ${EXPECTED}; ${SETTINGS_HINT}`,
+    );
   }
   const { index, delimiter } = found;
   const headerLine = lines[index] ?? '';
@@ -148,7 +150,13 @@ function skipTitle(lines: readonly string[], delimiter: string, onIgnored: OnIgn
       .split(delimiter)
       .filter((cell) => cell.trim() !== '');
     if (cells.length === 0 || DECLARED_DELIMITER.test(line)) continue;
-    const shown = JSON.stringify(line.trim().slice(0, 40));
+    // In a file of settings, a list with the word `key` passes for a header.
+    const shown = JSON.stringify(
+      line
+        .trim()
+        .replace(/(?<=[=:]).+/, '…')
+        .slice(0, 40),
+    );
     if (cells.length > 1 && index === lines.length - 1 && !line.startsWith('#'))
       throw new LineError(
         index + 1,

@@ -277,6 +277,28 @@ test.serial('at most --concurrency writes at a time, in file order per key', asy
   for (const [key, value] of last) t.is(Number(value), 111 + ((Number(key.slice(1)) + 6) % 9), key);
 });
 
+test.serial(
+  'the last entry of a repeated key wins, with a warning; an export to .env names its format',
+  async (t) => {
+    const store = await startProxiedNode(t);
+    const { address } = await store.serve(store.loseResponse, store.step);
+    const repeat = (value: string) => JSON.stringify({ key: 'a', value });
+    const lines = [repeat('1'), repeat('2'), ...numbered(600), repeat('3'), repeat('last')];
+    t.like(await kv(t, address, ['import', '--no-check'], lines.join('\n')), {
+      code: 0,
+      stderr:
+        'kv: standard input:2: the key "a" is also on line 1, and at least 3 entries repeat a key; the last entry of a key wins\n',
+    });
+    t.is((await store.entries()).size, 601);
+
+    const file = join(await directory(t), 'x.env');
+    const { code, stderr } = await kv(t, address, ['export', file, '--prefix', 'a']);
+    t.is(code, 0);
+    t.regex(stderr, /x\.env has JSON lines/);
+    t.is(await readFile(file, 'utf8'), `${repeat('last')}\n`);
+  },
+);
+
 test.serial('a refused entry is reported with its line, and the import stops soon', async (t) => {
   const store = await startProxiedNode(t);
   const lines = numbered(2_000).with(5, JSON.stringify({ key: 'k', value: 'x'.repeat(VALUE_BYTES_MAX + 1) }));
