@@ -1,12 +1,14 @@
-# Three nodes, and a gateway on port 8080:
+# Three nodes, and a gateway on port 8080 of this machine:
 #   docker compose up --build --wait
 #   curl localhost:8080/set -d '{"key": "colour", "value": "blue"}'
 name: quorumkv
 
 x-node: &node
   image: quorumkv
-  build: .
-  restart: on-failure
+  # node1 builds the image for all services, since concurrent builds of one tag can collide.
+  pull_policy: never
+  # Unlike on-failure, this also holds after a reboot. Stop a node that you remove from the cluster.
+  restart: unless-stopped
   read_only: true
   stop_grace_period: 30s
   ulimits: { core: 0 }
@@ -17,6 +19,7 @@ x-cluster: &cluster
 services:
   node1:
     <<: *node
+    build: .
     hostname: node1
     environment: { <<: *cluster, NODE_ID: node1 }
     volumes: ['node1:/var/lib/quorumkv']
@@ -34,7 +37,8 @@ services:
     <<: *node
     command: ['kv-gateway']
     environment: { <<: *cluster, GATEWAY_ADDR: ':8080' }
-    ports: ['8080:8080']
+    # The store has no credentials. PUBLISH_IP=0.0.0.0 opens it to other machines.
+    ports: ['${PUBLISH_IP:-127.0.0.1}:8080:8080']
     depends_on: [node1, node2, node3]
 
 volumes:

@@ -45,8 +45,7 @@ jobs:
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
-      - run: docker build --tag quorumkv .
-      - run: docker compose up --no-build --wait
+      - run: docker compose up --build --wait
       - name: Write through the gateway, and read with kv
         run: |
           curl --fail --retry 10 --retry-all-errors localhost:8080/set -d '{"key": "colour", "value": "blue"}'

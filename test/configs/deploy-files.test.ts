@@ -35,6 +35,19 @@ test('compose.yaml: three nodes that know each other by name, and a gateway to t
   t.is(listen.port, 8080);
 });
 
+test('compose.yaml builds its image once, outlasts a reboot, and publishes only on loopback', (t) => {
+  const services = Object.values(
+    (parse(readFileSync('compose.yaml', 'utf8'), { merge: true }) as Compose).services,
+  );
+  for (const service of services)
+    t.like(service, { image: 'quorumkv', pull_policy: 'never', restart: 'unless-stopped' });
+  t.is(services.filter((service) => 'build' in service).length, 1);
+  t.deepEqual(
+    services.flatMap((service) => ('ports' in service ? service.ports : [])),
+    ['${PUBLISH_IP:-127.0.0.1}:8080:8080'],
+  );
+});
+
 interface Manifest {
   readonly kind: string;
   readonly data: Env;
