@@ -45,9 +45,6 @@ jobs:
           node-version: 24
       - run: npm ci
       - run: bash .ci/publish --provenance
-        env:
-          # Only the first release needs it, since a trusted publisher can't create a package.
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes
         env:
           GH_TOKEN: ${{ github.token }}

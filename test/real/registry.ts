@@ -40,11 +40,16 @@ export function isolate(registryUrl: string, home: string, searchPath = process.
 }
 
 /** The command of `release.yml`, in its environment. Only GitHub can attest the provenance. */
-export function publishCommand(version: string, token: string): Command {
+export function publishCommand(version: string): Command {
   return [
     ...[`GITHUB_REF_NAME=v${version}`, 'GITHUB_SERVER_URL=https://example.com', 'GITHUB_REPOSITORY=a/b'],
-    ...[`NPM_TOKEN=${token}`, 'bash', path.join(ROOT, '.ci/publish')],
+    ...['bash', path.join(ROOT, '.ci/publish')],
   ];
+}
+
+/** Leaves in a home what `npm login` does. */
+export function storeLogin(registryUrl: string, home: string, token: string): void {
+  writeFileSync(path.join(home, '.npmrc'), `//${new URL(registryUrl).host}/:_authToken=${token}\n`);
 }
 
 /** Starts Verdaccio, which takes other packages from npm's configured registry, and publishes. */
@@ -76,8 +81,10 @@ export async function startRegistryWithRelease(scope: Scope): Promise<Registry> 
   });
   await verdaccio.waitFor('Verdaccio answers', async () => (await fetch(`${url}-/ping`)).ok);
 
-  const isolated = isolate(url, temporaryFolder(scope), node.env.PATH);
-  await run(await copyClone(scope), [...isolated, ...publishCommand(MANIFEST.version, await addUser(url))]);
+  const home = temporaryFolder(scope);
+  storeLogin(url, home, await addUser(url));
+  const isolated = isolate(url, home, node.env.PATH);
+  await run(await copyClone(scope), [...isolated, ...publishCommand(MANIFEST.version)]);
   return {
     url,
     tarball: (name) => path.join(verdaccio.folder, 'storage', name, `${name}-${MANIFEST.version}.tgz`),
