@@ -23,7 +23,7 @@ test('the README, docs/performance.md and the chart show the saved comparison wi
 
 test('the README lacks none of its figures', (t) => {
   const readme = readFileSync(path.join(ROOT, 'README.md'), 'utf8');
-  for (const [work, title] of HEADLINES)
+  for (const [, work, title] of HEADLINES)
     t.true(readme.includes(`| ${title} |`), `docs/performance.md needs the row "${work}"`);
 });
 
@@ -43,13 +43,17 @@ function measurement(work: string, ours: number[], theirs: number[], machine = '
 }
 
 test('a ratio to etcd divides the rates that are shown, and its range is that of the rounds', (t) => {
-  const measured = [measurement('put-64', [3000, 1000, 2000], [1000, 2000, 4000])];
+  const measured = [
+    measurement('put-64', [3000, 1000, 2000], [1000, 2000, 4000]),
+    measurement('get-64', [1], [1]),
+  ];
   const row =
     '| put, 64 callers | 2,000 | 2,000 | **1.00** (0.50 to 3.00) | 5.0 / 7.0 | 300 / 300 | 50.0 / 50.0 | 256 / 128 |';
   t.true(fullTables(measured).includes(row), fullTables(measured));
-  const quoted = quoteHeadlines(fullTables(measured));
+  const quoted = quoteHeadlines((section) => (section === 'etcd' ? fullTables(measured) : ''));
   t.true(quoted.includes('64 callers | 2,000/s | etcd: 2,000/s | 1.00 |'), quoted);
   t.true(quoted.includes('| 256 MiB | etcd: 128 MiB |'), quoted);
+  t.false(quoted.includes('by the SDK'));
   t.regex(drawChart(toRows(measured)), /put, 64 callers<.*\n.*>1\.00</);
 });
 

@@ -90,6 +90,25 @@ test('the npm commands of the manual exist, and npm start runs the program that 
   t.is(scripts['start'], 'exec node scripts/run.mjs dist/scripts/cluster.js');
 });
 
+test('the guides import only from the package that the README installs, and what it exports', (t) => {
+  const { exports } = JSON.parse(readPage('package.json')) as { readonly exports: object };
+  const exported = Object.keys(exports).map((entry) => path.posix.join('quorumkv', entry));
+  // The pages in client/ are the manual of the package quorumkv-client.
+  const imports = blocks
+    .filter(({ page }) => !page.startsWith('client/'))
+    .flatMap(({ text, where }) =>
+      [...text.matchAll(/\b(?:from|import|require)[ (]['"](quorumkv[^'"]*)/g)].map(([, name = '']) => ({
+        name,
+        where,
+      })),
+    );
+  t.true(imports.some(({ name }) => name === 'quorumkv/node'));
+  t.deepEqual(
+    imports.filter(({ name }) => !exported.includes(name)),
+    [],
+  );
+});
+
 test('the first page for contributors is short, and the files on their way exist', (t) => {
   t.true(readPage('CONTRIBUTING.md').length < 6000, 'move the details to docs/internals/');
   const folders = readdirSync(ROOT);

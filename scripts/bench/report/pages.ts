@@ -40,10 +40,11 @@ function omitKnownMachine(block: string, introduction: string): string {
 export function renderPages(section: Section, block: string): Record<string, string> {
   const read = (file: string): string => readFileSync(path.join(ROOT, file), 'utf8');
   const parts = read('docs/performance.md').split(/^(?=## )/m);
-  const at = parts.findIndex((part) => part.startsWith(`## ${SECTIONS[section]}\n`));
-  const figures = omitKnownMachine(block, parts[0] ?? '');
-  const page = parts.with(at, withBlock(parts[at] ?? '', figures)).join('');
-  return { 'README.md': withBlock(read('README.md'), quoteHeadlines(page)), 'docs/performance.md': page };
+  const indexOf = (name: Section) => parts.findIndex((part) => part.startsWith(`## ${SECTIONS[name]}\n`));
+  const at = indexOf(section);
+  const updated = parts.with(at, withBlock(parts[at] ?? '', omitKnownMachine(block, parts[0] ?? '')));
+  const headlines = quoteHeadlines((name) => updated[indexOf(name)] ?? '');
+  return { 'README.md': withBlock(read('README.md'), headlines), 'docs/performance.md': updated.join('') };
 }
 
 export function writeFiles(files: Readonly<Record<string, string>>): void {
