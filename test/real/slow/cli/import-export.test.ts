@@ -189,12 +189,11 @@ test.serial('an import survives broken connections, elections and uncertain writ
     problem('no-quorum'),
   ];
   const step: Step = (response, seen, socket) => {
-    count += 1;
-    const trouble = count % 7 === 0 ? troubles[(count / 7) % troubles.length] : undefined;
+    const trouble = seen.path === '/pipeline' && (count += 1) % 4 !== 0 ? troubles.shift() : undefined;
     (trouble ?? store.step)(response, seen, socket);
   };
   const nodes = [await store.serve(step), await store.serve(step)];
-  const lines = numbered(150);
+  const lines = numbered(1100);
   const { code, stderr } = await kv(
     t,
     nodes.map((node) => node.address).join(','),
@@ -202,8 +201,9 @@ test.serial('an import survives broken connections, elections and uncertain writ
     lines.join('\n'),
   );
   t.is(code, 0, stderr);
-  t.is((await store.entries()).size, 150);
-  t.is(await store.writes(), 150, 'none was applied twice');
+  t.is((await store.entries()).size, 1100);
+  t.is(troubles.length, 0);
+  t.is(await store.writes(), 1100, 'none was applied twice');
 });
 
 test.serial('an import repeats an uncertain write whose session has expired', async (t) => {
@@ -238,7 +238,9 @@ test.serial('an import continues when its node fails', async (t) => {
   const first = await store.serve();
   const second = await store.serve();
   const { child, done } = startKv(t, `${first.address},${second.address}`, ['import', '-', '--no-check']);
-  child.stdin!.write(`${numbered(60).join('\n')}\n`);
+  child.stdin!.write(`${numbered(30).join('\n')}\n`);
+  await first.arrived(1);
+  child.stdin!.write(`${numbered(60).slice(30).join('\n')}\n`);
   await first.arrived(2);
   await first.stop();
   child.stdin!.end(numbered(300).slice(60).join('\n'));

@@ -60,7 +60,8 @@ test.serial('mime-db is imported while the leader is killed, and exported from e
   const leader = await cluster.leader();
 
   const half = Math.floor(lines.length / 2);
-  const importing = kv(t, ['--endpoints', endpoints, 'import', '-', '--no-check']);
+  // With its default window, the import could end between two looks at the leader.
+  const importing = kv(t, ['--endpoints', endpoints, 'import', '-', '--no-check', '--concurrency', '16']);
   let over = false;
   void importing.finished.finally(() => (over = true));
   importing.write(lines.slice(0, half));
