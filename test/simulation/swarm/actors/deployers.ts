@@ -1,4 +1,4 @@
-/** One user applies and reverts plans, while another sets keys. Each commit must match the log. */
+/** Applies and reverts plans, while single keys are set. Each commit must match the log. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { readWholePrefix, type Caller } from '../../../../apps/cli/config/listing.js';
@@ -33,7 +33,7 @@ export const deployers: Actor = {
       const plan = await attempt(context, 'plan', intent.plan);
       if (plan === undefined || plan.changes.length === 0) return;
       const [, revision] = await Promise.all([
-        random.chance(0.5) ? context.set(random.pick(NAMES)) : undefined,
+        random.chance(0.4) ? setOneKey(context) : undefined,
         attempt(context, 'commit', () => commitPlan(caller, plan)),
       ]);
       if (revision === undefined) return;
@@ -43,6 +43,12 @@ export const deployers: Actor = {
     });
   },
 };
+
+/** It is not announced to the ledger, since a revert may write its value again. */
+async function setOneKey(context: ActorContext): Promise<void> {
+  const [name, value] = [context.random.pick(NAMES), context.nextValue()];
+  await context.call('set', (options) => context.kv.set(name, value, options));
+}
 
 /** Undefined after a refusal, or a failure that an outage explains. */
 async function attempt<T>(
