@@ -20,6 +20,9 @@ export interface Need {
 type Declare = (title: string, body: (t: ExecutionContext) => void | Promise<void>) => void;
 export type Test = Declare & { readonly serial: Declare };
 
+/** A substitute for ava's `test` that declares nothing, for a test that another list runs. */
+export const leftOut: Test = Object.assign(() => undefined, { serial: () => undefined });
+
 const checked = new Map<Need, boolean>();
 
 function isMet(need: Need): boolean {

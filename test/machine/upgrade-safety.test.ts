@@ -9,7 +9,7 @@ import { FIRST_FORMAT, STATE_FORMAT } from '../../kv/state-format.js';
 import { readCommand } from '../../machine/codec/commands.js';
 import { COMMANDS, formatOf } from '../../machine/commands.js';
 import { KEY_OPERATIONS } from '../../machine/operations.js';
-import { RELEASES, PREVIOUS_RELEASE } from '../real/releases.js';
+import { PREVIOUS_VERSION } from '../real/releases.js';
 import { readRecord } from './released/record.js';
 import { decodeSample, listSamples } from './released/samples.js';
 
@@ -49,6 +49,5 @@ test('a released state format gains no feature, and loses none', (t) => {
 });
 
 test('the record is that of the previous release', (t) => {
-  const [version] = Object.entries(RELEASES).find(([, commit]) => commit === PREVIOUS_RELEASE) ?? [];
-  t.is(PREVIOUS.version, version ?? '', 'run `npm run release:record -- CLONE` with a built clone of it');
+  t.is(PREVIOUS.version, PREVIOUS_VERSION, 'run `npm run release:record -- CLONE` with a built clone of it');
 });

@@ -25,7 +25,8 @@ export const RELEASES = {
   '0.11.0': '0e5aea8',
 } as const;
 /** The one that must be able to share a cluster with this release. */
-export const PREVIOUS_RELEASE = RELEASES['0.11.0'];
+export const PREVIOUS_VERSION = '0.11.0';
+export const PREVIOUS_RELEASE = RELEASES[PREVIOUS_VERSION];
 
 const UPGRADE_MS_MAX = 120_000;
 

@@ -3,8 +3,10 @@
  */
 
 import { once } from 'node:events';
+import { rmSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { keyFromBytes } from '../../api/byte-keys.js';
+import { PATHS } from '../../api/paths.js';
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import { ROOT, ask, quorumkv, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import { KVClient } from '../../client/index.js';
@@ -14,9 +16,11 @@ import { messageOf, waitFor } from '../integration/wait-for.js';
 import { Reader } from '../manual/reader.js';
 import { checkBacklog, fillBacklog, startJobs } from './jobs/upgraded-queues.js';
 import { beginOrders } from './jobs/upgraded-steps.js';
+import { firstOrAll, releaseTest } from './matrix.js';
 import { run, temporaryFolder } from './programs.js';
 import {
   PREVIOUS_RELEASE,
+  PREVIOUS_VERSION,
   RELEASES,
   buildRelease,
   stateFormatOf,
@@ -44,20 +48,21 @@ const tooOldRelease = shared((scope) => buildRelease(scope, RELEASES['0.5.0']));
 /** The oldest one whose nodes are admitted as peers. */
 const oldestPeer = shared((scope) => buildRelease(scope, RELEASES['0.6.0']));
 const RELEASE_BUILDS = {
+  [PREVIOUS_VERSION]: previousRelease,
   '0.4.0': firstWithQueues,
   '0.5.0': tooOldRelease,
   '0.6.0': oldestPeer,
   '0.7.0': shared((scope) => buildRelease(scope, RELEASES['0.7.0'])),
   '0.8.0': shared((scope) => buildRelease(scope, RELEASES['0.8.0'])),
   '0.9.0': shared((scope) => buildRelease(scope, RELEASES['0.9.0'])),
-  '0.10.0': previousRelease,
+  '0.10.0': shared((scope) => buildRelease(scope, RELEASES['0.10.0'])),
 };
 
 /** Three nodes, each of which can change its release. Without one, it gets the current one. */
-async function startMixed(t: ExecutionContext, first: Release) {
+async function startMixed(t: ExecutionContext, first?: Release) {
   const servers = new Map<string, readonly string[] | undefined>();
   const command: ReturnType<typeof quorumkv>['command'] = (self, ...rest) =>
-    quorumkv(servers.has(self.id) ? servers.get(self.id) : [first.server]).command(self, ...rest);
+    quorumkv(servers.has(self.id) ? servers.get(self.id) : first && [first.server]).command(self, ...rest);
   const cluster = await startProduct({ ...quorumkv(), command }, 3, temporaryFolder(t));
   t.teardown(() => cluster.stop());
   async function stop(node: ClusterNode): Promise<void> {
@@ -140,9 +145,17 @@ async function post({ http }: ClusterNode, path: string, body: object): Promise<
   return answer.json();
 }
 
-for (const order of ['last', 'first'] as const)
-  test.serial(`no request fails during an upgrade from 0.10.0, leader ${order}`, async (t) => {
-    const previous = await previousRelease();
+/** 0.10.0 is the last release with an older state format. */
+const ROLLING_UPGRADES = [
+  [PREVIOUS_VERSION, 'last'],
+  [PREVIOUS_VERSION, 'first'],
+  ['0.10.0', 'last'],
+  ['0.10.0', 'first'],
+] as const;
+
+for (const [version, order] of firstOrAll(ROLLING_UPGRADES))
+  test.serial(`no request fails during an upgrade from ${version}, leader ${order}`, async (t) => {
+    const previous = await RELEASE_BUILDS[version]();
     const { cluster, stop, start } = await startMixed(t, previous);
     const upgraded = new Set<string>();
     const endpoints = cluster.nodes.map(({ http }) => http);
@@ -176,9 +189,9 @@ for (const order of ['last', 'first'] as const)
           headers: { 'content-type': 'application/json' },
           body: '{"prefix":"a"}',
         };
-        t.like(await (await fetch(`http://${node.http}/history/rules`, rule)).json(), {
-          code: 'upgrade-pending',
-        });
+        const answer = await fetch(`http://${node.http}/history/rules`, rule);
+        if (version === '0.10.0') t.like(await answer.json(), { code: 'upgrade-pending' });
+        else t.true(answer.ok, await answer.text());
       }
     }
 
@@ -215,67 +228,119 @@ for (const order of ['last', 'first'] as const)
       }
   });
 
-for (const version of ['0.4.0', '0.5.0'] as const)
-  test.serial(`two of three stopped nodes of ${version} serve again, and so does its SDK`, async (t) => {
-    const earlier = await RELEASE_BUILDS[version]();
-    const { cluster, stop, start } = await startMixed(t, earlier);
-    const endpoints = cluster.nodes.map(({ http }) => http);
-    const [kv, old] = [new KVClient(endpoints), new earlier.KVClient(endpoints)];
-    for (const client of [kv, old]) t.teardown(() => client.close());
-    await waitForFormat(await cluster.leader(), version === '0.4.0' ? 6 : 7);
-    await fillBacklog(old);
-    const finishOrders = version === '0.4.0' ? undefined : await beginOrders(t, [old], 'before');
-    await t.throwsAsync(kv.set('early', '', { timeoutMs: 3000 }), {
-      message: /upgrade every node to 0\.6\.0/,
-    });
+// This holds as long as both releases have the same state format.
+test.serial(`nodes go back to ${PREVIOUS_VERSION} with their data, and no request fails`, async (t) => {
+  const previous = await previousRelease();
+  const { cluster, stop, start } = await startMixed(t);
+  const kv = new KVClient(
+    cluster.nodes.map(({ http }) => http),
+    { timeoutMs: STEP_MS_MAX },
+  );
+  t.teardown(() => kv.close());
+  for (const node of cluster.nodes) await waitForFormat(node);
+  await kv.keepHistory('colour');
+  await kv.set('colour', 'blue');
+  await kv.delete('colour');
+  await fillBacklog(kv);
+  const writers = startWriters([kv]);
+  t.teardown(() => writers.stop());
+  await writers.progress();
 
-    await Promise.all(cluster.nodes.map(stop));
-    await Promise.all(cluster.nodes.slice(1).map((node) => start(node)));
-    await finishOrders?.();
-    await checkBacklog(t, kv, old);
-    t.is(await kv.get('early'), undefined);
-  });
+  async function stopAndLoseState(node: ClusterNode): Promise<void> {
+    const answer = await fetch(`http://${node.http}${PATHS.takeSnapshot}`, { method: 'POST' });
+    t.true(answer.ok, await answer.text());
+    await stop(node);
+    rmSync(`${cluster.directory}/${node.id}/state`, { recursive: true });
+  }
+  // The previous release must read the state, the end of the log, and a snapshot of this one.
+  const ends = [stop, (node: ClusterNode) => cluster.kill(node), stopAndLoseState];
+  const leader = await cluster.leader();
+  for (const [at, node] of [...cluster.nodes.filter((one) => one !== leader), leader].entries()) {
+    await ends[at]!(node);
+    await start(node, previous);
+    await writers.progress();
+  }
+  await writers.stop();
 
-test.serial('a member of 0.5.0 that was away is refused, and catches up after its upgrade', async (t) => {
-  const [tooOld, oldest] = [await tooOldRelease(), await oldestPeer()];
-  const { cluster, stop, start } = await startMixed(t, tooOld);
-  const [away, second, third] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode];
-  const statusOf = async (node: ClusterNode, path: string) =>
-    (await ask(node, path).catch(() => undefined))?.text ?? '';
-  /** For a node that may not get ready. */
-  const launch = (node: ClusterNode, release?: Release) => void start(node, release).catch(() => undefined);
-  for (const node of cluster.nodes) await waitForFormat(node, 7);
-  await post(away, '/set', { key: 'a', value: '1' });
-  await Promise.all(cluster.nodes.map(stop));
-
-  // Two nodes of 0.6.0 wait for the third, and keep the format.
-  await Promise.all([second, third].map((node) => start(node, oldest)));
-  const isWritten = async () =>
-    'revision' in ((await post(second, '/set', { key: 'b', value: '2' })) as object);
-  await waitFor('a write', isWritten, STEP_MS_MAX);
-  t.is(await stateFormatOf(second), 7);
-  await stop(third);
-  launch(third);
-  // If the node of 0.6.0 leads, the upgraded one says what it waits for.
-  const isSettled = async () =>
-    (await statusOf(third, '/readyz')).includes('is served from format 9 on') ||
-    (await stateFormatOf(second)) > 7;
-  await waitFor('a leader', isSettled, STEP_MS_MAX);
-  await stop(second);
-  await start(second);
-  for (const node of [second, third]) await waitForFormat(node, OLDEST_SERVED_FORMAT);
-
-  launch(away, tooOld);
-  const isAdvised = async () => (await statusOf(away, '/readyz')).includes('upgrade by way of 0.6.0');
-  await waitFor('the advice', isAdvised, STEP_MS_MAX);
-  t.is(await stateFormatOf(away), 7);
-  await stop(away);
-  await start(away);
-  await waitForFormat(away);
-  t.like(await (await fetch(`http://${away.http}/get?key=b`)).json(), { value: '2' });
+  t.deepEqual(writers.failures, []);
+  for (const { http } of cluster.nodes) {
+    const read = async (route: string) => (await fetch(`http://${http}${route}`)).json();
+    t.like(await read('/status'), { version: PREVIOUS_VERSION });
+    for (const [key, count] of writers.counts)
+      t.like(await read(`/get?key=${encodeURIComponent(key)}`), { value: valueFor(count) });
+  }
+  await kv.revert('colour');
+  t.is(await kv.get('colour'), 'blue');
+  await checkBacklog(t, kv);
 });
 
-for (const [version, build] of Object.entries(RELEASE_BUILDS))
+for (const version of ['0.4.0', '0.5.0'] as const)
+  releaseTest.serial(
+    `two of three stopped nodes of ${version} serve again, and so does its SDK`,
+    async (t) => {
+      const earlier = await RELEASE_BUILDS[version]();
+      const { cluster, stop, start } = await startMixed(t, earlier);
+      const endpoints = cluster.nodes.map(({ http }) => http);
+      const [kv, old] = [new KVClient(endpoints), new earlier.KVClient(endpoints)];
+      for (const client of [kv, old]) t.teardown(() => client.close());
+      await waitForFormat(await cluster.leader(), version === '0.4.0' ? 6 : 7);
+      await fillBacklog(old);
+      const finishOrders = version === '0.4.0' ? undefined : await beginOrders(t, [old], 'before');
+      await t.throwsAsync(kv.set('early', '', { timeoutMs: 3000 }), {
+        message: /upgrade every node to 0\.6\.0/,
+      });
+
+      await Promise.all(cluster.nodes.map(stop));
+      await Promise.all(cluster.nodes.slice(1).map((node) => start(node)));
+      await finishOrders?.();
+      await checkBacklog(t, kv, old);
+      t.is(await kv.get('early'), undefined);
+    },
+  );
+
+releaseTest.serial(
+  'a member of 0.5.0 that was away is refused, and catches up after its upgrade',
+  async (t) => {
+    const [tooOld, oldest] = [await tooOldRelease(), await oldestPeer()];
+    const { cluster, stop, start } = await startMixed(t, tooOld);
+    const [away, second, third] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode];
+    const statusOf = async (node: ClusterNode, path: string) =>
+      (await ask(node, path).catch(() => undefined))?.text ?? '';
+    /** For a node that may not get ready. */
+    const launch = (node: ClusterNode, release?: Release) => void start(node, release).catch(() => undefined);
+    for (const node of cluster.nodes) await waitForFormat(node, 7);
+    await post(away, '/set', { key: 'a', value: '1' });
+    await Promise.all(cluster.nodes.map(stop));
+
+    // Two nodes of 0.6.0 wait for the third, and keep the format.
+    await Promise.all([second, third].map((node) => start(node, oldest)));
+    const isWritten = async () =>
+      'revision' in ((await post(second, '/set', { key: 'b', value: '2' })) as object);
+    await waitFor('a write', isWritten, STEP_MS_MAX);
+    t.is(await stateFormatOf(second), 7);
+    await stop(third);
+    launch(third);
+    // If the node of 0.6.0 leads, the upgraded one says what it waits for.
+    const isSettled = async () =>
+      (await statusOf(third, '/readyz')).includes('is served from format 9 on') ||
+      (await stateFormatOf(second)) > 7;
+    await waitFor('a leader', isSettled, STEP_MS_MAX);
+    await stop(second);
+    await start(second);
+    for (const node of [second, third]) await waitForFormat(node, OLDEST_SERVED_FORMAT);
+
+    launch(away, tooOld);
+    const isAdvised = async () => (await statusOf(away, '/readyz')).includes('upgrade by way of 0.6.0');
+    await waitFor('the advice', isAdvised, STEP_MS_MAX);
+    t.is(await stateFormatOf(away), 7);
+    await stop(away);
+    await start(away);
+    await waitForFormat(away);
+    t.like(await (await fetch(`http://${away.http}/get?key=b`)).json(), { value: '2' });
+  },
+);
+
+for (const [version, build] of firstOrAll(Object.entries(RELEASE_BUILDS)))
   test.serial(`the queues in an export of ${version} go on after an import`, async (t) => {
     const previous = await build();
     const folder = temporaryFolder(t);

@@ -12,7 +12,7 @@ import { shared, type Scope } from '../../integration/shared-fixture.js';
 import { needs, program } from '../../needs.js';
 import { run } from '../programs.js';
 import { startKubernetes } from './cluster.js';
-import { buildRelease, PREVIOUS_RELEASE } from '../releases.js';
+import { buildRelease, PREVIOUS_RELEASE, PREVIOUS_VERSION } from '../releases.js';
 import { NAMESPACES } from './network.js';
 import { findVolume, readSecret, type Pod } from './pod.js';
 
@@ -101,7 +101,7 @@ test.serial('a release of the first chart runs with the nodes of the previous re
   await deploy('store', VALUES, [], chart);
   await store.waitForPods(3);
   await store.kv('set', 'before', 'the upgrade');
-  t.like(await store.ask('/status'), { version: '0.10.0' });
+  t.like(await store.ask('/status'), { version: PREVIOUS_VERSION });
 });
 
 test.serial(

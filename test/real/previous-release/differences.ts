@@ -42,6 +42,11 @@ const EMPTY_TOKEN = {
   'a token may come from a file, with its line end': 'An empty token was refused for its characters.',
 };
 
+const KNOWN_METHODS = {
+  'each method of the client is known to be on a single key, or not':
+    'It is no program: it fails for each new method, so that the method gets a test.',
+};
+
 const GETTER_TWICE = 'A write called the getters of its value twice, so one that works once failed it.';
 const REPEATED_GETTERS = {
   'values: * and the field empty calls': GETTER_TWICE,
@@ -55,10 +60,8 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.10.0': {
-    'each method of the client is known to be on a single key, or not':
-      'It is no program: it fails for each new method, so that the method gets a test.',
-  },
+  '0.11.0': KNOWN_METHODS,
+  '0.10.0': KNOWN_METHODS,
   '0.9.0': {
     'the retry of a hanging job * finds its lock free': 'A handler lost its lock, and onError was not told.',
   },

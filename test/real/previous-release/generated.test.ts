@@ -6,12 +6,13 @@
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { shared } from '../../integration/shared-fixture.js';
+import { isFullMatrix, releaseTest } from '../matrix.js';
 import { buildRelease, RELEASES } from '../releases.js';
 import { isListed } from './differences.js';
 import { compare, type CompareOptions, type Difference } from './generated/compare.js';
 import { loadSimulator, type Simulator } from './generated/simulator.js';
 
-const PROGRAMS = Number(process.env['PROGRAMS'] ?? 18);
+const PROGRAMS = Number(process.env['PROGRAMS'] ?? (isFullMatrix ? 18 : 6));
 const RUN_MS_MAX = 3_600_000;
 
 const [version, commit] = Object.entries(RELEASES).at(-1)!;
@@ -53,12 +54,12 @@ for (const [name, hasLimit, firstSeed] of [
 
 const [before, after] = [loadRelease(RELEASES['0.7.0']), loadRelease(RELEASES['0.8.0'])];
 
-test.serial('jobs run in the order of 0.7.0, since that of 0.8.0 is listed as wrong', async (t) => {
+releaseTest.serial('jobs run in the order of 0.7.0, since that of 0.8.0 is listed as wrong', async (t) => {
   t.timeout(RUN_MS_MAX);
   t.deepEqual(await search(t, [await before(), await current()], [1, 7, 13, 19, 25]), []);
 });
 
-test.serial('the programs find what 0.8.0 changed by mistake', async (t) => {
+releaseTest.serial('the programs find what 0.8.0 changed by mistake', async (t) => {
   t.timeout(RUN_MS_MAX);
   const found = await search(t, [await before(), await after()], [5, 14, 25]);
   const labels = found.map(({ label }) => label).join('\n');
