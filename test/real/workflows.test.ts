@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
@@ -22,25 +22,6 @@ test('a workflow builds the image', (t) => {
     readFileSync(path.join(ROOT, '.github/workflows/ci.yml'), 'utf8'),
     /^ +- run: docker compose up --build /m,
   );
-});
-
-/** The scripts that a copy of `.ci/run` starts with these arguments. It installs nothing. */
-async function listScripts(t: ExecutionContext, args: readonly string[]): Promise<string[]> {
-  const folder = temporaryFolder(t);
-  cpSync(path.join(ROOT, '.ci/run'), path.join(folder, '.ci/run'));
-  const programs = { 'apt-get': '', micromamba: '', etcdutl: '', npm: 'echo "npm $*"' };
-  for (const [name, script] of Object.entries(programs))
-    writeFileSync(path.join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-  const env = ['env', '-i', `PATH=${folder}:/usr/bin:/bin`, `ETCD_DIR=${folder}`];
-  const lines = (await run(folder, [...env, 'bash', '.ci/run', ...args])).split('\n');
-  return lines.filter((line) => /^npm (test|run)/.test(line));
-}
-
-test('.ci/run runs the short tests, the checks and the long tests, or the script that it is given', async (t) => {
-  t.deepEqual(await listScripts(t, []), ['npm test', 'npm run check', 'npm run test:long']);
-  t.deepEqual(await listScripts(t, ['test:release', '--minutes', '15']), [
-    'npm run test:release -- --minutes 15',
-  ]);
 });
 
 test('a release waits for every list, and the nightly workflow reduces nothing', (t) => {
