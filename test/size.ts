@@ -1,11 +1,11 @@
 /**
- * `npm test` runs generators, tables and simulations at a short size. `npm run test:long` runs the
- * tests that use this module again, at the long size. It finds them in the text of the test files.
- * So import it in the test file itself, and pass the sizes on to helpers.
+ * `npm test` runs generators, tables and simulations at a short size. `npm run test:long` adds each
+ * `longTest`, and `npm run test:release` runs the whole files at the long size. They find the files
+ * by their imports. So import this module in the test file itself, and pass the sizes to helpers.
  */
 
 import test from 'ava';
-import type { Test } from './needs.js';
+import { leftOut, type Test } from './needs.js';
 
 const isLong = process.env['TEST_SIZE'] === 'long';
 
@@ -19,7 +19,14 @@ export function thinOut<T>(rows: readonly T[], step: number): readonly T[] {
   return isLong ? rows : rows.filter((_, at) => at % step === 0);
 }
 
-const leaveOut = (): void => undefined;
+/** The long list selects its tests by this end of their titles. */
+const suffix = process.env['LONG_TEST_SUFFIX'] ?? '';
 
-/** Declares a test that only the long list runs: a large one, or a costly further case. */
-export const longTest: Test = isLong ? test : Object.assign(() => undefined, { serial: leaveOut });
+function addSuffix(declare: Test['serial']): Test['serial'] {
+  return (title, body) => declare(title + suffix, body);
+}
+
+/** Declares a test that `npm test` leaves out: a large one, or a costly further case. */
+export const longTest: Test = isLong
+  ? Object.assign(addSuffix(test), { serial: addSuffix(test.serial) })
+  : leftOut;

@@ -1,12 +1,15 @@
 /**
  * Which command runs which tests. A name is that of a test file without `.test.ts`, or of a folder
- * with all its files. `test/scripts/lists.test.ts` checks that no file is left out.
+ * with all its files. `test/scripts/lists.test.ts` checks that no file is left out. The runs of a
+ * list start in the order of `durations.json`, the longest first.
  */
+
+const within = (folder, names) => names.map((name) => `${folder}/${name}`);
 
 /**
  * `npm test` runs every file outside of `test/real/`, at its short size. Folders that load the same
  * code share a process, so that V8 compiles that code once. A file belongs to the first suite that
- * names it. The suites start in this order, so the slowest come first.
+ * names it.
  */
 export const SUITES = {
   testing: ['testing', 'simulation'],
@@ -20,31 +23,34 @@ export const SUITES = {
 };
 
 /**
- * `npm run test:long` runs these, from `test/real/`, in this order. It also runs the tests that
- * use `test/size.ts`, at their long size.
+ * `npm run test:long` runs these files whole, at their long size, since they check each new route,
+ * command, actor or example. Of the other files of `npm test`, it runs each `longTest`.
  */
+export const WHOLE = [
+  ...['server/http/access-table', 'server/http/contract', 'server/http/key-operations', 'cli/secrets'],
+  ...['machine/generator', 'simulation/first-seeds', 'testing/docs', 'client/readme', 'client/order'],
+];
+
+/** `npm run test:long` also runs these, from `test/real/`, except what `RELEASE` names. */
 export const LONG = [
-  // Earlier releases, and the installed package. These also build and pack what others need.
-  ...['upgrade-data', 'packages', 'upgrade', 'previous-release', 'recovery', 'written-records'],
+  // Earlier releases, and the installed package.
+  ...['upgrade-data', 'packages', 'upgrade', 'previous-release', 'recovery'],
   // Whole clusters, the programs, and the workloads of the simulator.
   'slow',
   // Kills, power cuts, faults of disks and clocks, and floods.
-  ...['disk', 'jobs', 'clocks', 'overload'],
-  ...['seeds', 'kills', 'damage', 'history', 'counts', 'replacement'].map((name) => `sweeps/${name}`),
-  ...['regions', 'fuzz', 'parsers', 'watch-soak', 'total-losses'].map((name) => `sweeps/${name}`),
+  ...['disk', 'jobs', 'clocks', 'overload', 'sweeps'],
   // An operator's mistakes with files and addresses.
   'mistakes',
   // What people see.
   ...['manual', 'console', 'terminal', 'kept-changes', 'configuration'],
   // The answers of etcd, and of BullMQ on Valkey.
   ...['differential', 'etcdctl', 'etcd-conformance', 'etcd-watch', 'etcd-wire-format'],
-  ...['bullmq/differential', 'bullmq/full-quota', 'bullmq/restore'],
-  ...['alert-rules', 'helm/chart', 'workflows'],
+  ...['bullmq/differential', 'alert-rules', 'helm/chart', 'workflows', 'ci-run'],
 ];
 
 /**
- * `npm run test:release` runs these, from `test/real/`, in this order. It also runs each file that
- * imports `test/real/matrix.ts`, in all its variants.
+ * `npm run test:release` runs these, from `test/real/`. It also runs each file that imports
+ * `test/real/matrix.ts` in all its variants, and each that imports `test/size.ts` at its long size.
  */
 export const RELEASE = [
   // Other runtimes and systems.
@@ -55,8 +61,22 @@ export const RELEASE = [
   // Frameworks, and the programs that the guides use.
   ...['bullmq/nestjs', 'bullmq/releases', 'socket.io', 'adapters', 'keyv', 'keyv-6'],
   ...['postgresql', 'python-worker', 'neighbours', 'backups'],
+  // These build further earlier releases.
+  ...['written-records', 'recovery/stopped-release'],
+  // Further cases and seeds of what the long list checks.
+  ...within('slow/integration', ['cluster-identity', 'member-mistakes', 'membership-refusals']),
+  ...within('slow/integration', ['damaged-state', 'disk-faults', 'mirror', 'network']),
+  ...within('slow/startup', ['copies', 'separate-clusters', 'requested-recovery', 'slow-dns', 'stale-names']),
+  ...within('slow/backups', ['takeover', 'surroundings', 'clock', 'dates']),
+  ...within('slow', ['cli/reclaim', 'programs/scheduler']),
+  ...within('slow/isolated', ['embedded-exit', 's3-credentials']),
+  ...within('sweeps', ['seeds', 'regions', 'history', 'replacement', 'total-losses']),
+  ...['jobs/handlers', 'jobs/orders', 'bullmq/full-quota', 'bullmq/restore'],
+  ...['disk/embedded', 'disk/full-member', 'mistakes/directories', 'recovery/archive'],
+  ...['console/many-keys', 'console/mounted'],
   // The project's own tools.
   ...['bench', 'sweeps/mutants', 'sweeps/reverts'],
+  ...within('slow/programs', ['bench', 'clone-commands']),
 ];
 
 /**

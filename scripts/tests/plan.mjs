@@ -1,17 +1,18 @@
 /**
- * Turns the lists into runs. A run is one process of ava: `{ name, files, env, isWaiting }`. Its
- * files are paths from the root of the repository, and share that process.
+ * Turns the lists into runs. A run is one process of ava: `{ name, files, env, options, isWaiting }`.
+ * Its files are paths from the root of the repository, and share that process.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { findFixedSizeTests } from './fixed-size.mjs';
-import { LONG, REDUCED_SIZES, RELEASE, SUITES, WAITING } from './lists.mjs';
+import { LONG, REDUCED_SIZES, RELEASE, SUITES, WAITING, WHOLE } from './lists.mjs';
 
 const REAL = 'test/real/';
+export const LONG_TEST_SUFFIX = ' [long]';
 
 const toName = (file) => file.replace(/^test\/(real\/)?/, '').replace(/\.test\.ts$/, '');
 const isIsolated = (file) => path.posix.dirname(file).endsWith('/isolated');
 const isReal = (file) => file.startsWith(REAL);
+const without = (files, others) => files.filter((file) => !others.includes(file));
 
 export function findTestFiles(root) {
   return readdirSync(path.join(root, 'test'), { recursive: true })
@@ -43,14 +44,12 @@ export function chooseSizes(list) {
 /** The environment of one file's tests, if they run as a part of this list. */
 export function chooseEnvironment(list, file) {
   if (isReal(file)) return { ...chooseSizes(list), WITH_ROCKSDB: 'true' };
-  return list === 'long' ? { TEST_SIZE: 'long' } : {};
+  return list === 'long' || list === 'release' ? { TEST_SIZE: 'long' } : {};
 }
 
-/** The options by which ava leaves out of a long run what `npm test` has run at the same size. */
-export function chooseTests(root, { files, env }) {
-  const sources =
-    env.TEST_SIZE === 'long' ? files.map((file) => readFileSync(path.join(root, file), 'utf8')) : [];
-  return sources.flatMap(findFixedSizeTests).map((title) => `--match=!${title}`);
+/** Leaves out of a run what `npm test` has already run: all but the tests of `longTest`. */
+function keepLongTests(run) {
+  return { ...run, env: { ...run.env, LONG_TEST_SUFFIX }, options: [`--match=*${LONG_TEST_SUFFIX}`] };
 }
 
 function nameRun(file, suiteByFile) {
@@ -67,7 +66,7 @@ function groupIntoRuns(list, files, suiteByFile) {
     const key = isReal(file) ? `real/${name}` : name;
     const isWaiting = isReal(file) && WAITING.includes(name);
     if (!runs.has(key))
-      runs.set(key, { name: key, files: [], env: chooseEnvironment(list, file), isWaiting });
+      runs.set(key, { name: key, files: [], env: chooseEnvironment(list, file), options: [], isWaiting });
     runs.get(key).files.push(file);
   }
   return [...runs.values()];
@@ -84,15 +83,22 @@ export function planRuns(root, list, names = []) {
   for (const [suite, members] of Object.entries(SUITES))
     for (const file of selectFiles(others, members)) if (!suiteByFile.has(file)) suiteByFile.set(file, suite);
   const short = [...suiteByFile.keys()];
-  const importing = (files, module) =>
-    files.filter((file) => readFileSync(path.join(root, file), 'utf8').includes(`./${module}.js';`));
+  const containing = (files, pattern) =>
+    files.filter((file) => pattern.test(readFileSync(path.join(root, file), 'utf8')));
   const isNamed = (file) => names.some((name) => `${toName(file)}/`.startsWith(`${name}/`));
-  const choose = {
+  const group = (files) => groupIntoRuns(list, files, suiteByFile);
+  const [whole, ofRelease] = [selectFiles(short, WHOLE), selectFiles(real, RELEASE)];
+  const plan = {
     // The isolated files are quick, so they fill the CPUs while the last suites end.
-    short: () => [...short.filter((file) => !isIsolated(file)), ...short.filter(isIsolated)],
-    long: () => [...importing(short, 'size'), ...selectFiles(real, LONG)],
-    release: () => [...importing(real, 'matrix'), ...selectFiles(real, RELEASE)],
-    real: () => (names.length === 0 ? real : real.filter(isNamed)),
+    short: () => group([...short.filter((file) => !isIsolated(file)), ...short.filter(isIsolated)]),
+    long: () => [
+      ...group(without(selectFiles(real, LONG), ofRelease)),
+      ...group(containing(without(short, whole), /^import .*\blongTest\b/m)).map(keepLongTests),
+      ...group(whole).map((run) => ({ ...run, name: `${run.name}-whole` })),
+    ],
+    release: () =>
+      group([...containing(real, /\.\/matrix\.js';/), ...ofRelease, ...containing(short, /\.\/size\.js';/)]),
+    real: () => group(names.length === 0 ? real : real.filter(isNamed)),
   };
-  return groupIntoRuns(list, choose[list](), suiteByFile);
+  return plan[list]();
 }

@@ -1,4 +1,6 @@
 /** What a list prints: its progress, a line for each run, and the details of failures only. */
+import { LONG_TEST_SUFFIX } from './plan.mjs';
+import { sumTimes } from './stopwatch.mjs';
 
 /** In a log, a line of progress is added after this long without another line. */
 const QUIET_MS_MAX = 30_000;
@@ -13,14 +15,20 @@ export function formatDuration(ms) {
   return seconds < 120 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
 }
 
+/** The CPU time is known only on Linux. */
+export function formatTimes({ wallMs, cpuMs }) {
+  return formatDuration(wallMs) + (cpuMs > 0 ? `, CPU ${formatDuration(cpuMs)}` : '');
+}
+
 const quote = (text) => `'${text.replaceAll("'", `'\\''`)}'`;
 
 /** The commands that repeat the failed tests of a run. `command` is such as `npm test`. */
 export function listRepeats(command, run, failures) {
   if (failures.length === 0) return [`${command} -- --only ${run.name}`];
   // At the start of a pattern of ava, an exclamation mark would negate it.
+  const toPattern = (title) => title.replace(LONG_TEST_SUFFIX, '').replace(/^!/, '*');
   return failures.map(
-    ({ title, file = run.files[0] }) => `${command} -- ${file} --match ${quote(title.replace(/^!/, '*'))}`,
+    ({ title, file = run.files[0] }) => `${command} -- ${file} --match ${quote(toPattern(title))}`,
   );
 }
 
@@ -32,6 +40,7 @@ export class Report {
   #running = new Set();
   #ended = 0;
   #passedTests = 0;
+  #cpuMs = 0;
   #repeats = [];
   #timer = setInterval(() => this.#showProgress(), REDRAW_MS);
 
@@ -48,22 +57,27 @@ export class Report {
     this.#passedTests += 1;
   }
 
-  end(run, { passed, failed, failures, output }, tookMs) {
+  end(run, { passed, failed, failures, laps, output }) {
+    const times = sumTimes(laps);
+    this.#cpuMs += times.cpuMs;
     this.#running.delete(run.name);
     this.#ended += 1;
     const position = `[${this.#ended}/${this.#total}]`;
-    const counts = `${passed} ${passed === 1 ? 'test' : 'tests'}, ${formatDuration(tookMs)}`;
+    const counts = `${passed} ${passed === 1 ? 'test' : 'tests'}, ${formatTimes(times)}`;
     if (failed === 0) {
       this.#print([`ok ${position} ${run.name} (${counts})`, ...(output.match(SKIPPED) ?? [])].join('\n'));
       return;
     }
-    this.#print(`FAILED ${position} ${run.name}\n${output.replace(PASSED, '').trimEnd()}\n`);
+    this.#print(
+      `FAILED ${position} ${run.name} (${formatTimes(times)})\n${output.replace(PASSED, '').trimEnd()}\n`,
+    );
     this.#repeats.push(...listRepeats(this.#command, run, failures));
   }
 
   close() {
     clearInterval(this.#timer);
-    this.#print(`The tests took ${formatDuration(performance.now() - this.#startMs)}.`);
+    const wallMs = performance.now() - this.#startMs;
+    this.#print(`The tests took ${formatTimes({ wallMs, cpuMs: this.#cpuMs })}.`);
     if (this.#repeats.length > 0)
       this.#print(['\nTo repeat what has failed:', ...this.#repeats].join('\n  '));
   }

@@ -12,7 +12,8 @@ export const STOPPED = 'stopped; waiting for the next node';
 
 const EVENTS = ['SIGTERM', 'SIGINT', 'SIGHUP', 'uncaughtException', 'unhandledRejection'];
 
-if (process.argv[1] === import.meta.filename) await hostNodes();
+// A top-level await would make the files of a suite declare their tests out of order.
+if (process.argv[1] === import.meta.filename) void hostNodes();
 
 async function hostNodes(): Promise<void> {
   const bundle = new URL('../../bundle/kv-server.js', import.meta.url);

@@ -8,6 +8,7 @@ import { waitFor } from '../integration/wait-for.js';
 import { Flood } from '../overload/flood.js';
 import { GRPC_LOADS, HTTP_LOADS } from '../overload/loads.js';
 import { startVictim, useNode } from '../overload/victim.js';
+import { firstOrAll, isFullMatrix } from './matrix.js';
 
 const MIB = 1024 * 1024;
 const HEAP_MIB = 512;
@@ -16,17 +17,27 @@ const RESIDENT_BYTES_MAX = 1280 * MIB;
 /** Between two looks, which are 50 ms apart. */
 const IDLE_NS_MAX = 10e6;
 
-for (const fastPath of [true, false]) {
+const ALL_LOADS = { ...GRPC_LOADS, ...HTTP_LOADS };
+/** `npm run test:long` runs these: some for each protocol, with and without credentials. */
+const SAMPLES = [
+  'open calls without credentials',
+  'unread answers of 1 MB',
+  'pipelined requests without credentials',
+  'unread server-sent events',
+  'incomplete frames between nodes',
+];
+
+for (const fastPath of firstOrAll([true, false])) {
   const getVictim = shared((scope) => startVictim(scope, fastPath, HEAP_MIB, 1));
   // HTTP/1.1 has one path, so its loads run once.
-  for (const [title, load] of Object.entries({ ...GRPC_LOADS, ...(fastPath && HTTP_LOADS) }))
+  for (const title of isFullMatrix ? Object.keys(fastPath ? ALL_LOADS : GRPC_LOADS) : SAMPLES)
     test.serial(`${fastPath ? 'fast paths' : 'plain paths'}: ${title}`, async (t) => {
       const victim = await getVictim();
       const pid = victim.cluster.pid('n1');
       const flood = new Flood();
       t.teardown(() => flood.close());
       resetPeak(pid);
-      await Promise.all([load(flood, victim), useNode(victim)]);
+      await Promise.all([ALL_LOADS[title]!(flood, victim), useNode(victim)]);
       await useNode(victim);
       await untilIdle(pid);
       await useNode(victim);

@@ -11,7 +11,9 @@ interface Plan {
   selectFiles(files: readonly string[], names: readonly string[]): string[];
   planRuns(root: string, list: string): { name: string; files: string[] }[];
 }
-type Lists = Record<'LONG' | 'RELEASE' | 'WAITING', string[]> & { SUITES: Record<string, string[]> };
+type Lists = Record<'LONG' | 'RELEASE' | 'WAITING' | 'WHOLE', string[]> & {
+  SUITES: Record<string, string[]>;
+};
 
 const url = (name: string): string => pathToFileURL(path.join(ROOT, `scripts/tests/${name}.mjs`)).href;
 
@@ -32,7 +34,7 @@ test('npm test runs each file outside of test/real/ once', async (t) => {
 test('each file of test/real/ is either a long test or a release test', async (t) => {
   const { plan, lists, real } = await load();
   const listed = plan.selectFiles(real, [...lists.LONG, ...lists.RELEASE]);
-  t.deepEqual(listed.toSorted(), real, 'name the new file in LONG or in RELEASE');
+  t.deepEqual([...new Set(listed)].toSorted(), real, 'name the new file in LONG or in RELEASE');
   const planned = ['long', 'release']
     .flatMap((list) => plan.planRuns(ROOT, list))
     .flatMap(({ files }) => files);
@@ -46,45 +48,29 @@ test('each name in a list has tests', async (t) => {
   const { plan, lists, real, others } = await load();
   const findUnused = (files: string[], names: string[]) =>
     names.filter((name) => plan.selectFiles(files, [name]).length === 0);
-  t.deepEqual(findUnused(others, Object.values(lists.SUITES).flat()), []);
+  t.deepEqual(findUnused(others, [...Object.values(lists.SUITES).flat(), ...lists.WHOLE]), []);
   t.deepEqual(findUnused(real, [...lists.LONG, ...lists.RELEASE, ...lists.WAITING]), []);
 });
 
-test('whatever has a longer size or more variants runs again in the next list', async (t) => {
+test('whatever has a longer size or more variants runs again in a later list', async (t) => {
   const { plan } = await load();
   const sources = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
     .map((name) => `test/${name.replaceAll(path.sep, '/')}`);
   for (const [list, name] of [
-    ['long', /^import .*\b(bySize|thinOut|longTest)\b/m],
-    ['release', /^import .*\bisFullMatrix\b/m],
+    ['long', /^import .*\blongTest\b/m],
+    ['release', /^import .*\b(bySize|thinOut|longTest)\b/m],
+    ['release', /^import .*\b(isFullMatrix|firstOrAll|releaseTest)\b/m],
   ] as const) {
     const users = sources.filter((file) => name.test(readFileSync(path.join(ROOT, file), 'utf8')));
     const planned = plan.planRuns(ROOT, list).flatMap(({ files }) => files);
     t.deepEqual(
-      users.filter((file) => !planned.includes(file) || (list === 'long' && file.startsWith('test/real/'))),
+      users.filter(
+        (file) =>
+          !planned.includes(file) || (name.source.includes('longTest') && file.startsWith('test/real/')),
+      ),
       [],
       'only test files may choose a size, and those of test/real/ use scaled()',
     );
   }
-});
-
-test('a test counts as having one size only if no size can reach it', async (t) => {
-  const { findFixedSizeTests } = (await import(url('fixed-size'))) as {
-    findFixedSizeTests: (source: string) => string[];
-  };
-  const source = [
-    "test('by a function', () => fill());",
-    'async function fill() {\n  return ROWS;\n}',
-    'const ROWS = thinOut([1, 2], 2);',
-    "test('directly', () => {\n  bySize();\n});",
-    "test('after a text', () => {\n  `\nwords`;\n});",
-    "longTest('only long', () => {});",
-    "test('by *', () => {});",
-    `test.serial("it's fixed", () => {});`,
-  ].join('\n');
-  t.deepEqual(findFixedSizeTests(source), ['after a text', "it's fixed"]);
-  t.deepEqual(findFixedSizeTests(source.replace('words`', 'words` + ROWS')), []);
-  for (const doubt of ['test.before(fill);', 'const [first] = ROWS;'])
-    t.deepEqual(findFixedSizeTests(`${source}\n${doubt}`), [], doubt);
 });

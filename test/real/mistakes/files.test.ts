@@ -81,16 +81,11 @@ const ON_ONE_MEMBER = /^(\*\.log|the directory|every table) is \w+$/;
 
 const SAMPLES = new Set([
   '*.log is deleted, on all nodes',
-  '*.log is truncated, on a single node',
   '*.log is truncated, on the leader',
-  'the directory is replaced, on a single node',
   'the directory is replaced by an old copy, on a single node',
-  'the directory is deleted, with encryption, on all nodes',
-  'the directory is swapped for a copy, on all nodes',
   'the directory is moved, on a single node',
   'every table is deleted, on a single node',
   'every snapshot is deleted, on a single node',
-  'every other file is deleted, on a single node',
 ]);
 
 function encrypt(cluster: Cluster): void {

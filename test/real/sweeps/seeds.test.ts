@@ -1,6 +1,5 @@
 import { testLeaderFailures } from '../../simulation/leader-failures.js';
 import { testSeeds } from '../../simulation/search/test-seeds.js';
-import { isFullMatrix } from '../matrix.js';
 
 testSeeds(11, Number(process.env['LAST_SEED'] ?? 500));
-testLeaderFailures(3, isFullMatrix ? 10 : 4);
+testLeaderFailures(3, 10);

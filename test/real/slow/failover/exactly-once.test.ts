@@ -9,6 +9,7 @@ import { startCluster, type Cluster } from '../../../integration/cluster.js';
 import type { Answer } from '../../../integration/http.js';
 import { shared } from '../../../integration/shared-fixture.js';
 import { rest, WAIT_MS } from '../../../integration/wait-for.js';
+import { releaseTest } from '../../matrix.js';
 
 const CLIENTS = 4;
 /** Concurrent writers of one client: they share its session. */
@@ -138,55 +139,58 @@ test.serial(
   },
 );
 
-test.serial('64 clients increment one key while leaders are killed, and the sum is exact', async (t) => {
-  const cluster = await threeNodes();
-  const clients = Array.from(
-    { length: 64 },
-    () => new KVClient({ endpoints: cluster.urls, timeoutMs: WAIT_MS }),
-  );
-  t.teardown(() => Promise.all(clients.map((kv) => kv.close())).then(() => undefined));
-  const counts: number[] = [];
-  let isOver = false;
-  const add = async (kv: KVClient, at: number): Promise<void> => {
-    while (!isOver) {
-      if (at % 8 > 0) counts.push(await kv.increment('sum'));
-      else {
-        const result = await kv.atomic().increment('sum').commit();
-        counts.push(...((result.ok && result.counters) || []));
+releaseTest.serial(
+  '64 clients increment one key while leaders are killed, and the sum is exact',
+  async (t) => {
+    const cluster = await threeNodes();
+    const clients = Array.from(
+      { length: 64 },
+      () => new KVClient({ endpoints: cluster.urls, timeoutMs: WAIT_MS }),
+    );
+    t.teardown(() => Promise.all(clients.map((kv) => kv.close())).then(() => undefined));
+    const counts: number[] = [];
+    let isOver = false;
+    const add = async (kv: KVClient, at: number): Promise<void> => {
+      while (!isOver) {
+        if (at % 8 > 0) counts.push(await kv.increment('sum'));
+        else {
+          const result = await kv.atomic().increment('sum').commit();
+          counts.push(...((result.ok && result.counters) || []));
+        }
+        await rest();
       }
-      await rest();
-    }
-  };
-  const adding = Promise.all(clients.map(add));
-  const progress = (): Promise<unknown> => {
-    const before = counts.length;
-    return Promise.race([adding, cluster.waitFor('increments', () => counts.length >= before + 200)]);
-  };
-  try {
-    for (let kill = 1; kill <= 2; kill += 1) {
+    };
+    const adding = Promise.all(clients.map(add));
+    const progress = (): Promise<unknown> => {
+      const before = counts.length;
+      return Promise.race([adding, cluster.waitFor('increments', () => counts.length >= before + 200)]);
+    };
+    try {
+      for (let kill = 1; kill <= 2; kill += 1) {
+        await progress();
+        const leader = await cluster.leader();
+        await cluster.kill9(leader);
+        await cluster.restart(leader);
+      }
       await progress();
-      const leader = await cluster.leader();
-      await cluster.kill9(leader);
-      await cluster.restart(leader);
+    } finally {
+      isOver = true;
+      await adding;
     }
-    await progress();
-  } finally {
-    isOver = true;
-    await adding;
-  }
-  t.deepEqual(
-    counts.toSorted((a, b) => a - b),
-    counts.map((_, at) => at + 1),
-  );
-  const kv = clients[0]!;
-  await t.throwsAsync(kv.increment('sum', 1, { max: counts.length }), {
-    instanceOf: ConflictError,
-    code: 'out-of-bounds',
-  });
-  await kv.set('text', 'abc');
-  await t.throwsAsync(kv.atomic().increment('sum').increment('text').commit(), { code: 'not-an-integer' });
-  t.is(await kv.get('sum'), String(counts.length));
-});
+    t.deepEqual(
+      counts.toSorted((a, b) => a - b),
+      counts.map((_, at) => at + 1),
+    );
+    const kv = clients[0]!;
+    await t.throwsAsync(kv.increment('sum', 1, { max: counts.length }), {
+      instanceOf: ConflictError,
+      code: 'out-of-bounds',
+    });
+    await kv.set('text', 'abc');
+    await t.throwsAsync(kv.atomic().increment('sum').increment('text').commit(), { code: 'not-an-integer' });
+    t.is(await kv.get('sum'), String(counts.length));
+  },
+);
 
 interface Sent {
   readonly method: string;

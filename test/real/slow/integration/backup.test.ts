@@ -4,6 +4,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster, startCluster } from '../../../integration/cluster.js';
+import { releaseTest } from '../../matrix.js';
 
 const run = promisify(execFile);
 const kv = (...args: string[]): Promise<{ stdout: string; stderr: string }> =>
@@ -87,7 +88,7 @@ async function backUpAndStop(t: ExecutionContext) {
   return { file, revision: Number((JSON.parse(stdout) as { revision: string }).revision), last };
 }
 
-test.serial(
+releaseTest.serial(
   'a backup that is restored twice repeats no revision, and etcd revisions stay short',
   async (t) => {
     const backup = await backUpAndStop(t);
@@ -107,24 +108,27 @@ test.serial(
   },
 );
 
-test.serial('--bump-revision sets the jump of a restore, and must be the same on every node', async (t) => {
-  const { file, revision } = await backUpAndStop(t);
-  const fresh = await Cluster.create({ nodes: 2 });
-  t.teardown(() => fresh.close());
-  const restore = (bump: string, ...ids: string[]) =>
-    kv('restore', file, '--bump-revision', bump, '--data-dir', ...ids.map((id) => fresh.dataDir(id)));
-  await t.throwsAsync(restore('1e13', 'n1'), { message: /at most 13 digits/ });
-  await restore('5000', 'n1', 'n2');
-  await kv('restore', file, '--data-dir', fresh.dataDir('n2'));
-  fresh.startAll();
-  const isRefused = (): boolean => fresh.logs('n1').some((line) => line.includes('--bump-revision'));
-  await fresh.waitFor('n1 reports the difference', isRefused, 20_000);
-  await fresh.kill9('n2');
-  rmSync(fresh.dataDir('n2'), { recursive: true });
-  await restore('5000', 'n2');
-  fresh.start('n2');
-  await fresh.ready();
-  const jump = (await writeKey(fresh)) - revision;
-  t.true(jump > 5000 && jump < 5100, `revisions jump by ${jump}`);
-  t.false(readdirSync(fresh.dataDir('n1')).some((name) => name.startsWith('restore.snap')));
-});
+releaseTest.serial(
+  '--bump-revision sets the jump of a restore, and must be the same on every node',
+  async (t) => {
+    const { file, revision } = await backUpAndStop(t);
+    const fresh = await Cluster.create({ nodes: 2 });
+    t.teardown(() => fresh.close());
+    const restore = (bump: string, ...ids: string[]) =>
+      kv('restore', file, '--bump-revision', bump, '--data-dir', ...ids.map((id) => fresh.dataDir(id)));
+    await t.throwsAsync(restore('1e13', 'n1'), { message: /at most 13 digits/ });
+    await restore('5000', 'n1', 'n2');
+    await kv('restore', file, '--data-dir', fresh.dataDir('n2'));
+    fresh.startAll();
+    const isRefused = (): boolean => fresh.logs('n1').some((line) => line.includes('--bump-revision'));
+    await fresh.waitFor('n1 reports the difference', isRefused, 20_000);
+    await fresh.kill9('n2');
+    rmSync(fresh.dataDir('n2'), { recursive: true });
+    await restore('5000', 'n2');
+    fresh.start('n2');
+    await fresh.ready();
+    const jump = (await writeKey(fresh)) - revision;
+    t.true(jump > 5000 && jump < 5100, `revisions jump by ${jump}`);
+    t.false(readdirSync(fresh.dataDir('n1')).some((name) => name.startsWith('restore.snap')));
+  },
+);

@@ -9,6 +9,7 @@ import { startCluster } from '../../../integration/cluster.js';
 import { shared } from '../../../integration/shared-fixture.js';
 import { waitForVoters } from '../../../integration/voters.js';
 import { rest } from '../../../integration/wait-for.js';
+import { releaseTest } from '../../matrix.js';
 
 function votersOf(client: KVClient): Promise<readonly string[]> {
   return client.cluster.members().then((members) => members.filter(({ voter }) => voter).map(({ id }) => id));
@@ -43,7 +44,7 @@ async function missing(client: KVClient, keys: readonly string[]): Promise<reado
   return keys.filter((key) => !found.has(key));
 }
 
-test.serial('a node that reaches no member in its cluster.join can be added by hand', async (t) => {
+releaseTest.serial('a node that reaches no member in its cluster.join can be added by hand', async (t) => {
   const cluster = await startCluster(t, { nodes: 1 });
   await cluster.addNode('absent', ['n1']);
   const addresses = await cluster.addNode('n2', ['absent']);
@@ -93,7 +94,7 @@ test.serial('a cluster of one grows to three and shrinks back; removed nodes exi
   t.is(await votersOf(client).then((ids) => ids.join()), 'n2');
 });
 
-test.serial('a copy from before the cluster grew rejoins if the file lists the others', async (t) => {
+releaseTest.serial('a copy from before the cluster grew rejoins if the file lists the others', async (t) => {
   const cluster = await startCluster(t, { nodes: 1 });
   const client = new KVClient({ endpoints: cluster.urls });
   t.teardown(() => client.close());
@@ -157,25 +158,28 @@ function copyInPlace(cluster: Cluster, id: string): void {
   cpSync(original, dataDir, { recursive: true });
 }
 
-test.serial('a completely copied cluster waits, and continues once birthmark.json is removed', async (t) => {
-  const cluster = await threeNodes();
-  await cluster.http.store(cluster.url('n1'), 'k', 'v');
-  for (const id of cluster.ids) await cluster.stop(id);
-  for (const id of cluster.ids) copyInPlace(cluster, id);
-  cluster.startAll();
-  for (const id of cluster.ids)
-    await cluster.waitFor(`${id} waits, and logs the remedy`, () =>
-      cluster.logs(id).some((line) => line.includes('remove birthmark.json from each copy')),
-    );
-  for (const id of cluster.ids) t.is(await cluster.stop(id), 0);
-  for (const id of cluster.ids) rmSync(path.join(cluster.dataDir(id), 'birthmark.json'));
-  cluster.startAll();
-  await cluster.ready();
-  t.is((await cluster.http.get(cluster.url('n1'), 'k')).body['value'], 'v');
-  for (const id of cluster.ids) t.false(readdirSync(cluster.dataDir(id)).includes('set-aside-1'));
-});
+releaseTest.serial(
+  'a completely copied cluster waits, and continues once birthmark.json is removed',
+  async (t) => {
+    const cluster = await threeNodes();
+    await cluster.http.store(cluster.url('n1'), 'k', 'v');
+    for (const id of cluster.ids) await cluster.stop(id);
+    for (const id of cluster.ids) copyInPlace(cluster, id);
+    cluster.startAll();
+    for (const id of cluster.ids)
+      await cluster.waitFor(`${id} waits, and logs the remedy`, () =>
+        cluster.logs(id).some((line) => line.includes('remove birthmark.json from each copy')),
+      );
+    for (const id of cluster.ids) t.is(await cluster.stop(id), 0);
+    for (const id of cluster.ids) rmSync(path.join(cluster.dataDir(id), 'birthmark.json'));
+    cluster.startAll();
+    await cluster.ready();
+    t.is((await cluster.http.get(cluster.url('n1'), 'k')).body['value'], 'v');
+    for (const id of cluster.ids) t.false(readdirSync(cluster.dataDir(id)).includes('set-aside-1'));
+  },
+);
 
-test.serial(
+releaseTest.serial(
   'a cluster whose addresses have all changed recovers, and updates the configuration',
   async (t) => {
     const cluster = await threeNodes();
@@ -245,17 +249,20 @@ test.serial('a copied data directory is detected, and its node rejoins as a new 
   await waitForVoters(cluster, ['n1', 'n2', 'n3']);
 });
 
-test.serial('a node with new addresses announces them; the files of the others need no change', async (t) => {
-  const cluster = await threeNodes();
-  await cluster.kill9('n3');
-  await cluster.move('n3');
-  await cluster.restart('n3');
-  await waitForAddresses(cluster);
-  const client = new KVClient({ endpoints: cluster.url('n3') });
-  t.teardown(() => client.close());
-  await client.set('moved', 'n3');
-  t.is(await client.get('moved'), 'n3');
-});
+releaseTest.serial(
+  'a node with new addresses announces them; the files of the others need no change',
+  async (t) => {
+    const cluster = await threeNodes();
+    await cluster.kill9('n3');
+    await cluster.move('n3');
+    await cluster.restart('n3');
+    await waitForAddresses(cluster);
+    const client = new KVClient({ endpoints: cluster.url('n3') });
+    t.teardown(() => client.close());
+    await client.set('moved', 'n3');
+    t.is(await client.get('moved'), 'n3');
+  },
+);
 
 async function waitForAddresses(cluster: Cluster): Promise<void> {
   const client = new KVClient({ endpoints: cluster.urls });

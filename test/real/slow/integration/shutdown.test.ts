@@ -2,12 +2,13 @@ import test from 'ava';
 import { startCluster } from '../../../integration/cluster.js';
 import { checkWrites, startLoad } from '../../../integration/load.js';
 import { shared } from '../../../integration/shared-fixture.js';
+import { firstOrAll } from '../../matrix.js';
 
 const STOP_MS = 5_000;
 
 const threeNodes = shared((scope) => startCluster(scope));
 
-for (const victim of ['the leader', 'a follower'] as const) {
+for (const victim of firstOrAll(['the leader', 'a follower'] as const)) {
   test.serial(`SIGTERM under load ends ${victim} with exit code 0 in time`, async (t) => {
     const cluster = await threeNodes();
     const load = startLoad(t, cluster, 12);

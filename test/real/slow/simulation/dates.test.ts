@@ -14,9 +14,10 @@ import { DateInvariants } from '../../../../apps/testing/invariants/dates.js';
 import { Random } from '../../../../apps/testing/random.js';
 import { pass } from '../../../simulation/scripted-run.js';
 import { exchange } from '../../../simulation/workload/exchange.js';
+import { isFullMatrix } from '../../matrix.js';
 
 const FORTY_DAYS_MS = 40 * 86_400_000;
-const SEEDS = Number(process.env['DATE_SEEDS'] ?? 8);
+const SEEDS = isFullMatrix ? Number(process.env['DATE_SEEDS'] ?? 8) : 2;
 
 let valueCount = 0;
 /** The oracle tells writes apart by their values. */

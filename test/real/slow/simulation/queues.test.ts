@@ -4,9 +4,10 @@ import { MODEL_CASES } from '../../../simulation/jobs/model.js';
 import { QUOTA_CASES } from '../../../simulation/quotas/workload.js';
 import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
 import { QUEUE_CASES } from '../../../simulation/queues/workload.js';
+import { isFullMatrix } from '../../matrix.js';
 
 /** `npm run simulate -- --workload NAME` tries further ones. */
-const SEEDS_MIN = { queues: 5, jobs: 5, quotas: 2 };
+const SEEDS_MIN = isFullMatrix ? { queues: 5, jobs: 5, quotas: 2 } : { queues: 2, jobs: 2, quotas: 1 };
 /** Every change of the product gives a seed another run, so a rare case may take more of them. */
 const SEEDS_MAX = 60;
 

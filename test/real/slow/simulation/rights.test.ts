@@ -2,9 +2,10 @@ import '../../../simulation/v8-flags.js';
 import test from 'ava';
 import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
 import { RIGHTS_CASES } from '../../../simulation/rights/workload.js';
+import { isFullMatrix } from '../../matrix.js';
 
 /** `npm run simulate -- --workload rights` tries further ones. */
-const SEEDS_MIN = 15;
+const SEEDS_MIN = isFullMatrix ? 15 : 3;
 /** Every change of the product gives a seed another run, so a rare case may take more of them. */
 const SEEDS_MAX = 60;
 
