@@ -2,117 +2,48 @@
  * Directories, snapshots and backups that earlier releases have written reach the newest format.
  */
 
-import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { bytesOfKey, keyFromBytes } from '../../api/byte-keys.js';
-import { ROOT, quorumkv, startProduct } from '../../scripts/launcher/cluster.js';
+import { bytesOfKey } from '../../api/byte-keys.js';
+import { ROOT, quorumkv, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import { KVClient } from '../../client/index.js';
 import { STATE_FORMAT, supports } from '../../kv/state-format.js';
 import { shared } from '../integration/shared-fixture.js';
 import { waitFor } from '../integration/wait-for.js';
-import { isFullMatrix } from './matrix.js';
+import { readRecord } from '../machine/released/record.js';
+import { firstOrAll } from './matrix.js';
+import {
+  BLOB,
+  DAY_MS,
+  EXPIRING,
+  LEASED,
+  ORIGINS,
+  entriesOf,
+  prepareSettings,
+  startFilled,
+  type Contents,
+  type Origin,
+} from './old-data/origins.js';
+import { unpackSample } from './old-data/samples.js';
 import { run, temporaryFolder } from './programs.js';
-import { RELEASES, buildRelease, stateFormatOf, waitForFormat, type Release } from './releases.js';
+import { PREVIOUS_VERSION, RELEASES, buildRelease, stateFormatOf, waitForFormat } from './releases.js';
 
-const DAY_MS = 86_400_000;
-const binary = (bytes: string): string => keyFromBytes(Buffer.from(bytes, 'latin1'));
-/** Big-endian numbers, most of which are not UTF-8. */
-const numbered = (at: number): string => keyFromBytes(Buffer.of(0x6e, at >> 16, (at >> 8) & 0xff, at & 0xff));
-const BLOB = binary('blob\xfe');
-const EXPIRING = binary('\x80expiring');
-const LEASED = binary('leased\xff');
-/** Through the etcd API, the second one used to look like the first. */
-const TWINS = ['é', '\u{10fec3}\u{10fea9}'];
-
-interface Origin {
-  readonly format: number;
-  readonly release: () => Promise<Release>;
-  readonly engine?: 'auto';
-  readonly isEncrypted?: boolean;
-}
-
-/**
- * Starts one node of the earlier release, and fills it. After `stop`, it restarts as this release.
- */
-async function startFilled(t: ExecutionContext, origin: Origin, keyCount: number) {
-  const { format, release, engine = 'classic-level', isEncrypted } = origin;
-  const earlier = await release();
-  const folder = temporaryFolder(t);
-  const keyFile = path.join(folder, 'storage.key');
-  writeFileSync(keyFile, randomBytes(32).toString('hex'), { mode: 0o600 });
-  const settings = {
-    storage: { engine, ...(isEncrypted === true && { encryption: { keyFile } }) },
-  };
-  let product = quorumkv([earlier.server], settings);
-  const cluster = await startProduct(
-    { ...product, command: (...args) => product.command(...args) },
-    1,
-    folder,
-  );
-  t.teardown(() => cluster.stop());
-  const node = cluster.nodes[0]!;
-  await waitForFormat(node, format);
-  const old = new earlier.KVClient(`http://${node.http}`);
-  const written = await fill(old, keyCount);
-  const lease = supports(format, 'leases') ? await addLeaseAndQuota(old) : undefined;
-  if (supports(format, 'increment')) await old.increment('counter', 41);
-  const entries = await entriesOf(old);
-  await old.cluster.snapshot();
-  await old.close();
-  const backup = path.join(folder, 'backup.snap');
-  await run(folder, [process.execPath, earlier.cli, '-e', node.http, 'backup', backup]);
-  const exited = once(node.process.child, 'exit');
-  node.process.signal('SIGTERM');
-  await exited;
-  product = quorumkv(undefined, settings);
-  return {
-    format,
-    cluster,
-    node,
-    dataDir: path.join(cluster.directory, node.id),
-    backup,
-    keyCount,
-    entries,
-    lease,
-    ...written,
-  };
-}
 type Filled = Awaited<ReturnType<typeof startFilled>>;
 
-async function fill(kv: KVClient, keyCount: number): Promise<{ readonly firstRevision: string }> {
-  for (let from = 0; from < keyCount; from += 1000) {
-    const txn = kv.atomic();
-    for (let at = from; at < from + 1000; at += 1) txn.set(numbered(at), String(at).padEnd(100));
-    await txn.commit();
-  }
-  const { revision } = await kv.set(BLOB, 'first'.repeat(2000));
-  await kv.set(BLOB, 'second'.repeat(2000));
-  await kv.set(EXPIRING, 'soon', { ttlMs: DAY_MS });
-  for (const key of TWINS) await kv.set(key, key);
-  return { firstRevision: revision };
-}
-
-async function addLeaseAndQuota(kv: KVClient): Promise<string> {
-  const id = await kv.leases.grant(DAY_MS);
-  await kv.set(LEASED, 'held', { lease: id });
-  await kv.auth.setQuota('leased', { keysMax: 1 });
-  return id;
-}
-
-async function entriesOf(kv: KVClient) {
-  const entries = [];
-  for await (const { key, value, revision, ttlMs } of kv.list())
-    entries.push({ key, value, revision, expires: ttlMs !== undefined });
-  return entries;
+async function checkUpgraded(t: ExecutionContext, filled: Filled, hasHistory: boolean): Promise<void> {
+  await filled.cluster.restart(filled.node);
+  await checkContents(t, filled.node, filled.contents, hasHistory);
 }
 
 /** Checks everything that was written, and that it can be changed. */
-async function checkUpgraded(t: ExecutionContext, filled: Filled, hasHistory: boolean): Promise<void> {
-  const { format, cluster, node, entries, lease, keyCount } = filled;
-  await cluster.restart(node);
+async function checkContents(
+  t: ExecutionContext,
+  node: ClusterNode,
+  contents: Contents,
+  hasHistory: boolean,
+): Promise<void> {
+  const { format, entries, lease, keyCount, firstRevision } = contents;
   await waitForFormat(node);
   const kv = new KVClient({ endpoints: [node.http], timeoutMs: 60_000 });
   t.teardown(() => kv.close());
@@ -122,7 +53,7 @@ async function checkUpgraded(t: ExecutionContext, filled: Filled, hasHistory: bo
   t.is(JSON.stringify(await entriesOf(kv)), JSON.stringify(inByteOrder));
   if (hasHistory) {
     const values = [];
-    for await (const event of kv.watch({ key: BLOB }, { fromRevision: filled.firstRevision }))
+    for await (const event of kv.watch({ key: BLOB }, { fromRevision: firstRevision }))
       if (values.push(event.type === 'put' && event.value) === 2) break;
     t.deepEqual(values, ['first'.repeat(2000), 'second'.repeat(2000)]);
   }
@@ -154,32 +85,46 @@ function bytesIn(folder: string): number {
   );
 }
 
-const releaseOf = (version: keyof typeof RELEASES) =>
-  shared((scope) => buildRelease(scope, RELEASES[version]));
-const [first, second, third] = [releaseOf('0.1.0'), releaseOf('0.2.0'), releaseOf('0.3.0')];
-const ORIGINS: readonly Origin[] = [
-  { format: 1, release: first },
-  { format: 4, release: second },
-  ...(isFullMatrix ? [{ format: 4, release: second, isEncrypted: true }] : []),
-  { format: 5, release: third, engine: 'auto' },
-  { format: 5, release: third, engine: 'auto', isEncrypted: true },
-  { format: 6, release: releaseOf('0.4.0'), engine: 'auto' },
-  { format: 7, release: releaseOf('0.5.0'), engine: 'auto' },
-  { format: 9, release: releaseOf('0.6.0'), engine: 'auto' },
-  { format: 10, release: releaseOf('0.7.0'), engine: 'auto' },
+async function restoreBackup({ dataDir, backup }: { dataDir: string; backup: string }): Promise<void> {
+  rmSync(dataDir, { recursive: true });
+  await run(ROOT, [process.execPath, 'bin/kv.js', 'restore', backup, '--data-dir', dataDir]);
+}
+
+const describe = ({ format, isEncrypted }: Origin): string =>
+  `of format ${format}${isEncrypted === true ? ', encrypted,' : ''}`;
+
+for (const origin of ORIGINS)
+  for (const part of ['directory', 'snapshot', 'backup'])
+    test.serial(`the ${part} in the sample ${describe(origin)} is upgraded whole`, async (t) => {
+      const folder = temporaryFolder(t);
+      const sample = await unpackSample(origin, folder);
+      if (part === 'snapshot') rmSync(path.join(sample.dataDir, 'state'), { recursive: true });
+      if (part === 'backup') await restoreBackup(sample);
+      const settings = { ...prepareSettings(origin, folder), raft: { dataDir: sample.dataDir } };
+      const cluster = await startProduct(quorumkv(undefined, settings), 1, folder);
+      t.teardown(() => cluster.stop());
+      await checkContents(t, cluster.nodes[0]!, sample.contents, part !== 'backup');
+    });
+
+/** These releases are built, and write more keys than a sample has. */
+const BUILT_ORIGINS: readonly Origin[] = [
+  { format: readRecord().stateFormat, version: PREVIOUS_VERSION, engine: 'auto' },
+  ...ORIGINS,
+  { format: 4, version: '0.2.0', isEncrypted: true },
 ];
 
-for (const origin of ORIGINS) {
-  const kind = `of format ${origin.format}${origin.isEncrypted === true ? ', encrypted,' : ''}`;
+for (const origin of firstOrAll(BUILT_ORIGINS)) {
+  const kind = describe(origin);
+  const release = shared((scope) => buildRelease(scope, RELEASES[origin.version]));
 
   // Only an upgrade that moves keys takes long enough to be interrupted.
   if (supports(origin.format, 'byteOrder'))
     test.serial(`a directory ${kind} is upgraded whole`, async (t) => {
-      await checkUpgraded(t, await startFilled(t, origin, 2000), true);
+      await checkUpgraded(t, await startFilled(t, origin, await release(), 2000), true);
     });
   else
     test.serial(`a directory ${kind} is upgraded whole, although the node is killed meanwhile`, async (t) => {
-      const filled = await startFilled(t, origin, 60_000);
+      const filled = await startFilled(t, origin, await release(), 60_000);
       const { cluster, node, dataDir } = filled;
       const identity = (): string => readFileSync(path.join(dataDir, 'identity.json'), 'utf8');
       const before = identity();
@@ -194,15 +139,14 @@ for (const origin of ORIGINS) {
     });
 
   test.serial(`a snapshot ${kind} replaces a lost state, and is upgraded whole`, async (t) => {
-    const filled = await startFilled(t, origin, 2000);
+    const filled = await startFilled(t, origin, await release(), 2000);
     rmSync(path.join(filled.dataDir, 'state'), { recursive: true });
     await checkUpgraded(t, filled, true);
   });
 
   test.serial(`a backup ${kind} is restored, and upgraded whole`, async (t) => {
-    const filled = await startFilled(t, origin, 2000);
-    rmSync(filled.dataDir, { recursive: true });
-    await run(ROOT, [process.execPath, 'bin/kv.js', 'restore', filled.backup, '--data-dir', filled.dataDir]);
+    const filled = await startFilled(t, origin, await release(), 2000);
+    await restoreBackup(filled);
     await checkUpgraded(t, filled, false);
   });
 }
