@@ -54,9 +54,9 @@ test.serial('the README and the pages that use its cluster print what they show'
   const reader = new Reader(t);
   await reader.enterClone();
   reader.placeholders.set('PID', () => /"pid":(\d+)/.exec(reader.screen('first'))![1]!);
-  const differences = [...(await reader.follow('README.md', { until: 'Run the nodes yourself' }))];
+  const differences = [...(await reader.follow('README.md', { until: 'Start in an outage' }))];
   await reader.interrupt('first');
-  differences.push(...(await reader.follow('README.md', { from: 'Run the nodes yourself' })));
+  differences.push(...(await reader.follow('README.md', { from: 'Start in an outage' })));
   for (const page of AFTER_README) differences.push(...(await reader.follow(page)));
   t.deepEqual(differences, []);
 });
