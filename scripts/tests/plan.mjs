@@ -1,6 +1,6 @@
 /**
- * Turns the lists into runs. A run is one process of ava: `{ name, files, env, options, isWaiting }`.
- * Its files are paths from the root of the repository, and share that process.
+ * Turns the lists into runs: `{ name, files, env, options, isWaiting }`. A run is one process of
+ * ava. Its files are paths from the root of the repository, and share that process.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';

@@ -24,7 +24,7 @@ const TWINS = ['é', '\u{10fec3}\u{10fea9}'];
 export interface Origin {
   readonly format: number;
   readonly version: keyof typeof RELEASES;
-  readonly engine?: 'auto';
+  readonly engine?: 'auto' | 'classic-level';
   readonly isEncrypted?: boolean;
 }
 
