@@ -59,6 +59,8 @@ export interface Range {
   readonly bytesMax: number;
   /** A hint that saves work: the range may begin with many deleted rows, and be scanned again. */
   readonly isHead?: boolean;
+  /** A hint that saves work: a client reads this range of keys, and may read it again. */
+  readonly isListing?: boolean;
   /**
    * A further hint, for `gte` and `lt` without `reverse` and `visit`: its rows are small, and will
    * soon be wanted one after the other. `done` may then be called before the scan returns.

@@ -92,7 +92,7 @@ export class StateReads {
 
   scanStored(range: Range): Promise<Scan> {
     // Any range of keys may be somebody's queue, or begin with a prefix that was deleted.
-    const hinted = isKeyRow(range.gte ?? '') ? { ...range, isHead: true } : range;
+    const hinted = isKeyRow(range.gte ?? '') ? { isHead: true, isListing: true, ...range } : range;
     const meter = this.#meter;
     if (meter === undefined) return this.#ask(0, (done) => this.#state.scan(hinted, done));
     const { visit } = range;

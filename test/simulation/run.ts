@@ -19,7 +19,12 @@ import { JobsWorkload } from './jobs/workload.js';
 import { QueuesWorkload, chooseOlderFormat, drawQuickSnapshots } from './queues/workload.js';
 import { QuotasWorkload } from './quotas/workload.js';
 import { Random } from '../../apps/testing/random.js';
-import { drawSettings, drawSnapshots, drawValues } from '../../apps/testing/cluster/settings.js';
+import {
+  drawCacheBytes,
+  drawSettings,
+  drawSnapshots,
+  drawValues,
+} from '../../apps/testing/cluster/settings.js';
 import { upgradeAsOlderRelease } from './workload/older-release.js';
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import { RightsWorkload } from './rights/workload.js';
@@ -207,6 +212,7 @@ async function simulateClients({
     snapshots:
       profile?.snapshots ?? (QUEUE_WORKLOADS.has(workload) ? drawQuickSnapshots : drawSnapshots)(random),
     values,
+    cacheBytes: drawCacheBytes(new Random(seed).fork()),
     spares: faults.some(({ kind }) => isMemberFault(kind)) ? SPARES : 0,
     limits: LIMITS,
     mayDuplicate: !isSpecified,

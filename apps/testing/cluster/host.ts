@@ -54,6 +54,7 @@ export interface HostEnvironment {
   readonly sessions: SessionSettings;
   readonly values: ValueSettings;
   readonly requests: RequestSettings;
+  readonly cacheBytes: number | undefined;
   readonly oracle: Oracle;
   readonly hosts: ReadonlyMap<NodeId, Host>;
   /** Called when a host becomes the leader. */

@@ -143,3 +143,8 @@ export function drawSettings(random: Random): RaftSettings {
     thrifty: random.chance(0.7),
   };
 }
+
+/** The first cache keeps no listed keys, the second forgets them often, and the third keeps all. */
+export function drawCacheBytes(random: Random): number {
+  return random.pick([1024, 64 * 1024, 1024 * 1024]);
+}

@@ -22,7 +22,7 @@ export interface BufferOptions {
    * which costs two commits of the file system's journal. Default: `flushBytes`.
    */
   readonly flushBlobBytes?: number;
-  /** Size of the row cache. */
+  /** Size of the row cache, together with the names of listed keys. */
   readonly cacheBytes: number;
   /**
    * Whether a written row is likely to be read: it is then cached even if it was never read before.
@@ -39,6 +39,8 @@ export interface BufferOptions {
 export interface Timers {
   /** Runs a task after the current one. */
   soon(task: () => void): void;
+  /** Runs a task after pending I/O. Default: `soon`. */
+  nextTurn?(task: () => void): void;
   /** Returns a function that cancels it. */
   after(delayMs: number, task: () => void): () => void;
 }
@@ -46,6 +48,7 @@ export interface Timers {
 /** The timers of Node.js. */
 export const REAL_TIMERS: Timers = {
   soon: (task) => process.nextTick(task),
+  nextTurn: (task) => void setImmediate(task),
   after(delayMs, task) {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);

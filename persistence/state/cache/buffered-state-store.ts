@@ -15,6 +15,7 @@
  */
 
 import { once } from 'node:events';
+import { calculateNameBytes, ListedKeys } from './listed-keys.js';
 import { scanMerged } from './merged-scan.js';
 import { PendingRows } from './pending-rows.js';
 import { headOf, VIEWS_MAX } from '../../state-store.js';
@@ -44,6 +45,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
    * has none either.
    */
   readonly #cache;
+  readonly #listedKeys: ListedKeys;
 
   // ---- the caller's write: one at a time
   #writing = false;
@@ -89,7 +91,14 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#options = options;
     this.#timers = options.timers ?? REAL_TIMERS;
     this.#failed = options.failed ?? new AbortController().signal;
-    this.#cache = new RowCache(options.cacheBytes);
+    const nameBytes = calculateNameBytes(options.cacheBytes);
+    this.#cache = new RowCache(options.cacheBytes - nameBytes);
+    this.#listedKeys = new ListedKeys({
+      cache: this.#cache,
+      bytesMax: nameBytes,
+      scanStore: this.#scanStore,
+      defer: (task) => this.#runInNextTurn(task),
+    });
     this.#appliedDone = positionOf(store.recovered);
     this.#appliedRequested = this.#appliedDone;
   }
@@ -166,10 +175,12 @@ export class BufferedStateStore implements StateStore, RowCounter {
     const pending = this.#pending;
     this.#rowsUsed += puts.length + deletes.length;
     for (const key of deletes) {
+      this.#listedKeys.noteWrite(key, null);
       pending.delete(key, this.#isMissing);
       if (this.#options.isRarelyRead?.(key) !== true) this.#cache.update(key, null);
     }
     for (const [key, value, isNew = false] of puts) {
+      this.#listedKeys.noteWrite(key, value);
       if (this.#options.isRarelyRead?.(key) === true) {
         pending.put(key, value, isNew);
         continue;
@@ -265,6 +276,20 @@ export class BufferedStateStore implements StateStore, RowCounter {
       return;
     }
     const applied = this.#appliedDone;
+    if (this.#listedKeys.accepts(range)) this.#listedKeys.scan(range, (found) => done({ applied, ...found }));
+    else this.#scanStore(range, done);
+  };
+
+  #runInNextTurn(task: () => void): void {
+    const run = (): void => {
+      if (!this.#failed.aborted) task();
+    };
+    if (this.#timers.nextTurn === undefined) this.#timers.soon(run);
+    else this.#timers.nextTurn(run);
+  }
+
+  readonly #scanStore: StateStore['scan'] = (range, done) => {
+    const applied = this.#appliedDone;
     const unwritten = (this.#flushing?.within(range) ?? []).concat(this.#pending.within(range));
     if (unwritten.length > 0) {
       scanMerged(this.#store, range, unwritten, (found) => done({ ...found, applied }));
@@ -317,6 +342,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
       finish: (applied, done) => {
         this.#replacing = true;
         this.#cache.clear();
+        this.#listedKeys.clear();
         restore.finish(applied, () => {
           // Reads in progress may return the old content.
           this.#storeVersion += 1;

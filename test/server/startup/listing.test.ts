@@ -1,5 +1,6 @@
 /** Listings of a real node, through HTTP, the SDK and `kv`. */
 
+import { writeFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import type { ListResponse } from '../../../api/types.js';
@@ -10,8 +11,13 @@ import { testNodes } from './nodes.js';
 
 const KEYS = ['a/1', 'a/b/2', 'a/b/c/3', 'a/d/4', 'a/e', 'z'];
 
-async function startFilled(t: ExecutionContext) {
+async function startFilled(t: ExecutionContext, isEncrypted = false) {
   const node = (await testNodes(t, 1))[0]!;
+  if (isEncrypted) {
+    const keyFile = `${node.dataDir}.key`;
+    writeFileSync(keyFile, 'ab'.repeat(32), { mode: 0o600 });
+    node.settings = { storage: { encryption: { keyFile } } };
+  }
   node.start();
   await node.waitForResponse('/status', ({ text }) => text.includes(`"stateFormat":${STATE_FORMAT}`));
   const url = `http://${node.address}`;
@@ -66,4 +72,35 @@ longTest('the SDK and kv list folders and count keys', async (t) => {
     await print('a/', '--delimiter', '/', '--reverse'),
     /^a\/e\tv\t\d+\na\/d\/\t\(1 key, 6 bytes\)\t\na\/b\/\t\(2 keys, 14 bytes\)\t\na\/1\tv\t\d+\n$/,
   );
+});
+
+longTest('repeated listings of an encrypted node follow writes, an expiry and a purge', async (t) => {
+  const { node, client } = await startFilled(t, true);
+  const model = new Map(KEYS.map((key) => [key, 'v']));
+  const set = async (key: string, value: string): Promise<void> => {
+    await client.set(key, value);
+    model.set(key, value);
+  };
+  const check = async (when: string): Promise<void> => {
+    const expected = [...model.keys()].sort().map((key) => `${key}=${model.get(key)}`);
+    for (const pageSize of [500, 500, 700]) {
+      const found = [];
+      for await (const { entries } of client.listPages({ pageSize }))
+        found.push(...entries.map(({ key, value }) => `${key}=${value}`));
+      t.is(found.join(), expected.join(), when);
+    }
+  };
+  const many = Array.from({ length: 2500 }, (_, at) => `p/${at}`);
+  await Promise.all(many.map((key) => set(key, key)));
+  await check('at first');
+  await Promise.all([set('p/1', 'a blob'.repeat(1000)), set('b', 'new'), client.expire('p/2', 1)]);
+  await node.waitForResponse('/kv?start=p/2&end=p/20', ({ text }) => text.includes('"entries":[]'));
+  model.delete('p/2');
+  await check('after writes and an expiry');
+  await client.deletePrefix('p/');
+  for (const key of many) model.delete(key);
+  await set('p/999', 'again');
+  await check('after a large delete');
+  await node.waitForResponse('/metrics', ({ text }) => /^kv_unpurged_keys\S* 0$/m.test(text));
+  await check('after its purge');
 });

@@ -5,7 +5,12 @@
  */
 
 import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
-import { FEW_REQUESTS, REAL_LIMITS, drawSettings } from '../../../apps/testing/cluster/settings.js';
+import {
+  FEW_REQUESTS,
+  REAL_LIMITS,
+  drawCacheBytes,
+  drawSettings,
+} from '../../../apps/testing/cluster/settings.js';
 import { type Fault, inject } from '../../../apps/testing/faults/faults.js';
 import { isMemberFault } from '../../../apps/testing/faults/member-faults.js';
 import { Random } from '../../../apps/testing/random.js';
@@ -42,7 +47,7 @@ export async function simulateSwarm(options: RunOptions, toFailure: ToFailure): 
   const { seed } = options;
   const plan = new Plan(seed, options.without);
   const faults = options.faults ?? plan.faults;
-  const cluster = createCluster(plan, faults, new Draws(seed, 'nodes'));
+  const cluster = createCluster(plan, faults, seed);
   const { world, journal } = cluster;
   const [ledger, outages, ended] = [new Ledger(), new Outages(cluster), new AbortController()];
   const servers = new Servers(plan, cluster, outages);
@@ -78,14 +83,15 @@ export async function simulateSwarm(options: RunOptions, toFailure: ToFailure): 
   };
 }
 
-function createCluster(plan: Plan, faults: readonly Fault[], random: Random): SimulatedCluster {
+function createCluster(plan: Plan, faults: readonly Fault[], seed: number): SimulatedCluster {
   const [small, sessions, snapshots] = [
     plan.find('small-buffers'),
     plan.find('short-sessions'),
     plan.find('snapshots'),
   ];
-  const cluster = new SimulatedCluster(plan.nodes, random, {
+  const cluster = new SimulatedCluster(plan.nodes, new Draws(seed, 'nodes'), {
     ...REAL_LIMITS,
+    cacheBytes: drawCacheBytes(new Draws(seed, 'cache')),
     settings: {
       ...(small === undefined ? REAL_LIMITS.settings : drawSettings(small)),
       uncommittedBytesMax: REAL_LIMITS.settings.uncommittedBytesMax,
