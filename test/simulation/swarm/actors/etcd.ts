@@ -1,10 +1,10 @@
 /**
- * Clients of etcd's API, which repeat nothing that a node refuses. They put and read keys, and hold
- * a lock with a lease. No limit may refuse its keep-alives or its release.
+ * Clients of etcd's API, which repeat nothing that a node refuses. They put, update and read keys,
+ * and hold a lock with a lease. No limit may refuse its keep-alives or its release.
  */
 
 import { decode, encode } from '../../../../api/etcd/codec.js';
-import type { Message, Received } from '../../../../api/etcd/messages.js';
+import { ENUMS, type Message, type Received } from '../../../../api/etcd/messages.js';
 import {
   METHOD_TYPES,
   type MethodName,
@@ -12,6 +12,7 @@ import {
   type ResponseName,
 } from '../../../../api/etcd/methods.js';
 import type { Transport } from '../../../../client/transport/transport.js';
+import { indexOfRevision } from '../../../../kv/layout/etcd-revision.js';
 import { invariant } from '../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 import { EXCUSES, mayHaveRunOut } from '../checks/excuses.js';
@@ -35,6 +36,7 @@ export const etcd: Actor = {
     await Promise.all([
       context.repeat(atOnce > 20 ? 1 : 4, putAll),
       context.repeat(4, () => get(context, client)),
+      ...['shared', 'shared', 'own'].map((key) => updateRepeatedly(context, client, key)),
       holdLock(context, client),
     ]);
   },
@@ -95,6 +97,36 @@ async function put(context: ActorContext, client: EtcdClient, key: string): Prom
     value: Buffer.from(write.value),
   });
   context.swarm.ledger.settle(write, outcome);
+}
+
+/** Writes as Kubernetes does: if the key has the known revision, put it, else get it. */
+async function updateRepeatedly(context: ActorContext, client: EtcdClient, name: string): Promise<void> {
+  const { ledger } = context.swarm;
+  let known = 0;
+  await context.repeat(4, async () => {
+    const write = context.expectWrite(name);
+    const key = Buffer.from(write.key);
+    const { outcome, response } = await client.call('etcdserverpb.KV/Txn', {
+      compare: [{ key, target: ENUMS.CompareTarget.MOD, mod_revision: known }],
+      success: [{ request_put: { key, value: Buffer.from(write.value) } }],
+      failure: [{ request_range: { key } }],
+    });
+    ledger.settle(write, response?.succeeded === false ? 'not-applied' : outcome);
+    if (response === undefined) return;
+    if (!response.succeeded) {
+      const found = response.responses[0]?.response_range?.kvs[0]?.mod_revision ?? 0;
+      invariant(found !== known, "a compare of etcd's API fails, though it holds");
+      known = found;
+      return;
+    }
+    const written = response.header?.revision ?? 0;
+    const before = ledger.versions(write.key).findLast(({ revision }) => revision < indexOfRevision(written));
+    invariant(
+      (before?.revision ?? 0) === indexOfRevision(known),
+      "an update of etcd's API has overwritten another",
+    );
+    known = written;
+  });
 }
 
 async function get(context: ActorContext, client: EtcdClient): Promise<void> {
