@@ -63,6 +63,8 @@ test('a new measurement replaces that of its work, and those of other machines',
   const elsewhere = measurement('put-64', [4], [4], 'eight cores');
   t.deepEqual(withMeasurement([put, get], again), [get, again]);
   t.deepEqual(withMeasurement([put, get], elsewhere), [elsewhere]);
+  const newer = measurement('put-64', [5], [5], 'two cores; quorumkv 2.0.0');
+  t.deepEqual(withMeasurement([put, get], newer), [get, newer]);
 });
 
 test('each benchmark has a place for its figures in its own section', (t) => {
@@ -75,7 +77,7 @@ test('each benchmark has a place for its figures in its own section', (t) => {
 test('a table names its machine only if it differs from that of the page', (t) => {
   const render = (machine: string): string =>
     renderPages('queues', `The machine: ${machine}; load by a test.\n`)['docs/performance.md']!;
-  const known = readMeasurements()[0]!.origin.machine.split('; etcd ')[0]!;
+  const known = readMeasurements()[0]!.origin.machine.split('; quorumkv ')[0]!;
   t.true(render(known).includes('\nThe setup: load by a test.'));
   t.true(render('eight cores').includes('\nThe machine: eight cores; load by a test.'));
 });

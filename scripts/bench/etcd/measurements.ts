@@ -25,10 +25,15 @@ export function readMeasurements(): Measurement[] {
   return JSON.parse(readFileSync(path.join(RESULTS, 'etcd.json'), 'utf8')) as Measurement[];
 }
 
-/** Replaces that of the same work. A table has one machine, so those of others are dropped. */
+const omitRelease = ({ machine }: Origin): string => machine.replace(/; quorumkv [^;]+/, '');
+
+/**
+ * Replaces that of the same work. A table has one machine, so those of others are dropped. Those of
+ * other releases stay, since the table names the release of each run.
+ */
 export function withMeasurement(saved: readonly Measurement[], added: Measurement): Measurement[] {
   const kept = saved.filter(
-    ({ work, origin }) => work !== added.work && origin.machine === added.origin.machine,
+    ({ work, origin }) => work !== added.work && omitRelease(origin) === omitRelease(added.origin),
   );
   return [...kept, added];
 }

@@ -30,7 +30,7 @@ export function withBlock(document: string, block: string): string {
   return [before, begin, block, end, ...after].join('');
 }
 
-/** Removes the machine and the release from a table if the page's introduction has the same. */
+/** Removes the machine from a table if the page's introduction has the same. */
 function omitKnownMachine(block: string, introduction: string): string {
   const known = /^The machine: [^]*?(?=\.\n\n)/m.exec(introduction)?.[0].replaceAll('\n', ' ');
   return known === undefined ? block : block.replaceAll(`${known}; `, 'The setup: ');
@@ -51,10 +51,13 @@ export function writeFiles(files: Readonly<Record<string, string>>): void {
   for (const [file, content] of Object.entries(files)) writeFileSync(path.join(ROOT, file), content);
 }
 
-/** One sentence for each run that has contributed, and one for each machine. */
+/** One sentence for each run that has contributed, followed by its machine if that is new. */
 export function describeOrigins(origins: readonly Origin[]): string[] {
-  const runs = origins.map(({ date, command }) => `Measured on ${date.slice(0, 10)} by \`${command}\`.`);
-  return [...new Set([...runs, ...origins.map(({ machine }) => `The machine: ${machine}.`)])];
+  const sentences = origins.flatMap(({ date, command, machine }) => [
+    `Measured on ${date.slice(0, 10)} by \`${command}\`.`,
+    `The machine: ${machine}.`,
+  ]);
+  return [...new Set(sentences)];
 }
 
 export function publishSection(section: Section, lines: readonly string[], origin: Origin): void {
