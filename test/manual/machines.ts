@@ -14,7 +14,7 @@ import { COMMAND_MS_MAX } from './terminal.js';
 export const COMPUTER = 'computer';
 export const SERVERS = ['node1', 'node2', 'node3'];
 
-const PROGRAMS = 'bash cat chmod cp curl cut grep ln mkdir mv openssl rm script sed sleep stty tail';
+const PROGRAMS = 'bash cat chmod cp curl cut grep ln mkdir mv openssl printenv rm script sed sleep stty tail';
 const STAND_INS = ['chown', 'journalctl', 'npm', 'npx', 'runuser', 'scp', 'systemctl', 'useradd'];
 
 export class Machines {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { ExecutionContext } from 'ava';
+import type { KeepHistoryOptions } from 'quorumkv-client';
 import { PlanError, type Plan } from '../../../apps/cli/config/plan.js';
 import { planReturn, planUndo } from '../../../apps/cli/config/revert-prefix.js';
 import { Random } from '../../../apps/testing/random.js';
@@ -16,24 +17,53 @@ interface Deploy {
   readonly after: State;
 }
 
+interface Step {
+  readonly rule?: KeepHistoryOptions;
+  /** They are one transaction, which may delete a key and create it again. */
+  readonly writes: readonly State[];
+}
+
+interface Story {
+  readonly steps: readonly Step[];
+  /** The rule drops nothing, so only the model may cause a refusal. */
+  readonly isAmple?: boolean;
+  /** The number of steps after the compaction. */
+  readonly recentSteps?: number;
+}
+
+const NAMES = ['a', 'b', 'c', 'd'];
+
+/** Few seeds draw these, in which no kept change shows that `a` was deleted. */
+const RARE_STORIES: readonly Story[] = [
+  { steps: [{ writes: [{ a: '1', b: '1' }] }, { writes: [{ a: null }] }, { rule: {}, writes: [] }] },
+  {
+    steps: [
+      { rule: { changesMax: 1 }, writes: [{ a: '1', b: '1' }] },
+      { writes: [{ a: null }, { a: '2' }] },
+      { rule: { changesMax: 20 }, writes: [] },
+    ],
+  },
+];
+
 /** Rejects with an `AssertionError` at the first wrong plan, or needless refusal. */
 export async function checkReverts(t: ExecutionContext, seeds: number) {
   const scene = await startScene(t);
   const counts = { planned: 0, refused: 0 };
-  for (let seed = 1; seed <= seeds; seed += 1) {
-    const prefix = `${seed}/prod/`;
-    const isAmple = seed % 4 === 1;
-    const deploys = await deployAtRandom(scene, seed, isAmple);
+  const stories = [...RARE_STORIES, ...Array.from({ length: seeds }, (_, at) => drawStory(at + 1))];
+  for (const [at, story] of stories.entries()) {
+    const { isAmple = false } = story;
+    const prefix = `${at}/prod/`;
+    const deploys = await play(scene, `${at}/`, story);
     const present = deploys.at(-1)!.after;
     const check = async (what: string, planning: Promise<Plan>, expected: State | undefined) => {
       const plan = await planning.catch((error: unknown) => {
         if (!(error instanceof PlanError)) throw error;
-        assert.ok(!isAmple || expected === undefined, `seed ${seed} refuses ${what}: ${error.message}`);
+        assert.ok(!isAmple || expected === undefined, `story ${at} refuses ${what}: ${error.message}`);
       });
       counts[plan === undefined ? 'refused' : 'planned'] += 1;
       if (plan === undefined) return;
       const changes = Object.fromEntries(plan.changes.map(({ key, to }) => [key, to?.value ?? null]));
-      assert.deepEqual({ ...present, ...changes }, expected, `seed ${seed} has a wrong plan for ${what}`);
+      assert.deepEqual({ ...present, ...changes }, expected, `story ${at} has a wrong plan for ${what}`);
     };
     for (const deploy of deploys) {
       const { revision, after } = deploy;
@@ -45,7 +75,7 @@ export async function checkReverts(t: ExecutionContext, seeds: number) {
         hadKeys ? after : undefined,
       );
     }
-    await scene.client.removeHistoryRule(`${seed}/`);
+    await scene.client.removeHistoryRule(`${at}/`);
   }
   return counts;
 }
@@ -58,37 +88,44 @@ function undo({ before, after }: Deploy, present: State): State | undefined {
   return { ...present, ...Object.fromEntries(keys.map((key) => [key, before[key] ?? null])) };
 }
 
-/** Unless the rule `isAmple`, it may come late, and its limits are tiny and change. */
-async function deployAtRandom(
-  { client, write, compact }: Scene,
-  seed: number,
-  isAmple: boolean,
-): Promise<Deploy[]> {
+function drawStory(seed: number): Story {
   const random = new Random(seed);
-  const keys = ['a', 'b', 'c', 'd'].map((name) => `${seed}/prod/${name}`);
-  const drawStep = (chance: number): State =>
+  const isAmple = seed % 4 === 1;
+  const drawWrite = (chance: number): State =>
     Object.fromEntries(
-      keys
-        .filter(() => random.chance(chance))
-        .map((key) => [key, random.pick([null, null, '1', '2', '3'.repeat(300)])]),
+      NAMES.filter(() => random.chance(chance)).map((name) => [
+        name,
+        random.pick([null, null, '1', '2', '3'.repeat(300)]),
+      ]),
     );
+  const steps = Array.from({ length: 7 }, (_, at): Step => ({
+    ...(!isAmple &&
+      random.chance(at === 0 ? 0.7 : 0.3) && {
+        rule: { changesMax: random.pick([1, 2, 3, 20]), bytesMax: random.pick([1024, 100_000]) },
+      }),
+    writes: [drawWrite(at === 0 ? 0.8 : 0.3), drawWrite(0.15)],
+  }));
+  // The first step parts the deploys from the changes that earlier stories have dropped.
+  if (isAmple) steps.unshift({ rule: {}, writes: [] });
+  return { steps, isAmple, recentSteps: random.pick([0, 0, 2]) };
+}
+
+async function play(
+  { client, write, compact }: Scene,
+  folder: string,
+  { steps, recentSteps = 0 }: Story,
+): Promise<Deploy[]> {
+  const withPrefix = (state: State): State =>
+    Object.fromEntries(Object.entries(state).map(([name, value]) => [`${folder}prod/${name}`, value]));
   const deploys: Deploy[] = [];
-  let state: State = Object.fromEntries(keys.map((key) => [key, null]));
-  if (isAmple) await client.keepHistory(`${seed}/`);
-  const compactAt = random.pick([4, 6, 6]);
-  for (let step = 0; step <= 6; step += 1) {
-    if (!isAmple && random.chance(step === 0 ? 0.7 : 0.3))
-      await client.keepHistory(`${seed}/`, {
-        changesMax: random.pick([1, 2, 3, 20]),
-        bytesMax: random.pick([1024, 100_000]),
-      });
-    // One transaction may delete a key, and create it again.
-    const [first, second] = [drawStep(step === 0 ? 0.8 : 0.3), drawStep(0.15)];
-    const revision = await write({ [`${seed}/busy`]: '' }, first, second);
-    const after = { ...state, ...first, ...second };
-    deploys.push({ revision, before: state, after });
-    state = after;
-    if (step === compactAt) await compact();
+  let state = withPrefix(Object.fromEntries(NAMES.map((name) => [name, null])));
+  for (const { rule, writes } of steps) {
+    if (rule !== undefined) await client.keepHistory(folder, rule);
+    const before = state;
+    const revision = await write({ [`${folder}busy`]: '' }, ...writes.map(withPrefix));
+    for (const written of writes) state = { ...state, ...withPrefix(written) };
+    deploys.push({ revision, before, after: state });
+    if (deploys.length === steps.length - recentSteps) await compact();
   }
   return deploys;
 }

@@ -10,7 +10,7 @@ import { checkReverts } from './revert-model.js';
 import { startScene } from './scene.js';
 
 test('a revert of a prefix does what the model does, or is refused', async (t) => {
-  const counts = await checkReverts(t, bySize({ short: 1, long: 6 }));
+  const counts = await checkReverts(t, bySize({ short: 0, long: 6 }));
   t.log(counts);
   t.true(counts.planned > 0 && counts.refused > 0);
 });
