@@ -60,7 +60,13 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.11.0': KNOWN_METHODS,
+  '0.11.0': {
+    ...KNOWN_METHODS,
+    'if the deadline ends the last attempt, the error says why the one before it failed':
+      'It expects the message to end without naming a missing majority as a possible cause.',
+    'no URL has an id while several pages of sessions are listed and cleared':
+      'It refuses the first request as too large. That now lists one key, which is never too large.',
+  },
   '0.10.0': KNOWN_METHODS,
   '0.9.0': {
     'the retry of a hanging job * finds its lock free': 'A handler lost its lock, and onError was not told.',
