@@ -205,15 +205,19 @@ for (const [version, order] of firstOrAll(ROLLING_UPGRADES))
     }
     for (const node of cluster.nodes) await waitForFormat(node);
     await kv.keepHistory('counter/');
+    // The next write of this key may have been applied before the rule, but not the one after it.
+    const readCount = (): number => writers.counts.get(keyFor(1, 0)) ?? 0;
+    const keptCount = readCount() + 2;
     await writers.progress();
+    await waitFor('a kept change', () => writers.failures.length > 0 || readCount() >= keptCount);
     await writers.stop();
+    t.deepEqual(writers.failures, []);
     for (const client of clients)
       t.like(await client.history(keyFor(1, 0)).next(), { value: { address: '127.0.0.1' } });
     await finishJobs();
     await finishOrders();
     await checkBacklog(t, kv, clients[order === 'last' ? 0 : 1]);
 
-    t.deepEqual(writers.failures, []);
     t.is(writers.counts.size, clients.length * WRITERS_PER_CLIENT);
     for (const { counts, failures } of watches) {
       const isComplete = (): boolean =>
