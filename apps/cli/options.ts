@@ -7,6 +7,13 @@ import { splitList } from '../../configs/sources/peers.js';
 import { explainSeparator, readDurationMs, readSizeBytes, type Amount } from '../../api/units.js';
 import { readDate } from './date.js';
 
+/** The nodes of `npm start`. */
+export const DEFAULT_ENDPOINTS: readonly string[] = [
+  'http://127.0.0.1:8080',
+  'http://127.0.0.1:8090',
+  'http://127.0.0.1:8100',
+];
+
 export const FILE_FORMATS = ['jsonl', 'csv', 'tsv'] as const;
 
 export type FileFormat = (typeof FILE_FORMATS)[number];

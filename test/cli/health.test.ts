@@ -2,7 +2,9 @@
 
 import { rm } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
-import { refusing } from '../client/scripted-server.js';
+import { classifyEndpoints } from '../../apps/cli/cluster/health.js';
+import { DEFAULT_ENDPOINTS } from '../../apps/cli/options.js';
+import { refusing, scripted } from '../client/scripted-server.js';
 import { waitFor } from '../integration/wait-for.js';
 import { peersOf, testNodes } from '../server/startup/nodes.js';
 import { longTest } from '../size.js';
@@ -50,9 +52,14 @@ longTest.serial(
     ready!.start();
     await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
     await ready!.waitUntilReady();
+    const otherProgram = await scripted(t, (response) => {
+      response.removeHeader('kv-cluster');
+      response.writeHead(404).end('{"reason":"not found"}');
+    });
     const cases = [
       { other: waiting!.address, code: 1, says: 'is not ready: the first start waits' },
       { other: await refusing(), code: 0, says: 'does not respond' },
+      { other: otherProgram.address, code: 0, says: 'leads to no node' },
     ];
     for (const { other, code, says } of cases)
       for (const endpoints of [`${ready!.address},${other}`, `${other},${ready!.address}`]) {
@@ -62,6 +69,16 @@ longTest.serial(
       }
   },
 );
+
+test('health check warns of silent endpoints only if the user has given them', (t) => {
+  const access = { fastPath: true, auth: undefined, tls: undefined };
+  const fault = { isSilent: true, text: 'does not respond' };
+  const reports = DEFAULT_ENDPOINTS.map((http) => ({ http, clusterId: undefined, status: undefined, fault }));
+  const countSilent = (endpoints: readonly string[]): number =>
+    classifyEndpoints({ access, endpoints }, reports, [{ http: '127.0.0.1:8080' }]).silent.length;
+  t.is(countSilent(DEFAULT_ENDPOINTS), 0);
+  t.is(countSilent([...DEFAULT_ENDPOINTS]), 2);
+});
 
 longTest.serial('health check warns that a second restore of one backup has restored nothing', async (t) => {
   const [source, first, second] = await testNodes(t, 3);

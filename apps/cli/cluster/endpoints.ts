@@ -30,7 +30,8 @@ async function askEndpoint(context: Context, http: string): Promise<EndpointRepo
   );
   const isStatus = answer?.status === 200 && stringIn(answer.body, 'cluster') !== undefined;
   const status = isStatus ? (answer.body as ClusterStatusResponse) : undefined;
-  const reason = stringIn(ready?.body, 'reason');
+  // The error of another program on that port may have a `reason` too.
+  const reason = ready?.status === 503 ? stringIn(ready.body, 'reason') : undefined;
   let fault: EndpointReport['fault'];
   if (reason !== undefined) fault = { isSilent: false, text: `is not ready: ${reason}` };
   else if (answer !== undefined && stringIn(answer.body, 'code') === 'unauthenticated')

@@ -6,6 +6,7 @@ import type { Alarm, AlarmsResponse } from '../../../api/observability.js';
 import { PATHS } from '../../../api/paths.js';
 import { EXIT, type Context } from '../context.js';
 import { describeAnswer, describeOtherCluster, getFrom, stringIn, tryEndpoints, urlOf } from '../http.js';
+import { DEFAULT_ENDPOINTS } from '../options.js';
 import { print, warn } from '../output.js';
 import { PROBE_MS_MAX, rankEndpoints, surveyEndpoints, type EndpointReport } from './endpoints.js';
 
@@ -42,8 +43,8 @@ function describeFault({ http, fault }: EndpointReport): string {
 }
 
 /** Finds the endpoints of other clusters, and the faulty ones that have no row in the table. */
-function classifyEndpoints(
-  { clusterId: ownId, access }: Context,
+export function classifyEndpoints(
+  { clusterId: ownId, access, endpoints }: Pick<Context, 'clusterId' | 'access' | 'endpoints'>,
   reports: readonly EndpointReport[],
   listed: readonly { readonly http: string }[],
 ) {
@@ -54,9 +55,11 @@ function classifyEndpoints(
   );
   const rows = new Set([...listed, ...strangers].map(({ http }) => http));
   const others = reports.filter(({ http }) => !rows.has(http) && !rows.has(urlOf(http, '/', access).host));
+  // The default endpoints are only guesses, of which a single node has one.
+  const areGiven = endpoints !== DEFAULT_ENDPOINTS;
   return {
     strangers,
-    silent: others.filter(({ fault }) => fault?.isSilent === true),
+    silent: others.filter(({ fault }) => areGiven && fault?.isSilent === true),
     failing: others.filter(({ fault }) => fault?.isSilent === false),
   };
 }
@@ -112,7 +115,11 @@ export async function checkHealth(context: Context): Promise<number> {
   const own = { ...context, clusterId, endpoints };
   // A node that waits at its start knows no members, but each endpoint says what it waits for.
   const probed = members.length > 0 ? members : context.endpoints.map((http) => ({ id: '-', http }));
-  const { strangers, silent, failing } = classifyEndpoints(own, members.length > 0 ? reports : [], members);
+  const { strangers, silent, failing } = classifyEndpoints(
+    { ...context, clusterId },
+    members.length > 0 ? reports : [],
+    members,
+  );
   const [examined, shared] = await Promise.all([
     Promise.all(probed.map((member) => examine(own, member))),
     tryToRead(
