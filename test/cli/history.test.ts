@@ -114,7 +114,7 @@ test('a revert says when it has not brought an earlier value back, and names the
     '-d/a is now deleted.*',
     `.*: kv revert --to ${good.revision} -- -d/a`,
     'lost/a is now deleted.*',
-    'earlier values may be gone.*',
+    'if the key existed before, its earlier values may be gone.*',
     'the key keeps its present expiry.*',
     'gone is still missing.*',
     `.*: kv revert gone --to ${good.revision}`,
@@ -157,10 +157,10 @@ test('erasing names the compaction that takes a secret from watches, and warns i
   for await (const version of client.history('c/a')) t.notRegex(JSON.stringify(version), /secret/);
 });
 
-test('a deleted folder, a kept version and a shortened value lead to the command that has them', async (t) => {
+test('a deleted folder and a kept version lead to their commands, and a pipe gets whole values', async (t) => {
   const { run, client } = await startPrompt(t);
   await client.keepHistory('c/');
-  const long = `a${'😀'.repeat(3000)}`;
+  const long = `a${'😀'.repeat(150)}`;
   const { revision } = await commit(client.atomic().set('c/d/a', long).set('other', ''));
   await client.deletePrefix('c/d/');
   await client.set('other', '1');
@@ -180,8 +180,7 @@ test('a deleted folder, a kept version and a shortened value lead to the command
     ...[folder, folder, folder],
     `.*revision ${revision} in: kv history c/d/a`,
     '(?!.*kv history).*',
-    'long values are shortened.*--json.*',
   ]);
-  t.regex(stdout, /│ a😀{99}… \(12 KiB\) │/u);
+  t.true(stdout.includes(`│ ${long} │`));
   t.is(rows.at(-1)![3], long);
 });

@@ -59,7 +59,10 @@ function warnOfEarlierValue(key: string, { found, older }: Search): void {
   else if (found !== undefined) warn('its earlier values were erased');
   else if (older === undefined) warn(`to look for an earlier value, run: ${formatCommand('history', key)}`);
   else if (older === 'none') warn('it has had no other value');
-  else warn(`earlier values may be gone from the history; ${BACKUP_HINT}`);
+  else {
+    const condition = older === 'unknown' ? 'if the key existed before, its ' : '';
+    warn(`${condition}earlier values may be gone from the history; ${BACKUP_HINT}`);
+  }
 }
 
 /** Names the last value before `revision` that differs from what the key had at that revision. */

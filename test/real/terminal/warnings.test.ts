@@ -3,8 +3,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
+import { ROOT } from '../../../scripts/launcher/cluster.js';
+import { clientOf } from '../../client/helpers.js';
+import { startProxiedNode } from '../../client/proxied-node.js';
 import { hung, ok, refusing, scripted } from '../../client/scripted-server.js';
 import { needs, TERMINAL } from '../../needs.js';
+import { run } from '../programs.js';
 
 needs(TERMINAL).serial('no node is ready: a warning appears early on a terminal', async (t) => {
   const waiting = await scripted(t, (response, seen, socket) => {
@@ -22,4 +26,12 @@ needs(TERMINAL).serial('no node is ready: a warning appears early on a terminal'
     const [first] = (await once(child.stdout, 'data')) as [Buffer];
     t.regex(first.toString(), message);
   }
+});
+
+needs(TERMINAL).serial('kv history shortens a long value, and says how to get it whole', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  await clientOf(t, address).set('k', `a${'😀'.repeat(3000)}`);
+  const command = `${process.execPath} bin/kv.js history k --endpoints ${address}`;
+  const text = await run(ROOT, ['script', '-qec', command, '/dev/null']);
+  t.regex(text, /a😀{99}… \(12 KiB\)[^]*long values are shortened.*--json/u);
 });
