@@ -25,7 +25,7 @@ const PARSERS: Record<SettingsFormat, () => Promise<SettingsParser>> = {
   yaml: async () => (await import('./formats/parse-yaml.js')).parseYaml,
 };
 
-/** Returns the value of each top-level name, and prints warnings. The file `-` is standard input. */
+/** Returns the values of the top-level names, and prints warnings. `-` is standard input. */
 export async function readSettings(
   file: string,
   options: SettingsOptions,
