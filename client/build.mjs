@@ -59,10 +59,12 @@ await build({
   input: ENTRIES.map((entry) => `./client/${entry}.js`),
   platform: 'node',
   external: (id) => !id.startsWith('.') && !path.isAbsolute(id),
+  plugins: [{ name: 'name-require', renderChunk: nameRequire }],
   output: {
     dir: path.join(DIST, 'node'),
     cleanDir: true,
     chunkFileNames: 'shared-[name].js',
+    minify: false,
     minifyInternalExports: false,
     // The annotations let the bundler of an application drop what it does not use.
     comments: { annotation: true, jsdoc: false, legal: false },
@@ -78,4 +80,13 @@ for (const entry of ENTRIES) {
   writeFileSync(path.join(DIST, `${name}.mjs`), `export * from './node/${target}.js';\n`);
   writeFileSync(path.join(DIST, `${name}.cjs`), `module.exports = require('./cjs/client/${entry}.js');\n`);
   writeFileSync(path.join(DIST, `${name}.d.mts`), `export * from './types/client/${entry}.js';\n`);
+}
+
+/**
+ * Restores the variable `load` of `transport/send.ts`, which Rolldown inlines. The bundlers of
+ * applications recognize `createRequire` by its syntax, so they get the form of the source.
+ */
+function nameRequire(code) {
+  const inlined = /^(\t+)return createGotSender\((\S+createRequire\(import\.meta\.url\))/m;
+  return code.replace(inlined, '$1const load = $2;\n$1return createGotSender(load');
 }

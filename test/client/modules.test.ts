@@ -34,6 +34,7 @@ test('the joined files have each class once, and the names of the source', async
   const names = (await readdir('client/dist/node')).filter((name) => name.endsWith('.js'));
   const texts = await Promise.all(names.map((name) => readFile(join('client/dist/node', name), 'utf8')));
   t.is(texts.filter((text) => /class KVError |KVError = class/.test(text)).length, 1);
+  t.regex(/.*createRequire.*/.exec(texts.join('\n'))![0], /const load = \S+\(import\.meta\.url\);$/);
   for (const [name, value] of Object.entries(sdk)) if (typeof value === 'function') t.is(value.name, name);
   t.regex(t.throws(() => new sdk.KVClient([])).stack!, /at settingsOf .*\n +at new KVClient /);
 });
