@@ -274,8 +274,11 @@ test('a node that hangs while opening a session is avoided by the write, too', a
   const node = await scripted(t, written('1'));
   node.scriptSessions(hung);
   const other = await scripted(t, written('2'));
-  const kv = clientOf(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
-  t.deepEqual(await kv.set('k', 'v'), { revision: '2' });
+  const { kv, advance } = clientWithStoppedClock(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
+  const write = kv.set('k', 'v');
+  await node.arrived(1, 'openings');
+  advance(Number(SHORT_ATTEMPTS.attemptTimeoutMs));
+  t.deepEqual(await write, { revision: '2' });
   t.is(node.openings.length, 1);
   t.is(node.seen.length, 0);
 });
@@ -344,7 +347,7 @@ test('opening a session is cancelled when no call waits for it', async (t) => {
 test('close() while a session is being opened', async (t) => {
   const node = await scripted(t, written());
   node.scriptSessions(hung);
-  const kv = new KVClient(node.address);
+  const kv = new KVClient(node.address, LONG_TIMEOUTS);
   const call = errorOf(t, kv.set('k', 'v'));
   await node.arrived(1, 'openings');
   await kv.close();
@@ -356,7 +359,7 @@ test('close() while a session is being opened', async (t) => {
 
 test('close() sends nothing: the session expires', async (t) => {
   const node = await scripted(t, written());
-  const kv = new KVClient(node.address);
+  const kv = new KVClient(node.address, LONG_TIMEOUTS);
   await kv.set('k', 'v');
   await kv.close();
   t.is(node.seen.length + node.openings.length, 2);

@@ -313,7 +313,9 @@ test('a resignation that is retried because its response was lost', async (t) =>
     const step = steps[`${seen.method} ${seen.path}`] ?? revocations.shift();
     step?.(response, seen, socket);
   });
-  const leadership = await clientOf(t, node.address).election('leader').campaign('me');
+  // In real time, a renewal could take one of the answers.
+  const { kv } = clientWithStoppedClock(t, node.address);
+  const leadership = await kv.election('leader').campaign('me');
   await t.notThrowsAsync(leadership.resign());
   t.is(revocations.length, 0);
 });
