@@ -1,7 +1,7 @@
 /** Mirrors that start from a cache, or from a stale read. */
 
 import test, { type ExecutionContext } from 'ava';
-import { codecs, type MirrorChange } from 'quorumkv-client';
+import { codecs, type MirrorChange, type MirrorOptions } from 'quorumkv-client';
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -105,6 +105,27 @@ test('a cache has the bytes of the last valid values, which each start decodes a
   t.deepEqual(new Map(await raw.mirror('', options)), new Map(first));
   const numbers = await kv.namespace('n/', { codec: codecs.json() }).mirror('', options);
   t.deepEqual([Object.fromEntries(numbers), invalid], [{ digit: 1, new: 2 }, ['digit', 'byte']]);
+});
+
+test('with keepLastValid, a start takes only the invalid keys from the cache', async (t) => {
+  const { store, node, kv, cache } = await setUp(t);
+  const [writer, numbers] = [kv.namespace('n/'), kv.namespace('n/', { codec: codecs.json() })];
+  const start = async (options: MirrorOptions) => {
+    const invalid: string[] = [];
+    const onDecodeError = (_: unknown, key: string) => invalid.push(key);
+    await using mirror = await numbers.mirror('', { cache, onDecodeError, ...options });
+    return [Object.fromEntries(mirror), invalid, mirror.isConnected];
+  };
+  await writer.atomic().set('a', '1').set('b', '2').commit();
+  await start({});
+  await writer.atomic().set('a', 'typo').delete('b').set('c', '3').set('d', 'typo').commit();
+  const kept = { a: 1, c: 3 };
+  t.deepEqual(await start({ keepLastValid: true, consistency: 'stale' }), [kept, ['a', 'd'], false]);
+  t.deepEqual(await start({ keepLastValid: true }), [kept, ['a', 'd'], true]);
+  node.script(OUTAGE);
+  t.deepEqual(await start({ keepLastValid: true }), [kept, [], false]);
+  node.script(store.step);
+  t.deepEqual(await start({}), [{ c: 3 }, ['a', 'd'], true]);
 });
 
 for (const code of ['unauthenticated', 'forbidden'] as const)
