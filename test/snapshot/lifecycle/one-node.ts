@@ -3,6 +3,7 @@
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { RowCounter } from '../../../persistence/state/cache/buffered-state-store.js';
 import type { InstallSnapshot, InstallSnapshotResponse } from '../../../raft/messages.js';
+import type { ChunkResult } from '../../../raft/replication/snapshots.js';
 import type { RaftState } from '../../../raft/state.js';
 import type { CreatorOptions, SnapshotHost } from '../../../snapshot/lifecycle/snapshot-host.js';
 import type { Snapshots } from '../../../snapshot/lifecycle/snapshots.js';
@@ -23,6 +24,8 @@ export interface OneNode {
   readonly disk: MemorySnapshotDisk;
   /** The reported failures. */
   readonly failures: readonly string[];
+  /** The snapshots that were reported as received. */
+  readonly received: readonly SnapshotFile[];
   /** The receivers whose transfers were reported to the core as ended. */
   readonly ended: readonly string[];
   /** The indexes that the log was compacted to. */
@@ -41,8 +44,8 @@ export interface OneNode {
   answer(answer: Pick<InstallSnapshotResponse, 'from' | 'snapshotId' | 'index'> & { offset?: number }): void;
   /** Stops, and closes the state, as a node does. */
   stop(): Promise<void>;
-  /** Resolves when it is answered. */
-  receive(chunk: Pick<InstallSnapshot, 'snapshot' | 'chunk'>): Promise<void>;
+  /** Resolves with the answer. */
+  receive(chunk: Pick<InstallSnapshot, 'snapshot' | 'chunk'>): Promise<ChunkResult>;
 }
 
 const TERM = 7;
@@ -59,9 +62,10 @@ export async function oneNode(
   const store = await storeInMemory(disk);
   const stateStore: StateStore = await stateOf(rows, { ...APPLIED, index: 1 });
   const failures: string[] = [];
+  const received: SnapshotFile[] = [];
   const ended: string[] = [];
   const compacted: number[] = [];
-  let taken: () => void = () => undefined;
+  let taken: (answer: ChunkResult) => void = () => undefined;
   const log = { applied: 1, base: { index: 0, term: 0 }, lacksState: false };
   const state = {
     id: 'n1',
@@ -83,14 +87,14 @@ export async function oneNode(
     },
     drive: (action) =>
       action({
-        chunkStored: () => taken(),
+        chunkStored: (_, answer) => taken(answer),
         install: () => false,
         sendChunk: () => undefined,
         snapshotTransferEnded: (to) => void ended.push(to),
       }),
   };
   const nothing = (): void => undefined;
-  const events = { created: nothing, sending: nothing, sent: nothing, received: nothing, restored: nothing };
+  const events = { created: nothing, sending: nothing, sent: nothing, restored: nothing };
   const snapshots = createSnapshots(
     {
       content: openContent({
@@ -106,7 +110,11 @@ export async function oneNode(
       senders: RARE_SNAPSHOTS.senders,
       wallMs: () => 0,
       log: { base: 0, last: 1, bytes: 10 },
-      events: { ...events, failed: (what, error) => void failures.push(`${what}: ${error.message}`) },
+      events: {
+        ...events,
+        received: (file) => void received.push(file),
+        failed: (what, error) => void failures.push(`${what}: ${error.message}`),
+      },
     },
     host,
   );
@@ -123,6 +131,7 @@ export async function oneNode(
     store,
     disk,
     failures,
+    received,
     ended,
     compacted,
     apply,

@@ -2,7 +2,7 @@
 
 import { crc32 } from 'node:zlib';
 import test from 'ava';
-import { bytesOf, rowsOf } from '../samples.js';
+import { APPLIED, bytesOf, rowsOf } from '../samples.js';
 import { until } from '../../server/rpc/fixtures.js';
 import { oneNode } from './one-node.js';
 
@@ -38,6 +38,37 @@ test('a transfer is cancelled once the log has brought the state to the same ind
   await until(() => node.store.incoming() === undefined, 'it is dropped');
   t.is(node.snapshots.progress(undefined), undefined);
   t.deepEqual([...node.disk.files], []);
+});
+
+/** A member that has received a whole snapshot, and has yet to restore it. */
+async function memberWithSnapshot() {
+  const [leader, node] = [await oneNode(), await oneNode()];
+  const file = await leader.take(20);
+  const send = (data: Buffer) =>
+    node.receive({
+      snapshot: file.position,
+      chunk: { snapshotId: file.id, bytesTotal: file.bytes, offset: 0, data, checksum: crc32(data) },
+    });
+  const offer = () => send(Buffer.alloc(0));
+  await offer();
+  await send(await bytesOf(leader.store, file));
+  return { node, file, offer };
+}
+
+test('a snapshot is reported as received once, however often it is offered', async (t) => {
+  const { node, file, offer } = await memberWithSnapshot();
+  t.deepEqual(await offer(), { offset: file.bytes });
+  t.is(node.received.length, 1);
+});
+
+test('after a failed restore, one offer is refused, and the next starts the transfer again', async (t) => {
+  const { node, file, offer } = await memberWithSnapshot();
+  node.disk.capacityBytes = file.bytes;
+  const snapshot = { ...APPLIED, ...file.position, configuration: APPLIED.configuration! };
+  await new Promise((resolve) => node.snapshots.restore(snapshot, resolve));
+  t.regex(node.failures.join(), /could not be restored: the state needs/);
+  t.deepEqual(await offer(), { offset: 0, refusal: 'failed' });
+  t.deepEqual(await offer(), { offset: 0 });
 });
 
 test('the log is kept for a follower that receives a snapshot, and not for a backup', async (t) => {
