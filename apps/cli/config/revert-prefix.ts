@@ -22,7 +22,10 @@ export async function revertPrefix(context: Context, prefix: string, flags: Reve
   }
   const revision = flags.revision ?? (await findLatestRevision(context, prefix));
   const plan = await planUndo(context, prefix, revision);
-  if (flags.revision === undefined) warn(`this undoes revision ${revision}`);
+  if (flags.revision === undefined)
+    warn(
+      `this undoes revision ${revision}; a second run would undo this one, so retry only with --revision ${revision}`,
+    );
   return runPlan(context, plan, flags);
 }
 

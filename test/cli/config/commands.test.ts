@@ -56,6 +56,7 @@ test('apply writes once, prints its undo, and shows values only on request', asy
     ].flat(),
   );
   t.regex(stderr, /--prune: c\/C, c\/lock\n[^]*add --yes[^]*as locks do: c\/lock\n/);
+  t.true(stderr.includes(`retry only with --revision ${applied}\n`));
   t.deepEqual(await read('c/'), before);
 });
 
