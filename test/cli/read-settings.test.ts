@@ -138,7 +138,7 @@ test('no line of a .env file is skipped in silence', async (t) => {
       const text = drawn.map((parts, at) => `N${at}${parts.join('')}`).join('\n');
       await read('.env', text).then(
         (values) => t.is(JSON.stringify(values).match(/N\d/g)?.length, drawn.length, text),
-        (error: Error) => t.true(error instanceof LineError),
+        (error: unknown) => t.true(error instanceof LineError),
       );
     }),
     { numRuns: 500 },
