@@ -6,7 +6,7 @@ import { tableHead, tableRow } from './format.js';
 export const HEADLINES = [
   ['etcd', 'get, 64 callers', "get by etcd's client, 64 callers"],
   ['etcd', 'put, 64 callers', "put by etcd's client, 64 callers"],
-  ['etcd', 'keys listed, of 10,000 with 1 KiB', "keys listed by etcd's client"],
+  ['etcd', 'keys listed, of 10,000 with 1 KiB', "keys listed repeatedly by etcd's client"],
   ['etcd', 'keep-alive of leases, 64 callers', "leases renewed by etcd's client"],
   ['etcd', 'get by HTTP (etcd: gRPC), 64 callers', 'get by plain HTTP, 64 callers'],
   ['etcd', 'put by HTTP (etcd: gRPC), 64 callers', 'set by plain HTTP, 64 callers'],
