@@ -6,7 +6,7 @@ import { messageOf } from '../../../configs/problem.js';
 import type { Context } from '../context.js';
 import { describeAnswer, getFrom, stringIn } from '../http.js';
 
-/** A healthy node responds at once, and an endpoint that hangs delays a command by this. */
+/** A healthy node responds at once, so a command waits only this long for a hung endpoint. */
 export const PROBE_MS_MAX = 3_000;
 
 export interface EndpointReport {

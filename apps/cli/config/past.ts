@@ -8,7 +8,7 @@ import { PlanError, refuseKeys } from './plan.js';
 
 const consistency = 'linearizable';
 
-/** Each key takes a request. */
+/** Bounds the time of a revert, which reads the versions of each key with a separate request. */
 const TRACED_KEYS_MAX = 10_000;
 
 const OTHER_WAYS =
