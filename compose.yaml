@@ -1,4 +1,5 @@
 # Three nodes, and a gateway on port 8080 of this machine:
+#   echo PUBLISH_IP=127.0.0.1 >> .env
 #   docker compose up --build --wait
 #   curl localhost:8080/set -d '{"key": "colour", "value": "blue"}'
 name: quorumkv
@@ -37,8 +38,8 @@ services:
     <<: *node
     command: ['kv-gateway']
     environment: { <<: *cluster, GATEWAY_ADDR: ':8080' }
-    # The store has no credentials. PUBLISH_IP=0.0.0.0 opens it to other machines.
-    ports: ['${PUBLISH_IP:-127.0.0.1}:8080:8080']
+    # The store has no credentials. Without PUBLISH_IP, it is open on every interface.
+    ports: ['${PUBLISH_IP:-}:8080:8080']
     depends_on: [node1, node2, node3]
 
 volumes:

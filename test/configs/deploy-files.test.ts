@@ -35,7 +35,7 @@ test('compose.yaml: three nodes that know each other by name, and a gateway to t
   t.is(listen.port, 8080);
 });
 
-test('compose.yaml builds its image once, outlasts a reboot, and publishes only on loopback', (t) => {
+test('compose.yaml builds its image once, outlasts a reboot, and publishes on PUBLISH_IP', (t) => {
   const services = Object.values(
     (parse(readFileSync('compose.yaml', 'utf8'), { merge: true }) as Compose).services,
   );
@@ -44,8 +44,13 @@ test('compose.yaml builds its image once, outlasts a reboot, and publishes only 
   t.is(services.filter((service) => 'build' in service).length, 1);
   t.deepEqual(
     services.flatMap((service) => ('ports' in service ? service.ports : [])),
-    ['${PUBLISH_IP:-127.0.0.1}:8080:8080'],
+    ['${PUBLISH_IP:-}:8080:8080'],
   );
+});
+
+test('the instructions for Compose set a loopback address before the first start', (t) => {
+  for (const file of ['compose.yaml', 'docs/operations/deploy.md'])
+    t.regex(readFileSync(file, 'utf8'), /echo PUBLISH_IP=127\.0\.0\.1 >> \.env\n[# ]*docker compose up /);
 });
 
 interface Manifest {
