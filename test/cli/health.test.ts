@@ -44,38 +44,35 @@ test('health check says what a node waits for that has no cluster yet', async (t
   t.regex(stderr, /^kv: unhealthy: no leader; .*n2/m);
 });
 
-longTest.serial(
-  'health check names silent and waiting endpoints, with one verdict in any order',
-  async (t) => {
-    const [waiting, absent, ready] = await testNodes(t, 3);
-    waiting!.start(peersOf([waiting!, absent!]));
-    ready!.start();
-    await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
-    await ready!.waitUntilReady();
-    const otherProgram = await scripted(t, (response) => {
-      response.removeHeader('kv-cluster');
-      response.writeHead(404).end('{"reason":"not found"}');
-    });
-    const cases = [
-      { other: waiting!.address, code: 1, says: 'is not ready: the first start waits' },
-      { other: await refusing(), code: 0, says: 'does not respond' },
-      { other: otherProgram.address, code: 0, says: 'leads to no node' },
-    ];
-    for (const { other, code, says } of cases)
-      for (const endpoints of [`${ready!.address},${other}`, `${other},${ready!.address}`]) {
-        const outcome = await checkUntil(t, endpoints, `the endpoint ${other} ${says}`);
-        t.is(outcome.code, code);
-        t.is(String(outcome.stdout), `n3\t${ready!.address}\thealthy\t-\n`);
-      }
-  },
-);
+longTest.serial('health check only warns of silent and waiting non-members, in any order', async (t) => {
+  const [waiting, absent, ready] = await testNodes(t, 3);
+  waiting!.start(peersOf([waiting!, absent!]));
+  ready!.start();
+  await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
+  await ready!.waitUntilReady();
+  const otherProgram = await scripted(t, (response) => {
+    response.removeHeader('kv-cluster');
+    response.writeHead(404).end('{"reason":"not found"}');
+  });
+  const cases = [
+    { other: waiting!.address, says: 'is not ready: the first start waits' },
+    { other: await refusing(), says: 'does not respond' },
+    { other: otherProgram.address, says: 'leads to no node' },
+  ];
+  for (const { other, says } of cases)
+    for (const endpoints of [`${ready!.address},${other}`, `${other},${ready!.address}`]) {
+      const outcome = await checkUntil(t, endpoints, `warning: the endpoint ${other} ${says}`);
+      t.is(outcome.code, 0);
+      t.is(String(outcome.stdout), `n3\t${ready!.address}\thealthy\t-\n`);
+    }
+});
 
 test('health check warns of silent endpoints only if the user has given them', (t) => {
   const access = { fastPath: true, auth: undefined, tls: undefined };
   const fault = { isSilent: true, text: 'does not respond' };
   const reports = DEFAULT_ENDPOINTS.map((http) => ({ http, clusterId: undefined, status: undefined, fault }));
   const countSilent = (endpoints: readonly string[]): number =>
-    classifyEndpoints({ access, endpoints }, reports, [{ http: '127.0.0.1:8080' }]).silent.length;
+    classifyEndpoints({ access, endpoints }, reports, [{ http: '127.0.0.1:8080' }]).faulty.length;
   t.is(countSilent(DEFAULT_ENDPOINTS), 0);
   t.is(countSilent([...DEFAULT_ENDPOINTS]), 2);
 });

@@ -57,11 +57,8 @@ export function classifyEndpoints(
   const others = reports.filter(({ http }) => !rows.has(http) && !rows.has(urlOf(http, '/', access).host));
   // The default endpoints are only guesses, of which a single node has one.
   const areGiven = endpoints !== DEFAULT_ENDPOINTS;
-  return {
-    strangers,
-    silent: others.filter(({ fault }) => areGiven && fault?.isSilent === true),
-    failing: others.filter(({ fault }) => fault?.isSilent === false),
-  };
+  const faulty = others.filter(({ fault }) => fault !== undefined && (areGiven || !fault.isSilent));
+  return { strangers, faulty };
 }
 
 /** Rejects unless the node reports its alarms, or says that its release has none. */
@@ -115,7 +112,7 @@ export async function checkHealth(context: Context): Promise<number> {
   const own = { ...context, clusterId, endpoints };
   // A node that waits at its start knows no members, but each endpoint says what it waits for.
   const probed = members.length > 0 ? members : context.endpoints.map((http) => ({ id: '-', http }));
-  const { strangers, silent, failing } = classifyEndpoints(
+  const { strangers, faulty } = classifyEndpoints(
     { ...context, clusterId },
     members.length > 0 ? reports : [],
     members,
@@ -139,7 +136,6 @@ export async function checkHealth(context: Context): Promise<number> {
     ...(leader === null ? [noLeader] : []),
     ...(unready.length > 0 ? [`${unready.length} of ${examined.length} nodes are not ready`] : []),
     ...(members.length === 0 ? unready.map(({ http, reason }) => `${http}: ${reason ?? ''}`) : []),
-    ...failing.map(describeFault),
     ...unknown,
   ];
   const healthy = problems.length === 0 && !alarms.some(({ level }) => level === 'critical');
@@ -157,8 +153,8 @@ export async function checkHealth(context: Context): Promise<number> {
   await print(context.format, [document], ['node', 'http', 'health', 'reason'], rows);
   for (const { level, node, message, remedy } of alarms)
     warn(`${level}: ${node === undefined ? '' : `${node}: `}${message} ${remedy}`);
-  // A silent endpoint may be a node that has left the cluster. So it fails no check.
-  for (const report of silent) warn(`warning: ${describeFault(report)}`);
+  // These fail no check, since their nodes may have left the cluster, or wait to be added.
+  for (const report of faulty) warn(`warning: ${describeFault(report)}`);
   if (healthy) return EXIT.done;
   warn(`unhealthy: ${problems.join('; ') || 'see above'}`);
   return EXIT.error;
