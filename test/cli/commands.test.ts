@@ -1,6 +1,7 @@
 import test from 'ava';
 import { hung, ok, problem, refusing, scripted } from '../client/scripted-server.js';
 import { kv, startKv } from './kv.js';
+import { serveEvents } from './scripted-events.js';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { longTest } from '../size.js';
 import { twoMembers } from './two-members.js';
@@ -166,20 +167,9 @@ test.serial('get --verbose shows the expiry in its table', async (t) => {
   t.regex(stdout.toString(), /expires[^]*in 1h \d+min[^]*never/);
 });
 
-test.serial('only the table of all events has one line for each run of calls', async (t) => {
-  const call = { type: 'AppendEntries', from: 'n1', to: 'n2', calls: 5, message: 'a call' };
-  const events = [
-    { type: 'started', message: 'older than the calls' },
-    { ...call, type: 'RequestVote', calls: 1 },
-    { type: 'election-won', message: 'leads' },
-    ...[call, { ...call, to: 'n3', error: 'refused' }, call],
-  ].map((event, at) => ({ id: `n1:${at}`, time: `T${at}`, node: 'n1', ...event }));
-  const node = await scripted(t, (response, seen, socket) => {
-    const found = seen.query.has('calls') ? events.filter((event) => !('from' in event)) : events.slice(1);
-    ok({ events: found })(response, seen, socket);
-  });
-  const lines = ['events list -o table', 'events list 2 -o table', 'events filter X -o table', 'events list'];
+test.serial('in a pipe, only the table of all events leaves out the calls between nodes', async (t) => {
+  const node = await serveEvents(t);
+  const lines = ['events list -o table', 'events filter X -o table', 'events list'];
   const text = String((await kv(t, node.address, [], lines.join('\n'))).stdout);
-  t.is(text.match(/(?<=^\W*T)\d/gm)?.join(''), ['0125', '25', '12345', '12345'].join(''));
-  t.regex(text, /AppendEntries .* 15 calls to n2, n3 since T3; the last error, to n3: refused/);
+  t.is(text.match(/(?<=^\W*T)\d/gm)?.join(''), ['02', '12345', '12345'].join(''));
 });

@@ -42,8 +42,9 @@ async function fetchEvents(context: Context, filter: EventFilter): Promise<reado
 
 /** Prints the latest events, newest last, without heartbeats. */
 export async function listEvents(context: Context, filter: EventFilter): Promise<void> {
-  if (context.format !== 'table' || filter.type !== undefined) {
-    const events = await fetchEvents(context, filter);
+  const isOverview = context.format === 'table' && filter.type === undefined;
+  if (!isOverview || !process.stdout.isTTY) {
+    const events = await fetchEvents(context, { calls: !isOverview, ...filter });
     return print(context.format, events, EVENTS_HEAD, events.map(formatEvent));
   }
   // The other events get a request of their own, since the calls of a busy cluster crowd them out.

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
+import { serveEvents } from '../../cli/scripted-events.js';
 import { clientOf } from '../../client/helpers.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
 import { hung, ok, refusing, scripted } from '../../client/scripted-server.js';
@@ -34,4 +35,12 @@ needs(TERMINAL).serial('kv history shortens a long value, and says how to get it
   const command = `${process.execPath} bin/kv.js history k --endpoints ${address}`;
   const text = await run(ROOT, ['script', '-qec', command, '/dev/null']);
   t.regex(text, /a😀{99}… \(12 KiB\)[^]*long values are shortened.*--json/u);
+});
+
+needs(TERMINAL).serial('kv events list has one line for each run of calls', async (t) => {
+  const { address } = await serveEvents(t);
+  const list = `${process.execPath} bin/kv.js events list --endpoints ${address}`;
+  const text = await run(ROOT, ['script', '-qec', `stty cols 200; ${list}; ${list} 2`, '/dev/null']);
+  t.is(text.match(/(?<=^\W*T)\d/gm)?.join(''), ['0125', '25'].join(''));
+  t.regex(text, /AppendEntries .* 15 calls to n2, n3 since T3; the last error, to n3: refused/);
 });
