@@ -1,5 +1,5 @@
 # Three nodes, and a gateway on port 8080 of this machine:
-#   echo PUBLISH_IP=127.0.0.1 >> .env
+#   printf '\nPUBLISH_IP=127.0.0.1\n' >> .env
 #   docker compose up --build --wait
 #   curl localhost:8080/set -d '{"key": "colour", "value": "blue"}'
 name: quorumkv

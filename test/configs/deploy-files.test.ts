@@ -50,7 +50,7 @@ test('compose.yaml builds its image once, outlasts a reboot, and publishes on PU
 
 test('the instructions for Compose set a loopback address before the first start', (t) => {
   for (const file of ['compose.yaml', 'docs/operations/deploy.md'])
-    t.regex(readFileSync(file, 'utf8'), /echo PUBLISH_IP=127\.0\.0\.1 >> \.env\n[# ]*docker compose up /);
+    t.regex(readFileSync(file, 'utf8'), /PUBLISH_IP=127\.0\.0\.1\\n' >> \.env\n[# ]*docker compose up /);
 });
 
 interface Manifest {
