@@ -55,7 +55,7 @@ test('every package that the programs import is declared as a dependency', (t) =
   const imported = readdirSync(folder)
     .flatMap((file) => [
       ...readFileSync(path.join(folder, file), 'utf8').matchAll(
-        /(?:^import .*?|\bimport\()"((?:@[\w-]+\/)?\w[^"/]*)/gm,
+        /(?:^import .*?|\b(?:import|require)\()"((?:@[\w-]+\/)?\w[^"/]*)/gm,
       ),
     ])
     .map(([, name = '']) => name);
