@@ -2,22 +2,26 @@
  * The recent events of a node, in memory and in a few files that survive a restart. Both are
  * bounded, and nothing is synced: the events are for people, and no guarantee to clients depends on
  * them.
+ *
+ * Even an idle leader records thousands of calls an hour. So that they don't displace rare events,
+ * such as a change of rights, calls have files of their own, and only a part of the memory.
  */
 
-import { appendFile, mkdir, readdir, readFile, rm } from 'node:fs/promises';
-import path from 'node:path';
+import { mkdir } from 'node:fs/promises';
+import { EVENTS_LIMIT_MAX } from '../../api/limits.js';
 import type { ClusterEvent } from '../../api/observability.js';
-import { ifExists, makeSubdirectory } from '../../persistence/files.js';
+import { ifExists } from '../../persistence/files.js';
+import { EventFiles } from './event-files.js';
 
-/** Up to 25 % more are kept between trims; that total is the largest `limit` of a request. */
-const EVENTS_MAX = 8_000;
-const FILES_MAX = 4;
-const FILE_BYTES_MAX = 2 * 1024 * 1024;
+/** What a trim leaves. Up to `EVENTS_LIMIT_MAX` gather until the next, so one request gets all. */
+const KEPT_EVENTS = 9_000;
+/** This many of the latest events other than calls are among those kept, however old they are. */
+const RESERVED_EVENTS = 4_000;
+const EVENT_FILES_MAX = 4;
+const CALL_FILES_MAX = 3;
 /** Longer details are omitted. */
 const DETAILS_CHARS_MAX = 4_096;
 const FLUSH_MS = 1_000;
-
-const FILE = /^events-(\d{8})\.jsonl$/;
 
 export type NewEvent = Omit<ClusterEvent, 'id' | 'time' | 'node'>;
 
@@ -39,7 +43,11 @@ export function matchesFilter(
 ): boolean {
   const { type, heartbeats = false, calls = true } = query;
   if (type !== undefined && event.type !== type) return false;
-  return (heartbeats || event.isHeartbeat !== true) && (calls || event.from === undefined);
+  return (heartbeats || event.isHeartbeat !== true) && (calls || !isCall(event));
+}
+
+function isCall(event: ClusterEvent): boolean {
+  return event.from !== undefined;
 }
 
 export interface EventLogOptions {
@@ -64,10 +72,9 @@ export class EventLog {
   #lastNumber = 0;
   #isLoaded = false;
   /** Undefined: in memory only. */
-  #directory: string | undefined;
+  #files: { readonly calls: EventFiles; readonly others: EventFiles } | undefined;
   #encryption: LineEncryption | undefined;
-  #file = { number: 1, bytes: 0 };
-  #lines: string[] = [];
+  #lines: { readonly calls: string[]; readonly others: string[] } = { calls: [], others: [] };
   #timer: NodeJS.Timeout | undefined;
   #lastWrite: Promise<void> = Promise.resolve();
 
@@ -81,23 +88,16 @@ export class EventLog {
     // A node that rejoins its cluster starts again in the same process.
     if (this.#isLoaded) return;
     this.#isLoaded = true;
-    const recent = this.#events;
     try {
       await mkdir(directory, { recursive: true });
-      const numbers = await fileNumbers(directory);
-      const stored: ClusterEvent[] = [];
-      let text = '';
-      for (const number of numbers) {
-        text = await readFile(fileOf(directory, number), 'utf8');
-        stored.push(...parseEvents(text, encryption));
-      }
-      this.#events = [...stored.slice(-EVENTS_MAX), ...recent];
+      const calls = new EventFiles(directory, 'calls', CALL_FILES_MAX);
+      // Up to 0.12.0, these files have the calls as well.
+      const others = new EventFiles(directory, 'events', EVENT_FILES_MAX);
+      const stored = await loadEvents([others, calls], encryption);
+      const recent = this.#events;
+      this.#events = trimEvents([...stored, ...recent]);
       this.#lastNumber = Math.max(this.#lastNumber, eventNumberOf(stored.at(-1)?.id ?? '') ?? 0);
-      // Continues the last file, so that restarts neither add files nor push out the history.
-      this.#file = { number: numbers.at(-1) ?? 1, bytes: Buffer.byteLength(text) };
-      // A crash may have left an incomplete line.
-      if (text !== '' && !text.endsWith('\n')) this.#lines.push('\n');
-      this.#directory = directory;
+      this.#files = { calls, others };
       for (const event of recent) this.#enqueue(event);
     } catch (error) {
       this.#options.onError(error);
@@ -120,7 +120,7 @@ export class EventLog {
     };
     this.#events.push(recorded);
     // Trims only now and then, since that copies the array.
-    if (this.#events.length > EVENTS_MAX * 1.25) this.#events = this.#events.slice(-EVENTS_MAX);
+    if (this.#events.length > EVENTS_LIMIT_MAX) this.#events = trimEvents(this.#events);
     this.#enqueue(recorded);
     for (const listener of this.#listeners) listener(recorded);
   }
@@ -151,39 +151,40 @@ export class EventLog {
   }
 
   #enqueue(event: ClusterEvent): void {
-    if (this.#directory === undefined) return;
+    if (this.#files === undefined) return;
     const line = JSON.stringify(event);
-    this.#lines.push(`${this.#encryption?.sealLine(line) ?? line}\n`);
+    this.#lines[isCall(event) ? 'calls' : 'others'].push(this.#encryption?.sealLine(line) ?? line);
     this.#timer ??= setTimeout(() => this.#writePending(), FLUSH_MS).unref();
   }
 
   #writePending(): void {
     this.#timer = undefined;
-    const text = this.#lines.join('');
-    this.#lines = [];
-    if (text === '') return;
+    const { calls, others } = this.#lines;
+    this.#lines = { calls: [], others: [] };
     this.#lastWrite = this.#lastWrite.then(async () => {
+      if (this.#files === undefined) return;
       try {
         // A missing data directory is reported elsewhere, and may come back.
-        if (this.#directory !== undefined) await ifExists(this.#append(this.#directory, text));
+        await ifExists(this.#files.others.append(others));
+        await ifExists(this.#files.calls.append(calls));
       } catch (error) {
-        this.#directory = undefined;
+        this.#files = undefined;
         this.#options.onError(error);
       }
     });
   }
+}
 
-  async #append(directory: string, text: string): Promise<void> {
-    // An operator may have removed the directory to free space.
-    await makeSubdirectory(directory);
-    if (this.#file.bytes >= FILE_BYTES_MAX) {
-      this.#file = { number: this.#file.number + 1, bytes: 0 };
-      for (const number of (await fileNumbers(directory)).slice(0, -(FILES_MAX - 1)))
-        await rm(fileOf(directory, number), { force: true });
-    }
-    await appendFile(fileOf(directory, this.#file.number), text);
-    this.#file.bytes += Buffer.byteLength(text);
+/** Drops the oldest events that are not reserved, until `KEPT_EVENTS` are left. */
+function trimEvents(events: readonly ClusterEvent[]): ClusterEvent[] {
+  const reserved = new Set(events.filter((event) => !isCall(event)).slice(-RESERVED_EVENTS));
+  const kept: ClusterEvent[] = [];
+  let excess = events.length - KEPT_EVENTS;
+  for (const event of events) {
+    if (excess > 0 && !reserved.has(event)) excess -= 1;
+    else kept.push(event);
   }
+  return kept;
 }
 
 /** The increasing part of an id. */
@@ -197,16 +198,17 @@ function isAfter(event: ClusterEvent, since: NonNullable<EventQuery['since']>): 
   return Date.parse(event.time) >= since.timeMs;
 }
 
-function fileOf(directory: string, number: number): string {
-  return path.join(directory, `events-${String(number).padStart(8, '0')}.jsonl`);
-}
-
-async function fileNumbers(directory: string): Promise<readonly number[]> {
-  const numbers = (await readdir(directory)).flatMap((name) => {
-    const digits = FILE.exec(name)?.[1];
-    return digits === undefined ? [] : [Number(digits)];
-  });
-  return numbers.sort((a, b) => a - b);
+/** The events of all these files, oldest first. */
+async function loadEvents(
+  series: readonly EventFiles[],
+  encryption: LineEncryption | undefined,
+): Promise<readonly ClusterEvent[]> {
+  const loaded: { readonly number: number; readonly event: ClusterEvent }[] = [];
+  for (const files of series)
+    for await (const text of files.load())
+      for (const event of parseEvents(text, encryption))
+        loaded.push({ number: eventNumberOf(event.id) ?? 0, event });
+  return loaded.sort((a, b) => a.number - b.number).map(({ event }) => event);
 }
 
 /** Skips lines that a crash has truncated or filled with zeros. */

@@ -2,6 +2,7 @@ import { appendFileSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSy
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { EVENTS_LIMIT_MAX } from '../../../api/limits.js';
 import {
   EventLog,
   eventNumberOf,
@@ -27,6 +28,8 @@ async function openLog(given: TestOptions): Promise<EventLog> {
 }
 
 const event = (type: string) => ({ type, level: 'info', message: `${type} happened` }) as const;
+const HEARTBEAT = { ...event('AppendEntries'), from: 'n1', to: 'n2', isHeartbeat: true } as const;
+const ALL = { limit: Infinity, heartbeats: true };
 
 test('events are found by type, number and time, and heartbeats on request', async (t) => {
   let now = Date.UTC(2026, 0, 1);
@@ -89,6 +92,39 @@ test('a node that restarts within its process has each event once', async (t) =>
   await log.flush();
   t.is(log.find({ limit: 10 }).length, 1);
   t.is((await openLog(given)).find({ limit: 10 }).length, 1);
+});
+
+test('calls displace no other event, in memory or in the files', async (t) => {
+  const given = options(t);
+  const log = await openLog(given);
+  const types = ['access-changed', ...Array<string>(3_999).fill('election-won')];
+  for (const type of types) log.record(event(type));
+  // Each round fills a file.
+  for (let round = 0; round < 5; round += 1) {
+    for (let at = 0; at < 2_000; at += 1) log.record({ ...HEARTBEAT, message: 'x'.repeat(1_000) });
+    await log.flush();
+  }
+  for (const one of [log, await openLog(given)]) {
+    const others = one.find({ ...ALL, calls: false });
+    t.is(others[0]?.type, 'access-changed');
+    t.is(others.length, types.length);
+    const { length } = one.find(ALL);
+    t.true(length >= 9_000 && length <= EVENTS_LIMIT_MAX, `one request returns all ${length}`);
+  }
+  t.is(readdirSync(given.directory).length, 4);
+});
+
+test('a restart keeps the order of calls and other events, also from a file that has both', async (t) => {
+  const given = options(t);
+  const mixed = [HEARTBEAT, event('access-changed'), HEARTBEAT];
+  const stored = mixed.map((one, at) => ({ id: `n1:${at + 9}`, time: '2025-01-01', node: 'n1', ...one }));
+  const lines = stored.map((one) => `${JSON.stringify(one)}\n`);
+  writeFileSync(path.join(given.directory, 'events-00000007.jsonl'), lines.join(''));
+  const log = await openLog(given);
+  t.deepEqual(log.find(ALL), stored);
+  for (const one of mixed) log.record(one);
+  await log.flush();
+  t.deepEqual((await openLog(given)).find(ALL), log.find(ALL));
 });
 
 longTest('memory and files are bounded', async (t) => {
