@@ -3,6 +3,7 @@
  * start keeps the previous one; `rocksdb-native` has no setting for either.
  */
 
+import type { Stats } from 'node:fs';
 import { readdir, rm, stat, truncate } from 'node:fs/promises';
 import path from 'node:path';
 
@@ -20,4 +21,13 @@ export async function removeOldInfoLogs(directory: string): Promise<void> {
 export async function trimInfoLog(directory: string): Promise<void> {
   const file = path.join(directory, 'LOG');
   if ((await stat(file)).blocks * BLOCK_BYTES > LOG_BYTES_MAX) await truncate(file);
+}
+
+/**
+ * The length of a file, less the hole if it is a text log. Other files count in full, since a file
+ * system may compress them, or allocate their blocks late.
+ */
+export function measureWithoutHole(file: string, { size, blocks }: Stats): number {
+  const name = path.basename(file);
+  return name === 'LOG' || name.startsWith('LOG.old.') ? Math.min(size, blocks * BLOCK_BYTES) : size;
 }

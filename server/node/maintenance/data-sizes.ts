@@ -3,6 +3,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { DATA_PARTS, type DataPart } from '../../../api/reclaim.js';
+import { measureWithoutHole } from '../../../persistence/engine/info-log.js';
 
 export type DataSizes = Readonly<Record<DataPart, number>>;
 
@@ -15,8 +16,9 @@ export async function measureData(dataDir: string): Promise<DataSizes> {
   const sizes = { state: 0, snapshots: 0, log: 0, 'set-aside': 0, other: 0 };
   await Promise.all(
     files.map(async (file) => {
-      const { size } = await stat(file).catch(() => ({ size: 0 }));
-      sizes[findPart(path.relative(dataDir, file))] += size;
+      const stats = await stat(file).catch(() => undefined);
+      if (stats === undefined) return;
+      sizes[findPart(path.relative(dataDir, file))] += measureWithoutHole(file, stats);
     }),
   );
   return sizes;
