@@ -180,7 +180,9 @@ for (const [version, order] of firstOrAll(ROLLING_UPGRADES))
     async function checkMixed(): Promise<void> {
       for (const node of cluster.nodes) {
         const value = `${upgraded.size} ${node.id}`;
-        t.like(await post(node, '/set', { key: 'forwarded', value }), { success: true });
+        const written = await post(node, '/set', { key: 'forwarded', value });
+        const state = `upgraded: ${[...upgraded].join(', ')}`;
+        t.like(written, { success: true }, `${node.id} answered ${JSON.stringify(written)} (${state})`);
         if (!upgraded.has(node.id)) continue;
         const stale = await fetch(`http://${node.http}/get?key=forwarded&consistency=stale`);
         t.like(await stale.json(), { value });
