@@ -51,7 +51,8 @@ export function remedyOf(error: unknown): string | undefined {
   if (typeof code === 'string') {
     if (/SELF_SIGNED_CERT|UNABLE_TO_(GET|VERIFY)/.test(code))
       return 'give the certificate of its authority with --ca';
-    if (code === 'CERT_HAS_EXPIRED') return 'replace the certificate of the node';
+    if (code === 'CERT_HAS_EXPIRED')
+      return 'that is the CA in --ca or the certificate of the node: renew it, for example with kv certs renew';
     if (code === 'CERT_NOT_YET_VALID') return 'compare the clocks of this machine and of the node';
     if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return 'use a host name from the certificate in --endpoints';
     if (code === 'unauthenticated') return 'set KV_TOKEN to a token of this cluster';

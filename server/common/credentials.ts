@@ -10,6 +10,7 @@ import {
   readPem,
 } from '../../configs/system/certificates.js';
 import { ConfigError, messageOf } from '../../configs/problem.js';
+import { findExpiring } from './certificate-expiry.js';
 
 /** Certificate and key of this node, and the CA of the others, in PEM. */
 export interface NodeTls {
@@ -147,29 +148,14 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 /** Certificates are reported this long before they expire. */
 const SOON_MS = 30 * DAY_MS;
 
-/**
- * What is wrong with the validity of the certificates, or soon will be; undefined: nothing. Of
- * several CAs only the last to expire counts, since the others may be left over from a rotation.
- */
+/** What is wrong with the validity of the certificates, or soon will be; undefined: nothing. */
 export function certificateWarning({ tls }: Credentials, nowMs: number): string | undefined {
   if (tls === undefined) return undefined;
-  const [own] = sortByExpiry(tls.cert);
-  const authority = sortByExpiry(tls.ca ?? Buffer.alloc(0)).at(-1);
-  for (const [key, certificate] of Object.entries({ certFile: own, caFile: authority })) {
+  for (const [key, certificate] of Object.entries(findExpiring(tls))) {
     const fault = certificate && validityProblem(certificate, nowMs);
     if (fault !== undefined) return `the certificate in tls.${key} ${fault} put a new one there`;
   }
   return undefined;
-}
-
-/** When the first certificate of this node's chain expires; undefined: it has none. */
-export function certificateEndMs({ tls }: Credentials): number | undefined {
-  const [own] = tls === undefined ? [] : sortByExpiry(tls.cert);
-  return own && Date.parse(own.validTo);
-}
-
-function sortByExpiry(pem: Buffer): X509Certificate[] {
-  return certificatesIn(pem).sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
 }
 
 function validityProblem({ validFrom, validTo }: X509Certificate, nowMs: number): string | undefined {

@@ -7,13 +7,17 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { failureOf } from '../../apps/cli/context.js';
-import { certificates } from '../integration/certificates.js';
+import { type CertificateOptions, certificates } from '../integration/certificates.js';
 import { longTest } from '../size.js';
 import { kv } from './kv.js';
 
 /** The errors of a command that uses the SDK, and of two that contact a node directly. */
-async function errorsOf(t: ExecutionContext, days: number, isTrusted: boolean): Promise<readonly string[]> {
-  const { ca, caFile, certFile, keyFile } = await certificates(t, { days });
+async function errorsOf(
+  t: ExecutionContext,
+  options: CertificateOptions,
+  isTrusted: boolean,
+): Promise<readonly string[]> {
+  const { ca, caFile, certFile, keyFile } = await certificates(t, options);
   const server = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
@@ -34,7 +38,7 @@ async function errorsOf(t: ExecutionContext, days: number, isTrusted: boolean): 
 }
 
 test('a certificate of an unknown authority: the error names --ca', async (t) => {
-  for (const error of await errorsOf(t, 365, false)) {
+  for (const error of await errorsOf(t, {}, false)) {
     // Later releases of Node.js add a hint of their own in between.
     t.regex(
       error,
@@ -44,9 +48,10 @@ test('a certificate of an unknown authority: the error names --ca', async (t) =>
   }
 });
 
-longTest('an expired certificate: the error says to replace it', async (t) => {
-  for (const error of await errorsOf(t, -1, true)) {
-    t.regex(error, /certificate has expired; replace the certificate of the node\n$/);
+longTest('an expired certificate or CA: the error says to renew it', async (t) => {
+  const errors = [...(await errorsOf(t, { days: -1 }, true)), ...(await errorsOf(t, { caDays: -1 }, true))];
+  for (const error of errors) {
+    t.regex(error, /certificate has expired; that is the CA in --ca or the .* node: .*kv certs renew\n$/);
     t.notRegex(error, /nodes? running/);
   }
 });

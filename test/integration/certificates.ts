@@ -24,6 +24,8 @@ export interface Certificates {
 
 export interface CertificateOptions {
   readonly days?: number;
+  /** How long the authority lasts. */
+  readonly caDays?: number;
   /** The authority that signs this one, which is then an intermediate. */
   readonly parent?: Certificates;
   /** Names and IP addresses. */
@@ -31,6 +33,7 @@ export interface CertificateOptions {
   readonly clientAuth?: boolean;
 }
 
+const DAY_MS = 24 * 60 * 60 * 1000;
 const KEYS = { keyType: 'ec', algorithm: 'sha256' } as const;
 
 /**
@@ -38,11 +41,12 @@ const KEYS = { keyType: 'ec', algorithm: 'sha256' } as const;
  * after the test.
  */
 export async function certificates(t: Scope, options: CertificateOptions = {}): Promise<Certificates> {
-  const { parent } = options;
+  const { parent, caDays = 365 } = options;
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-tls-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const authority = await generate([{ name: 'commonName', value: parent ? 'intermediate' : 'authority' }], {
     ...KEYS,
+    notAfterDate: new Date(Date.now() + caDays * DAY_MS),
     ...(parent && { ca: { cert: parent.ca, key: parent.caKey } }),
     extensions: [
       { name: 'basicConstraints', cA: true, critical: true },
@@ -86,7 +90,7 @@ function certificateFor(
   return generate(subject, {
     ...KEYS,
     ca,
-    notAfterDate: new Date(Date.now() + days * 24 * 60 * 60 * 1000),
+    notAfterDate: new Date(Date.now() + days * DAY_MS),
     extensions: [
       { name: 'basicConstraints', cA: false },
       { name: 'keyUsage', digitalSignature: true },

@@ -5,7 +5,7 @@ import path from 'node:path';
 import test from 'ava';
 import { ConfigError } from '../../configs/problem.js';
 import { CurrentCredentials, certificateWarning, readCredentials } from '../../server/common/credentials.js';
-import { certificates } from '../integration/certificates.js';
+import { type Certificates, certificates } from '../integration/certificates.js';
 
 const NO_TLS = { certFile: '', keyFile: '', caFile: '', clientCaFile: '' };
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -87,6 +87,31 @@ test('an expired CA is reported as well', async (t) => {
     certificateWarning({ tls: own, peerSecret: undefined }, endMs + 1)!,
     /^the certificate in tls\.caFile has expired/,
   );
+});
+
+test('of several CAs in a file, the one is reported on which trust depends', async (t) => {
+  const old = await certificates(t, { caDays: 3 });
+  const next = await certificates(t);
+  const belowOld = await certificates(t, { parent: old });
+  const short = await certificates(t, { parent: next, caDays: 3 });
+  const long = await certificates(t, { parent: next });
+  const join = (all: readonly Certificates[]): string => all.map(({ ca }) => `\n${ca}`).join('');
+  const isReported = (file: 'ca' | 'clientCa', cas: Certificates[], issuer = next, chain = ''): boolean => {
+    const cert = Buffer.from(readFileSync(issuer.certFile, 'utf8') + chain);
+    const tls = { cert, key: Buffer.alloc(0), ca: undefined, [file]: Buffer.from(join(cas)) };
+    const warning = certificateWarning({ tls, peerSecret: undefined }, Date.now());
+    return warning?.includes(`tls.${file}File expires`) ?? false;
+  };
+  for (const file of ['ca', 'clientCa'] as const) {
+    t.true(isReported(file, [old]), `${file}: the only one`);
+    t.false(isReported(file, [old, next]), `${file}: beside its successor`);
+    t.true(isReported(file, [short], short), `${file}: an intermediate without its root`);
+    t.true(isReported(file, [short, next], short), `${file}: an intermediate before its root`);
+    t.true(isReported(file, [belowOld, old], belowOld), `${file}: a root before its intermediate`);
+    t.false(isReported(file, [short, long, next], long), `${file}: an intermediate beside its successor`);
+  }
+  t.true(isReported('ca', [old, next], old), 'the node still has a certificate of the old one');
+  t.true(isReported('ca', [old, next], belowOld, join([belowOld])), 'or of its intermediate');
 });
 
 test('a replaced secret stays valid beside the new one', (t) => {

@@ -17,17 +17,24 @@ async function ask(address: string, ca: string, pathname: string): Promise<strin
   return text(response);
 }
 
-test('the alarm is about the certificate in use, not about the file', async (t) => {
+test('the alarm is about the certificate and the CAs in use, not about the files', async (t) => {
   const [node] = (await testNodes(t, 1)) as readonly [TestNode];
   const [httpAddr = ''] = await freeAddresses(1);
-  const { ca, certFile, keyFile } = await certificates(t, { days: 3 });
-  node.settings = { httpAddr, tls: { certFile, keyFile } };
+  const { ca, caFile, certFile, keyFile } = await certificates(t, { days: 3, caDays: 5 });
+  const { caFile: clientCaFile } = await certificates(t, { caDays: -1 });
+  node.settings = { httpAddr, tls: { certFile, keyFile, caFile, clientCaFile } };
   node.start();
   const client = new KVClient({ endpoints: httpAddr, timeoutMs: 30_000, tls: { ca } });
   t.teardown(() => client.close());
   await client.set('k', 'v');
   rmSync(certFile);
-  t.regex(await ask(httpAddr, ca, '/cluster/alarms'), /"certificate-expires"/);
+  const alarms = await ask(httpAddr, ca, '/cluster/alarms');
+  t.regex(alarms, /"certificate-expires","level":"warning"/);
+  t.regex(
+    alarms,
+    /certificate of n1 expires .* tls\.caFile of n1 expires .* tls\.clientCaFile of n1 expired/,
+  );
+  t.regex(alarms, /kv certs renew/);
   t.regex(await ask(httpAddr, ca, '/metrics'), /certificate-expires/);
 });
 
