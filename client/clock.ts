@@ -33,7 +33,8 @@ export const systemClock: Clock = {
     // From Node.js 24 on, a negative delay causes a warning.
     const timer = setTimeout(task, Math.max(0, ms));
     if (unref) timer.unref();
-    return () => clearTimeout(timer);
+    // Node.js keeps the empty list of an unreferenced timer until it would have fired.
+    return () => clearTimeout(timer.ref());
   },
   soon: (task) => void setImmediate(task),
   afterMicrotasks(task) {
