@@ -59,9 +59,20 @@ export class PageWriter {
 
   /** Readers see the rows at once. */
   async write(operations: readonly Operation[]): Promise<void> {
+    // A quiet node takes hours to fill a run, so the values must not be slices of Node.js's pool.
+    // One buffer for all is cheaper than `unshare` for each, and they are freed together.
+    const values = Buffer.allocUnsafeSlow(
+      operations.reduce((sum, one) => sum + (one.type === 'put' ? one.value.length : 0), 0),
+    );
+    let end = 0;
+    const copy = (value: Uint8Array): Buffer => {
+      values.set(value, end);
+      end += value.length;
+      return values.subarray(end - value.length, end);
+    };
     for (const operation of operations) {
       const name = operation.key.toString('latin1');
-      const value = operation.type === 'put' ? Buffer.from(operation.value) : undefined;
+      const value = operation.type === 'put' ? copy(operation.value) : undefined;
       this.#parts.table.set(name, value);
       this.#unwritten.set(name, value);
       this.#unwrittenBytes += ROW_OVERHEAD_BYTES + name.length + (value?.length ?? 0);

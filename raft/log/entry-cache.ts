@@ -1,6 +1,16 @@
 /** The latest entries of the log with their payloads, limited in size. */
 
-import { entryBytes, type Entry, type Index } from '../entry.js';
+import { entryBytes, ORIGIN, toNoop, type Entry, type Index } from '../entry.js';
+import { unshare } from '../unshare.js';
+
+/**
+ * A larger payload is a quarter of Node.js's pool or more, or shares its buffer with the entries
+ * that arrived with it, which are kept as well.
+ */
+const COPIED_BYTES_MAX = 16 * 1024;
+
+/** Takes the slot of an evicted entry, so that its payload is freed at once. */
+const EVICTED = toNoop(ORIGIN);
 
 export class EntryCache {
   readonly #bytesMax: number;
@@ -22,10 +32,7 @@ export class EntryCache {
     return this.#bytes;
   }
 
-  /**
-   * The number of entries held in memory, including evicted ones that were not released yet. At
-   * most twice those in use.
-   */
+  /** The length of the array, with the slots of evicted entries. At most twice those in use. */
   get slots(): number {
     return this.#entries.length;
   }
@@ -36,9 +43,11 @@ export class EntryCache {
   }
 
   push(entry: Entry): void {
-    this.#entries.push(entry);
+    const { index, term, type, data } = entry;
+    const kept = data.length < COPIED_BYTES_MAX ? unshare(data) : data;
+    this.#entries.push(kept === data ? entry : { index, term, type, data: kept });
     this.#bytes += entryBytes(entry);
-    this.#nextIndex = entry.index + 1;
+    this.#nextIndex = index + 1;
   }
 
   truncateFrom(index: Index): void {
@@ -55,10 +64,10 @@ export class EntryCache {
       const oldest = this.#entries[this.#head];
       if (oldest === undefined || oldest.index > through) break;
       this.#bytes -= entryBytes(oldest);
+      this.#entries[this.#head] = EVICTED;
       this.#head += 1;
     }
-    // The array is compacted only when half of it is free: this makes the cost per entry constant,
-    // and retains no more payloads than are in use.
+    // The array is compacted only when half of it is free: this makes the cost per entry constant.
     if (this.#head * 2 > this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head);
       this.#head = 0;

@@ -4,15 +4,24 @@
  */
 
 import { decodeHeader } from '../../kv/layout/records.js';
+import { unshare } from '../../raft/unshare.js';
 import type { ChangeEvent } from '../changes.js';
 
 /** Estimates of the memory for the objects of an event, and for queueing a chunk for one watch. */
 const EVENT_BYTES = 256;
 const READER_BYTES = 16;
 
+/**
+ * The bytes of an event are slices of larger buffers. They are copied if it is still unread after
+ * this many batches, so watches that keep up cost a write no copy.
+ */
+const SHARED_BATCHES_MAX = 16;
+
 /** The events of one applied batch for a group of watches, which share it. */
 export interface Chunk {
-  readonly events: readonly ChangeEvent[];
+  /** The number of its batch. */
+  readonly batch: number;
+  events: readonly ChangeEvent[];
   readonly readers: readonly ChunkReader[];
   readonly bytes: number;
   /** How many of the readers still have it in their queue. */
@@ -29,6 +38,9 @@ export class Backlog {
   readonly #bytesMax: number;
   /** The oldest first. */
   readonly #chunks = new Set<Chunk>();
+  /** Those whose events have not been copied; the oldest first. */
+  readonly #recent = new Set<Chunk>();
+  #batch = 0;
   #bytes = 0;
 
   constructor(bytesMax: number) {
@@ -41,8 +53,9 @@ export class Backlog {
 
   add(events: readonly ChangeEvent[], readers: readonly ChunkReader[]): void {
     const bytes = events.reduce((sum, event) => sum + eventBytes(event), readers.length * READER_BYTES);
-    const chunk = { events, readers, bytes, unread: readers.length };
+    const chunk = { batch: this.#batch, events, readers, bytes, unread: readers.length };
     this.#chunks.add(chunk);
+    this.#recent.add(chunk);
     this.#bytes += bytes;
     for (const reader of readers) reader.enqueue(chunk);
   }
@@ -52,17 +65,47 @@ export class Backlog {
     chunk.unread -= 1;
     if (chunk.unread > 0) return;
     this.#chunks.delete(chunk);
+    this.#recent.delete(chunk);
     this.#bytes -= chunk.bytes;
   }
 
-  /** Restores the bound. */
-  trim(): void {
+  /** Restores the bound, after the chunks of a batch were added. */
+  endBatch(): void {
+    this.#trim();
+    this.#unshareUpTo(this.#batch - SHARED_BATCHES_MAX);
+    this.#batch += 1;
+  }
+
+  #unshareUpTo(batch: number): void {
+    // The chunks of a batch share their events.
+    const copies = new Map<ChangeEvent, ChangeEvent>();
+    for (const chunk of this.#recent) {
+      if (chunk.batch > batch) return;
+      this.#recent.delete(chunk);
+      chunk.events = chunk.events.map((event) => {
+        const copy = copies.get(event) ?? unshareEvent(event);
+        copies.set(event, copy);
+        return copy;
+      });
+    }
+  }
+
+  #trim(): void {
     if (this.#bytes <= this.#bytesMax) return;
     for (const chunk of this.#chunks) {
       for (const reader of chunk.readers) reader.evict(chunk);
       if (this.#bytes <= this.#bytesMax) return;
     }
   }
+}
+
+/** A new object, since the encodings that faster watches have made live as long as the old one. */
+function unshareEvent(event: ChangeEvent): ChangeEvent {
+  const change = { ...event.change };
+  if (change.value !== undefined) change.value = unshare(change.value);
+  if (change.record !== undefined) change.record = unshare(change.record);
+  if (change.previous !== undefined) change.previous = unshare(change.previous);
+  return { ...event, change };
 }
 
 /** Includes the previous value, which is attached once a watch asks for it. */

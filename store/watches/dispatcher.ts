@@ -124,7 +124,7 @@ export class Dispatcher implements ChangeListener {
         begun === undefined ? [...members] : [...members].filter((one) => !one.isAffectedBy(begun));
       if (readers.length > 0) backlog.add(events, readers);
     }
-    backlog.trim();
+    backlog.endBatch();
   }
 
   skipped(range: KeyRange): void {

@@ -63,8 +63,9 @@ export class Subscription {
       this.end('overflow');
       return;
     }
+    const isBehind = this.#messages.length > 0;
     for (const message of messages) {
-      this.#messages.push(message);
+      this.#messages.push(isBehind ? unshareMessage(message) : message);
       this.#chars += message.data.length + MESSAGE_CHARS;
     }
     this.#notify();
@@ -102,4 +103,14 @@ export class Subscription {
     this.#wake = undefined;
     wake?.();
   }
+}
+
+/** Its texts are slices, which keep all that was read with them: the events of other watches. */
+function unshareMessage({ id, event, data }: EventSourceMessage): EventSourceMessage {
+  return { id: id && copyText(id), event, data: copyText(data) };
+}
+
+/** To slice a concatenation, V8 first copies it into a new string. */
+function copyText(text: string): string {
+  return ` ${text}`.slice(1);
 }

@@ -7,6 +7,7 @@
  */
 
 import type { Position } from '../../../raft/entry.js';
+import { unshare } from '../../../raft/unshare.js';
 import type { Range, Scan, StateBatch, StateRow, StateStore } from '../../state-store.js';
 import { positionOf, ScanPage } from '../range.js';
 import { type Head, Heads } from './empty-heads.js';
@@ -39,7 +40,8 @@ export function withFirstRows(store: StateStore): StateStore {
     const before = version;
     store.scan({ ...range, limit: READ_AHEAD_ROWS, bytesMax: Infinity }, (found) => {
       const end = found.more ? `${found.entries.at(-1)?.[0] ?? ''}\0` : lt;
-      const window = { start, end, rows: [...found.entries] };
+      const rows = found.entries.map(([key, value]): StateRow => [key, unshare(value)]);
+      const window = { start, end, rows };
       if (version === before) windows.add(window);
       done({ ...found, ...readWindow(window, range) });
     });
@@ -94,7 +96,7 @@ function replaceRow(window: Window | undefined, key: string, value?: Buffer): vo
   const found = rows.findIndex(([other]) => other >= key);
   const at = found < 0 ? rows.length : found;
   if (rows[at]?.[0] === key) rows.splice(at, 1);
-  if (value !== undefined) rows.splice(at, 0, [key, value]);
+  if (value !== undefined) rows.splice(at, 0, [key, unshare(value)]);
   const dropped = rows.length > READ_AHEAD_ROWS ? rows.pop() : undefined;
   if (dropped !== undefined && dropped[0] < window.end) [window.end] = dropped;
 }
