@@ -1,29 +1,46 @@
 /** The reference of `kv` and of the other programs, from their help. */
 
 import { execFileSync } from 'node:child_process';
+import { isDeepStrictEqual } from 'node:util';
 import type { Command, Option } from 'commander';
 import { createProgram } from '../../apps/cli/program.js';
-import { blocks, code, fence, link, page, sentence, table, type Block } from './markdown.js';
+import {
+  blocks,
+  code,
+  fence,
+  findCommonRows,
+  link,
+  page,
+  sentence,
+  table,
+  type Block,
+  type NamedRow,
+} from './markdown.js';
+
+const OPTION_COLUMNS = ['Option', 'Description', 'Variable'];
 
 export function cliPage(): string {
   const program = createProgram({ execute: () => Promise.resolve() });
   const commands = descendantsOf(program);
+  const listed = commands.filter(isListed);
+  const common = findCommonRows(listed.flatMap(listOptions));
   return page(
     'Commands of `kv`',
     'the help of the commands in apps/cli/',
     '`kv help COMMAND` prints the same. [The command line](../operations/cli.md) explains files, output and the prompt.',
     table(
       ['Command', 'Description'],
-      commands
-        .filter(isListed)
-        .map((command) => [
-          link(code(pathOf(command))),
-          sentence(command.summary() || command.description()),
-        ]),
+      listed.map((command) => [
+        link(code(pathOf(command))),
+        sentence(command.summary() || command.description()),
+      ]),
     ),
     '## Options of every command',
-    describeOptions(program),
-    ...commands.filter(isListed).map(describeCommand),
+    table(OPTION_COLUMNS, listOptions(program)),
+    '## Common options',
+    'Each command says which of these it takes.',
+    table(OPTION_COLUMNS, [...common.values()]),
+    ...listed.map((command) => describeCommand(command, common)),
     '## Synonyms',
     'These commands do what `kv status` and `kv members` do, so `kv --help` leaves them out. `kv help COMMAND` prints their options.',
     table(
@@ -63,7 +80,9 @@ function pathOf(command: Command): string {
   return command.parent === null ? command.name() : `${pathOf(command.parent)} ${command.name()}`;
 }
 
-function describeCommand(command: Command): string {
+function describeCommand(command: Command, common: ReadonlyMap<string, NamedRow>): string {
+  const options = listOptions(command);
+  const shared = options.filter((row) => isDeepStrictEqual(row, common.get(row[0])));
   const aliases = command.aliases().map(code).join(', ');
   const described = command.registeredArguments.flatMap((argument) => {
     const text = blocks(sentence(argument.description), describeChoices(argument.argChoices));
@@ -75,20 +94,25 @@ function describeCommand(command: Command): string {
     sentence(command.description()),
     aliases === '' ? undefined : `Also called ${aliases}.`,
     table(['Argument', 'Description'], described),
-    describeOptions(command),
+    table(
+      OPTION_COLUMNS,
+      options.filter((row) => !shared.includes(row)),
+    ),
+    shared.length === 0
+      ? undefined
+      : `${link('Common options')}: ${shared.map(([flags]) => flags).join(', ')}.`,
     examplesOf(command),
   );
 }
 
-function describeOptions(command: Command): Block {
-  const rows = command.options
+function listOptions(command: Command): NamedRow[] {
+  return command.options
     .filter((option) => !option.hidden)
     .map((option) => [
       code(option.flags),
       blocks(sentence(option.description), describeChoices(option.argChoices), describeDefault(option)),
       option.envVar === undefined ? '' : code(option.envVar),
     ]);
-  return table(['Option', 'Description', 'Variable'], rows);
 }
 
 function describeChoices(choices: readonly string[] | undefined): Block {

@@ -1,15 +1,27 @@
 /**
  * The tables of fields for a set of JSON bodies. If objects share most of their fields, the least
  * nested one describes them, and the others link to it. So `POST /lock` describes `permits`, and
- * the operation `lock` of a pipeline only names it.
+ * the operation `lock` of a pipeline only names it. A single field that many objects have, such as
+ * `session`, is described under "Common fields".
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { blocks, code, link, table, toAnchor, type Block } from './markdown.js';
+import {
+  blocks,
+  code,
+  findCommonRows,
+  link,
+  table,
+  toAnchor,
+  type Block,
+  type NamedRow,
+} from './markdown.js';
 import { alternativesOf, describeSchema, typeOf, type Schema } from './schemas.js';
 
 /** For fewer fields, a link would cost the reader more than it saves. */
 const SHARED_FIELDS_MIN = 3;
+/** So would a link in the place of a shorter description. */
+const COMMON_CHARACTERS_MIN = 90;
 
 interface Field {
   readonly name: string;
@@ -19,7 +31,7 @@ interface Field {
 }
 
 interface Row {
-  readonly cells: readonly string[];
+  readonly cells: NamedRow;
   /** The object whose rows follow this one. */
   readonly nested?: JsonObject;
 }
@@ -38,16 +50,28 @@ export class FieldTables {
   readonly #objects: JsonObject[] = [];
   /** The operations that follow the table of a heading, such as those of a transaction. */
   readonly #operations: { readonly under: string; readonly object: JsonObject }[] = [];
+  readonly #common: ReadonlyMap<string, NamedRow>;
 
   constructor(bodies: readonly (readonly [heading: string, schema: Schema])[]) {
     this.#fillLevels(bodies.map(([heading, schema]) => this.#add(heading, '', listForms([schema]))));
     // Operations come last, so that they link to their routes, and not the other way round.
     for (const { object } of this.#operations) this.#fillLevels([object]);
+    const all = this.#objects.flatMap(({ rows }) => rows.map(({ cells }) => cells));
+    this.#common = findCommonRows(
+      all.filter(([, , meaning = '']) => meaning.length >= COMMON_CHARACTERS_MIN),
+    );
   }
 
   describe(heading: string, firstColumn = 'Field'): Block {
     const object = this.#objects.find((one) => one.heading === heading);
-    return table([firstColumn, 'Type', 'Description'], listRows(object));
+    const rows = listRows(object).map((row) =>
+      isDeepStrictEqual(row, this.#common.get(row[0])) ? row.with(-1, `See ${link('Common fields')}.`) : row,
+    );
+    return table([firstColumn, 'Type', 'Description'], rows);
+  }
+
+  describeCommon(firstColumn: string): Block {
+    return table([firstColumn, 'Type', 'Description'], [...this.#common.values()]);
   }
 
   describeOperations(heading: string): string {
@@ -100,7 +124,7 @@ export class FieldTables {
     const names = [...new Set(links.map((one) => one ?? 'object'))].join(', ');
     const type = forms.length === 0 ? typeOf(schema) : typeOf(schema).replace('object', names);
     const meanings = new Set(field.variants.map(describeSchema).filter((text) => text !== ''));
-    const cells = [formatLabel(object, field), type, [...meanings].join('<br>Or: ')];
+    const cells: NamedRow = [formatLabel(object, field), type, [...meanings].join('<br>Or: ')];
     const path = joinPath(object, field) + (items.length > 0 ? '[]' : '');
     return unnamed.length === 0 ? { cells } : { cells, nested: this.#add(object.heading, path, unnamed) };
   }
@@ -135,7 +159,7 @@ function listFields(forms: readonly Schema[]): readonly Field[] {
   }));
 }
 
-function listRows(object: JsonObject | undefined): (readonly string[])[] {
+function listRows(object: JsonObject | undefined): NamedRow[] {
   return object?.rows.flatMap(({ cells, nested }) => [cells, ...listRows(nested)]) ?? [];
 }
 

@@ -2,12 +2,27 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { ERRORS, type ErrorCode } from '../../api/errors.js';
+import { AUTH_OPERATIONS } from '../../api/operations/auth.js';
+import { CLUSTER_OPERATIONS } from '../../api/operations/cluster.js';
 import { READ_ERRORS } from '../../api/operations/operation.js';
+import { QUEUE_OPERATIONS } from '../../api/operations/queues.js';
 import { ROUTES } from '../../server/http/routes/index.js';
 import { BODY_ERRORS, type Route } from '../../server/http/routes/route.js';
 import { FieldTables } from './field-tables.js';
 import { checkLimitTargets, limitsOf } from './limits.js';
-import { blocks, code, link, page, sentence, table, type Block } from './markdown.js';
+import {
+  blocks,
+  code,
+  findCommonRows,
+  link,
+  linkAcrossPages,
+  listAnchors,
+  page,
+  sentence,
+  table,
+  type Block,
+  type NamedRow,
+} from './markdown.js';
 import { describeSchema, typeOf, type Schema } from './schemas.js';
 
 /** The parts of an operation of OpenAPI that the page shows. */
@@ -37,46 +52,114 @@ const ERROR_GROUPS: Readonly<Record<string, readonly ErrorCode[]>> = {
 };
 
 const PARAMETER_COLUMNS = ['Parameter', 'In', 'Type', 'Description'];
-/** An optional parameter that this many routes share is described once. */
-const COMMON_ROUTES_MIN = 4;
+const SOURCE = 'api/operations/, server/http/routes/ and server/http/schema/';
 
-/** The cells of a parameter's row. */
-type Parameter = readonly [name: string, ...rest: string[]];
+/** Each topic has a page with its routes and their answers. */
+const TOPICS = ['keys', 'queues', 'administration'] as const;
+type Topic = (typeof TOPICS)[number];
 
-export function httpPage({ paths, components }: OpenApiDocument): string {
+/** The index `http.md` and the page of each topic, by the names of their files. */
+export function httpPages({ paths, components }: OpenApiDocument): ReadonlyMap<string, string> {
   checkLimitTargets('routes', ROUTES.map(routeName));
-  const routes = new Map(ROUTES.map((route) => [route, paths[route.path]?.[route.method.toLowerCase()]]));
-  const common = findCommonParameters([...routes.values()].flatMap(listParameters));
+  const lookUp = (route: Route): Described | undefined => paths[route.path]?.[route.method.toLowerCase()];
+  const parameters = ROUTES.map(lookUp).flatMap(listParameters);
+  const common = findCommonRows(parameters.filter(([name]) => name.includes('?')));
   const bodies = new FieldTables(
-    [...routes].map(([route, described]) => [
+    ROUTES.map((route) => [
       headingOf(route),
-      described?.requestBody?.content['application/json']?.schema ?? {},
+      lookUp(route)?.requestBody?.content['application/json']?.schema ?? {},
     ]),
   );
   const answers = new FieldTables(
     Object.entries(components.schemas).map(([name, schema]) => [code(name), schema]),
   );
-  return page(
+  const routeSection = (route: Route): string => describeRoute(route, lookUp(route), common, bodies);
+  const answerSection = (heading: string): string =>
+    blocks(`### ${heading}`, answers.describe(heading), answers.describeOperations(heading));
+  const listAnswers = (topic: Topic | undefined): string[] =>
+    Object.keys(components.schemas)
+      .filter((name) => findAnswerTopic(name) === topic)
+      .map(code);
+
+  const index = page(
     'Routes of the HTTP API',
-    'api/operations/, server/http/routes/ and server/http/schema/',
+    SOURCE,
     '[HTTP API](../applications/http-api.md) explains the API with examples. ' +
-      '[openapi.json](../openapi.json) has the content of this page for programs. ' +
-      `A name that ends with \`?\` is optional. After the routes come the ${link('Error codes')} ` +
-      `and the ${link('Bodies of answers')}.`,
-    table(
-      ['Route', 'Description'],
-      ROUTES.map((operation) => [link(headingOf(operation)), sentence(operation.summary)]),
-    ),
+      '[openapi.json](../openapi.json) has this reference for programs. ' +
+      `This page lists the routes, and then what they share, such as the ${link('Error codes')}. ` +
+      'A name that ends with `?` is optional.',
+    ...TOPICS.flatMap((topic) => [
+      `## Routes for ${topic}`,
+      table(
+        ['Route', 'Description'],
+        listRoutes(topic).map((route) => [
+          indexEntry(headingOf(route), routeSection(route)),
+          sentence(route.summary),
+        ]),
+      ),
+    ]),
     '## Common parameters',
     'Each route says which of these it takes.',
     table(PARAMETER_COLUMNS, [...common.values()]),
+    '## Common fields',
+    bodies.describeCommon('Field of a request'),
+    answers.describeCommon('Field of an answer'),
+    describeErrorCodes(),
+    '## Bodies of answers',
+    ...TOPICS.map((topic) => {
+      const entries = listAnswers(topic).map((heading) => indexEntry(heading, answerSection(heading)));
+      return `For ${topic}: ${entries.join(', ')}.`;
+    }),
+    ...listAnswers(undefined).map(answerSection),
+  );
+  const topicPage = (topic: Topic): string =>
+    page(
+      `HTTP routes for ${topic}`,
+      SOURCE,
+      `[The index](#routes-for-${topic}) lists these routes. A name that ends with \`?\` is optional.`,
+      ...listRoutes(topic).map(routeSection),
+      '## Bodies of answers',
+      ...listAnswers(topic).map(answerSection),
+    );
+  return linkAcrossPages([
+    ['http.md', index],
+    ...TOPICS.map((topic) => [`http-${topic}.md`, topicPage(topic)] as const),
+  ]);
+}
+
+function findTopic({ name }: Route): Topic {
+  if (name in QUEUE_OPERATIONS) return 'queues';
+  return name in CLUSTER_OPERATIONS || name in AUTH_OPERATIONS || name === 'openapi'
+    ? 'administration'
+    : 'keys';
+}
+
+function listRoutes(topic: Topic): readonly Route[] {
+  return ROUTES.filter((route) => findTopic(route) === topic);
+}
+
+/** Undefined for a body that belongs to no single topic, such as `Problem`. */
+function findAnswerTopic(name: string): Topic | undefined {
+  const topics = TOPICS.filter((topic) =>
+    listRoutes(topic).some(({ answers }) => Object.values<string>(answers).includes(name)),
+  );
+  return topics.length === 1 ? topics[0] : undefined;
+}
+
+/** The entry has the anchors of its section, so `http.md#post-set` finds a route of any topic. */
+function indexEntry(heading: string, section: string): string {
+  const anchors = listAnchors(section).map((anchor) => `<a id="${anchor}"></a>`);
+  return anchors.join('') + link(heading);
+}
+
+function describeErrorCodes(): string {
+  return blocks(
     '## Common errors',
     'Any request may fail with `bad-request`, `cross-site` or `wrong-cluster`. One that needs credentials may also ' +
       'fail with `unauthenticated`, `forbidden` or `rate-limited`. Each route lists its other errors, or these groups of them:',
     Object.entries(ERROR_GROUPS)
       .map(([group, errors]) => `- The **${group}** are ${errors.map(code).join(', ')}.`)
       .join('\n'),
-    ...[...routes].map(([route, described]) => describeRoute(route, described, common, bodies)),
     '## Error codes',
     `An error has the body ${link('`Problem`')}. ` +
       'The outcome `not-applied` means that nothing was changed. `unknown` means that a write may have been applied.',
@@ -89,12 +172,6 @@ export function httpPage({ paths, components }: OpenApiDocument): string {
           ...[retryable ? 'yes' : 'no', code(outcome)],
         ]),
     ),
-    '## Bodies of answers',
-    ...Object.keys(components.schemas)
-      .map(code)
-      .map((heading) =>
-        blocks(`### ${heading}`, answers.describe(heading), answers.describeOperations(heading)),
-      ),
   );
 }
 
@@ -106,7 +183,7 @@ function headingOf(operation: Route): string {
   return code(routeName(operation));
 }
 
-function listParameters(described: Described | undefined): Parameter[] {
+function listParameters(described: Described | undefined): NamedRow[] {
   return (described?.parameters ?? []).map((parameter) => [
     code(`${parameter.name}${parameter.required ? '' : '?'}`),
     parameter.in,
@@ -115,17 +192,10 @@ function listParameters(described: Described | undefined): Parameter[] {
   ]);
 }
 
-/** The result has one meaning for each name. A route with another meaning keeps its own row. */
-function findCommonParameters(all: readonly Parameter[]): ReadonlyMap<string, Parameter> {
-  const isCommon = (row: Parameter): boolean =>
-    row[0].includes('?') && all.filter((other) => isDeepStrictEqual(other, row)).length >= COMMON_ROUTES_MIN;
-  return new Map(all.filter(isCommon).map((row) => [row[0], row]));
-}
-
 function describeRoute(
   route: Route,
   described: Described | undefined,
-  common: ReadonlyMap<string, Parameter>,
+  common: ReadonlyMap<string, NamedRow>,
   bodies: FieldTables,
 ): string {
   const heading = headingOf(route);

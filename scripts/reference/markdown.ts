@@ -1,5 +1,13 @@
 /** The pieces of Markdown that the pages of the reference share. */
 
+import { isDeepStrictEqual } from 'node:util';
+
+/** A row that this many tables share is printed once. */
+const COMMON_TABLES_MIN = 4;
+
+/** The cells that describe a parameter, a field or an option. */
+export type NamedRow = readonly [name: string, ...rest: string[]];
+
 /** A part of a page. Empty and undefined ones are left out. */
 export type Block = string | undefined;
 
@@ -30,6 +38,13 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [head, head.map(() => '---'), ...rows].map(line).join('\n');
 }
 
+/** The result has one meaning for each name. A table with another meaning keeps its own row. */
+export function findCommonRows(all: readonly NamedRow[]): ReadonlyMap<string, NamedRow> {
+  const isCommon = (row: NamedRow): boolean =>
+    all.filter((other) => other[0] === row[0] && isDeepStrictEqual(other, row)).length >= COMMON_TABLES_MIN;
+  return new Map(all.filter(isCommon).map((row) => [row[0], row]));
+}
+
 function escapeCell(text: string): string {
   return text.replace(/\s*\n\s*/g, ' ').replaceAll('|', '\\|');
 }
@@ -44,6 +59,26 @@ export function toAnchor(heading: string): string {
 
 export function link(heading: string, file = ''): string {
   return `[${heading}](${file}#${toAnchor(heading)})`;
+}
+
+export function listAnchors(text: string): readonly string[] {
+  return [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => toAnchor(heading));
+}
+
+/** For pages of one folder: a link to a heading on another of them gets the name of that file. */
+export function linkAcrossPages(
+  pages: readonly (readonly [file: string, text: string])[],
+): ReadonlyMap<string, string> {
+  const files = new Map(pages.flatMap(([file, text]) => listAnchors(text).map((anchor) => [anchor, file])));
+  return new Map(
+    pages.map(([file, text]) => {
+      const own = listAnchors(text);
+      const linked = text.replace(/\]\(#([\w-]+)\)/g, (found, anchor: string) =>
+        own.includes(anchor) ? found : `](${files.get(anchor) ?? ''}#${anchor})`,
+      );
+      return [file, linked];
+    }),
+  );
 }
 
 /** Text from a help or a description as a sentence, in which nothing is taken for markup. */

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { ROUTES } from '../../server/http/routes/index.js';
 import { openApiDocument } from '../../server/http/schema/openapi.js';
 import { cliPage, programsPage } from './commands.js';
-import { httpPage, type OpenApiDocument } from './http.js';
+import { httpPages, type OpenApiDocument } from './http.js';
 import { limitsPage } from './limits.js';
 import { metricsPage } from './metrics.js';
 import { clientPage, nodePage, testingPage } from './sdk.js';
@@ -13,12 +13,13 @@ import { settingsPage } from './settings.js';
 export async function generatePages(): Promise<ReadonlyMap<string, string>> {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
   const openApi = `${JSON.stringify(openApiDocument(ROUTES, version), undefined, 2)}\n`;
+  const http = httpPages(JSON.parse(openApi) as OpenApiDocument);
   return new Map([
     // Beside the SDK, so that its package contains it.
     ['client/REFERENCE.md', clientPage()],
     ['docs/openapi.json', openApi],
     ['docs/reference/cli.md', cliPage()],
-    ['docs/reference/http.md', httpPage(JSON.parse(openApi) as OpenApiDocument)],
+    ...[...http].map(([file, text]) => [`docs/reference/${file}`, text] as const),
     ['docs/reference/limits.md', limitsPage()],
     ['docs/reference/metrics.md', await metricsPage()],
     ['docs/reference/node.md', nodePage()],

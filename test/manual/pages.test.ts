@@ -30,7 +30,7 @@ const { scripts } = JSON.parse(readPage('package.json')) as { readonly scripts: 
 
 const withoutBlocks = (page: string): string => readPage(page).replace(/^ *```[^]*?^ *```/gm, '');
 
-/** As GitHub makes them; a repeated heading gets a number. */
+/** As GitHub makes them; a repeated heading gets a number. A moved section leaves an `<a id>`. */
 function readAnchors(page: string): readonly string[] {
   const slugs = [...withoutBlocks(page).matchAll(/^#+ (.*)$/gm)].map(([, title = '']) =>
     title
@@ -38,10 +38,11 @@ function readAnchors(page: string): readonly string[] {
       .replace(/[^\p{L}\p{N}_\- ]/gu, '')
       .replaceAll(' ', '-'),
   );
-  return slugs.map((slug, at) => {
+  const headings = slugs.map((slug, at) => {
     const earlier = slugs.slice(0, at).filter((other) => other === slug).length;
     return earlier === 0 ? slug : `${slug}-${earlier}`;
   });
+  return [...headings, ...(withoutBlocks(page).match(/(?<=<a id=")[^"]+/g) ?? [])];
 }
 
 /** The links of a page within the repository. */
@@ -213,7 +214,9 @@ function readReference(): ReadonlyMap<string, string> {
 
 test('the commands and options that the manual names exist, also where no test runs them', (t) => {
   const reference = readReference();
-  const general = [...reference].filter(([title]) => !title.startsWith('kv')).map(([, text]) => text);
+  const general = [...reference]
+    .filter(([title]) => !/^(kv|Common options)/.test(title))
+    .map(([, text]) => text);
   const written = pages.filter(
     (page) =>
       !/CHANGELOG|upgrade-notes|results\//.test(page) && !readPage(page).startsWith('<!-- Generated '),

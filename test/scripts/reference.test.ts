@@ -49,7 +49,10 @@ test('the reference of the HTTP API has the description of every field', (t) => 
     if (name === 'properties') for (const field of Object.values(value)) descriptions.add(field.description);
     return value;
   });
-  const reference = read('docs/reference/http.md').replaceAll('\\|', '|');
+  const reference = ['http', 'http-keys', 'http-queues', 'http-administration']
+    .map((name) => read(`docs/reference/${name}.md`))
+    .join()
+    .replaceAll('\\|', '|');
   t.true(descriptions.size > 100);
   t.deepEqual(
     [...descriptions].filter((text) => !reference.includes(sentence(text))),
@@ -58,9 +61,21 @@ test('the reference of the HTTP API has the description of every field', (t) => 
 });
 
 test('an operation of a pipeline has only its own fields, and links to its route', (t) => {
-  const section = readSection('docs/reference/http.md', '`lock` in `POST /pipeline`');
+  const section = readSection('docs/reference/http-keys.md', '`lock` in `POST /pipeline`');
   t.regex(section, /`permits\?`, `ttlMs`.*\(#post-lock\)/);
   t.notRegex(section, /`value\??`/);
+});
+
+test('the index of the HTTP API has the anchor of a route, and leads to its page', (t) => {
+  const index = read('docs/reference/http.md');
+  t.regex(index, /<a id="set-in-post-txn">.*\(http-keys\.md#post-txn\)/);
+  t.regex(index, /<a id="get-status">.*\(http-administration\.md#get-status\)/);
+  t.true(index.includes('<a id="pollanswer"></a>[`PollAnswer`](http-queues.md#pollanswer)'));
+});
+
+test('an option of many commands is described once, and each of them names it', (t) => {
+  t.is(read('docs/reference/cli.md').match(/^\| `--s3-region /gm)?.length, 1);
+  t.regex(readSection('docs/reference/cli.md', '`kv restore`'), /\(#common-options\).*`--s3-region /);
 });
 
 test('a type of the SDK links to the fields that it inherits, and to no others', (t) => {

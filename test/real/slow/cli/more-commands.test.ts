@@ -254,7 +254,7 @@ test.serial('members without a command lists them; an unknown command is refused
 
 test.serial('help: every command stands under a task, on one line, and synonyms are left out', async (t) => {
   const help = (await kv(t, 'localhost:1', ['--help'])).stdout.toString();
-  const commands = help.slice(help.indexOf('Read and write keys:'), help.indexOf('Examples:'));
+  const commands = help.slice(help.indexOf('Read and write keys:'), help.indexOf('Options:'));
   t.notRegex(help, /^Commands:/m);
   t.regex(commands, /^Inspect the cluster:\n {2}status .*\n {2}health /m);
   t.notRegex(commands, /^ {3}/m);
