@@ -60,7 +60,7 @@ export const RELEASE = [
   ...['vault', 'patroni', 'coredns', 'traefik', 'etcd3', 'move', 'move-guides'],
   // Frameworks, and the programs that the guides use.
   ...['bullmq/nestjs', 'bullmq/releases', 'socket.io', 'adapters', 'keyv', 'keyv-6'],
-  ...['postgresql', 'python-worker', 'neighbours', 'backups'],
+  ...['postgresql', 'python-worker', 'neighbours', 'pm2', 'backups'],
   // These build further earlier releases.
   ...['written-records', 'recovery/stopped-release'],
   // Further cases and seeds of what the long list checks.

@@ -8,7 +8,7 @@ import { installNode, programIn, run } from './programs.js';
 /** The oldest supported release, and the newest of each later line. */
 const VERSIONS = ['20.19.0', '22', '24', '26'];
 
-/** Native modules, the start of a node and of `npm start`, and import and require of the SDK. */
+/** Native modules, the start of a node and of `npm start`, loading the SDK, and `execve`. */
 const TEST_FILES = [
   'persistence/directory/choose-engine',
   'persistence/engine/engine',
@@ -19,6 +19,7 @@ const TEST_FILES = [
   'client/keyv',
   'real/keyv-6',
   'manager/manager',
+  'cli/config/replace',
 ].map((name) => path.join('dist/test', `${name}.test.js`));
 
 for (const version of VERSIONS)
