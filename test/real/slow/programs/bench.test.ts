@@ -37,12 +37,12 @@ test('the disk usage of a directory', (t) => {
   t.true(diskBytes(dir) >= 100_000);
 });
 
-test('each benchmark lists its options, and docs/performance.md names it', (t) => {
+test('each benchmark lists its options, and the manual names it', (t) => {
   const run = (...args: string[]) =>
     spawnSync(process.execPath, [path.join(ROOT, 'dist/scripts/bench/main.js'), ...args], {
       encoding: 'utf8',
     });
-  const page = readFileSync(path.join(ROOT, 'docs/performance.md'), 'utf8');
+  const page = readFileSync(path.join(ROOT, 'docs/internals/benchmarks.md'), 'utf8');
   const names = run('unknown').stderr.trim().split('the names are ')[1]!.split(', ');
   for (const name of names.filter((one) => one !== 'throughput')) {
     t.true(page.includes(`npm run bench -- ${name}`), name);
