@@ -23,9 +23,10 @@ export const RELEASES = {
   '0.9.0': '64d3a79',
   '0.10.0': 'a0dcf8c',
   '0.11.0': '0e5aea8',
+  '0.12.0': '8fe232d',
 } as const;
 /** The one that must be able to share a cluster with this release. */
-export const PREVIOUS_VERSION = '0.11.0';
+export const PREVIOUS_VERSION = '0.12.0';
 export const PREVIOUS_RELEASE = RELEASES[PREVIOUS_VERSION];
 
 const UPGRADE_MS_MAX = 120_000;
