@@ -32,6 +32,8 @@ const OTHER_MEANINGS: readonly (readonly [pattern: RegExp, meaning: string, reme
 ];
 
 function findOtherMeaning(text: string): { meaning: string; remedy: string } | undefined {
+  // An ordinary path is not looked up, since that would hang while its file server is down.
+  if (!OTHER_MEANINGS.some(([pattern]) => pattern.test(text))) return undefined;
   // A directory that exists is meant, whatever its name: /mnt/$share/quorumkv.
   const doubtful = path.isAbsolute(text) && existsSync(path.dirname(text)) ? `/${path.basename(text)}` : text;
   const [, meaning, remedy = ''] = OTHER_MEANINGS.find(([pattern]) => pattern.test(doubtful)) ?? [];

@@ -1,7 +1,8 @@
 /** Paths that seem to mean something else, and other settings that deserve a warning. */
 
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { homedir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -28,6 +29,24 @@ async function openMachine(t: ExecutionContext) {
     });
   return { cwd, home, run };
 }
+
+test('paths: an ordinary target is not looked up, since its file server may be down', (t) => {
+  const original = fs.existsSync;
+  const lookedUp: string[] = [];
+  fs.existsSync = (file) => {
+    if (String(file).startsWith('/mnt/')) lookedUp.push(String(file));
+    return original(file);
+  };
+  syncBuiltinESMExports();
+  try {
+    findWarnings(load(t, `${ID}backups: { to: /mnt/quorumkv/backups/production }`));
+    readPath('/mnt/$share/production');
+  } finally {
+    fs.existsSync = original;
+    syncBuiltinESMExports();
+  }
+  t.deepEqual(lookedUp, ['/mnt/$share', '/mnt/$share/production']);
+});
 
 test('paths: ~ is the home directory, in every kind of setting', (t) => {
   const { backups, raft, manager } = load(
