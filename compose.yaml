@@ -39,6 +39,7 @@ services:
     command: ['kv-gateway']
     environment: { <<: *cluster, GATEWAY_ADDR: ':8080' }
     # The store has no credentials. Without PUBLISH_IP, it is open on every interface.
+    # Podman needs the variable. A default of 0.0.0.0 would cut off Docker's IPv6 clients.
     ports: ['${PUBLISH_IP:-}:8080:8080']
     depends_on: [node1, node2, node3]
 

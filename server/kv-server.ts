@@ -13,6 +13,7 @@ import { parseCommandLine } from '../configs/sources/command-line.js';
 import { parsePath } from '../configs/sources/path-option.js';
 import { USAGE_OUTPUT } from '../configs/sources/usage-error.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
+import { waitForAddresses } from '../configs/system/wait-for-addresses.js';
 import { EngineUnavailableError } from '../persistence/errors.js';
 import { isNamedBy, type EngineSetting } from '../persistence/directory/choose-engine.js';
 import { ENGINE_NAMES } from '../persistence/engine/engine.js';
@@ -26,6 +27,7 @@ import { LogOutput } from './log-output.js';
 import { classifyFailure, createLogger, describeFailure, NodeRunner } from './node-runner.js';
 import { packageVersion } from '../configs/version.js';
 import { isValidName } from './access/records.js';
+import { listAllAddresses } from './startup/addresses.js';
 import { configuredPeers } from './startup/cluster/configured-peers.js';
 import { addAdmin } from './startup/data/add-admin.js';
 import { forceNewCluster } from './startup/data/force-new-cluster.js';
@@ -261,6 +263,9 @@ export async function main(): Promise<void> {
     else if (admin !== undefined) await createAdmin(config, admin);
     else {
       const load = createReloader(inputs, process.env, process.cwd());
+      await waitForAddresses(listAllAddresses(config).keys(), process.env, (message) =>
+        process.stderr.write(`kv-server: ${message}\n`),
+      );
       await runInProcess(config, load).start(rejoin, skipFailedEntry);
     }
   } catch (error) {

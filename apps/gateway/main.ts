@@ -8,6 +8,7 @@ import { parseCommandLine } from '../../configs/sources/command-line.js';
 import { parsePath } from '../../configs/sources/path-option.js';
 import { USAGE_OUTPUT } from '../../configs/sources/usage-error.js';
 import { watchFiles } from '../../configs/system/certificates.js';
+import { waitForAddresses } from '../../configs/system/wait-for-addresses.js';
 import { formatAddress } from '../../configs/address.js';
 import { packageVersion } from '../../configs/version.js';
 import { startGateway } from './gateway.js';
@@ -60,6 +61,7 @@ async function main(): Promise<void> {
   const settings = gatewaySettings(options, process.env, process.cwd());
   const logger = pino({ base: { program: 'kv-gateway' } });
   for (const note of settings.notes) logger.info(note);
+  await waitForAddresses([formatAddress(settings.listen)], process.env, (message) => logger.warn(message));
   const gateway = await startGateway(settings, logger);
   const listen = formatAddress({ ...settings.listen, port: gateway.port });
   logger.info({ http: listen, nodes: settings.client.endpoints }, 'listening');

@@ -7,20 +7,24 @@ import type { Config } from '../../configs/config.js';
 
 /** Throws a `ListenError` if an address is not available now. Leaves none open. */
 export async function checkAddresses(config: Config): Promise<void> {
-  const { etcd, source } = config;
-  const keys = keysByAddress(config);
-  if (etcd.addr !== '') keys.set(etcd.addr, ['etcd.addr']);
   const opened: Server[] = [];
   try {
     // Each stays open until the end, which detects two spellings of the same address.
-    for (const [address, names] of keys) {
+    for (const [address, names] of listAllAddresses(config)) {
       const server = createServer((socket) => socket.destroy());
-      await listenOn(server, address, names, source);
+      await listenOn(server, address, names, config.source);
       opened.push(server);
     }
   } finally {
     await Promise.all(opened.map((server) => once(server.close(), 'close')));
   }
+}
+
+/** As `keysByAddress`, with the address of the etcd API. */
+export function listAllAddresses(config: Config): Map<string, string[]> {
+  const keys = keysByAddress(config);
+  if (config.etcd.addr !== '') keys.set(config.etcd.addr, ['etcd.addr']);
+  return keys;
 }
 
 /** The configuration keys of each address; several may share one. */

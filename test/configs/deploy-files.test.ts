@@ -53,6 +53,14 @@ test('the instructions for Compose set a loopback address before the first start
     t.regex(readFileSync(file, 'utf8'), /PUBLISH_IP=127\.0\.0\.1\\n' >> \.env\n[# ]*docker compose up /);
 });
 
+test('the units name their program in the journal, and outlast a reload during the start', (t) => {
+  for (const unit of ['quorumkv', 'quorumkv-gateway']) {
+    const lines = readFileSync(`deploy/systemd/${unit}.service`, 'utf8').split(/\r?\n/);
+    t.true(lines.includes(`SyslogIdentifier=${unit}`));
+    t.true(lines.includes('RestartForceExitStatus=SIGHUP'));
+  }
+});
+
 interface Manifest {
   readonly kind: string;
   readonly data: Env;
