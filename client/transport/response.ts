@@ -8,6 +8,7 @@ import { RESULT_KINDS, type BinaryResult } from '../../api/pipeline-codec.js';
 import { HEADERS } from '../../api/types.js';
 import { KVError, messageOf, type KVErrorCode } from '../errors.js';
 import type { Failure } from './failure.js';
+import { createForeignCause } from './foreign-response.js';
 import type { ClusterHints } from './nodes.js';
 import type { Exchange, ResponseHeaders } from './transport.js';
 import { isRecord } from '../json.js';
@@ -177,6 +178,8 @@ export function failureOfResponse(
     askAnotherNode: body['askAnotherNode'] === true,
     retryAfterMs: retryAfterOf(asString(headers['retry-after'])),
     nodeFailed: code === 'shutting-down' || code === 'unavailable',
+    // With a cause, `unavailable` would count as a failure to connect.
+    cause: isErrorCode(given) || code === 'unavailable' ? undefined : createForeignCause(status),
   };
 }
 

@@ -5,7 +5,7 @@ import { codecs, type MirrorChange, type MirrorOptions } from 'quorumkv-client';
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
-import { ok, problem } from './scripted-server.js';
+import { ok, problem, raw as page } from './scripted-server.js';
 import { collectWarnings } from './warnings.js';
 
 const OUTAGE = problem('no-leader');
@@ -45,6 +45,22 @@ test('a mirror starts from its cache in an outage, and later reports only the di
       { type: 'put', key: 'c', value: '3' },
     ],
   ]);
+});
+
+test("a mirror takes a proxy's answer for an outage, unless it is 401 or 403", async (t) => {
+  const { store, node, kv, cache } = await setUp(t);
+  for (const refusal of [page(401, 'Log in'), page(403, '{}'), problem('bad-request')]) {
+    node.script(refusal);
+    await errorOf(t, kv.mirror('', { cache }));
+  }
+  const pages = [404, 200, 302, 400, 431].map((status) => page(status, 'Maintenance'));
+  for (const answer of [...pages, page(404, '{"message":"no route"}'), page(200, '{}')]) {
+    node.script(answer);
+    await using mirror = await kv.mirror('', { cache });
+    t.deepEqual([Object.fromEntries(mirror), mirror.isConnected], [{ a: '1', b: '2' }, false]);
+    node.script(store.step);
+    await mirror.sync();
+  }
 });
 
 test('sync does not take cached keys for those of a wiped cluster at revision 0', async (t) => {

@@ -2,18 +2,28 @@
 
 import { randomUUID } from 'node:crypto';
 import { statSync } from 'node:fs';
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile, readlink, rename, rm, writeFile } from 'node:fs/promises';
 import { ForbiddenError, KVError, UnauthorizedError } from 'quorumkv-client';
+import { isForeignOutage } from '../../../client/transport/foreign-response.js';
 import { messageOf } from '../../../configs/problem.js';
 import { tryParseJson } from '../http.js';
 import { warn } from '../output.js';
 
-export type Variables = Readonly<Record<string, string>>;
+type Variables = Readonly<Record<string, string>>;
+
+export interface VariablesRead {
+  readonly variables: Variables;
+  readonly revision: string;
+  /** Whether they are from a node that may lag. */
+  readonly isStale: boolean;
+}
 
 interface Cache {
   /** The endpoints and prefixes that the variables are from. */
   readonly kvExec: string;
   readonly time: string;
+  /** Absent in a cache of 0.12.0. */
+  readonly revision?: string;
   readonly variables: Variables;
 }
 
@@ -23,53 +33,90 @@ const FILE_START = '{"kvExec":';
 export async function readWithCache(
   file: string,
   source: string,
-  read: () => Promise<Variables>,
+  read: () => Promise<VariablesRead>,
 ): Promise<Variables> {
-  const saved = await load(file);
+  let saved: Partial<Cache> | undefined;
   try {
-    const variables = await read();
-    await save(file, { kvExec: source, time: new Date().toISOString(), variables });
+    saved = await load(file, source);
+  } catch (error) {
+    if (!(error instanceof Error && 'syscall' in error)) throw error;
+    // The file may be another user's, or no cache at all, so it is not replaced.
+    warn(
+      `the cache is neither used nor saved, since it can't be read (${error.message}); give it to this user, or give --cache another file`,
+    );
+    return (await read()).variables;
+  }
+  try {
+    const { variables, revision, isStale } = await read();
+    // Other reads may lower the revision, since the cluster may have been restored.
+    if (isStale && Number(revision) < Number(saved?.revision ?? 0))
+      warn(
+        `starting with a stale read of revision ${revision}, while the cache keeps revision ${saved?.revision}; if the cluster was restored, delete ${file}`,
+      );
+    else await save(file, { kvExec: source, time: new Date().toISOString(), revision, variables });
     return variables;
   } catch (error) {
-    const variables = saved?.kvExec === source ? saved.variables : undefined;
     const isRefusal = error instanceof UnauthorizedError || error instanceof ForbiddenError;
-    if (isRefusal && variables !== undefined)
-      await rm(file, { force: true }).catch((cause: unknown) =>
-        warn(`the cache was not deleted: ${messageOf(cause)}`),
-      );
+    if (isRefusal && saved?.variables !== undefined) await deleteAfterRefusal(file);
     if (!isOutage(error)) throw error;
-    if (variables === undefined) {
+    if (saved?.variables === undefined) {
       warn(`${file} has no cache for these endpoints and prefixes`);
       throw error;
     }
-    warn(`starting with the cache of ${saved?.time}, which may be outdated: ${messageOf(error)}`);
-    return variables;
+    warn(`starting with the cache of ${saved.time}, which may be outdated: ${messageOf(error)}`);
+    return saved.variables;
   }
 }
 
 function isOutage(error: unknown): boolean {
-  return error instanceof KVError && error.retryable && error.code !== 'rate-limited';
+  if (!(error instanceof KVError)) return false;
+  return (error.retryable && error.code !== 'rate-limited') || isForeignOutage(error);
 }
 
-/** Undefined if the cache is missing or damaged. */
-async function load(file: string): Promise<Partial<Cache> | undefined> {
+/** Undefined if the cache is missing, damaged, or from another source. */
+async function load(file: string, source: string): Promise<Partial<Cache> | undefined> {
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats === undefined) return undefined;
   const text = stats.isFile() ? await readFile(file, 'utf8') : undefined;
   // `--cache .env` must not replace that file.
   if (text === undefined || (text !== '' && !text.startsWith(FILE_START)))
     throw new Error(`${file} exists, and is not a cache of kv exec; give --cache another file`);
-  return tryParseJson(text) as Partial<Cache> | undefined;
+  const cache = tryParseJson(text) as Partial<Cache> | undefined;
+  return cache?.kvExec === source ? cache : undefined;
 }
 
 /** A full or read-only disk does not keep the command from starting. */
 async function save(file: string, cache: Cache): Promise<void> {
   const partial = `${file}.${randomUUID()}`;
+  const target = await findLinkTarget(file);
   try {
     await writeFile(partial, JSON.stringify(cache), { mode: 0o600, flush: true });
     await rename(partial, file);
+    if (target !== undefined)
+      warn(
+        `${file} was a link to ${target}, and is now a file; to keep the cache there, give --cache that path`,
+      );
   } catch (error) {
     warn(`the cache was not saved: ${messageOf(error)}`);
     await rm(partial).catch(() => undefined);
   }
+}
+
+/** A client that has lost its rights must not start in a later outage either. */
+async function deleteAfterRefusal(file: string): Promise<void> {
+  const target = await findLinkTarget(file);
+  try {
+    await rm(file, { force: true });
+    warn(
+      `the cache ${file} was deleted, since the cluster has refused this client; the next start needs the cluster`,
+    );
+    if (target !== undefined) warn(`it was a link, and ${target} still has the variables; delete that too`);
+  } catch (error) {
+    warn(`the cache was not deleted: ${messageOf(error)}`);
+  }
+}
+
+/** Undefined unless the file is a symbolic link. */
+function findLinkTarget(file: string): Promise<string | undefined> {
+  return readlink(file).catch(() => undefined);
 }
