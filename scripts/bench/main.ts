@@ -9,6 +9,7 @@ import { pathToFileURL } from 'node:url';
 const PROGRAMS: Readonly<Record<string, string>> = {
   throughput: 'throughput.js',
   accepts: 'probes/accepts.js',
+  ageing: 'ageing/main.js',
   backups: 'probes/backups.js',
   bullmq: 'queues/bullmq.js',
   cost: 'cost/main.js',

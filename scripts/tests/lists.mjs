@@ -74,6 +74,8 @@ export const RELEASE = [
   ...['jobs/handlers', 'jobs/orders', 'bullmq/full-quota', 'bullmq/restore'],
   ...['disk/embedded', 'disk/full-member', 'mistakes/directories', 'recovery/archive'],
   ...['console/many-keys', 'console/mounted'],
+  // What a quiet cluster and its clients keep over time.
+  'ageing',
   // The project's own tools.
   ...['bench', 'sweeps/mutants', 'sweeps/reverts'],
   ...within('slow/programs', ['bench', 'clone-commands']),

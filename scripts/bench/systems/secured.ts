@@ -90,16 +90,22 @@ export interface Secured<Options> {
   createUser(cluster: Cluster, prefix: string): Promise<Options>;
 }
 
-export function secureQuorumkv(authority: Authority): Secured<KVClientOptions> {
+/** `program` and `settings` are those of `quorumkv`. The result's `ask` has an admin's rights. */
+export function secureQuorumkv(
+  authority: Authority,
+  program?: readonly string[],
+  settings: object = {},
+): Secured<KVClientOptions> & { readonly ask: typeof ask } {
   const token = createSecret();
   const admin = { name: 'admin', sha256: createHash('sha256').update(token).digest('hex'), rights: 'admin' };
   const auth = { peerSecret: createSecret(), clients: [admin] };
   const askNode = createAsk(authority, { authorization: `Bearer ${token}` });
   return {
+    ask: askNode,
     product: {
       name: 'quorumkv',
       command: (self, ...rest) =>
-        quorumkv(undefined, { auth, tls: authority.issue(self) }).command(self, ...rest),
+        quorumkv(program, { ...settings, auth, tls: authority.issue(self) }).command(self, ...rest),
       notReady: (node) => askNode(node, PATHS.readyz).then((answer) => (answer.ok ? undefined : answer.text)),
       leads: async (node) => (await askNode(node, PATHS.status)).text.includes('"isLeader":true'),
     },
