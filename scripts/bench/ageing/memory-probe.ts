@@ -1,6 +1,6 @@
 /**
- * Loaded into a process before its code, with `--expose-gc`: on SIGUSR2 it collects the garbage, and
- * writes what is left to a file in the working directory.
+ * Loaded into a process before its code, with `--expose-gc`: on SIGUSR2 it collects the garbage,
+ * and writes what is left to a file in the working directory.
  */
 
 import { renameSync, writeFileSync } from 'node:fs';
