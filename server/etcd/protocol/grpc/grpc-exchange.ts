@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
+import { unshare } from '../../../../raft/unshare.js';
 import { BUFFER_OVERHEAD_BYTES, Charge } from '../../../common/memory-budget.js';
 import { limitArrival } from '../../../http/arrival.js';
 import { ClientGone } from '../../../http/errors.js';
@@ -209,7 +210,9 @@ export class GrpcExchange implements Exchange, StreamListener {
     // The message shares the reader's buffer.
     this.#takenBytes = this.#reader.heldBytes === 0 || this.#isUnary ? capacityBytes : 0;
     if (this.#isUnary) this.#reader.clear();
-    return decodeRequest(this.#method.request, message, this.#isGzip, this.#bytesMax, (bytes) => {
+    // An idle stream keeps its last request.
+    const kept = this.#isUnary ? message : { ...message, bytes: unshare(message.bytes) };
+    return decodeRequest(this.#method.request, kept, this.#isGzip, this.#bytesMax, (bytes) => {
       this.#takenBytes += bytes;
       if (!this.#chargeRequests()) throw tooManyRequests();
     });

@@ -2,6 +2,7 @@
 
 import { createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import { TLSSocket } from 'node:tls';
+import { unshare } from '../../../../raft/unshare.js';
 import { Charge } from '../../../common/memory-budget.js';
 import {
   CONNECTION_WINDOW_BYTES,
@@ -98,9 +99,10 @@ class NodeStream implements Http2Stream {
 
   write(chunks: readonly Uint8Array[]): void {
     if (this.#isClosed) return;
+    const mustWait = this.#unsentCount > 0;
     this.#unsentCount += chunks.length;
     this.#stream.cork();
-    for (const chunk of chunks) this.#stream.write(chunk, this.#onWritten);
+    for (const chunk of chunks) this.#stream.write(mustWait ? unshare(chunk) : chunk, this.#onWritten);
     this.#stream.uncork();
   }
 

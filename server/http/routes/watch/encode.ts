@@ -1,5 +1,6 @@
 /** The items of a watch as server-sent events (WHATWG HTML §9.2). */
 
+import { unshare } from '../../../../raft/unshare.js';
 import type { WatchCutOff, WatchEvent } from '../../../../api/types.js';
 import { progressComment, SWITCH_EVENT } from '../../../../api/watch-stream.js';
 import type { ChangeEvent } from '../../../../store/changes.js';
@@ -27,6 +28,11 @@ export function encodeSwitch(watchId: number): string {
   return `event: ${SWITCH_EVENT}\ndata: ${watchId}${END}`;
 }
 
+/** For a stream, in which the text may wait for a slow client. */
+export function toBytes(text: string): Buffer {
+  return unshare(Buffer.from(text));
+}
+
 /** Watches share their events. */
 const encoded = new WeakMap<ChangeEvent, Promise<readonly (string | Buffer)[]>>();
 
@@ -43,7 +49,7 @@ async function encodeEvent(event: ChangeEvent): Promise<readonly (string | Buffe
   const { value, replaced } = event.change;
   if (isLarge((value?.length ?? 0) + (replaced?.value.length ?? 0)))
     return [headOfChange(event), await jsonInTurns(() => eventOf(event)), END];
-  return [await inTurn(() => Buffer.from(encodeWatchItem(event)))];
+  return [await inTurn(() => toBytes(encodeWatchItem(event)))];
 }
 
 /** The id that resumes after everything that the client has received. */

@@ -3,7 +3,7 @@
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import type { ClientService, WatchItem } from '../../../service/service.js';
-import { encodeOnce, encodeSwitch, encodeWatchItem } from './encode.js';
+import { encodeOnce, encodeSwitch, encodeWatchItem, toBytes } from './encode.js';
 
 /** Buffered for one client, unless a single event is larger. */
 const BUFFER_BYTES = 64 * 1024;
@@ -66,12 +66,13 @@ export class WatchStream {
   }
 
   async #forward(id: number, items: AsyncIterable<WatchItem>, end: AbortSignal): Promise<void> {
+    let switchEvent: Buffer | undefined;
     for await (const item of items) {
-      const parts = item.type === 'event' ? await encodeOnce(item) : [encodeWatchItem(item)];
+      const parts = item.type === 'event' ? await encodeOnce(item) : [toBytes(encodeWatchItem(item))];
       await untilWritable(parts.reduce((sum, { length }) => sum + length, 0));
       await this.#room;
       if (end.aborted) return;
-      if (id !== this.#currentId) this.#push(encodeSwitch(id));
+      if (id !== this.#currentId) this.#push((switchEvent ??= toBytes(encodeSwitch(id))));
       this.#currentId = id;
       for (const part of parts) this.#push(part);
     }

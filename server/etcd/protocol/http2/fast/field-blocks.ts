@@ -1,6 +1,7 @@
 /** Header fields in frames (RFC 9113 §4.3). `hpack/` does the compression. */
 
 import type { IncomingHttpHeaders } from 'node:http';
+import { unshare } from '../../../../../raft/unshare.js';
 import { BUFFER_OVERHEAD_BYTES } from '../../../../common/memory-budget.js';
 import { HEADER_LIST_BYTES_MAX } from '../http2.js';
 import { ConnectionError, FLAG, FRAME_HEADER_BYTES, TYPE, extractContent, type Frame } from './frames.js';
@@ -47,12 +48,12 @@ export class FieldBlockReader {
       const fragment = extractContent(frame);
       const { streamId, flags } = frame;
       if (isLast) return this.#decode(streamId, flags, fragment);
-      this.#incomplete = { streamId, flags, fragments: [Buffer.from(fragment)], byteCount: fragment.length };
+      this.#incomplete = { streamId, flags, fragments: [unshare(fragment)], byteCount: fragment.length };
       return undefined;
     }
     if (frame.type !== TYPE.CONTINUATION || frame.streamId !== block?.streamId)
       throw new ConnectionError('PROTOCOL_ERROR', 'the frames of a field block must follow each other');
-    block.fragments.push(Buffer.from(frame.payload));
+    block.fragments.push(unshare(frame.payload));
     block.byteCount += FRAME_HEADER_BYTES + frame.payload.length;
     if (block.byteCount > BLOCK_BYTES_MAX)
       throw new ConnectionError('ENHANCE_YOUR_CALM', `a field block has more than ${BLOCK_BYTES_MAX} bytes`);

@@ -4,6 +4,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { unshare } from '../../../../../raft/unshare.js';
 import { type Account, BUFFER_OVERHEAD_BYTES, Charge } from '../../../../common/memory-budget.js';
 import type { Fields } from '../http2.js';
 import {
@@ -59,6 +60,11 @@ export class Sender {
   /** How much DATA the client accepts on all streams together (§6.9.1). */
   get windowBytes(): number {
     return this.#windowBytes;
+  }
+
+  /** Whether no stream can send before the client has read more. */
+  get isBlocked(): boolean {
+    return this.#windowBytes === 0 || this.#socket.writableNeedDrain;
   }
 
   /** The window of a stream before any DATA or WINDOW_UPDATE (§6.9.2). */
@@ -193,6 +199,7 @@ export class Sender {
     this.#chunks = [];
     this.#byteCount = 0;
     this.#controlFrameCount = 0;
-    return bytes;
+    // Behind unsent bytes, they may wait for long.
+    return this.#socket.writableLength > 0 ? unshare(bytes) : bytes;
   }
 }

@@ -1,6 +1,7 @@
 /** One stream: its state (RFC 9113 §5.1), its windows (§6.9), and its unsent response (§8.1). */
 
 import type { IncomingHttpHeaders } from 'node:http';
+import { unshare } from '../../../../../raft/unshare.js';
 import {
   STREAM_WINDOW_BYTES,
   type Fields,
@@ -92,8 +93,9 @@ export class FastStream implements Http2Stream, Sendable {
 
   write(chunks: readonly Uint8Array[]): void {
     if (this.#state === 'closed') return;
+    const mustWait = this.#windowBytes <= 0 || this.#sender.isBlocked;
     for (const chunk of chunks) {
-      if (chunk.length > 0) this.#unsent.push(chunk);
+      if (chunk.length > 0) this.#unsent.push(mustWait ? unshare(chunk) : chunk);
       this.#unsentBytes += chunk.length;
     }
     this.#schedule();
