@@ -140,7 +140,7 @@ export class EventCollector {
     const now = Date.now();
     if (now - this.#lastRemovalMs < REMOVE_EVERY_MS) return;
     this.#lastRemovalMs = now;
-    await this.#store.removeBefore(new Date(now - this.#settings.retentionMs));
+    await this.#store.removeBefore(new Date(now - this.#settings.retentionMs), this.#stopping.signal);
   }
 
   async #collect(host: string): Promise<void> {

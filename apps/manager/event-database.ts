@@ -5,6 +5,8 @@ import { DatabaseSync, type DatabaseSyncInstance } from '#sqlite';
 
 /** How long a statement waits for another program's lock. It blocks the event loop meanwhile. */
 const BUSY_TIMEOUT_MS = 2_000;
+/** Twice the size at which SQLite makes a checkpoint. */
+const IDLE_LOG_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The file can't be used; the message names it, the cause and the remedy. */
 export class EventDatabaseError extends Error {
@@ -27,6 +29,8 @@ export class EventDatabase {
       // With a write-ahead log, other programs read without blocking the manager or waiting for it.
       this.use((connection) => connection.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL'));
       this.use((connection) => connection.exec(schema));
+      // Otherwise the log would stay as large as the largest index that was just built.
+      this.use((connection) => connection.exec(`PRAGMA journal_size_limit = ${IDLE_LOG_BYTES_MAX}`));
     } catch (error) {
       this.#connection.close();
       throw error;

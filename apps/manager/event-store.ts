@@ -2,25 +2,13 @@
 
 import { appendFile, mkdir, readdir, rm } from 'node:fs/promises';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import type { ClusterEvent } from '../../api/observability.js';
 import { EventDatabase } from './event-database.js';
+import { chooseIndex, SCHEMA } from './event-schema.js';
 
-const SCHEMA = `
-  CREATE TABLE IF NOT EXISTS rpc_events (
-    EventId TEXT PRIMARY KEY,
-    Timestamp TEXT NOT NULL,
-    "From" TEXT NOT NULL,
-    "To" TEXT NOT NULL,
-    Type TEXT NOT NULL,
-    IsHeartbeat INTEGER NOT NULL,
-    Details TEXT NOT NULL,
-    Duration INTEGER NOT NULL,
-    Error TEXT NOT NULL,
-    Event TEXT NOT NULL
-  ) WITHOUT ROWID;
-  CREATE INDEX IF NOT EXISTS rpc_events_by_time ON rpc_events (Timestamp);
-  CREATE INDEX IF NOT EXISTS rpc_events_by_type ON rpc_events (Type, Timestamp);
-  CREATE TABLE IF NOT EXISTS cursors (Node TEXT PRIMARY KEY, LastId TEXT NOT NULL) WITHOUT ROWID;`;
+/** Requests are served between two steps of a removal. */
+const REMOVAL_STEP_ROWS = 1_000;
 
 /** An event in the format of the earlier manager's files and table, which scripts of users read. */
 export interface EventRecord {
@@ -129,7 +117,8 @@ export class EventStore {
       ...(calls ? [] : [`"To" = ''`]),
     ];
     const rows = this.#select(
-      `SELECT Event FROM rpc_events WHERE ${conditions.join(' AND ')} ORDER BY Timestamp DESC, EventId DESC LIMIT ?`,
+      `SELECT Event FROM rpc_events INDEXED BY ${chooseIndex(type, { heartbeats, calls })}
+       WHERE ${conditions.join(' AND ')} ORDER BY Timestamp DESC, EventId DESC LIMIT ?`,
       since,
       ...(type === undefined ? [] : [type]),
       limit,
@@ -139,25 +128,25 @@ export class EventStore {
 
   /** Statistics without heartbeats. */
   stats(): object {
-    const rows = this.#select(
-      `SELECT Type, count(*) AS total, total(Duration) AS durations, sum(Duration > 0) AS timed, sum(Error <> '') AS errors
-       FROM rpc_events WHERE IsHeartbeat = 0 GROUP BY Type ORDER BY Type`,
-    );
+    const rows = this.#select('SELECT * FROM event_totals WHERE Total > 0 ORDER BY Type');
     const sum = (column: string): number => rows.reduce((total, row) => total + Number(row[column]), 0);
     return {
-      total_events: sum('total'),
-      avg_duration_ms: Math.round(sum('durations') / Math.max(1, sum('timed')) / 1000) / 1000,
-      error_count: sum('errors'),
-      event_types: Object.fromEntries(rows.map((row) => [textOf(row['Type']), Number(row['total'])])),
+      total_events: sum('Total'),
+      avg_duration_ms: Math.round(sum('Durations') / Math.max(1, sum('Timed')) / 1000) / 1000,
+      error_count: sum('Errors'),
+      event_types: Object.fromEntries(rows.map((row) => [textOf(row['Type']), Number(row['Total'])])),
     };
   }
 
   /** Removes earlier events, and the files of days that ended before this time. */
-  async removeBefore(time: Date): Promise<void> {
+  async removeBefore(time: Date, signal?: AbortSignal): Promise<void> {
     const first = time.toISOString();
-    this.#database.use((connection) =>
-      connection.prepare('DELETE FROM rpc_events WHERE Timestamp < ?').run(first),
-    );
+    const sql = `DELETE FROM rpc_events WHERE EventId IN
+      (SELECT EventId FROM rpc_events WHERE Timestamp < ? ORDER BY Timestamp LIMIT ${REMOVAL_STEP_ROWS})`;
+    while (this.#database.use((connection) => connection.prepare(sql).run(first)).changes > 0) {
+      await setImmediate();
+      if (signal?.aborted === true) return;
+    }
     for (const name of await readdir(this.#directory)) {
       const day = DAY_FILE.exec(name)?.[1];
       if (day !== undefined && day < first.slice(0, 10))

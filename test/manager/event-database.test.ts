@@ -27,6 +27,8 @@ import { longTest } from '../size.js';
 
 const ALL = { limit: 10_000, type: undefined, heartbeats: true, calls: true, since: '' };
 const PAGE_BYTES = 4096;
+/** The first byte of a leaf in a table without row ids. */
+const LEAF_PAGE = 0x0a;
 const NOW_MS = Date.now();
 
 function createFolder(t: ExecutionContext): { readonly folder: string; readonly file: string } {
@@ -147,4 +149,77 @@ test('damage that a running manager finds is reported with its remedy, and not b
   t.regex((await get('/events')).detail ?? '', remedy);
   await waitFor('the remedy in /status', async () => remedy.test((await get('/status')).detail ?? ''));
   t.like(await get('/nodes/n1'), { answers: true });
+});
+
+function createCalls(first: number, count: number, more: Partial<ClusterEvent> = {}): ClusterEvent[] {
+  const call = { type: 'AppendEntries', from: 'n1', to: 'n2', durationMs: 2, ...more };
+  return createEvents(first, count).map((event) => ({ ...event, ...call }));
+}
+
+test('lists and statistics read no events that they leave out', async (t) => {
+  const { folder, file } = createFolder(t);
+  const elections = createEvents(1000, 1);
+  const calls = [...createCalls(1100, 300), ...createCalls(1400, 300, { isHeartbeat: true })];
+  // The pages in the middle of both runs are destroyed, so a query that passes over them fails.
+  const marked = calls.map((call, at) =>
+    at % 300 >= 100 && at % 300 < 200 ? { ...call, message: 'unread' } : call,
+  );
+  await writeEvents(file, [...elections, ...marked]);
+  const bytes = readFileSync(file);
+  for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
+    const page = bytes.subarray(at, at + PAGE_BYTES);
+    if (page[0] === LEAF_PAGE && page.includes('unread') && !page.includes('"won"')) page.fill(0);
+  }
+  writeFileSync(file, bytes);
+
+  const store = await EventStore.open(file, folder);
+  t.teardown(() => store.close());
+  t.throws(() => store.find(ALL), { message: /malformed/ });
+  for (const type of [undefined, 'AppendEntries']) {
+    t.deepEqual(store.find({ ...ALL, type, limit: 5 }), calls.slice(-5));
+    t.deepEqual(store.find({ ...ALL, type, limit: 5, heartbeats: false }), calls.slice(295, 300));
+    for (const heartbeats of [true, false])
+      t.deepEqual(
+        store.find({ ...ALL, type, heartbeats, calls: false }),
+        type === undefined ? elections : [],
+      );
+  }
+  t.like(store.stats(), { total_events: 301, avg_duration_ms: 2 });
+});
+
+test('the statistics follow every change of the events, also in a file that had no sums', async (t) => {
+  const { folder, file } = createFolder(t);
+  const failed = createCalls(4, 2, { durationMs: 8, error: 'lost' });
+  await writeEvents(file, [...createEvents(0, 2), ...createCalls(2, 2, { isHeartbeat: true }), ...failed]);
+  const runElsewhere = (sql: string): void => {
+    const other = new DatabaseSync(file);
+    other.exec(sql);
+    other.close();
+  };
+  runElsewhere('DROP TABLE event_totals');
+  const store = await EventStore.open(file, folder);
+  t.teardown(() => store.close());
+  await store.add('n1', [...failed, ...createCalls(6, 2), ...createCalls(8, 2, { isHeartbeat: true })]);
+  t.like(store.stats(), { total_events: 6, avg_duration_ms: 5, error_count: 2 });
+  await store.removeBefore(new Date(NOW_MS + 5));
+  runElsewhere(`UPDATE rpc_events SET Type = 'RequestVote' WHERE EventId = 'n1:7'`);
+  t.deepEqual(store.stats(), {
+    total_events: 3,
+    avg_duration_ms: 4,
+    error_count: 1,
+    event_types: { AppendEntries: 2, RequestVote: 1 },
+  });
+});
+
+test('many old events are removed in steps, between which the manager can stop', async (t) => {
+  const { folder, file } = createFolder(t);
+  const store = await EventStore.open(file, folder);
+  t.teardown(() => store.close());
+  await store.add('n1', createEvents(0, 2_101));
+  const stopping = new AbortController();
+  setImmediate(() => stopping.abort());
+  await store.removeBefore(new Date(NOW_MS + 2_100), stopping.signal);
+  t.like(store.stats(), { total_events: 1_101 });
+  await store.removeBefore(new Date(NOW_MS + 2_100));
+  t.deepEqual(store.find(ALL), createEvents(2_100, 1));
 });
