@@ -36,7 +36,7 @@ test('the examples compile and print what they show', async (t) => {
   const documented = readdirSync('client')
     .filter((name) => name.endsWith('.ts'))
     .flatMap((name) => examplesOf(readFileSync(join('client', name), 'utf8')));
-  t.true(documented.length > 0);
+  t.true(documented.length > 10);
   await checkProgram(t, [
     ...['README', 'RULES', 'STORES'].flatMap((page) => readPrograms(`client/${page}.md`)),
     ...documented.map((text) => ({ text: `{\n${text}\n}` })),
