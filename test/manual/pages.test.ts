@@ -70,10 +70,13 @@ test('every link leads to a file, and to a heading that it has', (t) => {
   t.deepEqual(broken, []);
 });
 
-test('links lead from the README to every page of docs/', (t) => {
-  const reached = new Set(['README.md']);
-  for (const page of reached)
-    for (const { target } of readLinks(page)) if (pages.includes(target)) reached.add(target);
+test('every page of docs/ is within two clicks of the README', (t) => {
+  const follow = (page: string): string[] =>
+    readLinks(page)
+      .map(({ target }) => target)
+      .filter((target) => pages.includes(target));
+  const linked = [...new Set(follow('README.md'))];
+  const reached = new Set([...linked, ...linked.flatMap(follow)]);
   t.deepEqual(
     pages.filter((page) => page.startsWith('docs/') && !reached.has(page)),
     [],

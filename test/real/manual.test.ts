@@ -54,9 +54,9 @@ test.serial('the README and the pages that use its cluster print what they show'
   const reader = new Reader(t);
   await reader.enterClone();
   reader.placeholders.set('PID', () => /"pid":(\d+)/.exec(reader.screen('first'))![1]!);
-  const differences = [...(await reader.follow('README.md', { until: 'Start in an outage' }))];
+  const differences = [...(await reader.follow('README.md', { until: 'Run the nodes yourself' }))];
   await reader.interrupt('first');
-  differences.push(...(await reader.follow('README.md', { from: 'Start in an outage' })));
+  differences.push(...(await reader.follow('README.md', { from: 'Run the nodes yourself' })));
   for (const page of AFTER_README) differences.push(...(await reader.follow(page)));
   t.deepEqual(differences, []);
 });
@@ -81,11 +81,18 @@ test.serial('the guides for operators compact, restore, grow, repair and reset a
   t.is((await fetch(`${url}/get?key=colour`)).status, 404);
 });
 
-test.serial('the guide to production leads to a cluster on which the guide to alarms works', async (t) => {
+test.serial('the guide to production leads to a cluster on which alarms and monitoring work', async (t) => {
   t.timeout(PAGES_MS_MAX);
   const reader = new Reader(t);
   const differences = await reader.follow('docs/operations/production.md');
-  t.deepEqual([...differences, ...(await reader.follow('docs/operations/alarms.md'))], []);
+  t.deepEqual(
+    [
+      ...differences,
+      ...(await reader.follow('docs/operations/alarms.md')),
+      ...(await reader.follow('docs/operations/monitoring.md')),
+    ],
+    [],
+  );
 });
 
 test.serial(

@@ -16,16 +16,19 @@ const inFolder = (folder, ...names) => names.map((name) => `${folder}/${name}.md
  * title.
  */
 const SECTIONS = {
-  Start: [
-    'README.md',
-    ...inFolder('docs', 'getting-started', 'install', 'comparison', 'performance'),
-    'examples/README.md',
+  Start: ['README.md', 'docs/README.md'],
+  'The core': [
+    ...inFolder('docs', 'getting-started', 'install'),
+    'client/README.md',
+    'docs/applications/http-api.md',
+    ...inFolder('docs/operations', 'configuration', 'production', 'maintenance', 'snapshots'),
+    ...inFolder('docs/operations', 'backups', 'upgrade', 'monitoring', 'troubleshooting'),
   ],
+  'Decide whether it fits': inFolder('docs', 'comparison', 'performance', 'operations/sizing'),
   'Build an application': {
     'Call the store': [
-      'client/README.md',
       'client/STORES.md',
-      ...inFolder('docs/applications', 'feature-flags', 'publish', 'http-api', 'etcd', 'runtimes'),
+      ...inFolder('docs/applications', 'feature-flags', 'publish', 'etcd', 'runtimes'),
     ],
     'Run jobs': inFolder(
       'docs/applications',
@@ -36,43 +39,29 @@ const SECTIONS = {
       'move-from-bullmq',
       'postgresql',
     ),
-    'Put it together': inFolder(
-      'docs/applications',
-      'embedding',
-      'web-application',
-      'testing-your-application',
-    ),
+    'Put it together': [
+      ...inFolder('docs/applications', 'embedding', 'web-application', 'testing-your-application'),
+      'examples/README.md',
+    ],
   },
   'Operate a cluster': {
     'Set it up': inFolder(
       'docs/operations',
-      'production',
       'embedded',
       'helm',
       'deploy',
-      'sizing',
-      'configuration',
       'security',
       'sharing',
       'regions',
       'clocks',
     ),
-    'Run it': inFolder(
-      'docs/operations',
-      'monitoring',
-      'console',
-      'cli',
-      'alarms',
-      'troubleshooting',
-      'maintenance',
-      'snapshots',
-      'upgrade',
-    ),
-    'Back it up': inFolder('docs/operations', 'backups', 's3', 'auto-restore'),
+    'Run it': inFolder('docs/operations', 'console', 'cli', 'alarms'),
+    'Back it up': inFolder('docs/operations', 's3', 'auto-restore'),
     'Replace etcd': inFolder('docs/operations', 'move-from-etcd', 'kubernetes'),
   },
   Reference: [
     'docs/reference/README.md',
+    'docs/glossary.md',
     'client/REFERENCE.md',
     'client/RULES.md',
     ...inFolder(
@@ -112,6 +101,7 @@ const SECTIONS = {
       'bounds',
       'admission',
       'consensus',
+      'rpc',
       'storage',
       'state-machine',
       'kept-changes',

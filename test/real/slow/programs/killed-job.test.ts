@@ -1,4 +1,4 @@
-/** The README's program with a job, in a project outside of the clone. */
+/** The program of "Your first job" that crashes, in a project outside of the clone. */
 
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,12 +8,12 @@ import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
 import { blocksOf, KILLED, readPage, stepsOf } from '../../../manual/blocks.js';
 
-test("the README's job is killed, starts again, and charges once", async (t) => {
+test("the guide's job is killed, starts again, and charges once", async (t) => {
   const cwd = mkdtempSync(path.join(tmpdir(), 'quorumkv-killed-job-'));
   t.teardown(() => rmSync(cwd, { recursive: true }));
   mkdirSync(path.join(cwd, 'node_modules'));
   symlinkSync(ROOT, path.join(cwd, 'node_modules/quorumkv'));
-  const blocks = blocksOf(readPage('README.md'));
+  const blocks = blocksOf(readPage('docs/applications/first-job.md'));
   const at = blocks.findIndex(({ attributes }) => attributes.get('file') === 'order.mjs');
   writeFileSync(path.join(cwd, 'order.mjs'), blocks[at]!.text);
 
