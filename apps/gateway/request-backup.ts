@@ -7,21 +7,23 @@ import type { Channel } from '../../client/calls/attempt.js';
 import type { Exchange } from '../../client/transport/transport.js';
 import type { Streaming, Upstream, UpstreamRequest } from './upstream.js';
 
-export function requestBackup(
+export async function requestBackup(
   upstream: Upstream,
   { clock, retry }: Channel,
   given: UpstreamRequest & { readonly signal: AbortSignal },
 ): Promise<Exchange | Streaming> {
   const request = { ...given, phaseMs: retry.attemptTimeoutMs, responseMs: TIMER_MS_MAX };
-  const readStatus = async (remainingMs: number, signal: AbortSignal): Promise<unknown> => {
-    const answer = await upstream.send({
-      ...request,
-      path: PATHS.status,
-      isStream: false,
-      remainingMs,
-      signal,
-    });
+  const get = async (path: string, remainingMs: number, signal: AbortSignal) => {
+    const answer = await upstream.send({ ...request, path, isStream: false, remainingMs, signal });
     if (answer.kind === 'streaming') answer.response.destroy();
+    return answer;
+  };
+  // A frozen node is as silent as one that takes a snapshot. Any answer shows that it lives.
+  const probe = await get(PATHS.livez, retry.attemptTimeoutMs, request.signal);
+  if (probe.kind === 'failed' || (probe.kind === 'rejected' && probe.failure.code === 'timeout'))
+    return probe;
+  const readStatus = async (remainingMs: number, signal: AbortSignal): Promise<unknown> => {
+    const answer = await get(PATHS.status, remainingMs, signal);
     return answer.kind === 'response' ? JSON.parse(answer.body.toString()) : undefined;
   };
   return waitForBackup({ clock, readStatus }, async (stalled) => {

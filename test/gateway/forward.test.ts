@@ -305,6 +305,7 @@ test('the gateway waits for a limit only as long as its client does', async (t) 
 test('a backup may take longer than the time limit of other requests', async (t) => {
   let answer: (() => void) | undefined;
   const node = await fakeNode(t, ({ url }, response) => {
+    if (url === '/livez') response.end();
     if (url === '/snapshot') answer = () => response.end('the backup');
   });
   const url = await gatewayFor(t, [node.address], { timeout: 100 });
