@@ -53,7 +53,7 @@ export const statusRoutes = [
   route('takeSnapshot', {
     answers: { 200: 'SnapshotAnswer', 202: 'WaitingAnswer' },
     async answer(ctx, _, { service }) {
-      refuseBody(ctx);
+      await refuseBody(ctx);
       const snapshot = await ctx.state.service.takeSnapshot();
       if (snapshot !== undefined) return { ...snapshot, node: service.status().id };
       return answerJson(ctx, 202, { waitingFor: 'the snapshot, which is still being created' });

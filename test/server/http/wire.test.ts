@@ -231,3 +231,22 @@ test('pipelined writes and reads are answered in order', async (t) => {
   t.deepEqual(answer.match(/"success":true|"code":"key-not-found"|"value":"v"|"alive"/g)?.length, 3);
   t.true(answer.indexOf('"success":true') < answer.indexOf('"alive"'));
 });
+
+test('an empty chunked body counts as no body', async (t) => {
+  const { port, url } = await startNode(t);
+  const send = (line: string, framing: string) =>
+    exchange(t, port, `${line} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n${framing}`);
+  const chunked = (chunks = '') => `Transfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`;
+  await fetch(`${url}/kv/a`, { method: 'PUT', body: '{"value":"1"}' });
+  t.regex(
+    await send('DELETE /kv/a', chunked('2\r\n{}\r\n')),
+    /^HTTP\/1\.1 400 [^]*is not read by this route/,
+  );
+  t.is((await fetch(`${url}/kv/a`)).status, 200);
+  t.regex(await send('DELETE /kv/a', chunked()), /^HTTP\/1\.1 200 /);
+  t.is((await fetch(`${url}/kv/a`)).status, 404);
+  for (const line of ['POST /sessions', 'POST /cluster/transfer']) {
+    const [status] = (await send(line, 'Content-Length: 0\r\n\r\n')).split('\r\n');
+    t.is((await send(line, chunked())).split('\r\n')[0], status, line);
+  }
+});

@@ -54,7 +54,7 @@ export const manyKeysRoutes = [
   route('openSession', {
     answers: 'SessionAnswer',
     async answer(ctx, _, { service }) {
-      refuseBody(ctx);
+      await refuseBody(ctx);
       return { clientId: String(await ctx.state.service.openSession()), ttlMsMin: service.sessionTtlMsMin() };
     },
   }),
