@@ -91,3 +91,8 @@ export const AUTH_OPERATIONS = {
     body: json<QuotaRequest>(),
   },
 } as const satisfies Record<string, OperationSpec>;
+
+/** The id by which `revokeToken` names a token, from its SHA-256 in hex. */
+export function tokenId(sha256: string): string {
+  return sha256.slice(0, 8);
+}

@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import type { BaseLogger } from 'pino';
 import { QUOTAS_MAX } from '../../api/limits.js';
+import { tokenId } from '../../api/operations/auth.js';
 import type {
   AuthResponse,
   RangeRule,
@@ -306,11 +307,6 @@ function createRole(rules: RoleRecord['rules'], ranges: RangeRule[]): RoleRecord
 export function hasKeys(rule: RuleKeys, keys: RuleKeys | KeyRange): boolean {
   if ('key' in rule) return 'key' in keys && rule.key === keys.key;
   return !('key' in keys) && rule.start === keys.start && rule.end === keys.end;
-}
-
-/** A token is identified by the start of its digest. */
-function tokenId(sha256: string): string {
-  return sha256.slice(0, 8);
 }
 
 /** Adding the same token again doesn't duplicate it. */

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { longTest } from '../size.js';
+import { TOKEN, startScene } from './config/scene.js';
 import { kv } from './kv.js';
 
 async function startScripts(t: ExecutionContext) {
@@ -115,5 +116,24 @@ longTest.serial('a grant that narrows a right names both rules', async (t) => {
       `kv: ann, bob may not write config/limits/, since the rule read config/limits/ of flags ${editor}`,
       `kv: ann, bob may not write config/db/, since the rule read config/db/ of editor ${editor}`,
     ],
+  );
+});
+
+test.serial('a token is revoked by its own text, and only its id is printed', async (t) => {
+  const { node, client } = await startScene(t);
+  await client.auth.setUser('ann', { roles: [] });
+  const leaked = await client.auth.createToken('ann');
+  const kept = await client.auth.createToken('ann');
+  // One token in 64 begins with a dash.
+  const words = [`-- ${leaked.token}`, `-- ${leaked.token}`, `-x${leaked.token.slice(3)}`];
+  const script = words.map((word) => `auth tokens revoke ann ${word}`).join('\n');
+  const { stdout, stderr } = await kv(t, node.url, ['--token', TOKEN], script);
+  t.is(String(stdout), `${leaked.id}\n`);
+  t.is(stderr.match(/ann has no token [\da-f]{8};/g)?.length, 2, stderr);
+  t.false([stderr, ...node.logged].join().includes(leaked.token.slice(3)));
+  const { users } = await client.auth.status();
+  t.deepEqual(
+    users.flatMap(({ tokens }) => tokens.map(({ id }) => id)),
+    [kept.id],
   );
 });

@@ -6,6 +6,7 @@ import type { Context, YesFlag } from '../context.js';
 import { parseCount, parseRoles, parseSize } from '../options.js';
 import { printLine } from '../output.js';
 import { listQuotas, setQuota } from './quotas.js';
+import { revokeToken } from './revoke-token.js';
 import { allow, deleteRole, forget, listRoles } from './roles.js';
 import { changeUser, deleteUser, listUsers, setUser } from './users.js';
 
@@ -61,10 +62,10 @@ function addUsers(auth: KVCommand): void {
     )
     .option('--label <text>', 'what the token is for; kv auth users shows it');
   tokens
-    .add('revoke <user>', 'Revoke a token on every node.', ({ client, signal }, name: string, id: string) =>
-      client.auth.revokeToken(name, id, { signal }),
-    )
-    .argument('<id>', 'as printed by kv auth users');
+    .add('revoke <user>', 'Revoke a token on every node.', revokeToken)
+    .argument('<id>', 'as printed by kv auth users, or the token itself; a script puts -- before a token')
+    // A token may begin with a dash, and the error for an unknown option would print it.
+    .allowUnknownOption();
 }
 
 function addRoles(auth: KVCommand): void {
