@@ -11,8 +11,8 @@ import { LineError, type Entry, type EntryWithLine } from './entry.js';
 
 const UNREACHABLE_REVISION = String(Number.MAX_SAFE_INTEGER);
 
-/** The length of the keys of one transaction; far below the limit of its body. */
-const KEYS_LENGTH_MAX = 128 << 10;
+/** The length of the keys of one transaction, whose body then has about 64 KiB. */
+const KEYS_LENGTH_MAX = 32 << 10;
 
 type KeyWithLine = readonly [key: string, line: number];
 

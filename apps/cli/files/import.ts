@@ -3,7 +3,7 @@
 import { createReadStream } from 'node:fs';
 import { stat, type FileHandle } from 'node:fs/promises';
 import { addAbortSignal } from 'node:stream';
-import { SessionExpiredError } from 'quorumkv-client';
+import { SessionExpiredError, TooLargeError } from 'quorumkv-client';
 import { isTimedJobKey } from '../../../api/queues.js';
 import { messageOf } from '../../../configs/problem.js';
 import { openStdin, type Context } from '../context.js';
@@ -183,7 +183,7 @@ async function load(
     const writing = setWithRetry(context, entry, signal)
       .then(() => onWritten({ entry, line }, bytesRead))
       .catch((error: unknown) => {
-        failures.push(new LineError(line, messageOf(error), error));
+        failures.push(new LineError(line, describeFailedWrite(error, pending.size), error));
         // The first failure shows the cause; the other writes would only repeat it.
         halt.abort();
       })
@@ -209,6 +209,13 @@ async function load(
   await Promise.all(pending.values());
   context.signal.throwIfAborted();
   if (failures.length > 0) throw failures[0];
+}
+
+/** A node names the field that is too large, whereas a proxy refuses the whole request. */
+function describeFailedWrite(error: unknown, writesInFlight: number): string {
+  const mayBeShared = error instanceof TooLargeError && error.field === undefined && writesInFlight > 1;
+  const remedy = '; several entries share a request, so if a proxy limits its size, lower --concurrency';
+  return messageOf(error) + (mayBeShared ? remedy : '');
 }
 
 /**

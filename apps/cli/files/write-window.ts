@@ -8,7 +8,9 @@ export const CONCURRENCY_DEFAULT = 16;
  * Large writes would only take more memory.
  */
 const SMALL_WRITES_MAX = 512;
-const SMALL_WRITES_BYTES = 1 << 20;
+
+/** All writes in flight may share one request, and some proxies take no more than 128 KiB. */
+const SMALL_WRITES_BYTES = 64 << 10;
 
 export class WriteWindow {
   readonly #concurrency: number | undefined;
@@ -23,7 +25,7 @@ export class WriteWindow {
 
   /** Waits until there is room for a write, and takes it. Only one caller may wait at a time. */
   async acquire(bytes: number): Promise<void> {
-    while (this.#isFull()) await new Promise<void>((resolve) => (this.#wake = resolve));
+    while (!this.#hasRoom(bytes)) await new Promise<void>((resolve) => (this.#wake = resolve));
     this.#writes += 1;
     this.#bytes += bytes;
   }
@@ -34,8 +36,8 @@ export class WriteWindow {
     this.#wake?.();
   }
 
-  #isFull(): boolean {
-    const limitBySize = this.#bytes < SMALL_WRITES_BYTES ? SMALL_WRITES_MAX : CONCURRENCY_DEFAULT;
-    return this.#writes >= (this.#concurrency ?? limitBySize);
+  #hasRoom(bytes: number): boolean {
+    const limitBySize = this.#bytes + bytes <= SMALL_WRITES_BYTES ? SMALL_WRITES_MAX : CONCURRENCY_DEFAULT;
+    return this.#writes < (this.#concurrency ?? limitBySize);
   }
 }
