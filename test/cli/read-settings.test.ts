@@ -73,6 +73,44 @@ test('a setting that may not be what its author meant is warned of, without its 
   }
 });
 
+test('a .env value that other loaders expand or unescape is kept, with a warning', async (t) => {
+  for (const [text, value, warning] of [
+    ['http://$HOST/x', 'http://$HOST/x', 'variables'],
+    ['$USER$HOST/a/path/as/long/as/a/hash', '$USER$HOST/a/path/as/long/as/a/hash', 'variables'],
+    ['"it\'s ${H}"', "it's ${H}", 'variables'],
+    ['"#1\n$host"', '#1\n$host', 'variables'],
+    ['$(hostname)', '$(hostname)', 'variables'],
+    ['"{\\"a\\":1}"', '{\\"a\\":1}', 'backslash'],
+    ['"pa\\$s"', 'pa\\$s', 'backslash'],
+    ['pa\\$s', 'pa\\$s', 'backslash'],
+    ['"a\\\\b"', 'a\\\\b', 'backslash'],
+    ["'it\\'s'", "it\\'s", 'backslash'],
+  ]) {
+    const { values, warnings } = await parseSettings('.env', `A=1\nV=${text}`);
+    t.is(values.get('V'), value);
+    t.regex(warnings.join('\n'), new RegExp(`^line 2: .*${warning}.*$`), text);
+  }
+});
+
+test('hashes, PEM keys and values in single quotes get no warning', async (t) => {
+  const digest = 'N9qo8uLOickgx2ZMRZoMye/IjZAg.cfl7p92';
+  const schemes = [
+    '$2b$10',
+    '$argon2id$v=19$m=65536,t=3,p=4$c2FsdA',
+    'ann:$apr1$Salt',
+    '$P',
+    'pbkdf2_sha256$600000$Salt',
+    'scrypt:32768:8:1$Salt',
+    'SCRAM-SHA-256$4096:c2FsdA==',
+  ];
+  for (const text of [
+    ...schemes.flatMap((scheme) => [`${scheme}$${digest}`, `"${scheme}$${digest}"`]),
+    ...['\n', '\\n', '\\r\\n'].map((end) => `"-----BEGIN KEY-----${end}${digest}${end}-----END KEY-----"`),
+    ...["'$HOST \\\" \\$'", '1 # or $PORT', '"1" # or ${PORT}', '$5', '^a+$', 'C:\\temp'],
+  ])
+    t.deepEqual((await parseSettings('.env', `V=${text}`)).warnings, [], text);
+});
+
 test('broken settings are refused with their place, and without their text', async (t) => {
   for (const [file, text, message] of [
     ['a.env', 'A="x\ny"\nPW hunter\nB=2', /^line 3: this is not NAME=value/],

@@ -114,6 +114,10 @@ async function traceKeys(caller: Caller, keys: ReadonlySet<string>, at: number):
   return traces;
 }
 
+export async function hasChangedSince(caller: Caller, key: string, at: number): Promise<boolean> {
+  return (await traceKey(caller, key, at)).later.length > 0;
+}
+
 async function traceKey({ client, signal }: Caller, key: string, at: number): Promise<Trace> {
   const later: Version[] = [];
   for await (const { versions, older } of client.historyPages(key, { consistency, signal })) {

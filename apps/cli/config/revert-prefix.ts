@@ -6,6 +6,7 @@ import { checkPrefix, isSame, readWholePrefix, type Caller, type Listing } from 
 import { findLatestRevision, readPast } from './past.js';
 import { PlanError, createPlan, refuseKeys, type Plan } from './plan.js';
 import { runPlan, type PlanFlags } from './run-plan.js';
+import { warnOfLaterChanges, warnOfSeries } from './undo-warnings.js';
 
 export interface RevertFlags extends PlanFlags {
   readonly prefix?: boolean;
@@ -21,7 +22,10 @@ export async function revertPrefix(context: Context, prefix: string, flags: Reve
     return runPlan(context, await planReturn(context, prefix, Number(to)), flags);
   }
   const revision = flags.revision ?? (await findLatestRevision(context, prefix));
+  // This comes first, since the plan is refused if the last writes of an import changed no value.
+  if (flags.revision === undefined) await warnOfSeries(context, prefix, revision);
   const plan = await planUndo(context, prefix, revision);
+  await warnOfLaterChanges(context, plan, revision);
   if (flags.revision === undefined)
     warn(
       `this undoes revision ${revision}; a second run would undo this one, so retry only with --revision ${revision}`,

@@ -4,7 +4,7 @@ import { commandWords, quoteForShell } from '../auth/apply-change.js';
 import { confirm, type Context, type YesFlag } from '../context.js';
 import { cellOf, print, printLine, warn } from '../output.js';
 import type { KeyState } from './listing.js';
-import { commitPlan, type Plan, type PlannedChange } from './plan.js';
+import { commitPlan, nameKeys, type Plan, type PlannedChange } from './plan.js';
 
 export interface PlanFlags extends YesFlag {
   readonly dryRun?: boolean;
@@ -15,12 +15,21 @@ export async function runPlan(context: Context, plan: Plan, flags: PlanFlags): P
   const changed = plan.changes.length;
   if (changed === 0) return printLine(context.format, { changed }, 'nothing differs');
   await showPlan(context, plan, flags);
+  const expiring = plan.changes.filter(({ from }) => from?.isExpiring === true).map(({ key }) => key);
+  if (expiring.length > 0)
+    warn(
+      `these keys lose their expiry or lease, so kv revert --prefix can't undo this step: ${nameKeys(expiring)}`,
+    );
   if (flags.dryRun === true) return;
   if (flags.yes !== true) await confirm(context, 'Make these changes?');
   const revision = await commitPlan(context, plan);
   await printLine(context.format, { changed, revision }, revision, `done, in revision ${revision}`);
-  const undo = commandWords('kv revert --prefix', [plan.present.prefix], ['--revision', revision]);
-  warn(`to undo this: ${undo.map(quoteForShell).join(' ')}`);
+  if (expiring.length === 0)
+    warn(`to undo this: ${formatRevertCommand(plan.present.prefix, '--revision', revision)}`);
+}
+
+export function formatRevertCommand(prefix: string, option: '--revision' | '--to', revision: string): string {
+  return commandWords('kv revert --prefix', [prefix], [option, revision]).map(quoteForShell).join(' ');
 }
 
 function showPlan({ format }: Context, { changes }: Plan, { yes, showValues }: PlanFlags): Promise<void> {

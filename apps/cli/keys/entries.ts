@@ -1,5 +1,6 @@
 /** `kv get`, `kv set`, `kv incr`, `kv expire`, `kv delete` and `kv watch`. */
 
+import { isUtf8 } from 'node:buffer';
 import { CompactedError, TooLargeError } from 'quorumkv-client';
 import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
 import { TXN_OPS_MAX } from '../../../api/limits.js';
@@ -61,8 +62,17 @@ export async function set(
   const { client, format, signal } = context;
   const value = argument === '-' && !context.isPrompt ? await readStdin(context) : argument;
   const { revision } = await client.set(key, value, { ...conditions, ttlMs, signal });
+  if (typeof value !== 'string' && isOneTerminatedLine(value))
+    warn(
+      String.raw`the value ends in a line break, which was stored too; to leave it out, pipe the value through tr -d '\r\n'`,
+    );
   const text = `set ${printable(key)}, revision ${revision}`;
   await printLine(format, { success: true, key, revision }, revision, text);
+}
+
+/** Such as a password from `echo` or `openssl rand`, whose line break is seldom meant. */
+function isOneTerminatedLine(bytes: Buffer): boolean {
+  return bytes.length > 0 && bytes.indexOf('\n') === bytes.length - 1 && !bytes.includes(0) && isUtf8(bytes);
 }
 
 export async function increment(

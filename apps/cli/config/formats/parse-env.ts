@@ -11,7 +11,7 @@ const BLANKS = String.raw`[^\S\n]*`;
 const NAME = String.raw`(?:export[ \t]+)?(?<name>[\w.-]+)(?:${BLANKS}=|:[ \t])`;
 const QUOTED = ["'", '"', '`'].map((quote) => String.raw`${quote}(?:\\${quote}|[^${quote}])*${quote}`);
 const COMMENT = String.raw`${BLANKS}(?:#[^\n]*)?`;
-const VALUE = String.raw`${BLANKS}(?:${QUOTED.join('|')})${COMMENT}|(?<unquoted>[^\n]*)`;
+const VALUE = String.raw`${BLANKS}(?<quoted>${QUOTED.join('|')})${COMMENT}|(?<unquoted>[^\n]*)`;
 
 /** A comment, an assignment or a broken line. Only a value in quotes spans several lines. */
 const STATEMENT = new RegExp(
@@ -19,12 +19,15 @@ const STATEMENT = new RegExp(
   'gy',
 );
 
+/** A password hash, which begins like `$2b$`, `ann:$apr1$`, `pbkdf2_sha256$` or `scrypt:8:1$`. */
+const HASH = /(?:\$(?:[a-z\d][\w-]*|[A-Z])|^"?(?:pbkdf2|scrypt|SCRAM)[\w:-]*)\$\S{20}/;
+
 export function parseEnv(text: string, warn: WarnOfLine): Setting {
   const values = new Map(Object.entries(parse(text)));
   const lineByName = new Map<string, number>();
   let line = 1;
   for (const match of `${text}\n`.matchAll(STATEMENT)) {
-    const { name, unquoted, broken } = match.groups ?? {};
+    const { name, quoted, unquoted, broken } = match.groups ?? {};
     if (broken !== undefined)
       throw new LineError(
         line,
@@ -33,8 +36,7 @@ export function parseEnv(text: string, warn: WarnOfLine): Setting {
     if (name !== undefined) {
       if (unquoted !== undefined) checkUnquoted(unquoted, line, warn);
       if (!values.has(name)) throw new LineError(line, 'dotenv skips this name; choose another one');
-      if (/^[^'#]*\$\{\w/.test(match[0]))
-        warn(line, 'variables in a value are not expanded; put the value in single quotes if that is meant');
+      warnOfOtherLoaders(quoted ?? unquoted?.split('#', 1)[0]?.trim() ?? '', line, warn);
       const earlier = lineByName.get(name);
       if (earlier !== undefined)
         warn(line, `the name of line ${earlier} is repeated, and its last value counts`);
@@ -51,4 +53,29 @@ function checkUnquoted(value: string, line: number, warn: WarnOfLine): void {
     throw new LineError(line, 'the quote that opens this value is not closed at the end of a line; close it');
   if (/^([^#]*[^\s#])?#/.test(value))
     warn(line, 'the value ends at its #, which begins a comment; put the value in quotes to keep all of it');
+}
+
+/**
+ * Most other loaders expand variables, and know more escapes than `\n` and `\r`.
+ *
+ * @param text a value as it is written, with its quotes
+ */
+function warnOfOtherLoaders(text: string, line: number, warn: WarnOfLine): void {
+  if (hasVariable(text))
+    warn(line, 'variables in a value are not expanded; put the value in single quotes if that is meant');
+  if (hasEscape(text))
+    warn(
+      line,
+      'a backslash stays in the value, though other loaders take it for an escape; write the value without escapes, in another kind of quotes',
+    );
+}
+
+function hasVariable(text: string): boolean {
+  if (text.startsWith("'")) return false;
+  return /(?<!\\)\$[{(]\w/.test(text) || (/(?<!\\)\$[a-z_]/i.test(text) && !HASH.test(text));
+}
+
+function hasEscape(text: string): boolean {
+  if (text.startsWith("'")) return text.slice(0, -1).includes(String.raw`\'`);
+  return (text.startsWith('"') ? /\\["'`$\\t\n]/ : /\\["'`$ ]/).test(text);
 }
