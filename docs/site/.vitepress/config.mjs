@@ -111,6 +111,7 @@ const SECTIONS = {
       'archive',
       'bullmq',
       'testing',
+      'benchmarks',
       'toolchain',
       'manual',
       'release',
