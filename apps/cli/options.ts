@@ -54,6 +54,7 @@ function unwrap(amount: Amount): number {
 }
 
 export const parseEndpoints = listOf('node');
+export const parseHosts = listOf('host');
 export const parseRoles = listOf('role');
 
 function listOf(what: string): (text: string) => string[] {

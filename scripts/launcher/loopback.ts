@@ -2,6 +2,7 @@
 
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
+import { PORT_MAX } from '../../configs/address.js';
 
 /**
  * A loopback address that only this process uses: 127.64.0.0 to 127.127.255.255, derived from the
@@ -35,4 +36,21 @@ export async function freeAddresses(count: number, host = LOOPBACK_HOST): Promis
 export async function freePort(): Promise<number> {
   const [address = ''] = await freeAddresses(1);
   return Number(address.split(':')[1]);
+}
+
+/** A free `host:port` whose next port is free too, as a node of `kv init` needs. */
+export async function freeAddressPair(): Promise<readonly [string, string]> {
+  for (;;) {
+    const port = await freePort();
+    const next = `${LOOPBACK_HOST}:${port + 1}`;
+    if (port === PORT_MAX || allocated.has(next)) continue;
+    allocated.add(next);
+    const server = createServer().listen(port + 1, LOOPBACK_HOST);
+    const isFree = await once(server, 'listening').then(
+      () => true,
+      () => false,
+    );
+    await new Promise((resolve) => server.close(resolve));
+    if (isFree) return [`${LOOPBACK_HOST}:${port}`, next];
+  }
 }

@@ -23,7 +23,7 @@ export interface Step {
 /** What a shell prints after a command that has ended by SIGKILL. */
 export const KILLED = 'Killed';
 
-export const readPage = (page: string): string => readFileSync(path.join(ROOT, page), 'utf8');
+export const readPage = (page: string): string => readFileSync(path.resolve(ROOT, page), 'utf8');
 
 export function blocksOf(markdown: string): readonly Block[] {
   const blocks: Block[] = [];

@@ -14,8 +14,9 @@ import { COMMAND_MS_MAX } from './terminal.js';
 export const COMPUTER = 'computer';
 export const SERVERS = ['node1', 'node2', 'node3'];
 
-const PROGRAMS = 'bash cat chmod cp curl cut grep ln mkdir mv openssl printenv rm script sed sleep stty tail';
-const STAND_INS = ['chown', 'journalctl', 'npm', 'npx', 'runuser', 'scp', 'systemctl', 'useradd'];
+const PROGRAMS =
+  'basename bash cat chmod cmp cp curl cut df dirname env grep ln mkdir mv openssl printenv rm script sed sleep stty tail';
+const STAND_INS = ['chown', 'id', 'journalctl', 'npm', 'npx', 'runuser', 'scp', 'sh', 'systemctl', 'useradd'];
 
 export class Machines {
   readonly folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-manual-'));

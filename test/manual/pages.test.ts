@@ -11,7 +11,7 @@ import { ROOT } from '../../scripts/launcher/cluster.js';
 import { loadConfig } from '../../configs/load.js';
 import { longTest } from '../size.js';
 import { Addresses } from './addresses.js';
-import { blocksOf, readPage } from './blocks.js';
+import { blocksOf, readPage, stepsOf } from './blocks.js';
 import { matchesAll, matchesSome } from './output.js';
 
 function findPages(folder: string): readonly string[] {
@@ -177,6 +177,19 @@ test('the heading that errors name exists, also on the page that released nodes 
     t.true(readAnchors(`docs/operations/${page}.md`).includes('an-entry-stops-every-node'), page);
 });
 
+test('the guide to production takes at most 20 commands, counted on each machine', (t) => {
+  const [setup = ''] = readPage('docs/operations/production.md').split('## Renew the certificates');
+  // The user of an application is no part of the cluster's setup.
+  const counts = blocksOf(setup.replace(/^## 6\.[^]*?^## /m, ''))
+    .filter(({ attributes }) => !attributes.has('skip'))
+    .map(({ text, attributes }) => {
+      const commands = stepsOf(text).flatMap(({ command }) => command.split('&&'));
+      return commands.length * (attributes.get('on') ?? 'main').split(',').length;
+    });
+  const total = counts.reduce((sum, count) => sum + count);
+  t.true(total <= 20, `it takes ${total}`);
+});
+
 test('the configurations of the manual are valid', (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-pages-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
@@ -269,6 +282,7 @@ test('the reader replaces every address, or refuses the command', async (t) => {
   const local = await addresses.localize(command);
   t.regex(local, /^kv -e 127\.[\d.]+:\d+,https:\/\/127\.[\d.]+:\d+$/);
   t.is(addresses.restore(local), command);
+  t.regex(await addresses.localize('kv init a --nodes 10.0.0.2,kv3'), / 127\.[\d.]+:\d+,127\.[\d.]+:\d+$/);
   for (const other of ['curl https://example.com/', 'kv -e 10.0.0.$n:8080', 'kv -e ${HOST}:8080'])
     await t.throwsAsync(addresses.localize(other), { message: /can't replace/ });
 });

@@ -26,8 +26,19 @@ npx_() { exec node "$RELEASE/bin/$1.js" "${@:2}"; }
 
 # The machine 10.0.0.N is the directory nodeN.
 scp_() {
-  [[ ${*: -1} =~ ^root@10\.0\.0\.([0-9]):$ ]] || unknown "$@"
-  cp "${@:1:$#-1}" "$MACHINES/node${BASH_REMATCH[1]}/home"
+  [[ ${*: -1} =~ ^root@10\.0\.0\.([0-9]):("$MACHINE"/(etc/.*))?$ ]] || unknown "$@"
+  cp "${@:1:$#-1}" "$MACHINES/node${BASH_REMATCH[1]}/${BASH_REMATCH[3]:-home}"
+}
+
+# Runs the real install.sh, but with the paths of this machine in it and in the node's file.
+sh_() {
+  [[ $1 == */install.sh ]] || exec /bin/sh "$@"
+  local script
+  script=$(sed -E -e 's#^(etc|units)=\$root/#\1=$MACHINE/#' -e 's#^service_path=.*#service_path=$PATH#' \
+    -e 's#^hidden_folders=.*#hidden_folders=#' -e 's#env -i #env #' -e '/^ *#/d' "$1")
+  [[ ${script//\$MACHINE\/etc/} != */etc/* ]] || unknown "$1, which names /etc in a new way"
+  sed -E -i "s#'/(etc|var)/#'$MACHINE/\1/#" "$2/node.yaml"
+  exec /bin/sh -c "$script" "$@"
 }
 
 # Runs the installed unit file, without its user and its sandbox.
@@ -70,6 +81,7 @@ stop_service() {
 
 journalctl_() { cat "$MACHINE/journal"; }
 runuser_() { exec "${@:4}"; }
+id_() { [[ $1 == -u ]] && echo 0; }
 useradd_() { :; }
 chown_() { :; }
 

@@ -85,6 +85,7 @@ test.serial('the guide to production leads to a cluster on which alarms and moni
   t.timeout(PAGES_MS_MAX);
   const reader = new Reader(t);
   const differences = await reader.follow('docs/operations/production.md');
+  t.is(await reader.run('echo ~/*', 'node1'), '/home/quorumkv.tgz');
   t.deepEqual(
     [
       ...differences,

@@ -378,7 +378,8 @@ test.serial(`the guide upgrades three machines from ${PREVIOUS_RELEASE}, and lea
   const reader = new Reader(t);
   reader.machines.useRelease(clone);
   const until = 'Give an application its own user';
-  t.deepEqual(await reader.follow('docs/operations/production.md', { until }), []);
+  // The cluster was set up by the guide of its own release.
+  t.deepEqual(await reader.follow(`${clone}/docs/operations/production.md`, { until }), []);
   await reader.run('kv set colour blue');
   const readFormat = async (): Promise<number> =>
     (JSON.parse(await reader.run('kv --json node status node1')) as { stateFormat: number }).stateFormat;

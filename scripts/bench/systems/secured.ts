@@ -27,6 +27,7 @@ import { createEtcdChecks, etcd } from './etcd.js';
 const USER = 'app';
 const ASK_TIMEOUT_MS = 2000;
 const NEW_CERTIFICATE = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 1'.split(' ');
+const CA_USAGE = ['-addext', 'keyUsage=critical,keyCertSign,cRLSign'];
 
 const createSecret = (): string => randomBytes(32).toString('hex');
 
@@ -37,7 +38,7 @@ export class Authority {
 
   constructor(folder: string) {
     this.#folder = folder;
-    this.pem = readFileSync(this.#create('ca', []).certFile, 'utf8');
+    this.pem = readFileSync(this.#create('ca', CA_USAGE).certFile, 'utf8');
   }
 
   /** The files of a node, in the form of the setting `tls`. */

@@ -46,6 +46,20 @@ test('helm lint passes, with the defaults and with every option', async (t) => {
     t.regex(await helm(t, ['lint', '--strict'], values), /0 chart\(s\) failed/);
 });
 
+needs(program('helm'), program('openssl'))(
+  'the generated certificate passes the strict check, as in Python',
+  async (t) => {
+    const secrets = objectsIn(await helm(t, ['template', 'kv'], {})).filter(({ kind }) => kind === 'Secret');
+    const { data } = secrets.find((secret) => 'tls.crt' in secret.data)!;
+    const folder = temporaryFolder(t);
+    for (const name of ['ca.crt', 'tls.crt']) writeFileSync(path.join(folder, name), data[name]!, 'base64');
+    t.is(
+      await run(folder, ['openssl', 'verify', '-x509_strict', '-CAfile', 'ca.crt', 'tls.crt']),
+      'tls.crt: OK',
+    );
+  },
+);
+
 test('the plain manifest is what the chart renders', async (t) => {
   const rendered = await run(ROOT, ['bash', 'deploy/helm/render-manifest.sh'], { HOME: temporaryFolder(t) });
   const manifest = readFileSync(path.join(ROOT, 'deploy/kubernetes/quorumkv.yaml'), 'utf8');
