@@ -39,6 +39,11 @@ test.serial('a feature flag survives a typo, and is reverted', async (t) => {
   await waitFor('the program has the old value after the typo', () =>
     /is invalid.*\s+10 %/.test(reader.screen('third')),
   );
+  const deploy = (args: string) => reader.run(`bash deploy.sh config/prod/ ${args} || echo "exit $?"`);
+  t.regex(await deploy('missing.env echo restarted'), /^kv: .*missing\.env.*\nexit 1$/);
+  t.regex(await deploy('api.env false'), /^nothing differs\n.*changed nothing.*\nexit 1$/);
+  await reader.run('npx kv apply config/prod/ --from config/staging/ --prune --yes');
+  t.is(await reader.run('npx kv get config/prod-only/DB_HOST --output plain'), 'prod-db');
 });
 
 test.serial('getting started takes a cluster through a kill, a snapshot, a join and a restore', async (t) => {
