@@ -2,6 +2,7 @@
 
 import { Command, type CommandOptions, type ParseOptionsResult } from 'commander';
 import { closest, distance } from 'fastest-levenshtein';
+import { escapeRevokedToken } from './auth/revoke-token.js';
 import type { Context } from './context.js';
 
 /** Runs a command. Resolves with an exit code; any other value means success. */
@@ -26,7 +27,7 @@ export class KVCommand extends Command {
 
   override parseOptions(words: string[]): ParseOptionsResult {
     this.#words = [...words];
-    return super.parseOptions(words);
+    return super.parseOptions(escapeRevokedToken(words));
   }
 
   override createCommand(name?: string): KVCommand {

@@ -125,11 +125,19 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   const leaked = await client.auth.createToken('ann');
   const kept = await client.auth.createToken('ann');
   // One token in 64 begins with a dash.
-  const words = [`-- ${leaked.token}`, `-- ${leaked.token}`, `-x${leaked.token.slice(3)}`];
-  const script = words.map((word) => `auth tokens revoke ann ${word}`).join('\n');
+  const dashed = ['-x', '-e', '-o', '-V', '--'].map((start) => `${start}${leaked.token.slice(2)}`);
+  const words = [
+    `ann ${leaked.token}`,
+    `ann -- ${leaked.token}`,
+    ...dashed.map((token) => `ann ${token} -o plain`),
+    `-- ${leaked.token} ann`,
+    `ann ${kept.id} --dry-run`,
+  ];
+  const script = words.map((word) => `auth tokens revoke ${word}`).join('\n');
   const { stdout, stderr } = await kv(t, node.url, ['--token', TOKEN], script);
   t.is(String(stdout), `${leaked.id}\n`);
-  t.is(stderr.match(/ann has no token [\da-f]{8};/g)?.length, 2, stderr);
+  t.is(stderr.match(/ann has no token [\da-f]{8};/g)?.length, 1 + dashed.length, stderr);
+  t.regex(stderr, /give the user first[^]*unknown option '--dry-run'/);
   t.false([stderr, ...node.logged].join().includes(leaked.token.slice(3)));
   const { users } = await client.auth.status();
   t.deepEqual(

@@ -63,9 +63,7 @@ function addUsers(auth: KVCommand): void {
     .option('--label <text>', 'what the token is for; kv auth users shows it');
   tokens
     .add('revoke <user>', 'Revoke a token on every node.', revokeToken)
-    .argument('<id>', 'as printed by kv auth users, or the token itself; a script puts -- before a token')
-    // A token may begin with a dash, and the error for an unknown option would print it.
-    .allowUnknownOption();
+    .argument('<id>', 'as printed by kv auth users, or the token itself');
 }
 
 function addRoles(auth: KVCommand): void {

@@ -8,14 +8,35 @@ import { printLine } from '../output.js';
 /** Longer than a mistyped id, and shorter than the tokens that nodes create. */
 const TOKEN_LENGTH_MIN = 16;
 
+/** A token as nodes create it: 32 bytes in base64url. */
+const TOKEN = /^[\w-]{43}$/;
+const ID = /^[\da-f]{8}$/;
+
 export async function revokeToken(
   { client, format, signal }: Context,
   name: string,
   idOrToken: string,
 ): Promise<void> {
+  // The node's refusal would repeat the name.
+  if (TOKEN.test(name) && !TOKEN.test(idOrToken) && !ID.test(idOrToken))
+    throw new Error('give the user first, and then the token or its id');
   if (idOrToken.length < TOKEN_LENGTH_MIN) return client.auth.revokeToken(name, idOrToken, { signal });
   // Only the id is sent, since the path of a request appears in errors and in the logs of proxies.
   const id = tokenId(createHash('sha256').update(idOrToken.trim()).digest('hex'));
   await client.auth.revokeToken(name, id, { signal });
   await printLine(format, { id }, id, `revoked the token ${id}`);
+}
+
+/**
+ * One token in 64 begins with a dash. Commander would take it for an option, and print it in an
+ * error, so this moves it behind `--`. The words of other commands stay as they are.
+ */
+export function escapeRevokedToken(words: string[]): string[] {
+  const start = words.findIndex((word, at) => word === 'revoke' && words[at - 1] === 'tokens');
+  if (start === -1 || words.includes('--')) return words;
+  const tokenAt = words.findIndex(
+    (word, at) => at > start && word.startsWith('-') && TOKEN.test(word) && words[at - 1] !== '--token',
+  );
+  if (tokenAt === -1) return words;
+  return [...words.slice(0, tokenAt), ...words.slice(tokenAt + 1), '--', words[tokenAt]!];
 }
