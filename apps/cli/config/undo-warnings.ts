@@ -23,10 +23,13 @@ export async function warnOfSeries(caller: Caller, prefix: string, revision: num
 async function findSeriesStart({ client, signal }: Caller, prefix: string, last: number): Promise<number> {
   const keys = new Set<string>();
   let next: KeptChange | undefined;
+  /** The earliest revision of which all changes have been read, and belong to the series. */
+  let first = last;
   for await (const change of client.keptChanges(prefix, { consistency: 'linearizable', signal })) {
     if (Number(change.revision) > last || change.reason === 'expired') continue;
-    const isInSameRevision = change.revision === (next?.revision ?? String(last));
-    if (!isInSameRevision && (keys.has(change.key) || !isContinuedBy(change, next))) break;
+    if (next !== undefined && change.revision !== next.revision) first = Number(next.revision);
+    if (Number(change.revision) < last && (keys.has(change.key) || !isContinuedBy(change, next)))
+      return first;
     keys.add(change.key);
     next = change;
   }

@@ -25,6 +25,9 @@ test('a revert of the last revision of an import names the --to that undoes all 
   const other = new KVClient({ endpoints: node.url, auth: { token: await deny('d/') }, timeoutMs: 60_000 });
   t.teardown(() => other.close());
   await other.set('c/shared/B', '1');
+  // Two deploys that share a key are no series, wherever that key stands in the first.
+  await write({ 'c/twice/A': '1', 'c/twice/B': '1', 'c/twice/C': '1' });
+  await write({ 'c/twice/B': '2' });
   const folder = await directory(t);
   const imports = ['good', 'bad'].map((value) => {
     const file = path.join(folder, `${value}.jsonl`);
@@ -32,7 +35,7 @@ test('a revert of the last revision of an import names the --to that undoes all 
     writeFileSync(file, lines.join('\n'));
     return `import '${file}' --concurrency 8`;
   });
-  const reverts = ['slow', 'shared', 'prod'].map((name) => `revert --prefix c/${name}/ --yes`);
+  const reverts = ['slow', 'shared', 'twice', 'prod'].map((name) => `revert --prefix c/${name}/ --yes`);
   const stderr = await run(...imports, ...reverts);
   const commands = stderr.match(/(?<=the same author .*: kv ).*/g) ?? [];
   t.regex(commands.join(), /^revert --prefix c\/prod\/ --to \d+$/, stderr);
