@@ -58,14 +58,17 @@ export class PageReader {
     return plain;
   }
 
-  #cache(page: Page, plain: Buffer): void {
+  forget(page: Page): void {
     if (this.#cached.delete(page)) this.#bytes -= page.bytes;
+  }
+
+  #cache(page: Page, plain: Buffer): void {
+    this.forget(page);
     this.#cached.set(page, plain);
     this.#bytes += page.bytes;
     for (const oldest of this.#cached.keys()) {
       if (this.#bytes <= this.#cacheBytes) break;
-      this.#cached.delete(oldest);
-      this.#bytes -= oldest.bytes;
+      this.forget(oldest);
     }
   }
 }

@@ -134,6 +134,8 @@ export class PageWriter {
   async #rewrite(oldest: readonly Page[]): Promise<void> {
     await this.#writeRun([NO_ROW, ...(await this.#readLiveRows(oldest))]);
     this.#parts.table.retire(oldest);
+    // The small pages of a quiet node would fill the cache, and take twice what it counts.
+    for (const page of oldest) this.#parts.reader.forget(page);
   }
 
   async #readLiveRows(pages: readonly Page[]): Promise<PageRow[]> {

@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
-import { createAead } from '../../../persistence/encryption/aead.js';
+import { type Aead, createAead } from '../../../persistence/encryption/aead.js';
 import { encryptedEngine } from '../../../persistence/encryption/encrypted-engine.js';
 import { pageKey } from '../../../persistence/encryption/page-reader.js';
 import { draftPages, sealPage, type PageRow } from '../../../persistence/encryption/pages.js';
@@ -9,6 +10,7 @@ import type { Engine, EngineDatabase, Operation } from '../../../persistence/eng
 import { StorageError } from '../../../persistence/errors.js';
 import { reusedMemory } from '../../../persistence/reused-memory.js';
 import { ALL, del, openOn, put, rowsIn, valuesIn } from '../../contracts/engine.js';
+import { collectGarbage } from '../../memory/measure.js';
 import { bySize, longTest } from '../../size.js';
 
 type Disk = Map<string, Buffer>;
@@ -256,4 +258,29 @@ test('a compaction drops a minority of outdated rows, and a crash after any batc
     t.deepEqual(await valuesIn(reopened, keys), expected);
     await reopened.close();
   }
+});
+
+test('a page that has been cleaned away leaves the cache', async (t) => {
+  const decrypted: WeakRef<Buffer>[] = [];
+  const recording: Aead = {
+    ...aead,
+    open(context, sealed) {
+      const plain = aead.open(context, sealed)!;
+      decrypted.push(new WeakRef(plain));
+      return plain;
+    },
+  };
+  const database = await openOn(encryptedEngine(memoryEngine(new Map()), recording), '');
+  t.teardown(() => database.close());
+  // The outdated large value makes a cleaning due.
+  for (const value of ['first', 'large'.padEnd(2 ** 20), 'last']) {
+    await database.batch([put('key', value)]);
+    await database.sync();
+    if (value === 'first') t.deepEqual(await valuesIn(database, ['key']), ['first']);
+  }
+  // A WeakRef keeps its target until the turn ends.
+  await setImmediate();
+  collectGarbage();
+  t.is(decrypted[0]!.deref(), undefined);
+  t.deepEqual(await valuesIn(database, ['key']), ['last']);
 });
