@@ -1,8 +1,11 @@
 /** Each verdict of `npm run bench -- ageing` can fail. */
 
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
 import test from 'ava';
 import type { Figures, Sample } from '../../scripts/bench/ageing/samples.js';
-import { judgeRun } from '../../scripts/bench/ageing/verdicts.js';
+import { BOUNDS, judgeRun } from '../../scripts/bench/ageing/verdicts.js';
+import { ROOT } from '../../scripts/launcher/cluster.js';
 
 const ROUNDS = 7200;
 const HEALTHY = { failures: 0, isLockHeld: true, isLeaseAlive: true };
@@ -47,4 +50,10 @@ test('an ageing run fails at a lost lock, a lost lease or a failed call', (t) =>
     findFailures('node1', () => ({}), outcome),
     /lock.*\n.*lease.*\n.*1 failures/,
   );
+});
+
+test('the manual names each bound that an ageing run cites', (t) => {
+  const page = readFileSync(path.join(ROOT, 'docs/internals/bounds.md'), 'utf8');
+  for (const name of Object.values(BOUNDS).flatMap((names) => names.split(', ')))
+    t.true(page.includes(name), name);
 });

@@ -27,17 +27,29 @@ let failures = 0;
 
 function reportFailure(error: unknown): void {
   failures += 1;
-  console.error(String(error));
+  console.error(`${new Date().toISOString()} ${String(error)}`);
+}
+
+/** Resolves with the first one. A lost one is replaced, so that the load stays the same. */
+async function hold<T extends { readonly signal: AbortSignal }>(acquire: () => Promise<T>): Promise<T> {
+  const held = await acquire();
+  held.signal.addEventListener('abort', () => {
+    reportFailure(held.signal.reason);
+    hold(acquire).catch(reportFailure);
+  });
+  return held;
 }
 
 const client = new KVClient(JSON.parse(process.env['CLIENT_OPTIONS'] ?? '') as KVClientOptions);
 const kv = client.namespace(process.env['PREFIX'] ?? '');
 for (let at = 0; at < DOCUMENTS; at += 1) await kv.set(`documents/${at}`, DOCUMENT);
 const mirror = await kv.mirror('flags/');
-const lock = await kv.lock('lock');
-const lease = await kv.lease();
-await lease.set('instance', 'alive');
-for (const { signal } of [lock, lease]) signal.addEventListener('abort', () => reportFailure(signal.reason));
+const lock = await hold(() => kv.lock('lock', { waitMs: '1min' }));
+const lease = await hold(async () => {
+  const granted = await kv.lease();
+  await granted.set('instance', 'alive');
+  return granted;
+});
 const queue = kv.queue('jobs');
 const worker = queue.work(() => 'done', { onError: reportFailure });
 
