@@ -37,6 +37,7 @@ export function escapeRevokedToken(words: string[]): string[] {
   const tokenAt = words.findIndex(
     (word, at) => at > start && word.startsWith('-') && TOKEN.test(word) && words[at - 1] !== '--token',
   );
-  if (tokenAt === -1) return words;
-  return [...words.slice(0, tokenAt), ...words.slice(tokenAt + 1), '--', words[tokenAt]!];
+  const token = words[tokenAt];
+  if (token === undefined) return words;
+  return [...words.slice(0, tokenAt), ...words.slice(tokenAt + 1), '--', token];
 }
