@@ -16,7 +16,7 @@ export const SUITES = {
   http: ['server/http', 'server/etcd', 'server/rpc', 'gateway', 'manager', 'fuzz', 'overload'],
   nodes: ['server/startup', 'server/backups', 'server/engine', 'integration', 'restore', 'embedded'],
   programs: ['cli', 'bullmq', 'identity', 'scripts', 'manual', 'configs', 'console', 'bench', 'style'],
-  service: ['server'],
+  service: ['server', 'memory'],
   client: ['client'],
   storage: ['persistence', 'snapshot', 'backup'],
   core: ['raft', 'membership', 'kv', 'queues', 'machine', 'store', 'linearizability'],
