@@ -3,14 +3,14 @@
 import test from 'ava';
 import { codecs, ConflictError, KVClient } from 'quorumkv-client';
 import { startProxiedNode } from './proxied-node.js';
-import { clientOf, errorOf, held } from './helpers.js';
+import { CLIENT_DEFAULTS, clientOf, errorOf, held } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
 import { broken, granted } from './scripted-server.js';
 
 test('values of every codec are sent in a batch, as they were at the call', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
-  const options = { endpoints: node.address, ...PIPELINED };
+  const options = { endpoints: node.address, ...CLIENT_DEFAULTS, ...PIPELINED };
   const [bytes, json] = [
     new KVClient({ ...options, codec: codecs.bytes }),
     new KVClient({ ...options, codec: codecs.json() }),
@@ -36,7 +36,7 @@ test('values of every codec are sent in a batch, as they were at the call', asyn
 test("text that UTF-8 can't represent is refused by the server", async (t) => {
   const node = await (await startProxiedNode(t)).serve();
   const codec = { encode: (value: string) => value, decode: String };
-  const kv = new KVClient({ endpoints: node.address, ...PIPELINED, codec });
+  const kv = new KVClient({ endpoints: node.address, ...CLIENT_DEFAULTS, ...PIPELINED, codec });
   t.teardown(() => kv.close());
   const [error] = await Promise.all([errorOf(t, kv.set('a', '\ud800')), kv.set('b', 'fine')]);
   t.is(error.code, 'bad-request');

@@ -9,7 +9,7 @@ export const QUICK = { backoffBaseMs: 1, backoffMaxMs: 5, attemptTimeoutMs: 20_0
  * For tests with a hung node. Not shorter: a healthy node on a busy machine must not be mistaken
  * for a hung one.
  */
-export const SHORT_ATTEMPTS: RetryOptions = { ...QUICK, attemptTimeoutMs: 800 };
+export const SHORT_ATTEMPTS = { ...QUICK, attemptTimeoutMs: 800 } satisfies RetryOptions;
 
 /** For tests that make a node wait on purpose. */
 export const LONG_TIMEOUTS = { retry: { attemptTimeoutMs: 60_000 }, timeoutMs: 60_000 };

@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import { AbortedError, ConflictError, TimeoutError, TooLargeError } from 'quorumkv-client';
+import { waitFor } from '../integration/wait-for.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, held, SHORT_ATTEMPTS, LONG_TIMEOUTS } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
@@ -282,12 +283,14 @@ test('a call waits for the previous one on its key during its backoff; others do
     const step = isRefused ? problem('overloaded', { retryAfter: 1 }) : store.step;
     step(response, seen, socket);
   });
-  const kv = clientOf(t, node.address, PIPELINED);
+  const { kv, delaysMs, advance } = clientWithStoppedClock(t, node.address, PIPELINED);
   const first = kv.set('k', '1');
   await node.arrived(1);
   const behind = kv.set('k', '2');
+  await waitFor('the backoff has begun', () => delaysMs.some((ms) => ms >= 1_000 && ms < 2_000));
   await kv.set('other', 'x');
   t.is((await store.entries()).has('k'), false);
+  advance(2_000);
   await Promise.all([first, behind]);
   t.is((await store.entries()).get('k')!.value.toString(), '2');
 });

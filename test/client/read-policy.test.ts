@@ -19,6 +19,7 @@ import {
   switched,
   written,
 } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 test('a read is retried after every temporary failure', async (t) => {
   const steps = [
@@ -50,10 +51,13 @@ test('the outcome of a failed read is never unknown', async (t) => {
 });
 
 test('a hanging node is left for another one, and avoided by the next read', async (t) => {
-  const node = await scripted(t, hung);
+  const node = await scripted(t, hung, found('not avoided'));
   const other = await scripted(t, found());
-  const kv = clientOf(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
-  t.is(await kv.get('k'), 'v');
+  const { kv, advance } = clientWithStoppedClock(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
+  const first = kv.get('k');
+  await node.arrived(1);
+  advance(SHORT_ATTEMPTS.attemptTimeoutMs);
+  t.is(await first, 'v');
   t.is(await kv.get('k'), 'v');
   t.is(node.seen.length, 1);
 });

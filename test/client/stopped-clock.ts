@@ -21,10 +21,13 @@ export function clientWithStoppedClock(
     while (world.step(atMs));
     world.skipTo(atMs);
   };
+  /** The delay of each timer that the client has set. */
+  const delaysMs: number[] = [];
   const clock: Clock = {
     ...systemClock,
     nowMs: () => world.nowMs,
     after(ms, task) {
+      delaysMs.push(ms);
       if (ms <= QUICK.backoffMaxMs) setImmediate(advanceTo, world.nowMs + Math.max(0, ms));
       return world.after(ms, task);
     },
@@ -32,5 +35,5 @@ export function clientWithStoppedClock(
   const settings = settingsOf<string>({ endpoints, ...CLIENT_DEFAULTS, ...options });
   const kv = new KVClient(new Namespace(settings, createContext(settings, { ...systemPlatform, clock })));
   t.teardown(() => kv.close());
-  return { kv, advance: (ms: number) => advanceTo(world.nowMs + ms) };
+  return { kv, delaysMs, advance: (ms: number) => advanceTo(world.nowMs + ms) };
 }

@@ -115,10 +115,13 @@ test('an idle connection that turns out to be broken: retried', async (t) => {
 });
 
 test('a hanging node is left for another one, and avoided by the next write', async (t) => {
-  const node = await scripted(t, hung);
+  const node = await scripted(t, hung, written('6'));
   const other = await scripted(t, written('5'));
-  const kv = clientOf(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
-  t.deepEqual(await kv.set('k', 'v'), { revision: '5' });
+  const { kv, advance } = clientWithStoppedClock(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
+  const first = kv.set('k', 'v');
+  await node.arrived(1);
+  advance(SHORT_ATTEMPTS.attemptTimeoutMs);
+  t.deepEqual(await first, { revision: '5' });
   t.is(other.seen[0]!.session, node.seen[0]!.session);
   t.deepEqual(await kv.set('k', 'w'), { revision: '5' });
   t.deepEqual([node.seen.length, other.seen.length], [1, 2]);
