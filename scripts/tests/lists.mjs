@@ -18,7 +18,7 @@ export const SUITES = {
   programs: ['cli', 'bullmq', 'identity', 'scripts', 'manual', 'configs', 'console', 'bench', 'style'],
   service: ['server', 'memory'],
   client: ['client'],
-  storage: ['persistence', 'snapshot', 'backup', 'memory'],
+  storage: ['persistence', 'snapshot', 'backup'],
   core: ['raft', 'membership', 'kv', 'queues', 'machine', 'store', 'linearizability'],
 };
 
