@@ -133,6 +133,13 @@ test('an added node does not take the id of a listed one whose folder is gone', 
   t.is(load('node4').raft.nodeID, 'node4');
 });
 
+test('a node can be added from a file with an empty section', async (t) => {
+  const { folder, read, load } = await init(t);
+  writeFileSync(join(folder, 'node3/node.yaml'), read('node3/node.yaml').replace("  name: '007'\n", ''));
+  await addNode(folder, '10.0.0.4');
+  t.is(load('node4').cluster.join.length, 3);
+});
+
 test('a renewal changes only the certificates of the nodes, which keep their keys and names', async (t) => {
   const { folder, read, readAll, readCertificate } = await init(t, { extraNames: ['a'] });
   const before = readAll();
