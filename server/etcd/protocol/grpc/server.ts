@@ -25,6 +25,11 @@ const PATH_CHARS_MAX = 200;
 const PING_MS_MAX = 10_000;
 /** Whatever else arrives, a ping must be answered within this many times that. */
 const ANSWER_FACTOR = 6;
+/**
+ * The wait for an answer has steps, so that a stall of this process uses up only one. After a
+ * stall, a single timer would fire before the answer is read, or even before the ping is sent.
+ */
+const WAIT_STEPS = 10;
 
 export interface GrpcOptions extends TransportOptions {
   readonly serveHttp2: ServeHttp2;
@@ -107,17 +112,23 @@ function refuse(stream: Http2Stream, fields: Fields, charge: Charge): StreamList
  * never answers, does not read, or is within a field block that it does not complete.
  */
 function keepPinging(socket: Socket, connection: Http2Connection, intervalMs: number, waitMs: number): void {
+  const stepMs = waitMs / WAIT_STEPS;
   let unansweredSinceMs = Infinity;
+  let bytesReadAtPing = 0;
   const ping = (): void => {
-    const { bytesRead } = socket;
+    bytesReadAtPing = socket.bytesRead;
     unansweredSinceMs = Math.min(unansweredSinceMs, performance.now());
     connection.ping(() => (unansweredSinceMs = Infinity));
+    timer = setTimeout(check, stepMs, 1).unref();
+  };
+  const check = (step: number): void => {
     // The answer may be late behind a large response, so anything that arrives counts.
-    timer = setTimeout(() => {
-      const isOverdue = performance.now() - unansweredSinceMs > ANSWER_FACTOR * waitMs;
-      if (socket.bytesRead === bytesRead || isOverdue) socket.destroy();
-      else timer = setTimeout(ping, Math.max(0, intervalMs - waitMs)).unref();
-    }, waitMs).unref();
+    const isSilent = socket.bytesRead === bytesReadAtPing;
+    const isOverdue = performance.now() - unansweredSinceMs > ANSWER_FACTOR * waitMs;
+    const isAnswered = !isSilent && unansweredSinceMs === Infinity;
+    if (!isAnswered && step < WAIT_STEPS) timer = setTimeout(check, stepMs, step + 1).unref();
+    else if (isSilent || isOverdue) socket.destroy();
+    else timer = setTimeout(ping, Math.max(intervalMs, waitMs) - step * stepMs).unref();
   };
   let timer = setTimeout(ping, intervalMs).unref();
   socket.once('close', () => clearTimeout(timer));

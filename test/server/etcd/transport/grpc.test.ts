@@ -313,6 +313,21 @@ testBoth('pings are answered, and a client that answers none is disconnected', a
   t.like(await call(PUT, EMPTY), { code: 0 });
 });
 
+testBoth(
+  'a client stays connected if the server stalls before it reads the answer to a ping',
+  async (t, serve) => {
+    const pingMsMax = 100;
+    const { session, call } = await serve({}, { keepAliveTimeoutMs: 1, pingMsMax });
+    // From here on, the client sends nothing but answers.
+    await call(PUT, EMPTY);
+    await once(session, 'ping');
+    await once(session, 'ping');
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pingMsMax + 10);
+    await Promise.race([once(session, 'ping'), once(session, 'close')]);
+    t.like(await call(PUT, EMPTY), { code: 0 });
+  },
+);
+
 testBoth('a client that keeps sending a field block without end is disconnected', async (t, serve) => {
   const { port } = await serve({}, { keepAliveTimeoutMs: 1, pingMsMax: 50 });
   const slow = connect(port, '127.0.0.1')
