@@ -54,8 +54,8 @@ needs(program('promtool'))('a certificate that every node warns about raises one
     at: '6m',
     exp_labels: { severity: 'warning', job: 'quorumkv', node: 'n2' },
     exp_annotations: {
-      summary: 'the certificate of n2 expires within 14 days, or has expired',
-      description: 'Replace its files; the node reads them by itself.',
+      summary: 'the certificate of n2, or a CA that it trusts, expires within 14 days or has expired',
+      description: 'kv health says which. Get new files from kv certs renew or from your own CA.',
     },
   });
 });

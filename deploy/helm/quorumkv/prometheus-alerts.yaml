@@ -70,8 +70,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'the certificate of {{ $labels.node }} expires within 14 days, or has expired'
-          description: 'Replace its files; the node reads them by itself.'
+          summary: 'the certificate of {{ $labels.node }}, or a CA that it trusts, expires within 14 days or has expired'
+          description: 'kv health says which. Get new files from kv certs renew or from your own CA.'
       - alert: QuorumkvErrors
         # 507 means a full disk or quota, which have their own rules.
         expr: sum by (job) (rate(kv_http_requests_total{status=~"5..",status!="507"}[5m])) > 1
