@@ -3,8 +3,9 @@
  * bounded, and nothing is synced: the events are for people, and no guarantee to clients depends on
  * them.
  *
- * Even an idle leader records thousands of calls an hour. So that they don't displace rare events,
- * such as a change of rights, calls have files of their own, and only a part of the memory.
+ * Even an idle leader records thousands of calls an hour, and a small store with few writes makes
+ * two snapshots a minute. So that these routine events don't displace rare ones, such as a change
+ * of rights, they have files of their own, and only a part of the memory.
  */
 
 import { mkdir } from 'node:fs/promises';
@@ -15,10 +16,10 @@ import { EventFiles } from './event-files.js';
 
 /** What a trim leaves. Up to `EVENTS_LIMIT_MAX` gather until the next, so one request gets all. */
 const KEPT_EVENTS = 9_000;
-/** This many of the latest events other than calls are among those kept, however old they are. */
+/** This many of the latest events that are not routine are among those kept, however old. */
 const RESERVED_EVENTS = 4_000;
 const EVENT_FILES_MAX = 4;
-const CALL_FILES_MAX = 3;
+const ROUTINE_FILES_MAX = 3;
 /** Longer details are omitted. */
 const DETAILS_CHARS_MAX = 4_096;
 const FLUSH_MS = 1_000;
@@ -50,6 +51,10 @@ function isCall(event: ClusterEvent): boolean {
   return event.from !== undefined;
 }
 
+function isRoutine(event: ClusterEvent): boolean {
+  return isCall(event) || event.type === 'snapshot-made' || event.type === 'log-compacted';
+}
+
 export interface EventLogOptions {
   readonly node: string;
   /** Milliseconds since 1970. */
@@ -72,9 +77,9 @@ export class EventLog {
   #lastNumber = 0;
   #isLoaded = false;
   /** Undefined: in memory only. */
-  #files: { readonly calls: EventFiles; readonly others: EventFiles } | undefined;
+  #files: { readonly routine: EventFiles; readonly others: EventFiles } | undefined;
   #encryption: LineEncryption | undefined;
-  #lines: { readonly calls: string[]; readonly others: string[] } = { calls: [], others: [] };
+  #lines: { readonly routine: string[]; readonly others: string[] } = { routine: [], others: [] };
   #timer: NodeJS.Timeout | undefined;
   #lastWrite: Promise<void> = Promise.resolve();
 
@@ -90,14 +95,14 @@ export class EventLog {
     this.#isLoaded = true;
     try {
       await mkdir(directory, { recursive: true });
-      const calls = new EventFiles(directory, 'calls', CALL_FILES_MAX);
-      // Up to 0.12.0, these files have the calls as well.
+      const routine = new EventFiles(directory, 'routine', ROUTINE_FILES_MAX);
+      // Up to 0.12.0, these files have the routine events as well.
       const others = new EventFiles(directory, 'events', EVENT_FILES_MAX);
-      const stored = await loadEvents([others, calls], encryption);
+      const stored = await loadEvents([others, routine], encryption);
       const recent = this.#events;
       this.#events = trimEvents([...stored, ...recent]);
       this.#lastNumber = Math.max(this.#lastNumber, eventNumberOf(stored.at(-1)?.id ?? '') ?? 0);
-      this.#files = { calls, others };
+      this.#files = { routine, others };
       for (const event of recent) this.#enqueue(event);
     } catch (error) {
       this.#options.onError(error);
@@ -153,20 +158,20 @@ export class EventLog {
   #enqueue(event: ClusterEvent): void {
     if (this.#files === undefined) return;
     const line = JSON.stringify(event);
-    this.#lines[isCall(event) ? 'calls' : 'others'].push(this.#encryption?.sealLine(line) ?? line);
+    this.#lines[isRoutine(event) ? 'routine' : 'others'].push(this.#encryption?.sealLine(line) ?? line);
     this.#timer ??= setTimeout(() => this.#writePending(), FLUSH_MS).unref();
   }
 
   #writePending(): void {
     this.#timer = undefined;
-    const { calls, others } = this.#lines;
-    this.#lines = { calls: [], others: [] };
+    const { routine, others } = this.#lines;
+    this.#lines = { routine: [], others: [] };
     this.#lastWrite = this.#lastWrite.then(async () => {
       if (this.#files === undefined) return;
       try {
         // A missing data directory is reported elsewhere, and may come back.
         await ifExists(this.#files.others.append(others));
-        await ifExists(this.#files.calls.append(calls));
+        await ifExists(this.#files.routine.append(routine));
       } catch (error) {
         this.#files = undefined;
         this.#options.onError(error);
@@ -177,7 +182,7 @@ export class EventLog {
 
 /** Drops the oldest events that are not reserved, until `KEPT_EVENTS` are left. */
 function trimEvents(events: readonly ClusterEvent[]): ClusterEvent[] {
-  const reserved = new Set(events.filter((event) => !isCall(event)).slice(-RESERVED_EVENTS));
+  const reserved = new Set(events.filter((event) => !isRoutine(event)).slice(-RESERVED_EVENTS));
   const kept: ClusterEvent[] = [];
   let excess = events.length - KEPT_EVENTS;
   for (const event of events) {

@@ -114,6 +114,22 @@ test('calls displace no other event, in memory or in the files', async (t) => {
   t.is(readdirSync(given.directory).length, 4);
 });
 
+test('snapshots and compactions do not displace a change of rights', async (t) => {
+  const given = options(t);
+  const log = await openLog(given);
+  log.record(event('access-changed'));
+  for (let at = 0; at < EVENTS_LIMIT_MAX / 2; at += 1) {
+    log.record(event('snapshot-made'));
+    log.record(event('log-compacted'));
+  }
+  await log.flush();
+  for (const one of [log, await openLog(given)]) {
+    const found = one.find({ ...ALL, calls: false });
+    t.deepEqual([found[0]?.type, found.at(-1)?.type], ['access-changed', 'log-compacted']);
+  }
+  t.true(statSync(path.join(given.directory, 'events-00000001.jsonl')).size < 1_000);
+});
+
 test('a restart keeps the order of calls and other events, also from a file that has both', async (t) => {
   const given = options(t);
   const mixed = [HEARTBEAT, event('access-changed'), HEARTBEAT];
