@@ -34,7 +34,7 @@ export const systemClock: Clock = {
     const timer = setTimeout(task, Math.max(0, ms));
     if (unref) timer.unref();
     // Node.js keeps the empty list of an unreferenced timer until it would have fired.
-    return () => clearTimeout(timer.ref());
+    return () => clearTimeout(unref ? timer.ref() : timer);
   },
   soon: (task) => void setImmediate(task),
   afterMicrotasks(task) {
