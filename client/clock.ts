@@ -34,7 +34,7 @@ export const systemClock: Clock = {
     const timer = setTimeout(task, Math.max(0, ms));
     if (unref) timer.unref();
     // Node.js keeps the empty list of an unreferenced timer until it would have fired.
-    return () => clearTimeout(unref ? timer.ref() : timer);
+    return () => clearTimeout(timer.ref());
   },
   soon: (task) => void setImmediate(task),
   afterMicrotasks(task) {
