@@ -33,6 +33,8 @@ export class ServerProcess {
   readonly #lines: string[] = [];
   readonly #ended: Promise<unknown>;
   #hasStopped = false;
+  /** The process may have written `STOPPED` just before, but can't run another node. */
+  #isKilled = false;
 
   /**
    * Without `flags` and `env`, the node may run in a process that has run others before.
@@ -64,7 +66,7 @@ export class ServerProcess {
       host.onLine = (line) => {
         if (line !== STOPPED) {
           if (this.#lines.push(line) > LINES_MAX) this.#lines.shift();
-        } else if ((openOutputs -= 1) === 0) {
+        } else if ((openOutputs -= 1) === 0 && !this.#isKilled) {
           this.#hasStopped = true;
           setRef(host.subprocess, false);
           idleHosts.push(host);
@@ -94,6 +96,7 @@ export class ServerProcess {
   }
 
   signal(signal: NodeJS.Signals): void {
+    if (signal === 'SIGKILL') this.#isKilled = true;
     if (this.running) this.#subprocess.signal(signal);
   }
 

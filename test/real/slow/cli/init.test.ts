@@ -76,7 +76,7 @@ async function startCluster(scope: Scope, ageDays = 0) {
 async function fetchSerial(address: string): Promise<string> {
   const socket = connect({ ...parseAddress(address), rejectUnauthorized: false });
   try {
-    await once(socket, 'secureConnect');
+    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(WAIT_MS) });
     return socket.getPeerCertificate().serialNumber;
   } finally {
     socket.destroy();
