@@ -63,4 +63,10 @@ longTest('an import passes a proxy that takes 128 KiB, or names the option that 
   const strict = await node.serve((response) => void response.writeHead(413).end());
   const { stderr } = await kv(t, strict.address, ['import', '-', '--no-check'], lines.join('\n'));
   t.regex(stderr, /several entries share a request.*--concurrency/);
+
+  const direct = await node.serve();
+  const large = JSON.stringify({ key: 'k', value: 'v'.repeat(2 << 20) });
+  const refused = await kv(t, direct.address, ['import', '-', '--no-check'], large);
+  t.regex(refused.stderr, /limits\.valueBytes/);
+  t.notRegex(refused.stderr, /--concurrency/);
 });

@@ -5,6 +5,7 @@ import { stat, type FileHandle } from 'node:fs/promises';
 import { addAbortSignal } from 'node:stream';
 import { SessionExpiredError, TooLargeError } from 'quorumkv-client';
 import { isTimedJobKey } from '../../../api/queues.js';
+import { isForeignOutage } from '../../../client/transport/foreign-response.js';
 import { messageOf } from '../../../configs/problem.js';
 import { openStdin, type Context } from '../context.js';
 import { checkEntries } from './check.js';
@@ -211,9 +212,9 @@ async function load(
   if (failures.length > 0) throw failures[0];
 }
 
-/** A node names the field that is too large, whereas a proxy refuses the whole request. */
+/** A node refuses one entry, whereas a proxy refuses the whole request. */
 function describeFailedWrite(error: unknown, writesInFlight: number): string {
-  const mayBeShared = error instanceof TooLargeError && error.field === undefined && writesInFlight > 1;
+  const mayBeShared = error instanceof TooLargeError && isForeignOutage(error) && writesInFlight > 1;
   const remedy = '; several entries share a request, so if a proxy limits its size, lower --concurrency';
   return messageOf(error) + (mayBeShared ? remedy : '');
 }
