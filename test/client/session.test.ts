@@ -277,7 +277,7 @@ test('a node that hangs while opening a session is avoided by the write, too', a
   const { kv, advance } = clientWithStoppedClock(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
   const write = kv.set('k', 'v');
   await node.arrived(1, 'openings');
-  advance(Number(SHORT_ATTEMPTS.attemptTimeoutMs));
+  advance(SHORT_ATTEMPTS.attemptTimeoutMs);
   t.deepEqual(await write, { revision: '2' });
   t.is(node.openings.length, 1);
   t.is(node.seen.length, 0);

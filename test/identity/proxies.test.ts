@@ -59,7 +59,7 @@ for (const [name, connect] of CLIENTS)
   test(`${name} waits longer than an attempt for large values on a slow line`, async (t) => {
     const { node, proxy } = await setUp(t);
     await node.service.put('k', LARGE);
-    const partMs = (1.25 * Number(SHORT_ATTEMPTS.attemptTimeoutMs)) / PARTS;
+    const partMs = (1.25 * SHORT_ATTEMPTS.attemptTimeoutMs) / PARTS;
     proxy.relay = (answer, response, path) =>
       void buffer(answer).then(
         async (body) => {

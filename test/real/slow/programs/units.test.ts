@@ -41,7 +41,7 @@ for (const { unit, name, options, started } of PROGRAMS) {
       '/sbin/ip link set lo up; for file in *; do mount --bind $file /etc/$file; done; exec env "$@"';
     const command = [process.execPath, `${process.cwd()}/bin/${name}.js`, ...options, '--listen', address];
     const program = new Subprocess([...ISOLATED, setUp, 'sh', ...variables, ...command], { cwd });
-    t.teardown(async () => void (await program.kill()));
+    t.teardown(() => program.kill());
     return { program, hosts };
   };
 
@@ -87,7 +87,7 @@ onLinux.serial("the manual's drop-in and gateway.env reach a node with TLS and t
 auth: { peerSecret: only-for-this-cluster, clients: [{ name: shop, token: ${token}, rights: write }] }`,
   );
   await kvServer(t, ['--config', file]).logs('listens');
-  fileWith(folder, String(ca), readSetting('LoadCredential').split(':')[0]);
+  fileWith(folder, ca, readSetting('LoadCredential').split(':')[0]);
   const [address] = await freeAddresses(1);
   const variables = { KV_ENDPOINTS: `https://${addresses[0]}`, GATEWAY_ADDR: address, KV_TOKEN: token };
   for (const name of Object.keys(variables)) t.truthy(readSetting(name));
@@ -95,7 +95,7 @@ auth: { peerSecret: only-for-this-cluster, clients: [{ name: shop, token: ${toke
   const gateway = new Subprocess(['/bin/sh', '-c', `exec ${command}`, process.execPath], {
     env: { CREDENTIALS_DIRECTORY: folder, ...variables },
   });
-  t.teardown(async () => void (await gateway.kill()));
+  t.teardown(() => gateway.kill());
   await ready(`http://${address}`);
   const response = await fetch(`http://${address}/set`, {
     method: 'POST',

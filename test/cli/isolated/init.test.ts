@@ -1,4 +1,7 @@
-/** The files of `kv init` and `kv certs renew`. `real/slow/cli/init.test.ts` runs nodes on them. */
+/**
+ * The files of `kv init` and `kv certs renew`. `real/slow/cli/init.test.ts` runs nodes on them.
+ * Other tests load `selfsigned`, whose older `@peculiar/x509` can't share a process with ours.
+ */
 
 import { createHash, X509Certificate } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -6,15 +9,15 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { addNode } from '../../apps/cli/setup/add-node.js';
-import { createAuthority, issueNodeFiles } from '../../apps/cli/setup/authority.js';
-import { writeNewFolder } from '../../apps/cli/setup/folder.js';
-import { initCluster, type InitFlags } from '../../apps/cli/setup/init-cluster.js';
-import { createEntry, hostOf } from '../../apps/cli/setup/node-entry.js';
-import { renewCertificates } from '../../apps/cli/setup/renew-certificates.js';
-import { isWildcardHost } from '../../configs/address.js';
-import { loadConfig } from '../../configs/load.js';
-import { directory } from './kv.js';
+import { addNode } from '../../../apps/cli/setup/add-node.js';
+import { createAuthority, issueNodeFiles } from '../../../apps/cli/setup/authority.js';
+import { writeNewFolder } from '../../../apps/cli/setup/folder.js';
+import { initCluster, type InitFlags } from '../../../apps/cli/setup/init-cluster.js';
+import { createEntry, hostOf } from '../../../apps/cli/setup/node-entry.js';
+import { renewCertificates } from '../../../apps/cli/setup/renew-certificates.js';
+import { isWildcardHost } from '../../../configs/address.js';
+import { loadConfig } from '../../../configs/load.js';
+import { directory } from '../kv.js';
 
 const FLAGS = {
   name: '007',
