@@ -77,9 +77,9 @@ test('every command, with its options', async (t) => {
 test('a dash is an ordinary value, since standard input is the script', async (t) => {
   const store = await startProxiedNode(t);
   const { address } = await store.serve();
-  const { code, stdout, stderr } = await kv(t, address, [], 'set k -\nget k\n');
+  const { code, stdout, stderr } = await kv(t, address, [], 'set k -\nget k\nall\n');
   t.is(code, 0, stderr);
-  t.is(stdout.toString(), '5\n-\n');
+  t.regex(stdout.toString(), /^(\d+)\n-\nk\t-\t\1\n$/);
 });
 
 test('Ctrl-C ends a watch without an error', async (t) => {
