@@ -123,13 +123,14 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   const { node, client } = await startScene(t);
   await client.auth.setUser('ann', { roles: [] });
   const leaked = await client.auth.createToken('ann');
+  const second = await client.auth.createToken('ann');
   const kept = await client.auth.createToken('ann');
   // One token in 64 begins with a dash.
   const dashed = ['-x', '-e', '-o', '-V', '--'].map((start) => `${start}${leaked.token.slice(2)}`);
   const words = [
-    `ann ${leaked.token}`,
+    `ann ${leaked.token} ${second.id}`,
     `ann -- ${leaked.token}`,
-    ...dashed.map((token) => `ann ${token} -o plain`),
+    ...dashed.map((token) => `ann '${token} ' ${token} -o plain`),
     `-- ${leaked.token} ann`,
     `ann ${kept.id} --dry-run`,
   ];

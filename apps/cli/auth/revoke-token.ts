@@ -12,7 +12,15 @@ const TOKEN_LENGTH_MIN = 16;
 const TOKEN = /^[\w-]{43}$/;
 const ID = /^[\da-f]{8}$/;
 
-export async function revokeToken(
+export async function revokeTokens(
+  context: Context,
+  name: string,
+  idsOrTokens: readonly string[],
+): Promise<void> {
+  for (const idOrToken of idsOrTokens) await revokeToken(context, name, idOrToken);
+}
+
+async function revokeToken(
   { client, format, signal }: Context,
   name: string,
   idOrToken: string,
@@ -34,10 +42,8 @@ export async function revokeToken(
 export function escapeRevokedToken(words: string[]): string[] {
   const start = words.findIndex((word, at) => word === 'revoke' && words[at - 1] === 'tokens');
   if (start === -1 || words.includes('--')) return words;
-  const tokenAt = words.findIndex(
-    (word, at) => at > start && word.startsWith('-') && TOKEN.test(word) && words[at - 1] !== '--token',
-  );
-  const token = words[tokenAt];
-  if (token === undefined) return words;
-  return [...words.slice(0, tokenAt), ...words.slice(tokenAt + 1), '--', token];
+  const isToken = (word: string, at: number): boolean =>
+    at > start && word.startsWith('-') && TOKEN.test(word.trim()) && words[at - 1] !== '--token';
+  if (!words.some(isToken)) return words;
+  return [...words.filter((word, at) => !isToken(word, at)), '--', ...words.filter(isToken)];
 }
