@@ -5,7 +5,7 @@ import { TENANTS_LIMIT } from '../../../api/inspection/tenants.js';
 import { parsePath } from '../../../configs/sources/path-option.js';
 import type { KVCommand, Handler } from '../command.js';
 import { parseCount } from '../options.js';
-import { debugBundle } from './debug-bundle.js';
+import type { debugBundle } from './debug-bundle.js';
 import { checkHealth } from './health.js';
 import * as observability from './observability.js';
 import * as members from './members.js';
@@ -39,7 +39,12 @@ export function addClusterCommands(program: KVCommand): void {
   program
     .command('debug')
     .description('Collect information for troubleshooting.')
-    .add('bundle', 'Write the status, events and metrics of all nodes to one gzipped JSON file.', debugBundle)
+    .add(
+      'bundle',
+      'Write the status, events and metrics of all nodes to one gzipped JSON file.',
+      async (...args: Parameters<typeof debugBundle>) =>
+        (await import('./debug-bundle.js')).debugBundle(...args),
+    )
     .argument('<file>', 'the file; - writes to standard output', parsePath)
     .option('--profile <list>', 'the pprofAddr of nodes; adds the settings and a 5 s CPU profile of each')
     .examples('\n  kv debug bundle fault.json.gz --profile 10.0.0.1:6061');

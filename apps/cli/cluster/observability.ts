@@ -3,7 +3,6 @@
 import { PATHS } from '../../../api/paths.js';
 import type { CallStats, ClusterEvent, EventsResponse, VitalsResponse } from '../../../api/observability.js';
 import type { Context } from '../context.js';
-import { writeText } from '../files/output-file.js';
 import { getFromAny } from '../http.js';
 import { formatOf } from '../options.js';
 import { jsonLine, print, warn, type Cell } from '../output.js';
@@ -130,6 +129,7 @@ const COLUMNS: Readonly<Record<string, (event: ClusterEvent) => string | undefin
 export async function exportEvents(context: Context, file: string): Promise<void> {
   const events = await fetchEvents(context, { limit: EVENTS_MAX });
   const format = formatOf(file);
+  const { writeText } = await import('../files/output-file.js');
   const { tableLine } = await import('../files/csv/write.js');
   const lineOf = (cells: string[]): string => tableLine(cells, format === 'tsv' ? '\t' : ',');
   const cellsOf = (event: ClusterEvent) => Object.values(COLUMNS).map((cell) => cell(event) ?? '');
