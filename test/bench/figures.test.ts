@@ -51,9 +51,9 @@ test('a ratio to etcd divides the rates that are shown, and its range is that of
     '| put, 64 callers | 2,000 | 2,000 | **1.00** (0.50 to 3.00) | 5.0 / 7.0 | 300 / 300 | 50.0 / 50.0 | 256 / 128 |';
   t.true(fullTables(measured).includes(row), fullTables(measured));
   const quoted = quoteHeadlines((section) => (section === 'etcd' ? fullTables(measured) : ''));
-  t.true(quoted.includes('64 callers | 2,000/s | etcd: 2,000/s | 1.00 |'), quoted);
-  t.true(quoted.includes('| 256 MiB | etcd: 128 MiB |'), quoted);
-  t.false(quoted.includes('by the SDK'));
+  t.true(quoted.includes('64 callers | 2,000/s | 2,000/s | 1.00 |'), quoted);
+  t.true(quoted.includes('| 256 MiB | 128 MiB |'), quoted);
+  t.false(quoted.includes('from Node.js'));
   t.regex(drawChart(toRows(measured)), /put, 64 callers<.*\n.*>1\.00</);
 });
 

@@ -1,4 +1,4 @@
-// The load of `npm run bench -- etcd`: calls of etcd's Go client, or of quorumkv's HTTP API.
+// The load of `npm run bench -- etcd`: calls of etcd's Go client, or of each system's HTTP API.
 // It prints the line "start" when its watches and leases are set up, and then its result as one
 // line of JSON. The first call that fails, or has a wrong answer, ends it with exit code 1.
 package main
@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"log"
 	"math/rand"
 	"net/http"
@@ -27,7 +26,8 @@ import (
 
 const (
 	connectionsMax = 12
-	keysPerFill    = 50
+	fillKeysMax    = 50
+	fillBytesMax   = 512 * 1024
 	keysPerPage    = 500
 	// How long the last events may take after the last put.
 	eventTimeout = 30 * time.Second
@@ -63,6 +63,7 @@ type result struct {
 var operations = map[string]func() result{
 	"fill": fill, "put": put, "get": get, "txn": txn, "keep-alive": keepAlive, "list": list,
 	"idle-watches": idleWatches, "fan-out": fanOut, "http-put": httpPut, "http-get": httpGet,
+	"gateway-put": gatewayPut, "gateway-get": gatewayGet,
 }
 
 func main() {
@@ -76,7 +77,7 @@ func main() {
 	if *isText {
 		value = base64.RawURLEncoding.EncodeToString(random)[:*valueBytes]
 	}
-	if !strings.HasPrefix(*operation, "http-") {
+	if !strings.HasPrefix(*operation, "http-") && !strings.HasPrefix(*operation, "gateway-") {
 		connect()
 	}
 	check(json.NewEncoder(os.Stdout).Encode(run()))
@@ -155,6 +156,10 @@ func measure(goesOn func(elapsed time.Duration) bool, call func(caller int)) res
 func hasTime(elapsed time.Duration) bool { return elapsed.Seconds() < *seconds }
 
 func fill() result {
+	keysPerFill := int64(fillBytesMax / len(value))
+	if keysPerFill > fillKeysMax {
+		keysPerFill = fillKeysMax
+	}
 	var claimed, next int64
 	hasKeys := func(time.Duration) bool {
 		return atomic.AddInt64(&claimed, keysPerFill)-keysPerFill < int64(*keys)
@@ -162,7 +167,7 @@ func fill() result {
 	return measure(hasKeys, func(caller int) {
 		end := int(atomic.AddInt64(&next, keysPerFill))
 		var puts []clientv3.Op
-		for n := end - keysPerFill; n < end && n < *keys; n++ {
+		for n := end - int(keysPerFill); n < end && n < *keys; n++ {
 			puts = append(puts, clientv3.OpPut(key(n), value))
 		}
 		_, err := client(caller).Txn(ctx).Then(puts...).Commit()
@@ -282,33 +287,55 @@ func fanOut() result {
 
 var httpClient = http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1024}}
 
-func decode(response *http.Response, err error) (answer struct{ Value string }) {
-	check(err)
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	check(err)
-	if response.StatusCode != http.StatusOK {
-		log.Fatalf("%s: %s", response.Status, body)
-	}
-	check(json.Unmarshal(body, &answer))
-	return answer
+// measureHTTP repeats a request whose answer has a value of that length, or none if it is 0. It
+// parses no JSON, since that would take more CPU time for a large value than the servers need.
+func measureHTTP(valueLength int, send func(origin string) (*http.Response, error)) result {
+	bodies := make([]bytes.Buffer, *callers)
+	return measure(hasTime, func(caller int) {
+		response, err := send("http://" + endpoint(caller))
+		check(err)
+		defer response.Body.Close()
+		body := &bodies[caller]
+		body.Reset()
+		_, err = body.ReadFrom(response.Body)
+		check(err)
+		if response.StatusCode != http.StatusOK {
+			log.Fatalf("%s: %s", response.Status, body)
+		}
+		_, rest, _ := bytes.Cut(body.Bytes(), []byte(`"value":"`))
+		answered, _, _ := bytes.Cut(rest, []byte(`"`))
+		expect(len(answered) == valueLength, "an answer has the wrong value")
+	})
+}
+
+func post(url string, body string) (*http.Response, error) {
+	return httpClient.Post(url, "application/json", strings.NewReader(body))
 }
 
 func httpPut() result {
-	type request struct {
-		Key   string `json:"key"`
-		Value string `json:"value"`
-	}
-	return measure(hasTime, func(caller int) {
-		body, err := json.Marshal(request{randomKey(), value})
-		check(err)
-		decode(httpClient.Post("http://"+endpoint(caller)+"/set", "application/json", bytes.NewReader(body)))
+	return measureHTTP(0, func(origin string) (*http.Response, error) {
+		return post(origin+"/set", `{"key":"`+randomKey()+`","value":"`+value+`"}`)
 	})
 }
 
 func httpGet() result {
-	return measure(hasTime, func(caller int) {
-		answer := decode(httpClient.Get("http://" + endpoint(caller) + "/get?key=" + randomKey()))
-		expect(len(answer.Value) == len(value), "a get lacks its value")
+	return measureHTTP(len(value), func(origin string) (*http.Response, error) {
+		return httpClient.Get(origin + "/get?key=" + randomKey())
+	})
+}
+
+// etcd's HTTP API is its gRPC gateway, which has keys and values in base64.
+func encode(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+
+func gatewayPut() result {
+	encoded := encode(value)
+	return measureHTTP(0, func(origin string) (*http.Response, error) {
+		return post(origin+"/v3/kv/put", `{"key":"`+encode(randomKey())+`","value":"`+encoded+`"}`)
+	})
+}
+
+func gatewayGet() result {
+	return measureHTTP(len(encode(value)), func(origin string) (*http.Response, error) {
+		return post(origin+"/v3/kv/range", `{"key":"`+encode(randomKey())+`"}`)
 	})
 }

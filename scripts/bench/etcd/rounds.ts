@@ -38,10 +38,10 @@ export class Rounds {
   }
 
   async measure(work: Work): Promise<Samples> {
-    const { rounds, freshRounds } = this.#settings;
+    const { rounds, freshRounds, seconds } = this.#settings;
     if (work.kind === 'warm') {
       for (const product of [quorumkvAsEtcd, etcd]) await this.#prepare(product, work);
-      return alternate(work, rounds, (product) => this.#runWarm(product, work));
+      return alternate(work, rounds, (product) => this.#runWarm(product, work, seconds));
     }
     await this.stop();
     return alternate(work, freshRounds, (product) =>
@@ -83,13 +83,15 @@ export class Rounds {
   async #prepare(product: Product, work: WarmWork): Promise<void> {
     const cluster = await this.#warmCluster(product);
     if (work.needsKeys === true) await this.#fill(cluster, work.load);
-    await waitUntilIdle(cluster, this.#signal);
+    // The cluster's warm-up is by gRPC, and has not run the code of either HTTP API.
+    if (work.ownOperation !== undefined) await this.#runWarm(product, work, this.#settings.warmUp / 3);
+    else await waitUntilIdle(cluster, this.#signal);
   }
 
-  async #runWarm(product: Product, { load, ownOperation }: WarmWork): Promise<Sample> {
+  async #runWarm(product: Product, { load, ownOperation }: WarmWork, seconds: number): Promise<Sample> {
     const cluster = await this.#warmCluster(product);
     const operation = (product === etcd ? undefined : ownOperation) ?? load.operation;
-    const sample = await this.#run(cluster, { ...load, operation, seconds: this.#settings.seconds });
+    const sample = await this.#run(cluster, { ...load, operation, seconds });
     await waitUntilIdle(cluster, this.#signal);
     return sample;
   }

@@ -30,10 +30,20 @@ export const START_SECONDS = 10;
 
 export const PUTS: Load = { operation: 'put', callers: 64, keys: KEYS };
 export const GETS: Load = { ...PUTS, operation: 'get' };
-const TEXT = { text: true, prefix: '/text/' };
 
 function warm(name: string, title: string, load: Load, more: Partial<WarmWork> = {}): WarmWork {
   return { kind: 'warm', name, title, load, ...more };
+}
+
+/** Each system is called through its own HTTP API. */
+function http(name: string, title: string, load: Load): WarmWork {
+  const { operation } = load;
+  return warm(
+    name,
+    title,
+    { prefix: '/text/', ...load, operation: `gateway-${operation}`, text: true },
+    { ownOperation: `http-${operation}`, needsKeys: operation === 'get' },
+  );
 }
 
 function list(thousands: number, valueBytes: number, size: string): WarmWork {
@@ -43,22 +53,21 @@ function list(thousands: number, valueBytes: number, size: string): WarmWork {
 }
 
 export const WORKS: readonly Work[] = [
+  http('http-get-64', 'get by HTTP, 64 callers', GETS),
+  http('http-put-64', 'put by HTTP, 64 callers', PUTS),
+  http('http-get-1', 'get by HTTP, one caller', { ...GETS, callers: 1 }),
+  http('http-put-1', 'put by HTTP, one caller', { ...PUTS, callers: 1 }),
+  http('http-get-64k', 'get of 64 KiB by HTTP, 16 callers', {
+    operation: 'get',
+    callers: 16,
+    keys: 100,
+    valueBytes: 64 * 1024,
+    prefix: '/large/',
+  }),
   warm('put-64', 'put, 64 callers', PUTS),
   warm('put-1', 'put, one caller', { ...PUTS, callers: 1 }),
   warm('get-64', 'get, 64 callers', GETS),
   warm('get-1', 'get, one caller', { ...GETS, callers: 1 }),
-  warm(
-    'http-put-64',
-    'put by HTTP (etcd: gRPC), 64 callers',
-    { ...PUTS, ...TEXT },
-    { ownOperation: 'http-put' },
-  ),
-  warm(
-    'http-get-64',
-    'get by HTTP (etcd: gRPC), 64 callers',
-    { ...GETS, ...TEXT },
-    { ownOperation: 'http-get', needsKeys: true },
-  ),
   warm('txn-4k', 'Txn that updates 4 KiB, 64 callers', {
     operation: 'txn',
     callers: 64,

@@ -4,18 +4,13 @@ import { tableHead, tableRow } from './format.js';
 
 /** A section of docs/performance.md, the first cell of a row there, and its title in the README. */
 export const HEADLINES = [
-  ['etcd', 'get, 64 callers', "get by etcd's client, 64 callers"],
-  ['etcd', 'put, 64 callers', "put by etcd's client, 64 callers"],
-  ['etcd', 'keys listed, of 10,000 with 1 KiB', "keys listed repeatedly by etcd's client"],
-  ['etcd', 'keep-alive of leases, 64 callers', "leases renewed by etcd's client"],
-  ['etcd', 'get by HTTP (etcd: gRPC), 64 callers', 'get by plain HTTP, 64 callers'],
-  ['etcd', 'put by HTTP (etcd: gRPC), 64 callers', 'set by plain HTTP, 64 callers'],
-  ['secured', 'get, 64 callers', 'get by the SDK, 64 callers'],
-  ['secured', 'set, 64 callers', 'set by the SDK, 64 callers'],
-  ['secured', 'set, one at a time', 'set by the SDK, one at a time'],
-  ['secured', 'set, one at a time, in the first 5 s', 'the same, in the first 5 s of a cluster'],
-  ['queues', 'enqueue with data', 'jobs enqueued with their data'],
-  ['queues', 'complete with data and a counter', 'jobs completed with their data'],
+  ['etcd', 'get by HTTP, 64 callers', 'get by HTTP, 64 callers'],
+  ['etcd', 'put by HTTP, 64 callers', 'set by HTTP, 64 callers'],
+  ['etcd', 'get of 64 KiB by HTTP, 16 callers', 'get of 64 KiB by HTTP, 16 callers'],
+  ['etcd', 'put by HTTP, one caller', 'set by HTTP, one at a time'],
+  ['etcd', 'get, 64 callers', 'get by gRPC, 64 callers'],
+  ['etcd', 'put, 64 callers', 'put by gRPC, 64 callers'],
+  ['secured', 'set, 64 callers', 'set from Node.js, 64 callers'],
 ] as const;
 
 /** Its last cell is the memory of both systems. */
@@ -32,18 +27,13 @@ export function quoteHeadlines(readSection: (section: QuotedSection) => string):
       .find(([first]) => first === work);
   const lines = HEADLINES.flatMap(([section, work, title]) => {
     const [, ours, theirs, ratio] = findRow(section, work) ?? [];
-    const peer = section === 'queues' ? 'BullMQ' : 'etcd';
     if (ratio === undefined) return [];
-    return tableRow([title, `${ours}/s`, `${peer}: ${theirs}/s`, ratio.replace(/\*| \(.*/g, '')]);
+    return tableRow([title, `${ours}/s`, `${theirs}/s`, ratio.replace(/\*| \(.*/g, '')]);
   });
   const memory = findRow('etcd', MEMORY_ROW)?.at(-1)?.split(' / ');
   if (memory !== undefined)
-    lines.push(tableRow(['memory of a node under puts', `${memory[0]} MiB`, `etcd: ${memory[1]} MiB`, '']));
-  return [
-    '',
-    ...tableHead(['3 nodes each, fsync on', 'quorumkv', 'compared with', 'ratio']),
-    ...lines,
-    '',
-    '',
-  ].join('\n');
+    lines.push(tableRow(['memory of a node under puts', `${memory[0]} MiB`, `${memory[1]} MiB`, '']));
+  return ['', ...tableHead(['3 nodes each, fsync on', 'quorumkv', 'etcd', 'ratio']), ...lines, '', ''].join(
+    '\n',
+  );
 }
