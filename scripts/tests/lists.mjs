@@ -37,14 +37,14 @@ export const LONG = [
   ...['upgrade-data', 'packages', 'upgrade', 'previous-release', 'recovery'],
   // Whole clusters, the programs, and the workloads of the simulator.
   'slow',
-  // Kills, power cuts, faults of disks and clocks, and floods.
-  ...['disk', 'jobs', 'clocks', 'overload', 'sweeps'],
+  // Kills, power cuts, faults of disks, and floods.
+  ...['disk', 'jobs', 'overload', 'sweeps'],
   // An operator's mistakes with files and addresses.
   'mistakes',
   // What people see.
   ...['manual', 'console', 'terminal', 'kept-changes', 'configuration'],
   // The answers of etcd, and of BullMQ on Valkey.
-  ...['differential', 'etcdctl', 'etcd-conformance', 'etcd-watch', 'etcd-wire-format'],
+  ...['differential', 'etcd-conformance', 'etcd-watch', 'etcd-wire-format'],
   ...['bullmq/differential', 'alert-rules', 'helm/chart', 'workflows', 'ci-run'],
 ];
 
@@ -57,7 +57,7 @@ export const RELEASE = [
   ...['node-releases', 'runtimes', 'systems', 'embedded', 'rocksdb', 'image'],
   // Kubernetes, and the other programs that use etcd.
   ...['helm', 'helm/recovery', 'kubernetes', 'kubernetes-move', 'kubeadm'],
-  ...['vault', 'patroni', 'coredns', 'traefik', 'etcd3', 'move', 'move-guides'],
+  ...['etcdctl', 'vault', 'patroni', 'coredns', 'traefik', 'etcd3', 'move', 'move-guides'],
   // Frameworks, and the programs that the guides use.
   ...['bullmq/nestjs', 'bullmq/releases', 'socket.io', 'adapters', 'keyv', 'keyv-6'],
   ...['postgresql', 'python-worker', 'neighbours', 'pm2', 'backups'],
@@ -67,18 +67,19 @@ export const RELEASE = [
   ...within('slow/integration', ['cluster-identity', 'member-mistakes', 'membership-refusals']),
   ...within('slow/integration', ['damaged-state', 'disk-faults', 'mirror', 'network']),
   ...within('slow/startup', ['copies', 'separate-clusters', 'requested-recovery', 'slow-dns', 'stale-names']),
-  ...within('slow/backups', ['takeover', 'surroundings', 'clock', 'dates']),
-  ...within('slow', ['cli/reclaim', 'programs/scheduler']),
+  ...within('slow/backups', ['takeover', 'surroundings', 'clock', 'dates', 'lost-cluster']),
+  ...within('slow', ['cli/reclaim', 'programs/scheduler', 'programs/testing-package', 'failover/import']),
   ...within('slow/isolated', ['embedded-exit', 's3-credentials']),
-  ...within('sweeps', ['seeds', 'regions', 'history', 'replacement', 'total-losses']),
+  ...within('sweeps', ['seeds', 'regions', 'history', 'replacement', 'total-losses', 'counts']),
   ...['jobs/handlers', 'jobs/orders', 'bullmq/full-quota', 'bullmq/restore'],
-  ...['disk/embedded', 'disk/full-member', 'mistakes/directories', 'recovery/archive'],
-  ...['console/many-keys', 'console/mounted'],
+  ...within('disk', ['embedded', 'full-member', 'disk-space']),
+  ...['clocks', 'mistakes/directories', 'recovery/archive', 'recovery/restarts'],
+  ...within('console', ['many-keys', 'mounted', 'nodes', 'questions', 'queues']),
   // What a quiet cluster and its clients keep over time.
   'ageing',
   // The project's own tools.
   ...['bench', 'sweeps/mutants', 'sweeps/reverts'],
-  ...within('slow/programs', ['bench', 'clone-commands']),
+  ...within('slow/programs', ['bench', 'clone-commands', 'test-command']),
 ];
 
 /**

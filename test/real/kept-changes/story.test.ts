@@ -14,6 +14,7 @@ import { filesBelow, filesWith } from '../../integration/plain-text.js';
 import { needs } from '../../needs.js';
 import { runKv } from '../../restore/steps.js';
 import { BROWSER, launch } from '../console/browser.js';
+import { isFullMatrix } from '../matrix.js';
 import {
   createConsoleTool,
   createKvTool,
@@ -169,10 +170,11 @@ test.serial('a user finds out who deleted a key and reverts that, by the SDK and
   await tellStory(t, await startScene(t, false), [createSdkTool(), createKvTool(t)]);
 });
 
-needs(BROWSER).serial('the same holds with encryption, and in the console', async (t) => {
-  const browser = await launch();
-  t.teardown(() => browser.close());
-  const scene = await startScene(t, true);
-  await tellStory(t, scene, [createSdkTool(), createKvTool(t), createConsoleTool(t, browser)]);
-  t.deepEqual(findPlainText(scene), []);
-});
+if (isFullMatrix)
+  needs(BROWSER).serial('the same holds with encryption, and in the console', async (t) => {
+    const browser = await launch();
+    t.teardown(() => browser.close());
+    const scene = await startScene(t, true);
+    await tellStory(t, scene, [createSdkTool(), createKvTool(t), createConsoleTool(t, browser)]);
+    t.deepEqual(findPlainText(scene), []);
+  });

@@ -8,7 +8,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../integration/cluster.js';
 import { connect, runKv, waitUntilArchived } from '../../restore/steps.js';
-import { isFullMatrix } from '../matrix.js';
+import { isFullMatrix, releaseTest } from '../matrix.js';
 
 const SOURCES = ['a file', 'an archive', 'an archive that the nodes take over'] as const;
 const ALL = ['n1', 'n2', 'n3'];
@@ -129,7 +129,7 @@ for (const source of SOURCES)
     });
   }
 
-test.serial('a restore is given up by putting the data back, or by deleting the backup', async (t) => {
+releaseTest.serial('a restore is given up by putting the data back, or by deleting the backup', async (t) => {
   const scene = await createScene(t, 'a file');
   const { cluster } = scene;
   // As in a cluster that an earlier release has formed.
@@ -145,30 +145,33 @@ test.serial('a restore is given up by putting the data back, or by deleting the 
   await expectValue(scene, 'bad');
 });
 
-test.serial('a node joins a cluster that began with its backup, or says that it does not know', async (t) => {
-  const scene = await createScene(t, 'a file');
-  const { cluster } = scene;
-  await restore(scene, ALL);
-  await expectValue(scene, 'good');
-  await connect(t, cluster).set('a', 'later');
-  await restore(scene, ['n1']);
-  await expectValue(scene, 'later');
-  t.false(fs.existsSync(locateBackup(scene, 'n1')));
-  await waitForVoters(scene);
+releaseTest.serial(
+  'a node joins a cluster that began with its backup, or says that it does not know',
+  async (t) => {
+    const scene = await createScene(t, 'a file');
+    const { cluster } = scene;
+    await restore(scene, ALL);
+    await expectValue(scene, 'good');
+    await connect(t, cluster).set('a', 'later');
+    await restore(scene, ['n1']);
+    await expectValue(scene, 'later');
+    t.false(fs.existsSync(locateBackup(scene, 'n1')));
+    await waitForVoters(scene);
 
-  for (const id of ALL) fs.rmSync(path.join(cluster.dataDir(id), 'origin.json'), { force: true });
-  await restore(scene, ['n1']);
-  await expectValue(scene, 'later');
-  await waitForVoters(scene);
-  t.regex((await checkHealth(scene)).text, /warning: n1: .*restore\.snap/);
-  await cluster.stop('n1');
-  await cluster.restart('n1');
-  t.regex((await checkHealth(scene)).text, /warning: n1: .*restore\.snap/);
-  fs.rmSync(locateBackup(scene, 'n1'));
-  t.notRegex((await checkHealth(scene)).text, /restore\.snap/);
-});
+    for (const id of ALL) fs.rmSync(path.join(cluster.dataDir(id), 'origin.json'), { force: true });
+    await restore(scene, ['n1']);
+    await expectValue(scene, 'later');
+    await waitForVoters(scene);
+    t.regex((await checkHealth(scene)).text, /warning: n1: .*restore\.snap/);
+    await cluster.stop('n1');
+    await cluster.restart('n1');
+    t.regex((await checkHealth(scene)).text, /warning: n1: .*restore\.snap/);
+    fs.rmSync(locateBackup(scene, 'n1'));
+    t.notRegex((await checkHealth(scene)).text, /restore\.snap/);
+  },
+);
 
-test.serial('nodes with cluster.join wait for the restored cluster, and join that', async (t) => {
+releaseTest.serial('nodes with cluster.join wait for the restored cluster, and join that', async (t) => {
   const scene = await createScene(t, 'a file');
   const { cluster } = scene;
   for (const id of ALL) {
