@@ -123,22 +123,25 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   const { node, client } = await startScene(t);
   await client.auth.setUser('ann', { roles: [] });
   const leaked = await client.auth.createToken('ann');
-  const second = await client.auth.createToken('ann');
   const kept = await client.auth.createToken('ann');
   // One token in 64 begins with a dash.
   const dashed = ['-x', '-e', '-o', '-V', '--'].map((start) => `${start}${leaked.token.slice(2)}`);
   const words = [
-    `ann ${leaked.token} ${second.id}`,
+    `ann ${leaked.token} ${kept.id}`,
     `ann -- ${leaked.token}`,
     ...dashed.map((token) => `ann '${token} ' ${token} -o plain`),
     `-- ${leaked.token} ann`,
+    `-- ${leaked.token} ${kept.id}`,
     `ann ${kept.id} --dry-run`,
   ];
   const script = words.map((word) => `auth tokens revoke ${word}`).join('\n');
   const { stdout, stderr } = await kv(t, node.url, ['--token', TOKEN], script);
   t.is(String(stdout), `${leaked.id}\n`);
   t.is(stderr.match(/ann has no token [\da-f]{8};/g)?.length, 1 + dashed.length, stderr);
-  t.regex(stderr, /give the user first[^]*unknown option '--dry-run'/);
+  t.regex(
+    stderr,
+    /^kv: this revokes only one token[^]*(give the user first[^]*){2}unknown option '--dry-run'/,
+  );
   t.false([stderr, ...node.logged].join().includes(leaked.token.slice(3)));
   const { users } = await client.auth.status();
   t.deepEqual(

@@ -4,9 +4,9 @@ import { Argument, Option } from 'commander';
 import type { KVCommand } from '../command.js';
 import type { Context, YesFlag } from '../context.js';
 import { parseCount, parseRoles, parseSize } from '../options.js';
-import { printLine } from '../output.js';
+import { printLine, warn } from '../output.js';
 import { listQuotas, setQuota } from './quotas.js';
-import { revokeTokens } from './revoke-token.js';
+import { revokeToken } from './revoke-token.js';
 import { allow, deleteRole, forget, listRoles } from './roles.js';
 import { changeUser, deleteUser, listUsers, setUser } from './users.js';
 
@@ -62,8 +62,11 @@ function addUsers(auth: KVCommand): void {
     )
     .option('--label <text>', 'what the token is for; kv auth users shows it');
   tokens
-    .add('revoke <user>', 'Revoke tokens on every node.', revokeTokens)
-    .argument('<id...>', 'as printed by kv auth users, or the token itself');
+    .add('revoke <user>', 'Revoke a token on every node.', revokeToken)
+    .argument('<id>', 'as printed by kv auth users, or the token itself')
+    .hook('preAction', ({ args }) => {
+      if (args.length > 2) warn('this revokes only one token; run it once for each');
+    });
 }
 
 function addRoles(auth: KVCommand): void {

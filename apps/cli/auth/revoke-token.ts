@@ -10,24 +10,18 @@ const TOKEN_LENGTH_MIN = 16;
 
 /** A token as nodes create it: 32 bytes in base64url. */
 const TOKEN = /^[\w-]{43}$/;
-const ID = /^[\da-f]{8}$/;
 
-export async function revokeTokens(
-  context: Context,
-  name: string,
-  idsOrTokens: readonly string[],
-): Promise<void> {
-  for (const idOrToken of idsOrTokens) await revokeToken(context, name, idOrToken);
-}
-
-async function revokeToken(
+export async function revokeToken(
   { client, format, signal }: Context,
   name: string,
   idOrToken: string,
 ): Promise<void> {
-  // The node's refusal would repeat the name.
-  if (TOKEN.test(name) && !TOKEN.test(idOrToken) && !ID.test(idOrToken))
-    throw new Error('give the user first, and then the token or its id');
+  // A token in place of the user must not be sent, since the node's refusal would repeat it.
+  if (TOKEN.test(name.trim())) {
+    const { users } = await client.auth.status({ signal });
+    if (!users.some((user) => user.name === name))
+      throw new Error('give the user first, and then the token or its id');
+  }
   if (idOrToken.length < TOKEN_LENGTH_MIN) return client.auth.revokeToken(name, idOrToken, { signal });
   // Only the id is sent, since the path of a request appears in errors and in the logs of proxies.
   const id = tokenId(createHash('sha256').update(idOrToken.trim()).digest('hex'));
