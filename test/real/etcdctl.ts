@@ -20,6 +20,8 @@ export interface Step {
 }
 
 const STEP_MS_MAX = 90_000;
+/** The default of 2 s includes the login, whose password takes longer to hash on a busy machine. */
+const DIAL_TIMEOUT = '--dial-timeout=30s';
 
 /** The working directory of etcdctl, which overwrites existing files. */
 const directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-etcdctl-'));
@@ -36,7 +38,7 @@ export async function runStep(endpoints: readonly string[], step: Step): Promise
       .replace('<revision>', lastRevision)
       .replace('<next>', String(Number(lastRevision) + 1)),
   );
-  const child = spawn('etcdctl', ['--endpoints', endpoints.join(','), ...args], {
+  const child = spawn('etcdctl', ['--endpoints', endpoints.join(','), DIAL_TIMEOUT, ...args], {
     cwd: directory,
     env: { PATH: process.env['PATH'], ETCDCTL_API: '3' },
     timeout: STEP_MS_MAX,
