@@ -142,10 +142,21 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
     stderr,
     /^kv: this revokes only one token[^]*(give the user first[^]*){2}unknown option '--dry-run'/,
   );
+  t.true(stderr.includes(`only one token, ${leaked.id};`));
   t.false([stderr, ...node.logged].join().includes(leaked.token.slice(3)));
   const { users } = await client.auth.status();
   t.deepEqual(
     users.flatMap(({ tokens }) => tokens.map(({ id }) => id)),
     [kept.id],
   );
+});
+
+test.serial('a token in place of a role is refused, and is not printed', async (t) => {
+  const { node, client } = await startScene(t);
+  await client.auth.setUser('ann', { roles: [] });
+  const { id, token } = await client.auth.createToken('ann');
+  const script = `auth revoke ann -- ${token}\nauth revoke ann ${id}`;
+  const { stderr } = await kv(t, node.url, ['--token', TOKEN], script);
+  t.is(stderr.match(new RegExp(`${id} is a token of ann.*kv auth tokens revoke`, 'g'))?.length, 2, stderr);
+  t.false(stderr.includes(token));
 });

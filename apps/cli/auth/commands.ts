@@ -6,7 +6,7 @@ import type { Context, YesFlag } from '../context.js';
 import { parseCount, parseRoles, parseSize } from '../options.js';
 import { printLine, warn } from '../output.js';
 import { listQuotas, setQuota } from './quotas.js';
-import { revokeToken } from './revoke-token.js';
+import { revokeToken, toTokenId } from './revoke-token.js';
 import { allow, deleteRole, forget, listRoles } from './roles.js';
 import { changeUser, deleteUser, listUsers, setUser } from './users.js';
 
@@ -64,8 +64,8 @@ function addUsers(auth: KVCommand): void {
   tokens
     .add('revoke <user>', 'Revoke a token on every node.', revokeToken)
     .argument('<id>', 'as printed by kv auth users, or the token itself')
-    .hook('preAction', ({ args }) => {
-      if (args.length > 2) warn('this revokes only one token; run it once for each');
+    .hook('preAction', ({ args: [, id = '', ...further] }) => {
+      if (further.length > 0) warn(`this revokes only one token, ${toTokenId(id)}; run it once for each`);
     });
 }
 

@@ -11,6 +11,12 @@ const TOKEN_LENGTH_MIN = 16;
 /** A token as nodes create it: 32 bytes in base64url. */
 const TOKEN = /^[\w-]{43}$/;
 
+/** The id of a token. An id stays as it is. */
+export function toTokenId(idOrToken: string): string {
+  if (idOrToken.length < TOKEN_LENGTH_MIN) return idOrToken;
+  return tokenId(createHash('sha256').update(idOrToken.trim()).digest('hex'));
+}
+
 export async function revokeToken(
   { client, format, signal }: Context,
   name: string,
@@ -22,11 +28,10 @@ export async function revokeToken(
     if (!users.some((user) => user.name === name))
       throw new Error('give the user first, and then the token or its id');
   }
-  if (idOrToken.length < TOKEN_LENGTH_MIN) return client.auth.revokeToken(name, idOrToken, { signal });
   // Only the id is sent, since the path of a request appears in errors and in the logs of proxies.
-  const id = tokenId(createHash('sha256').update(idOrToken.trim()).digest('hex'));
+  const id = toTokenId(idOrToken);
   await client.auth.revokeToken(name, id, { signal });
-  await printLine(format, { id }, id, `revoked the token ${id}`);
+  if (id !== idOrToken) await printLine(format, { id }, id, `revoked the token ${id}`);
 }
 
 /**

@@ -10,6 +10,7 @@ import { decodeStdin, openStdin, type Context, type YesFlag } from '../context.j
 import { print, warn } from '../output.js';
 import { applyChange, commandWords, type Effect } from './apply-change.js';
 import { warnIfRolesNarrow } from './narrowed-rights.js';
+import { toTokenId } from './revoke-token.js';
 
 type User = AuthResponse['users'][number];
 
@@ -100,9 +101,12 @@ function findLostRoles({ name, roles }: User, change: UserChange): Effect | unde
   };
 }
 
-function findAbsentRoles({ name, roles }: User, { revoke = [] }: UserChange): Effect | undefined {
+function findAbsentRoles({ name, roles, tokens }: User, { revoke = [] }: UserChange): Effect | undefined {
   const absent = revoke.filter((role) => !roles.includes(role));
   if (absent.length === 0) return undefined;
+  const token = tokens.find(({ id }) => absent.some((role) => toTokenId(role) === id));
+  if (token !== undefined)
+    throw new Error(`${token.id} is a token of ${name}, not a role; revoke it with "kv auth tokens revoke"`);
   return {
     report: `${name} does not have the ${absent.length === 1 ? 'role' : 'roles'} ${absent.join(', ')}`,
   };
