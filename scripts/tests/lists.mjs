@@ -65,16 +65,17 @@ export const RELEASE = [
   ...['written-records', 'recovery/stopped-release'],
   // Further cases and seeds of what the long list checks.
   ...within('slow/integration', ['cluster-identity', 'member-mistakes', 'membership-refusals']),
-  ...within('slow/integration', ['damaged-state', 'disk-faults', 'mirror', 'network']),
+  ...within('slow/integration', ['damaged-state', 'disk-faults', 'mirror', 'network', 'backup']),
   ...within('slow/startup', ['copies', 'separate-clusters', 'requested-recovery', 'slow-dns', 'stale-names']),
-  ...within('slow/backups', ['takeover', 'surroundings', 'clock', 'dates', 'lost-cluster']),
+  ...within('slow/backups', ['takeover', 'surroundings', 'clock', 'dates', 'lost-cluster', 'auto-restore']),
   ...within('slow', ['cli/reclaim', 'programs/scheduler', 'programs/testing-package', 'failover/import']),
   ...within('slow/isolated', ['embedded-exit', 's3-credentials']),
   ...within('sweeps', ['seeds', 'regions', 'history', 'replacement', 'total-losses', 'counts']),
   ...['jobs/handlers', 'jobs/orders', 'bullmq/full-quota', 'bullmq/restore'],
   ...within('disk', ['embedded', 'full-member', 'disk-space']),
-  ...['clocks', 'mistakes/directories', 'recovery/archive', 'recovery/restarts'],
-  ...within('console', ['many-keys', 'mounted', 'nodes', 'questions', 'queues']),
+  ...['clocks', 'recovery/archive', 'recovery/restarts', 'application-guides'],
+  ...within('mistakes', ['directories', 'restores', 'addresses']),
+  ...within('console', ['many-keys', 'mounted', 'nodes', 'questions', 'queues', 'store']),
   // What a quiet cluster and its clients keep over time.
   'ageing',
   // The project's own tools.

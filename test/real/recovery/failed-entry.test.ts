@@ -11,6 +11,7 @@ import { PENDING_RANGES_MAX } from '../../../kv/layout/pending-deletes.js';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { temporaryTarget } from '../../backup/archive.js';
 import { startCluster, type Cluster } from '../../integration/cluster.js';
+import { releaseTest } from '../matrix.js';
 
 const BUG = { NODE_OPTIONS: `--import=${import.meta.resolve('./planted-bug.js')}` };
 const SKIP = ['--skip-failed-entry'];
@@ -94,29 +95,32 @@ test.serial('all members skip the entry, and so do replays, new members and rest
   t.regex(JSON.stringify(await restore()), /\b2 keys/);
 });
 
-test.serial('a write of the skipped entry is not repeated after a later one of its session', async (t) => {
-  const { cluster } = await setUp(t, 1, () => BUG);
-  const { body } = await cluster.http.call(cluster.url('n1'), 'POST', '/sessions');
-  const write = (seq: number, ...keys: string[]) =>
-    cluster.http.call(
-      cluster.url('n1'),
-      'POST',
-      '/txn',
-      { ops: keys.map((key) => ({ op: 'set', key, value: String(seq) })) },
-      60_000,
-      {
-        'KV-Session': `${(body as { clientId: string }).clientId}/${seq}/0`,
-      },
-    );
-  const answer = await write(0, 'k', 'poison').catch(() => undefined);
-  t.assert(answer === undefined, JSON.stringify(answer));
-  t.is(await cluster.exitCode('n1'), 70);
-  cluster.start('n1', SKIP);
-  await cluster.ready();
-  t.regex(JSON.stringify((await write(1, 'k')).body), /session-expired/);
-  t.regex(JSON.stringify((await write(0, 'k', 'poison')).body), /session-expired/);
-  t.is((await cluster.http.get(cluster.url('n1'), 'k')).status, 404);
-});
+releaseTest.serial(
+  'a write of the skipped entry is not repeated after a later one of its session',
+  async (t) => {
+    const { cluster } = await setUp(t, 1, () => BUG);
+    const { body } = await cluster.http.call(cluster.url('n1'), 'POST', '/sessions');
+    const write = (seq: number, ...keys: string[]) =>
+      cluster.http.call(
+        cluster.url('n1'),
+        'POST',
+        '/txn',
+        { ops: keys.map((key) => ({ op: 'set', key, value: String(seq) })) },
+        60_000,
+        {
+          'KV-Session': `${(body as { clientId: string }).clientId}/${seq}/0`,
+        },
+      );
+    const answer = await write(0, 'k', 'poison').catch(() => undefined);
+    t.assert(answer === undefined, JSON.stringify(answer));
+    t.is(await cluster.exitCode('n1'), 70);
+    cluster.start('n1', SKIP);
+    await cluster.ready();
+    t.regex(JSON.stringify((await write(1, 'k')).body), /session-expired/);
+    t.regex(JSON.stringify((await write(0, 'k', 'poison')).body), /session-expired/);
+    t.is((await cluster.http.get(cluster.url('n1'), 'k')).status, 404);
+  },
+);
 
 test.serial('an entry that one member has applied is not skipped, and its write survives', async (t) => {
   const { cluster, kv } = await setUp(t, 2, (id) => (id === 'n1' ? {} : BUG));
@@ -132,7 +136,7 @@ test.serial('an entry that one member has applied is not skipped, and its write 
   for (const id of cluster.ids) t.deepEqual(await findKeys(cluster, id), ['before', 'poison'], id);
 });
 
-test.serial('the written part of a large entry is undone', async (t) => {
+releaseTest.serial('the written part of a large entry is undone', async (t) => {
   let env: Record<string, string> = { ...BUG, PLANTED_IN: 'applyContinuation' };
   const { cluster, kv } = await setUp(t, 1, () => env);
   const keys = [
@@ -157,32 +161,35 @@ test.serial('the written part of a large entry is undone', async (t) => {
   t.is(await kv.count(), keys.length + 1);
 });
 
-test.serial('an acknowledged entry is not skipped, and a restore loses only its failing write', async (t) => {
-  let env = {};
-  const { cluster, kv, restore } = await setUp(t, 1, () => env);
-  const batch = await Promise.all(['first', 'left', 'poison', 'right'].map((key) => kv.set(key, 'x')));
-  const { revision } = batch[2]!;
-  t.is(batch[3]!.revision, revision);
-  await kv.set('after', 'x');
-  await cluster.http.call(cluster.url('n1'), 'POST', '/snapshot');
-  await cluster.stop('n1');
+releaseTest.serial(
+  'an acknowledged entry is not skipped, and a restore loses only its failing write',
+  async (t) => {
+    let env = {};
+    const { cluster, kv, restore } = await setUp(t, 1, () => env);
+    const batch = await Promise.all(['first', 'left', 'poison', 'right'].map((key) => kv.set(key, 'x')));
+    const { revision } = batch[2]!;
+    t.is(batch[3]!.revision, revision);
+    await kv.set('after', 'x');
+    await cluster.http.call(cluster.url('n1'), 'POST', '/snapshot');
+    await cluster.stop('n1');
 
-  env = BUG;
-  rmSync(path.join(cluster.dataDir('n1'), 'state'), { recursive: true });
-  cluster.start('n1');
-  t.is(await cluster.exitCode('n1'), 70);
-  cluster.start('n1', SKIP);
-  await logged(cluster, 'n1', 'it was applied in an earlier run');
-  t.is(await cluster.stop('n1'), 0);
+    env = BUG;
+    rmSync(path.join(cluster.dataDir('n1'), 'state'), { recursive: true });
+    cluster.start('n1');
+    t.is(await cluster.exitCode('n1'), 70);
+    cluster.start('n1', SKIP);
+    await logged(cluster, 'n1', 'it was applied in an earlier run');
+    t.is(await cluster.stop('n1'), 0);
 
-  await t.throwsAsync(restore(), { message: new RegExp(`a planted bug.*--skip-entry ${revision}"`) });
-  t.regex((await restore('--skip-entry', revision)).stderr, /left out of .*: set \["poison"\]/);
-  await cluster.restart('n1');
-  t.deepEqual(await findKeys(cluster, 'n1'), ['before', 'after']);
-  for (const key of ['left', 'right']) t.is((await cluster.http.get(cluster.url('n1'), key)).status, 200);
-});
+    await t.throwsAsync(restore(), { message: new RegExp(`a planted bug.*--skip-entry ${revision}"`) });
+    t.regex((await restore('--skip-entry', revision)).stderr, /left out of .*: set \["poison"\]/);
+    await cluster.restart('n1');
+    t.deepEqual(await findKeys(cluster, 'n1'), ['before', 'after']);
+    for (const key of ['left', 'right']) t.is((await cluster.http.get(cluster.url('n1'), key)).status, 200);
+  },
+);
 
-test.serial('an acknowledged entry is not skipped, even if only the log has it', async (t) => {
+releaseTest.serial('an acknowledged entry is not skipped, even if only the log has it', async (t) => {
   let env = {};
   const cluster = await startCluster(t, { nodes: 1, env: () => env });
   await sendPoison(cluster, 'n1');
@@ -203,7 +210,7 @@ test.serial('an acknowledged entry is not skipped, even if only the log has it',
   t.deepEqual(await findKeys(cluster, 'n1'), ['poison']);
 });
 
-test.serial('the entry is skipped after its client has tried the other nodes', async (t) => {
+releaseTest.serial('the entry is skipped after its client has tried the other nodes', async (t) => {
   const { cluster, kv } = await setUp(t, 3, () => BUG);
   const first = await cluster.leader();
   const abort = new AbortController();
@@ -218,15 +225,18 @@ test.serial('the entry is skipped after its client has tried the other nodes', a
   for (const id of cluster.ids) await logged(cluster, id, 'is skipped, since no member');
 });
 
-test.serial('a node that has diverged gets the state of the leader, and replays nothing', async (t) => {
-  let env = {};
-  const { cluster, kv } = await setUp(t, 3, () => env);
-  const { revision } = await kv.set('poison', 'x');
-  await cluster.caughtUp();
-  await cluster.stop('n3');
-  const marker = { kind: 'diverged', what: 'it differs', index: Number(revision) };
-  writeFileSync(path.join(cluster.dataDir('n3'), 'state.unusable'), JSON.stringify(marker));
-  env = BUG;
-  await cluster.restart('n3');
-  t.deepEqual(await findKeys(cluster, 'n3'), ['before', 'poison']);
-});
+releaseTest.serial(
+  'a node that has diverged gets the state of the leader, and replays nothing',
+  async (t) => {
+    let env = {};
+    const { cluster, kv } = await setUp(t, 3, () => env);
+    const { revision } = await kv.set('poison', 'x');
+    await cluster.caughtUp();
+    await cluster.stop('n3');
+    const marker = { kind: 'diverged', what: 'it differs', index: Number(revision) };
+    writeFileSync(path.join(cluster.dataDir('n3'), 'state.unusable'), JSON.stringify(marker));
+    env = BUG;
+    await cluster.restart('n3');
+    t.deepEqual(await findKeys(cluster, 'n3'), ['before', 'poison']);
+  },
+);
