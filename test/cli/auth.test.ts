@@ -151,12 +151,16 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   );
 });
 
-test.serial('a token in place of a role is refused, and is not printed', async (t) => {
+test.serial('a token in place of a user or a role is refused, and is not printed', async (t) => {
   const { node, client } = await startScene(t);
   await client.auth.setUser('ann', { roles: [] });
   const { id, token } = await client.auth.createToken('ann');
-  const script = `auth revoke ann -- ${token}\nauth revoke ann ${id}`;
+  const words = [`ann ${token}`, `ann ${id}`, `bob ${token}`, `${token} ann`];
+  const script = words.map((word) => `auth revoke -- ${word}`).join('\n');
+  const before = await client.auth.status();
   const { stderr } = await kv(t, node.url, ['--token', TOKEN], script);
-  t.is(stderr.match(new RegExp(`${id} is a token of ann.*kv auth tokens revoke`, 'g'))?.length, 2, stderr);
+  const refusal = new RegExp(`no role was removed.*: kv auth tokens revoke ann ${id}$`, 'gm');
+  t.is(stderr.match(refusal)?.length, words.length, stderr);
   t.false(stderr.includes(token));
+  t.deepEqual((await client.auth.status()).users, before.users);
 });

@@ -8,7 +8,7 @@ import { messageOf } from '../../../configs/problem.js';
 import { LIMITS_HEAD, describeLimitUses, fetchTenants } from '../cluster/tenants.js';
 import { decodeStdin, openStdin, type Context, type YesFlag } from '../context.js';
 import { print, warn } from '../output.js';
-import { applyChange, commandWords, type Effect } from './apply-change.js';
+import { applyChange, commandWords, quoteForShell, type Effect } from './apply-change.js';
 import { warnIfRolesNarrow } from './narrowed-rights.js';
 import { toTokenId } from './revoke-token.js';
 
@@ -65,6 +65,7 @@ export async function changeUser(context: Context, name: string, flags: UserFlag
   const { client, signal } = context;
   const status = await client.auth.status({ signal });
   const { users } = status;
+  if (change.revoke !== undefined) refuseTokens([name, ...change.revoke], users);
   const before = users.find((user) => user.name === name);
   const effect =
     before === undefined
@@ -76,6 +77,18 @@ export async function changeUser(context: Context, name: string, flags: UserFlag
     await client.auth.setUser(name, { ...change, ...password }, { signal });
   });
   warnIfRolesNarrow(status, name, change.roles ?? [...(before?.roles ?? []), ...(change.grant ?? [])]);
+}
+
+/** `kv auth revoke` is easily mistaken for `kv auth tokens revoke`. */
+function refuseTokens(words: readonly string[], users: readonly User[]): void {
+  const names = new Set(users.flatMap(({ name, roles }) => [name, ...roles]));
+  const ids = words.filter((word) => !names.has(word)).map(toTokenId);
+  for (const { name, tokens } of users) {
+    const token = tokens.find(({ id }) => ids.includes(id));
+    if (token === undefined) continue;
+    const command = commandWords('tokens revoke', [name, token.id]).map(quoteForShell).join(' ');
+    throw new Error(`no role was removed, since you gave a token; to revoke that: kv auth ${command}`);
+  }
 }
 
 /** A new name with its roles is how a user is created, so that alone needs no question. */
@@ -101,12 +114,9 @@ function findLostRoles({ name, roles }: User, change: UserChange): Effect | unde
   };
 }
 
-function findAbsentRoles({ name, roles, tokens }: User, { revoke = [] }: UserChange): Effect | undefined {
+function findAbsentRoles({ name, roles }: User, { revoke = [] }: UserChange): Effect | undefined {
   const absent = revoke.filter((role) => !roles.includes(role));
   if (absent.length === 0) return undefined;
-  const token = tokens.find(({ id }) => absent.some((role) => toTokenId(role) === id));
-  if (token !== undefined)
-    throw new Error(`${token.id} is a token of ${name}, not a role; revoke it with "kv auth tokens revoke"`);
   return {
     report: `${name} does not have the ${absent.length === 1 ? 'role' : 'roles'} ${absent.join(', ')}`,
   };
