@@ -128,29 +128,36 @@ async function damageFiles(scene: Scene, pattern: RegExp, action: Action): Promi
   if (pattern !== FIRST_WRITE_AHEAD_LOG) await compactLogs(scene);
   // RocksDB soon rewrites its first table from the open file, which would make up for its loss.
   if (pattern.source.includes('sst')) await compactLogs(scene);
-  const files = victims.flatMap((id) => findFiles(cluster.dataDir(id), pattern));
-  t.true(files.length >= victims.length, `there are files like ${pattern}`);
   const locateCopy = (at: number): string => path.join(cluster.folder, `copy${at}`);
-  if (action === 'replaced') {
-    whilePaused(scene, () =>
-      files.forEach((file, at) => fs.cpSync(file, locateCopy(at), { recursive: true })),
-    );
-    await writer.waitForWrites(20);
-  }
+  // The engine deletes its previous write-ahead log some time after a flush, so list in the pause.
+  const files = whilePaused(scene, () => {
+    const found = victims.flatMap((id) => findFiles(cluster.dataDir(id), pattern));
+    for (const [at, file] of found.entries()) {
+      if (action === 'truncated') fs.truncateSync(file);
+      else if (action === 'deleted') fs.rmSync(file, { recursive: true });
+      else fs.cpSync(file, locateCopy(at), { recursive: true });
+    }
+    return found;
+  });
+  t.true(files.length >= victims.length, `there are files like ${pattern}`);
+  if (action !== 'replaced') return;
+  await writer.waitForWrites(20);
   whilePaused(scene, () => {
     for (const [at, file] of files.entries()) {
-      if (action === 'truncated') fs.truncateSync(file);
-      else fs.rmSync(file, { recursive: true });
-      if (action === 'replaced') fs.renameSync(locateCopy(at), file);
+      // The engine has deleted it meanwhile, so there is nothing to replace.
+      if (!fs.existsSync(file)) continue;
+      fs.rmSync(file, { recursive: true });
+      fs.renameSync(locateCopy(at), file);
     }
   });
 }
 
 /** Copying or deleting a directory fails if its files come and go meanwhile. */
-function whilePaused({ cluster, victims }: Scene, work: () => void): void {
+function whilePaused<T>({ cluster, victims }: Scene, work: () => T): T {
   for (const id of victims) cluster.pause(id);
-  work();
+  const result = work();
   for (const id of victims) cluster.resume(id);
+  return result;
 }
 
 /** Starts each node as soon as it has ended, as systemd does. */
