@@ -20,7 +20,7 @@ export type RunOptionKind = keyof RunOptionTypes;
 
 interface RunOptionSpec {
   readonly kind: RunOptionKind;
-  /** The feature of the state (`kv/state-format.ts`) that it needs. */
+  /** The feature of the state (`state-machine/kv/state-format.ts`) that it needs. */
   readonly feature: string;
   readonly description: string;
 }

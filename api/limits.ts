@@ -1,6 +1,6 @@
 /**
- * Limits that server and client share. Those that `kv/` imports are part of the state format: they
- * decide which commands of a log are valid.
+ * Limits that server and client share. Those that `state-machine/kv/` imports are part of the state
+ * format: they decide which commands of a log are valid.
  */
 
 /** Keys have 1 to this many bytes in UTF-8. */

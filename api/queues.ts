@@ -110,7 +110,10 @@ export function isTimedJobKey(key: string): boolean {
 const FOLDER_AND_NAME =
   /(?:records|jobs|results|failures|steps|waiting|delayed|active|dead|done|dedupe|schedules|schedule-values)\/[^/]+$/;
 
-/** The queue to which the key belongs by its form, such as `queues/mail/`; see `queues/`. */
+/**
+ * The queue to which the key belongs by its form, such as `queues/mail/`; see
+ * `state-machine/queues/`.
+ */
 export function queueOfKey(key: string): string | undefined {
   const queue = key.replace(FOLDER_AND_NAME, '');
   return QUEUE_KEY.test(queue) ? queue : undefined;

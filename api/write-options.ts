@@ -17,7 +17,7 @@ export type OptionKind = keyof WireTypes;
 
 export interface OptionSpec {
   readonly kind: OptionKind;
-  /** The feature of the state (`kv/state-format.ts`) that it needs. */
+  /** The feature of the state (`state-machine/kv/state-format.ts`) that it needs. */
   readonly feature: string;
   readonly description: string;
 }

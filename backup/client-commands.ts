@@ -1,8 +1,8 @@
 /** Tells the entries that show a client's use of a cluster from those of its own maintenance. */
 
 import type { Entry } from '../raft/entry.js';
-import { commandsOf } from '../machine/codec/batch.js';
-import type { Command } from '../machine/command.js';
+import { commandsOf } from '../state-machine/codec/batch.js';
+import type { Command } from '../state-machine/command.js';
 
 /** Commands that a node proposes on its own. */
 const MAINTENANCE_OPS: ReadonlySet<Command['op']> = new Set([

@@ -1,7 +1,7 @@
 /** The wall-clock times of log entries, the same that the history of keys has for their writes. */
 
-import { STAMP_BYTES, decodeCommand, readStamp } from '../machine/codec/commands.js';
-import { COMMANDS } from '../machine/commands.js';
+import { STAMP_BYTES, decodeCommand, readStamp } from '../state-machine/codec/commands.js';
+import { COMMANDS } from '../state-machine/commands.js';
 import type { Entry } from '../raft/entry.js';
 
 /** The clock after an entry. */

@@ -7,9 +7,17 @@
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { Cursor } from '../kv/codec/cursor.js';
-import { BOOLEAN, BOUND, INTEGER, UINT32, encode, struct, type Field } from '../kv/codec/fields.js';
-import { writeInteger } from '../kv/codec/integers.js';
+import { Cursor } from '../state-machine/kv/codec/cursor.js';
+import {
+  BOOLEAN,
+  BOUND,
+  INTEGER,
+  UINT32,
+  encode,
+  struct,
+  type Field,
+} from '../state-machine/kv/codec/fields.js';
+import { writeInteger } from '../state-machine/kv/codec/integers.js';
 import type { KeyRing, WrappingKey } from '../persistence/encryption/key-ring.js';
 import type { Entry, EntryType, Position } from '../raft/entry.js';
 import { decryptedBackup, encryptedBackup } from '../snapshot/encryption/encrypted-backup.js';

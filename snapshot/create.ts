@@ -1,6 +1,6 @@
 /** Creates a snapshot of the state: it is read from one view, block by block, in the background. */
 
-import { FORMAT_ROW, decodeFormat } from '../kv/state-format.js';
+import { FORMAT_ROW, decodeFormat } from '../state-machine/kv/state-format.js';
 import { reusedMemory } from '../persistence/reused-memory.js';
 import type { StateRow, StateStore, StateView } from '../persistence/state-store.js';
 import type { Codec } from './codec.js';

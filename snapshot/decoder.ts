@@ -6,8 +6,8 @@
 
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { Cursor } from '../kv/codec/cursor.js';
-import { decode } from '../kv/codec/fields.js';
+import { Cursor } from '../state-machine/kv/codec/cursor.js';
+import { decode } from '../state-machine/kv/codec/fields.js';
 import { decodeApplied } from '../persistence/records.js';
 import type { StateRow } from '../persistence/state-store.js';
 import { SnapshotError } from './errors.js';

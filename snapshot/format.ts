@@ -11,16 +11,16 @@
 
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { BOUND, INTEGER, UINT8, encode, struct, type Field } from '../kv/codec/fields.js';
-import { STATE_FORMAT } from '../kv/state-format.js';
+import { BOUND, INTEGER, UINT8, encode, struct, type Field } from '../state-machine/kv/codec/fields.js';
+import { STATE_FORMAT } from '../state-machine/kv/state-format.js';
 import { encodeApplied } from '../persistence/records.js';
 import type { ReusedMemory } from '../persistence/reused-memory.js';
 import type { Applied, StateRow } from '../persistence/state-store.js';
 
 export const MAGIC = Buffer.from('qkvsnap\n', 'latin1');
 /**
- * The version of a snapshot whose state has format 1 (`kv/state-format.ts`). Each later format has
- * the next version, so that older releases refuse the file.
+ * The version of a snapshot whose state has format 1 (`state-machine/kv/state-format.ts`). Each
+ * later format has the next version, so that older releases refuse the file.
  */
 export const OLDEST_VERSION = 3;
 export const NEWEST_VERSION = OLDEST_VERSION + STATE_FORMAT - 1;

@@ -1,7 +1,7 @@
 /** Reads and verifies a whole snapshot, with limited memory. */
 
 import type { FileHandle } from 'node:fs/promises';
-import { isBlobRow } from '../kv/rows.js';
+import { isBlobRow } from '../state-machine/kv/rows.js';
 import type { StateRow } from '../persistence/state-store.js';
 import type { Codec } from './codec.js';
 import { SnapshotDecoder, damagedAt, decodeRows, type Block, type SnapshotSource } from './decoder.js';

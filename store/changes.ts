@@ -1,9 +1,9 @@
 /** How others follow the changes of a store: by a listener, or by a watch. */
 
 import { ServiceError } from '../api/service-error.js';
-import type { KeyRange } from '../kv/key-order.js';
-import type { EntryChanges } from '../kv/working-set.js';
-import type { KeyChange } from '../kv/layout/version-rows.js';
+import type { KeyRange } from '../state-machine/kv/key-order.js';
+import type { EntryChanges } from '../state-machine/kv/working-set.js';
+import type { KeyChange } from '../state-machine/kv/layout/version-rows.js';
 import type { KeyVersion, StoredEntry } from './queries.js';
 import { versionOfRecord } from './reads/entries.js';
 

@@ -1,6 +1,6 @@
 /** What a store needs of its node. It knows nothing else of consensus, and has no timers. */
 
-import type { Command } from '../machine/command.js';
+import type { Command } from '../state-machine/command.js';
 import type { Index } from '../raft/entry.js';
 
 export interface StoreHost {

@@ -1,17 +1,21 @@
 /** Reads the state that a replay has built: as a backup for new nodes, or as keys. */
 
-import { decodeCorrections } from '../kv/layout/corrections.js';
-import { dateOfDeadline, timeOfDayMs, type ClusterTime } from '../kv/layout/deadlines.js';
-import { blobRowOf, decodeHeader, inlineValue, leaseOf } from '../kv/layout/records.js';
-import { restoreFilter } from '../kv/restore.js';
-import { WALL_CLOCK_ROW, decodeTime, isKeyRow } from '../kv/rows.js';
-import { FIRST_FORMAT, keyOrderOf } from '../kv/state-format.js';
-import { PENDING_DELETES_ROW, decodePendingDeletes, findDelete } from '../kv/layout/pending-deletes.js';
+import { decodeCorrections } from '../state-machine/kv/layout/corrections.js';
+import { dateOfDeadline, timeOfDayMs, type ClusterTime } from '../state-machine/kv/layout/deadlines.js';
+import { blobRowOf, decodeHeader, inlineValue, leaseOf } from '../state-machine/kv/layout/records.js';
+import { restoreFilter } from '../state-machine/kv/restore.js';
+import { WALL_CLOCK_ROW, decodeTime, isKeyRow } from '../state-machine/kv/rows.js';
+import { FIRST_FORMAT, keyOrderOf } from '../state-machine/kv/state-format.js';
+import {
+  PENDING_DELETES_ROW,
+  decodePendingDeletes,
+  findDelete,
+} from '../state-machine/kv/layout/pending-deletes.js';
 import type { WrappingKey } from '../persistence/encryption/key-ring.js';
 import { reusedMemory } from '../persistence/reused-memory.js';
 import { NOTHING_APPLIED, type Range, type StateRow } from '../persistence/state-store.js';
-import { LINE_FEED, decodeJob } from '../queues/records.js';
-import { SLICE_PAGES } from '../queues/steps/stored-steps.js';
+import { LINE_FEED, decodeJob } from '../state-machine/queues/records.js';
+import { SLICE_PAGES } from '../state-machine/queues/steps/stored-steps.js';
 import { skippedTables } from '../snapshot/content/content.js';
 import { encryptedBackup } from '../snapshot/encryption/encrypted-backup.js';
 import { SnapshotEncoder, encodeRows, type SnapshotHeader } from '../snapshot/format.js';

@@ -4,9 +4,9 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { CHAIN_ROW, chainToHex, decodeChain, type ChainHash } from '../kv/hash-chain.js';
-import { isHistoryRow } from '../kv/history.js';
-import { supports } from '../kv/state-format.js';
+import { CHAIN_ROW, chainToHex, decodeChain, type ChainHash } from '../state-machine/kv/hash-chain.js';
+import { isHistoryRow } from '../state-machine/kv/history.js';
+import { supports } from '../state-machine/kv/state-format.js';
 import { claimDirectory, type DirectoryClaim } from '../persistence/directory/claim.js';
 import { KEY_BYTES, createAead } from '../persistence/encryption/aead.js';
 import { encryptedEngine } from '../persistence/encryption/encrypted-engine.js';

@@ -6,8 +6,8 @@ import {
   decodeAuthRecord,
   decodeAuthRow,
   isAuthRow,
-} from '../kv/commands/auth-rows.js';
-import { decodeCount } from '../kv/rows.js';
+} from '../state-machine/kv/commands/auth-rows.js';
+import { decodeCount } from '../state-machine/kv/rows.js';
 import type { RowChanges, SharedState } from '../persistence/state/shared-state.js';
 import { StateReads } from './reads/state-reads.js';
 

@@ -14,7 +14,7 @@ test('the picture of the architecture has every folder, above those that it may 
   const [, picture = ''] = readFileSync(path.join(ROOT, 'docs/internals/architecture.md'), 'utf8').split(
     '```',
   );
-  const rows = picture.split('\n').map((line): string[] => line.match(/\w+(?=\/ )/g) ?? []);
+  const rows = picture.split('\n').map((line): string[] => line.match(/[\w-]+(?=\/ )/g) ?? []);
   // A checkout may have further folders, such as those of backups or coverage.
   const hasSource = (name: string): boolean =>
     readdirSync(path.join(ROOT, name), { recursive: true, encoding: 'utf8' }).some((file) =>
@@ -45,7 +45,7 @@ test('each module has a folder of tests', (t) => {
       !/^(api|examples|test)$/.test(name) &&
       readdirSync(path.join(ROOT, name)).some((file) => file.endsWith('.ts')),
   );
-  t.true(modules.includes('queues'));
+  t.true(modules.includes('state-machine'));
   t.deepEqual(
     modules.filter((name) => !tested.includes(name)),
     [],
@@ -53,7 +53,7 @@ test('each module has a folder of tests', (t) => {
 });
 
 test('the core is synchronous: same inputs, same outputs, in one step', (t) => {
-  for (const folder of ['raft', 'membership', 'kv', 'queues', 'machine']) {
+  for (const folder of ['raft', 'membership', 'state-machine']) {
     for (const name of readdirSync(path.join(ROOT, folder), { recursive: true, encoding: 'utf8' })) {
       if (!name.endsWith('.ts')) continue;
       const source = readFileSync(path.join(ROOT, folder, name), 'utf8');
@@ -82,14 +82,14 @@ test('a folder of the source has at most thirty files of code', (t) => {
 test('no test passes by itself, or is skipped without a reason', (t) => {
   const tests = path.join(ROOT, 'test');
   const files = readdirSync(tests, { recursive: true, encoding: 'utf8' }).filter(
-    (file) => file.endsWith('.ts') && file !== 'needs.ts',
+    (file) => file.endsWith('.ts') && file !== path.join('support', 'needs.ts'),
   );
   const forbidden = /\bt\.pass\(|\b(?:test|serial)\.(?:skip|todo|failing|only)\b|\bt\.\w+\.skip\(/;
   t.true(files.includes('style.test.ts'));
   t.deepEqual(
     files.filter((file) => forbidden.test(readFileSync(path.join(tests, file), 'utf8'))),
     [],
-    'assert what the test is about, and declare what it needs with test/needs.ts',
+    'assert what the test is about, and declare what it needs with test/support/needs.ts',
   );
 });
 

@@ -1,6 +1,6 @@
-import { summaryRow } from '../../queues/indexes/index-rows.js';
-import { queueOfRow, queueRows } from '../../queues/indexes/indexes.js';
-import { decodeSummary, type QueueSummary } from '../../queues/indexes/summary.js';
+import { summaryRow } from '../../state-machine/queues/indexes/index-rows.js';
+import { queueOfRow, queueRows } from '../../state-machine/queues/indexes/indexes.js';
+import { decodeSummary, type QueueSummary } from '../../state-machine/queues/indexes/summary.js';
 import { position, type MemoryStateDisk } from './memory/state-store.js';
 
 /** The queues on a disk, by their keys. Unlike a read through its node, this changes no run. */

@@ -10,11 +10,11 @@ import {
   timeLeftMs,
   timeOfDayMs,
   deadlineOfRow,
-} from '../../kv/layout/deadlines.js';
-import { LEASE_DEADLINE_ROWS } from '../../kv/keys/leases.js';
-import { SCHEDULE_ROWS, decodeScheduleRow } from '../../queues/indexes/indexes.js';
-import { findCapacity } from '../../queues/indexes/summary.js';
-import type { Row, RowBounds } from '../../kv/rows.js';
+} from '../../state-machine/kv/layout/deadlines.js';
+import { LEASE_DEADLINE_ROWS } from '../../state-machine/kv/keys/leases.js';
+import { SCHEDULE_ROWS, decodeScheduleRow } from '../../state-machine/queues/indexes/indexes.js';
+import { findCapacity } from '../../state-machine/queues/indexes/summary.js';
+import type { Row, RowBounds } from '../../state-machine/kv/rows.js';
 import { hasLiveLeader } from '../../server/node/log-clock.js';
 import type { Node } from '../../server/node/node.js';
 import type { SimulatedCluster } from './cluster/cluster.js';

@@ -15,7 +15,7 @@ import type { FullBackup, Moment, SegmentObject } from '../names.js';
 import { decodeObject, fetchSegments } from '../read-log.js';
 import type { Segment } from '../segment.js';
 import { readObject } from '../targets/target.js';
-import { readStamp } from '../../machine/codec/commands.js';
+import { readStamp } from '../../state-machine/codec/commands.js';
 import { isFaultOfObject, type ArchiveAccess } from './archive-access.js';
 
 /** A step back of this size is the usual difference between the clocks of two leaders. */

@@ -3,7 +3,7 @@
  * the same `mark` (`server/node/maintenance/verification.ts`).
  */
 
-import type { ChainHash } from '../../kv/hash-chain.js';
+import type { ChainHash } from '../../state-machine/kv/hash-chain.js';
 import type { Index } from '../../raft/entry.js';
 import type { AppliedEntry } from '../../store/store.js';
 

@@ -10,7 +10,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { z } from 'zod';
-import { STATE_FORMAT } from '../../kv/state-format.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import type { LostFile } from '../checks/file-checks.js';
 import type { EngineName } from '../engine/engine.js';
 import { StorageError, openError } from '../errors.js';
@@ -18,8 +18,8 @@ import { errorCode, ifExists, jsonOf, makeDirectory, replaceFile, replaceFileSyn
 import { createIncarnation } from './incarnation.js';
 
 /**
- * The version of a directory whose state has format 1 (`kv/state-format.ts`); each later format has
- * the next number. A change to the layout of the log raises it as well.
+ * The version of a directory whose state has format 1 (`state-machine/kv/state-format.ts`); each
+ * later format has the next number. A change to the layout of the log raises it as well.
  */
 const OLDEST_VERSION = 3;
 const NEWEST_VERSION = OLDEST_VERSION + STATE_FORMAT - 1;

@@ -1,9 +1,10 @@
 /**
- * Records the format of the state (`kv/state-format.ts`) in `identity.json` before the state itself
- * has it, so that an older release refuses the directory before it writes anything.
+ * Records the format of the state (`state-machine/kv/state-format.ts`) in `identity.json` before
+ * the state itself has it, so that an older release refuses the directory before it writes
+ * anything.
  */
 
-import { FORMAT_ROW, STATE_FORMAT, decodeFormat } from '../../kv/state-format.js';
+import { FORMAT_ROW, STATE_FORMAT, decodeFormat } from '../../state-machine/kv/state-format.js';
 import { writeError, type Fatal } from '../errors.js';
 import type { RowChanges, StateListener } from './shared-state.js';
 

@@ -3,7 +3,7 @@
  * which is part of every batch.
  */
 
-import { isBlobRow, isKeyRow } from '../../kv/rows.js';
+import { isBlobRow, isKeyRow } from '../../state-machine/kv/rows.js';
 import { ScanPage, boundsOf } from './range.js';
 import { damaged } from '../errors.js';
 import { decodeApplied, encodeApplied, withChecksum, checksumOf, verifyChecksum } from '../records.js';
@@ -28,7 +28,10 @@ const ROW_PREFIX = 0x72; // 'r'
 /** The first key after all rows. */
 const ROWS_END = Buffer.of(ROW_PREFIX + 1);
 
-/** A blob (`kv/layout/records.ts`) of this size goes to a file; smaller ones are faster as rows. */
+/**
+ * A blob (`state-machine/kv/layout/records.ts`) of this size goes to a file; smaller ones are
+ * faster as rows.
+ */
 export const BLOB_FILE_BYTES_MIN = 4096;
 
 /**

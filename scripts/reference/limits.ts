@@ -3,9 +3,9 @@
  * the calls of the SDK and the routes in whose reference it is repeated.
  */
 
-import { PREFIX_KEYS_MAX } from '../../kv/operations/range-budget.js';
-import { TXN_READ_BYTES_MAX } from '../../machine/command.js';
-import { TXN_WRITE_BYTES_MAX } from '../../kv/operations/operation.js';
+import { PREFIX_KEYS_MAX } from '../../state-machine/kv/operations/range-budget.js';
+import { TXN_READ_BYTES_MAX } from '../../state-machine/command.js';
+import { TXN_WRITE_BYTES_MAX } from '../../state-machine/kv/operations/operation.js';
 import { LOCK_WAITERS_MAX, LOCKS_LIMIT_MAX } from '../../api/inspection/locks.js';
 import { CONTENDERS_MAX, QUOTAS_MAX } from '../../api/limits.js';
 import { HOLDER_LENGTH_MAX, PERMITS_MAX, PLACE_MS_MAX, WAITERS_MAX } from '../../api/types/locks.js';
@@ -18,8 +18,8 @@ import { TTL_MS_MIN } from '../../client/operations/renewer.js';
 import { DEFAULTS } from '../../configs/config.js';
 import { ETCD_REQUEST_BYTES_MAX } from '../../configs/resolve.js';
 import * as gateway from '../../apps/gateway/listener.js';
-import * as compareTxn from '../../machine/compare-txn.js';
-import { AUTH_RECORD_BYTES_MAX } from '../../kv/commands/auth.js';
+import * as compareTxn from '../../state-machine/compare-txn.js';
+import { AUTH_RECORD_BYTES_MAX } from '../../state-machine/kv/commands/auth.js';
 import { ENTRIES_MAX } from '../../server/access/records.js';
 import { RECORDS_MAX } from '../../server/access/user-admin.js';
 import * as memory from '../../server/common/memory-budget.js';

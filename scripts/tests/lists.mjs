@@ -12,14 +12,40 @@ const within = (folder, names) => names.map((name) => `${folder}/${name}`);
  * names it.
  */
 export const SUITES = {
-  testing: ['testing', 'simulation'],
-  http: ['server/http', 'server/etcd', 'server/rpc', 'gateway', 'manager', 'fuzz', 'overload'],
-  nodes: ['server/startup', 'server/backups', 'server/engine', 'integration', 'restore', 'embedded'],
-  programs: ['cli', 'bullmq', 'identity', 'scripts', 'manual', 'configs', 'console', 'bench', 'style'],
-  service: ['server', 'memory'],
+  testing: ['apps/testing', 'robustness/simulation'],
+  http: [
+    'server/http',
+    'server/etcd',
+    'server/rpc',
+    'apps/gateway',
+    'apps/manager',
+    'robustness/fuzz',
+    'server/overload',
+  ],
+  nodes: [
+    'server/startup',
+    'server/backups',
+    'server/engine',
+    'apps/cli/edits',
+    'client/mirror-rights',
+    'server/restart',
+    'backup/restore',
+    'server/embedded',
+  ],
+  programs: [
+    'apps/cli',
+    'client/bullmq',
+    'client/identity',
+    'scripts',
+    'docs',
+    'configs',
+    'apps/console',
+    'style',
+  ],
+  service: ['server'],
   client: ['client'],
   storage: ['persistence', 'snapshot', 'backup'],
-  core: ['raft', 'membership', 'kv', 'queues', 'machine', 'store', 'linearizability'],
+  core: ['raft', 'membership', 'state-machine', 'store', 'robustness/linearizability'],
 };
 
 /**
@@ -27,8 +53,9 @@ export const SUITES = {
  * command, actor or example. Of the other files of `npm test`, it runs each `longTest`.
  */
 export const WHOLE = [
-  ...['server/http/access-table', 'server/http/contract', 'server/http/key-operations', 'cli/secrets'],
-  ...['machine/generator', 'simulation/first-seeds', 'testing/docs', 'client/readme', 'client/order'],
+  ...['server/http/access-table', 'server/http/contract', 'server/http/key-operations', 'apps/cli/secrets'],
+  ...['state-machine/generator', 'robustness/simulation/first-seeds', 'apps/testing/docs'],
+  ...['client/readme', 'client/order'],
 ];
 
 /** `npm run test:long` also runs these, from `test/real/`, except what `RELEASE` names. */
@@ -50,7 +77,8 @@ export const LONG = [
 
 /**
  * `npm run test:release` runs these, from `test/real/`. It also runs each file that imports
- * `test/real/matrix.ts` in all its variants, and each that imports `test/size.ts` at its long size.
+ * `test/real/matrix.ts` in all its variants, and each that imports `test/support/size.ts` at its
+ * long size.
  */
 export const RELEASE = [
   // Other runtimes and systems.

@@ -97,7 +97,11 @@ export function planRuns(root, list, names = []) {
       ...group(whole).map((run) => ({ ...run, name: `${run.name}-whole` })),
     ],
     release: () =>
-      group([...containing(real, /\.\/matrix\.js';/), ...ofRelease, ...containing(short, /\.\/size\.js';/)]),
+      group([
+        ...containing(real, /\.\/matrix\.js';/),
+        ...ofRelease,
+        ...containing(short, /\/support\/size\.js';/),
+      ]),
     real: () => group(names.length === 0 ? real : real.filter(isNamed)),
   };
   return plan[list]();

@@ -23,7 +23,7 @@ export function writeSuite(root, name, files) {
   const toUrl = (file) => pathToFileURL(path.join(root, toCompiled(file))).href;
   const marker = suite.replace(/\.js$/, '.marker.js');
   const imports = [
-    toUrl('test/one-at-a-time.ts'),
+    toUrl('test/support/one-at-a-time.ts'),
     ...files.flatMap((file) => [`${toUrl(marker)}?${file}`, toUrl(file)]),
   ];
   mkdirSync(path.join(root, path.dirname(suite)), { recursive: true });

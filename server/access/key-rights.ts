@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import type { AccessRule, RangeRule } from '../../api/types.js';
-import { decodeKey, encodeKey, rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
+import { decodeKey, encodeKey, rangeOfPrefix, type KeyRange } from '../../state-machine/kv/key-order.js';
 
 /** `write` includes `read`, as conditions and results of a write reveal the key. */
 type KeyRight = AccessRule['right'];

@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { NAME_PATTERN } from '../../api/limits.js';
 import type { UserChange } from '../../api/types.js';
-import type { AuthKind } from '../../kv/commands/auth.js';
+import type { AuthKind } from '../../state-machine/kv/commands/auth.js';
 
 export const nameSchema = z.string().regex(NAME_PATTERN, {
   error: 'must be 1 to 64 letters, digits, ".", "_", "@" and "-", a letter or digit first',

@@ -15,9 +15,9 @@ import type {
   TokenResponse,
   UserChange,
 } from '../../api/types.js';
-import { AUTH_RECORD_BYTES_MAX, type AuthKind } from '../../kv/commands/auth.js';
-import { rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
-import type { QuotaLimits } from '../../kv/layout/quota-rows.js';
+import { AUTH_RECORD_BYTES_MAX, type AuthKind } from '../../state-machine/kv/commands/auth.js';
+import { rangeOfPrefix, type KeyRange } from '../../state-machine/kv/key-order.js';
+import type { QuotaLimits } from '../../state-machine/kv/layout/quota-rows.js';
 import { digestOf } from '../common/bearer.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Caller, ClientService } from '../service/service.js';

@@ -5,7 +5,7 @@
 
 import type { BaseLogger } from 'pino';
 import type { AccessRule } from '../../api/types.js';
-import type { AuthKind } from '../../kv/commands/auth.js';
+import type { AuthKind } from '../../state-machine/kv/commands/auth.js';
 import type { AuthListener, AuthRecord } from '../../store/users.js';
 import { KeyRights } from './key-rights.js';
 import type { Principal } from './principal.js';

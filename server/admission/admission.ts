@@ -4,7 +4,7 @@
  */
 
 import { BYTES_PER_WRITE, type NodeTenants, compareByLoad } from '../../api/inspection/tenants.js';
-import type { SessionTag } from '../../kv/layout/session-rows.js';
+import type { SessionTag } from '../../state-machine/kv/layout/session-rows.js';
 import type { Clock } from '../../configs/system/clock.js';
 import { Admitter, type AdmitterParts, type RequestSource } from './admitter.js';
 import { Contention, type ContentionOptions } from './contention.js';

@@ -1,9 +1,9 @@
 /** What calls amount to: in operations and bytes for limits, and as one cost for taking turns. */
 
 import { BYTES_PER_WRITE } from '../../api/inspection/tenants.js';
-import type { Command } from '../../machine/command.js';
-import { mustApplyAlone } from '../../machine/commands.js';
-import type { Branches } from '../../machine/compare-txn.js';
+import type { Command } from '../../state-machine/command.js';
+import { mustApplyAlone } from '../../state-machine/commands.js';
+import type { Branches } from '../../state-machine/compare-txn.js';
 
 /** Keys or jobs, and the length of their names and values. */
 export interface Amount {

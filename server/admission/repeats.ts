@@ -5,7 +5,7 @@
  */
 
 import { ServiceError } from '../../api/service-error.js';
-import type { SessionTag } from '../../kv/layout/session-rows.js';
+import type { SessionTag } from '../../state-machine/kv/layout/session-rows.js';
 import type { Call } from './cost.js';
 
 export class Repeats {

@@ -1,6 +1,6 @@
 /** Connects the store to its node. */
 
-import { encodeCommand } from '../../machine/codec/commands.js';
+import { encodeCommand } from '../../state-machine/codec/commands.js';
 import type { StoreHost } from '../../store/host.js';
 import { NodeStore } from '../../store/node-store.js';
 import type { Store, Applied } from '../../store/store.js';

@@ -1,7 +1,7 @@
 /** The `Auth` service. etcd's role `root` is the role `admin`. */
 
 import type { AuthResponse } from '../../api/types.js';
-import { rangeOfPrefix } from '../../kv/key-order.js';
+import { rangeOfPrefix } from '../../state-machine/kv/key-order.js';
 import { isValidName } from '../access/records.js';
 import { type UserAdmin, hasKeys } from '../access/user-admin.js';
 import { ADMIN_ROLE } from '../access/users.js';

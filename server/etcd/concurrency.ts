@@ -5,9 +5,9 @@
  */
 
 import { CONTENDERS_MAX } from '../../api/limits.js';
-import type { LeaseId } from '../../kv/codec/integers.js';
+import type { LeaseId } from '../../state-machine/kv/codec/integers.js';
 import { bytesOfKey } from '../../api/byte-keys.js';
-import type { Compare } from '../../kv/operations/compares.js';
+import type { Compare } from '../../state-machine/kv/operations/compares.js';
 import type { WatchedKeys } from '../../store/changes.js';
 import type { ListResult, StoredEntry } from '../../store/queries.js';
 import { ServiceError } from '../../api/service-error.js';

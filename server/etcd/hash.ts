@@ -4,7 +4,7 @@
  */
 
 import { crc32 } from 'node:zlib';
-import { positionOfRevision } from '../../kv/layout/etcd-revision.js';
+import { positionOfRevision } from '../../state-machine/kv/layout/etcd-revision.js';
 import type { ListResult } from '../../store/queries.js';
 import type { NodeStatusSource } from '../service/service.js';
 import { keyValueOf, reportedRevision } from './kv/entries.js';

@@ -2,8 +2,8 @@
 
 import { keyFromBytes } from '../../api/byte-keys.js';
 import { KEY_BYTES_MAX, keyError } from '../../api/limits.js';
-import { compareKeys } from '../../kv/key-order.js';
-import type { KeyOrRange } from '../../kv/operations/operation.js';
+import { compareKeys } from '../../state-machine/kv/key-order.js';
+import type { KeyOrRange } from '../../state-machine/kv/operations/operation.js';
 import { EtcdError } from './protocol/status.js';
 
 /** Bytes of a range's bound beyond these can't change how it compares with a key. */

@@ -2,7 +2,7 @@
 
 import { bytesOfKey } from '../../api/byte-keys.js';
 import { TTL_MS_MAX } from '../../api/limits.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
 import { ServiceError } from '../../api/service-error.js';
 import { answerInOrder } from './protocol/answer-in-order.js';
 import type { Handlers } from './protocol/methods.js';

@@ -2,7 +2,7 @@
 
 import { bytesOfKey } from '../../api/byte-keys.js';
 import type { AccessRule, RangeRule } from '../../api/types.js';
-import { compareKeys, type KeyRange } from '../../kv/key-order.js';
+import { compareKeys, type KeyRange } from '../../state-machine/kv/key-order.js';
 import { EVERY_KEY, KeyRights } from '../access/key-rights.js';
 import { ZERO, toRuleKeys } from '../../api/etcd/rule-keys.js';
 import { ENUMS, type Message, type Received } from '../../api/etcd/messages.js';

@@ -3,7 +3,7 @@
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import type { Peer } from '../../configs/config.js';
 import type { Addresses } from '../../membership/change.js';
-import { FIRST_FORMAT, STATE_FORMAT } from '../../kv/state-format.js';
+import { FIRST_FORMAT, STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { memberOf, type Configuration, type NodeId } from '../../membership/configuration.js';
 import type { MovedMember } from '../../persistence/directory/start-notes.js';
 import type { Index } from '../../raft/entry.js';
@@ -48,8 +48,9 @@ export interface Introduction {
 }
 
 /**
- * The newest format of the state (`kv/state-format.ts`) that these features stand for. It may be
- * newer than this release's, since a leader also reports the formats of upgraded members.
+ * The newest format of the state (`state-machine/kv/state-format.ts`) that these features stand
+ * for. It may be newer than this release's, since a leader also reports the formats of upgraded
+ * members.
  */
 export function formatKnownBy({ features }: Pick<Introduction, 'features'>): number {
   const formats = features.map((feature) => Number(/^state-(\d{1,4})$/.exec(feature)?.[1] ?? 0));

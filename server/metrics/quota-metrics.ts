@@ -1,7 +1,7 @@
 /** How full the quotas are, and what was refused for lack of space. It is read at each scrape. */
 
 import { Gauge, type Registry } from 'prom-client';
-import type { Quota } from '../../kv/layout/quota-rows.js';
+import type { Quota } from '../../state-machine/kv/layout/quota-rows.js';
 import { measureUse, type SpaceRefusals } from '../node/proposals/space-refusals.js';
 import { addLabelledCounter } from './collected.js';
 

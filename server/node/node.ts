@@ -5,8 +5,8 @@
  * iteration.
  */
 
-import { findFootprint } from '../../machine/codec/batch-keys.js';
-import type { Command } from '../../machine/command.js';
+import { findFootprint } from '../../state-machine/codec/batch-keys.js';
+import type { Command } from '../../state-machine/command.js';
 import type { MembershipChange } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { entryBytes, type Entry, type Index, type Snapshot } from '../../raft/entry.js';

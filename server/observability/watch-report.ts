@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LOCK_WAITERS_MAX } from '../../api/inspection/locks.js';
 import type { ClientWatches, NodeWatches, WatchTarget } from '../../api/inspection/watches.js';
-import { rangeOfPrefix } from '../../kv/key-order.js';
+import { rangeOfPrefix } from '../../state-machine/kv/key-order.js';
 import type { WatchQuery } from '../../store/changes.js';
 import type { Caller } from '../service/service.js';
 

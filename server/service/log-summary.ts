@@ -1,7 +1,7 @@
 import { shuttingDown } from '../../api/service-error.js';
 import type { LogEntrySummary } from '../../api/types.js';
-import { commandsOf } from '../../machine/codec/batch.js';
-import { keysOf } from '../../machine/commands.js';
+import { commandsOf } from '../../state-machine/codec/batch.js';
+import { keysOf } from '../../state-machine/commands.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import type { Entry } from '../../raft/entry.js';
 import type { Node } from '../node/node.js';

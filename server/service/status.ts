@@ -11,7 +11,7 @@ import type {
   SpaceStatus,
   StatusResponse,
 } from '../../api/types.js';
-import { STATE_FORMAT } from '../../kv/state-format.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { memberOf, type Member, type NodeId } from '../../membership/configuration.js';
 import type { Index, Term } from '../../raft/entry.js';
 import type { Role } from '../../raft/state.js';

@@ -1,6 +1,6 @@
 import type { MemberStatus } from '../../api/types.js';
 import { ServiceError } from '../../api/service-error.js';
-import { FIRST_FORMAT, type StateFeature } from '../../kv/state-format.js';
+import { FIRST_FORMAT, type StateFeature } from '../../state-machine/kv/state-format.js';
 import type { NodeStatusSource } from './service.js';
 
 type MemberFormat = Pick<MemberStatus, 'id' | 'reachable' | 'stateFormat'>;

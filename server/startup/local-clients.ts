@@ -9,7 +9,7 @@ import path from 'node:path';
 import { z } from 'zod';
 import type { Config } from '../../configs/config.js';
 import { messageOf } from '../../configs/problem.js';
-import type { Command } from '../../machine/command.js';
+import type { Command } from '../../state-machine/command.js';
 import { StorageError } from '../../persistence/errors.js';
 import { errorCode, ifExists, jsonOf, replaceFileSync } from '../../persistence/files.js';
 import type { Store } from '../../store/store.js';

@@ -10,10 +10,10 @@ import {
   HISTORY_COUNT_ROW,
   PRUNED_BYTES_ROW,
   PRUNED_COUNT_ROW,
-} from '../../kv/layout/floor.js';
-import { HISTORY_TABLES } from '../../kv/history.js';
-import { VERSION_ROWS, decodeVersion } from '../../kv/layout/version-rows.js';
-import { blobRowOf, decodeHeader } from '../../kv/layout/records.js';
+} from '../../state-machine/kv/layout/floor.js';
+import { HISTORY_TABLES } from '../../state-machine/kv/history.js';
+import { VERSION_ROWS, decodeVersion } from '../../state-machine/kv/layout/version-rows.js';
+import { blobRowOf, decodeHeader } from '../../state-machine/kv/layout/records.js';
 import {
   HISTORY_TRIMMED_ROW,
   blobRowAt,
@@ -21,8 +21,8 @@ import {
   rowsUnder,
   type Row,
   type RowBounds,
-} from '../../kv/rows.js';
-import { supports } from '../../kv/state-format.js';
+} from '../../state-machine/kv/rows.js';
+import { supports } from '../../state-machine/kv/state-format.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import { readHistoryTail, type SideReads } from './history-tail.js';

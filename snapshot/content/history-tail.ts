@@ -10,10 +10,16 @@ import {
   isFormat5,
   readPurgedAt,
   revisionOfHistoryRow,
-} from '../../kv/layout/change-rows.js';
-import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../kv/layout/floor.js';
-import { listOwnedRows } from '../../kv/history.js';
-import { HISTORY_TRIMMED_ROW, decodeCount, encodeCount, isBlobRow, type Row } from '../../kv/rows.js';
+} from '../../state-machine/kv/layout/change-rows.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../state-machine/kv/layout/floor.js';
+import { listOwnedRows } from '../../state-machine/kv/history.js';
+import {
+  HISTORY_TRIMMED_ROW,
+  decodeCount,
+  encodeCount,
+  isBlobRow,
+  type Row,
+} from '../../state-machine/kv/rows.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 

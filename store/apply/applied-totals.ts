@@ -1,4 +1,4 @@
-import type { EntryChanges } from '../../kv/working-set.js';
+import type { EntryChanges } from '../../state-machine/kv/working-set.js';
 
 /** What a node has applied since its start, for its metrics. */
 export class AppliedTotals {

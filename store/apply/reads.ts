@@ -1,6 +1,6 @@
-/** Serves the reads of the state machine (`kv/keys/reads.ts`) from the store. */
+/** Serves the reads of the state machine (`state-machine/kv/keys/reads.ts`) from the store. */
 
-import type { Reading } from '../../kv/reading.js';
+import type { Reading } from '../../state-machine/kv/reading.js';
 import type { StateStore } from '../../persistence/state-store.js';
 
 export type RowReader = Pick<StateStore, 'getHeads' | 'getMany' | 'scan'>;

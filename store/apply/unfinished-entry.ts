@@ -2,12 +2,19 @@
  * Which keys an entry may change that is applied with continuations, judging by its first batch.
  */
 
-import { keyOfRow, type KeyRange } from '../../kv/key-order.js';
-import { keyRowOfAttached } from '../../kv/keys/leases.js';
-import { KEY_ROWS, cover, isBlobRow, isKeyRow, type Row, type RowBounds } from '../../kv/rows.js';
-import { PENDING_DELETES_ROW } from '../../kv/layout/pending-deletes.js';
-import type { Task } from '../../kv/layout/remainder.js';
-import type { WorkingSet } from '../../kv/working-set.js';
+import { keyOfRow, type KeyRange } from '../../state-machine/kv/key-order.js';
+import { keyRowOfAttached } from '../../state-machine/kv/keys/leases.js';
+import {
+  KEY_ROWS,
+  cover,
+  isBlobRow,
+  isKeyRow,
+  type Row,
+  type RowBounds,
+} from '../../state-machine/kv/rows.js';
+import { PENDING_DELETES_ROW } from '../../state-machine/kv/layout/pending-deletes.js';
+import type { Task } from '../../state-machine/kv/layout/remainder.js';
+import type { WorkingSet } from '../../state-machine/kv/working-set.js';
 
 export interface UnfinishedEntry {
   /** Whether the row is the same before, during and after the entry. */

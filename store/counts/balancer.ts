@@ -11,7 +11,7 @@ import {
   findStretch,
   type Stretch,
   type UsageChange,
-} from '../../kv/layout/stretches.js';
+} from '../../state-machine/kv/layout/stretches.js';
 import { fetchRange, type StateStore } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../host.js';

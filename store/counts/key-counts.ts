@@ -1,11 +1,11 @@
 /**
- * The stretches of all keys of a node (`kv/layout/stretches.ts`). They are exact at all times: the
- * applier adds the changes of each batch, and writes the changed stretches with that batch. Only
- * their size is kept in the background (`balancer.ts`). A state that has none starts with a single
- * stretch, whose usage is in its counters.
+ * The stretches of all keys of a node (`state-machine/kv/layout/stretches.ts`). They are exact at
+ * all times: the applier adds the changes of each batch, and writes the changed stretches with that
+ * batch. Only their size is kept in the background (`balancer.ts`). A state that has none starts
+ * with a single stretch, whose usage is in its counters.
  */
 
-import { decodeStretches, encodeUsage, stretchRow } from '../../kv/layout/stretch-rows.js';
+import { decodeStretches, encodeUsage, stretchRow } from '../../state-machine/kv/layout/stretch-rows.js';
 import {
   addUsage,
   countEndedBy,
@@ -14,10 +14,10 @@ import {
   type Stretch,
   type Usage,
   type UsageChange,
-} from '../../kv/layout/stretches.js';
-import type { KeyOrder } from '../../kv/key-order.js';
-import { KEY_ROWS, type Row } from '../../kv/rows.js';
-import { STATE_FORMAT, keyOrderOf, supports } from '../../kv/state-format.js';
+} from '../../state-machine/kv/layout/stretches.js';
+import type { KeyOrder } from '../../state-machine/kv/key-order.js';
+import { KEY_ROWS, type Row } from '../../state-machine/kv/rows.js';
+import { STATE_FORMAT, keyOrderOf, supports } from '../../state-machine/kv/state-format.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 

@@ -15,19 +15,19 @@ import {
   sumUsage,
   type Stretch,
   type Usage,
-} from '../../kv/layout/stretches.js';
+} from '../../state-machine/kv/layout/stretches.js';
 import {
   decodeChangeRow,
   historyRow,
   isFormat5,
   revisionOfHistoryRow,
   type StoredChange,
-} from '../../kv/layout/change-rows.js';
-import { isCurrent } from '../../kv/layout/floor.js';
-import { BYTE_ORDER } from '../../kv/key-order.js';
-import { etcdRevisionOf, indexOfRevision } from '../../kv/layout/etcd-revision.js';
-import type { RowBounds } from '../../kv/rows.js';
-import { splitRange } from '../../kv/layout/pending-deletes.js';
+} from '../../state-machine/kv/layout/change-rows.js';
+import { isCurrent } from '../../state-machine/kv/layout/floor.js';
+import { BYTE_ORDER } from '../../state-machine/kv/key-order.js';
+import { etcdRevisionOf, indexOfRevision } from '../../state-machine/kv/layout/etcd-revision.js';
+import type { RowBounds } from '../../state-machine/kv/rows.js';
+import { splitRange } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import { readExtent, toEtcdRevision, walkAt } from '../history/past-reads.js';

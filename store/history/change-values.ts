@@ -6,10 +6,10 @@ import {
   isFormat5,
   revisionOfHistoryRow,
   type StoredChange,
-} from '../../kv/layout/change-rows.js';
-import { decodeVersion, versionRow } from '../../kv/layout/version-rows.js';
-import { keyOfRow } from '../../kv/key-order.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
+} from '../../state-machine/kv/layout/change-rows.js';
+import { decodeVersion, versionRow } from '../../state-machine/kv/layout/version-rows.js';
+import { keyOfRow } from '../../state-machine/kv/key-order.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
 import {
   INLINE_BYTES_MAX,
   blobRowOf,
@@ -17,9 +17,9 @@ import {
   identifyRecord,
   inlineValue,
   type RecordId,
-} from '../../kv/layout/records.js';
-import { decodeChanges, type HistoryChange } from '../../kv/older-formats/history.js';
-import type { Row } from '../../kv/rows.js';
+} from '../../state-machine/kv/layout/records.js';
+import { decodeChanges, type HistoryChange } from '../../state-machine/kv/older-formats/history.js';
+import type { Row } from '../../state-machine/kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { WatchChange } from '../changes.js';
 import { decodeEntry } from '../reads/entries.js';

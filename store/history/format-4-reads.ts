@@ -1,15 +1,26 @@
 /**
- * Reads at a revision for which there are no version rows (`kv/older-formats/history.ts`). A key's
- * record at that revision is the previous record of its first change since then. Without a change,
- * it is the one that the key had at the upgrade to format 5.
+ * Reads at a revision for which there are no version rows
+ * (`state-machine/kv/older-formats/history.ts`). A key's record at that revision is the previous
+ * record of its first change since then. Without a change, it is the one that the key had at the
+ * upgrade to format 5.
  */
 
-import { HISTORY_ROWS, historyRow, isFormat5, revisionOfHistoryRow } from '../../kv/layout/change-rows.js';
-import { keyRow } from '../../kv/key-order.js';
-import type { CommandPosition } from '../../kv/layout/etcd-revision.js';
-import { decodeHeader } from '../../kv/layout/records.js';
-import { decodeChanges, type HistoryChange } from '../../kv/older-formats/history.js';
-import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, decodeCount, type Row } from '../../kv/rows.js';
+import {
+  HISTORY_ROWS,
+  historyRow,
+  isFormat5,
+  revisionOfHistoryRow,
+} from '../../state-machine/kv/layout/change-rows.js';
+import { keyRow } from '../../state-machine/kv/key-order.js';
+import type { CommandPosition } from '../../state-machine/kv/layout/etcd-revision.js';
+import { decodeHeader } from '../../state-machine/kv/layout/records.js';
+import { decodeChanges, type HistoryChange } from '../../state-machine/kv/older-formats/history.js';
+import {
+  HISTORY_TRIMMED_ROW,
+  PREVIOUS_SINCE_ROW,
+  decodeCount,
+  type Row,
+} from '../../state-machine/kv/rows.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 import { boundsOf } from '../../persistence/state/range.js';
 import type { Index } from '../../raft/entry.js';

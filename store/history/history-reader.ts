@@ -6,9 +6,9 @@ import {
   countChangesBefore,
   historyRow,
   revisionOfHistoryRow,
-} from '../../kv/layout/change-rows.js';
-import { isCurrent, type HistoryExtent } from '../../kv/layout/floor.js';
-import { lastEtcdRevisionOf } from '../../kv/layout/etcd-revision.js';
+} from '../../state-machine/kv/layout/change-rows.js';
+import { isCurrent, type HistoryExtent } from '../../state-machine/kv/layout/floor.js';
+import { lastEtcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import type { WatchChange } from '../changes.js';

@@ -10,17 +10,21 @@ import {
   decodeExtent,
   isCurrent,
   type HistoryExtent,
-} from '../../kv/layout/floor.js';
-import { keyRow } from '../../kv/key-order.js';
-import { etcdRevisionOf, indexOfRevision, lastEtcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { decodeMetadata, identifyRecord } from '../../kv/layout/records.js';
-import { decodeCount, type Row, type RowBounds } from '../../kv/rows.js';
+} from '../../state-machine/kv/layout/floor.js';
+import { keyRow } from '../../state-machine/kv/key-order.js';
+import {
+  etcdRevisionOf,
+  indexOfRevision,
+  lastEtcdRevisionOf,
+} from '../../state-machine/kv/layout/etcd-revision.js';
+import { decodeMetadata, identifyRecord } from '../../state-machine/kv/layout/records.js';
+import { decodeCount, type Row, type RowBounds } from '../../state-machine/kv/rows.js';
 import {
   deletesThrough,
   findDelete,
   splitRange,
   type PendingDelete,
-} from '../../kv/layout/pending-deletes.js';
+} from '../../state-machine/kv/layout/pending-deletes.js';
 import { boundsOf } from '../../persistence/state/range.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';

@@ -1,7 +1,7 @@
 /** Waits until this node has deleted what was compacted, for etcd's `physical`. */
 
-import { historyRow } from '../../kv/layout/change-rows.js';
-import { countKeysLeft, deletesThrough } from '../../kv/layout/pending-deletes.js';
+import { historyRow } from '../../state-machine/kv/layout/change-rows.js';
+import { countKeysLeft, deletesThrough } from '../../state-machine/kv/layout/pending-deletes.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { StoreHost } from '../host.js';
 import { readExtent } from './past-reads.js';

@@ -1,4 +1,7 @@
-/** Searches the history by key (`kv/layout/version-rows.ts`). Revisions are those of etcd. */
+/**
+ * Searches the history by key (`state-machine/kv/layout/version-rows.ts`). Revisions are those of
+ * etcd.
+ */
 
 import {
   decodeDeletionRow,
@@ -6,8 +9,8 @@ import {
   deletionRowsIn,
   versionRowsOf,
   versionsFrom,
-} from '../../kv/layout/version-rows.js';
-import type { Row, RowBounds } from '../../kv/rows.js';
+} from '../../state-machine/kv/layout/version-rows.js';
+import type { Row, RowBounds } from '../../state-machine/kv/rows.js';
 import type { StateReads } from '../reads/state-reads.js';
 
 /** A seek costs about as much as scanning this many rows. */

@@ -1,8 +1,8 @@
 /** Reads the leases a page at a time, in the order of their rows, each with its first keys. */
 
-import type { LeaseId } from '../../kv/codec/integers.js';
-import { keyOfRow } from '../../kv/key-order.js';
-import { timeLeftMs } from '../../kv/layout/deadlines.js';
+import type { LeaseId } from '../../state-machine/kv/codec/integers.js';
+import { keyOfRow } from '../../state-machine/kv/key-order.js';
+import { timeLeftMs } from '../../state-machine/kv/layout/deadlines.js';
 import {
   ATTACHED_ROWS,
   LEASE_ROWS,
@@ -12,8 +12,8 @@ import {
   keyRowOfAttached,
   leaseKeysRow,
   leaseRow,
-} from '../../kv/keys/leases.js';
-import { decodeCount, rowsUnder } from '../../kv/rows.js';
+} from '../../state-machine/kv/keys/leases.js';
+import { decodeCount, rowsUnder } from '../../state-machine/kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { LeasePageQuery, LeasePage } from '../queries.js';

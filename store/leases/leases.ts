@@ -1,8 +1,8 @@
 /** Reads one lease with its keys, or all leases. */
 
-import type { LeaseId } from '../../kv/codec/integers.js';
-import { BYTE_ORDER, keyOfRow, type KeyRange } from '../../kv/key-order.js';
-import { timeLeftMs } from '../../kv/layout/deadlines.js';
+import type { LeaseId } from '../../state-machine/kv/codec/integers.js';
+import { BYTE_ORDER, keyOfRow, type KeyRange } from '../../state-machine/kv/key-order.js';
+import { timeLeftMs } from '../../state-machine/kv/layout/deadlines.js';
 import {
   ATTACHED_ROWS,
   LEASE_COUNT_ROW,
@@ -13,8 +13,8 @@ import {
   keyRowOfAttached,
   leaseKeysRow,
   leaseRow,
-} from '../../kv/keys/leases.js';
-import { decodeCount, type Row } from '../../kv/rows.js';
+} from '../../state-machine/kv/keys/leases.js';
+import { decodeCount, type Row } from '../../state-machine/kv/rows.js';
 import type { Scan } from '../../persistence/state-store.js';
 import type { LeaseInfo, LeaseWithKeys } from '../queries.js';
 import type { Reader } from '../reads/reader.js';

@@ -4,12 +4,23 @@ import { isUtf8 } from 'node:buffer';
 import { CONTENDERS_MAX } from '../../api/limits.js';
 import { LOCK_WAITERS_MAX, type LockContender, type LockSummary } from '../../api/inspection/locks.js';
 import { HOLDER_LENGTH_MAX, decodeLockHolder, decodeLockId } from '../../api/types/locks.js';
-import { compareKeys, prefixRows, keyOfRow, keyRow, rangeOfPrefix } from '../../kv/key-order.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { hasPassed, timeLeftMs } from '../../kv/layout/deadlines.js';
-import { decodeLease, leaseRow } from '../../kv/keys/leases.js';
-import { decodeHeader, decodeMetadata, inlineValue, isBlob } from '../../kv/layout/records.js';
-import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow, waitersRow } from '../../kv/layout/waiters.js';
+import {
+  compareKeys,
+  prefixRows,
+  keyOfRow,
+  keyRow,
+  rangeOfPrefix,
+} from '../../state-machine/kv/key-order.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import { hasPassed, timeLeftMs } from '../../state-machine/kv/layout/deadlines.js';
+import { decodeLease, leaseRow } from '../../state-machine/kv/keys/leases.js';
+import { decodeHeader, decodeMetadata, inlineValue, isBlob } from '../../state-machine/kv/layout/records.js';
+import {
+  WAITERS_ROWS,
+  decodeWaiters,
+  keyOfWaitersRow,
+  waitersRow,
+} from '../../state-machine/kv/layout/waiters.js';
 import { readTimes } from '../history/key-history.js';
 import { readExtent } from '../history/past-reads.js';
 import type { LockClient, LockId, LockPageQuery, LockPage } from '../queries.js';

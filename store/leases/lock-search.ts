@@ -6,12 +6,12 @@
  */
 
 import { decodeLockHolder } from '../../api/types/locks.js';
-import type { LeaseId } from '../../kv/codec/integers.js';
-import { BYTE_ORDER, keyOfRow, keyRow, prefixRows } from '../../kv/key-order.js';
-import { TTL_ROWS, keyOfExpiryRow } from '../../kv/layout/deadlines.js';
-import { ATTACHED_ROWS, idOfLeaseRow, keyRowOfAttached } from '../../kv/keys/leases.js';
-import { decodeHeader, inlineValue, isBlob, leaseOf } from '../../kv/layout/records.js';
-import type { RowBounds } from '../../kv/rows.js';
+import type { LeaseId } from '../../state-machine/kv/codec/integers.js';
+import { BYTE_ORDER, keyOfRow, keyRow, prefixRows } from '../../state-machine/kv/key-order.js';
+import { TTL_ROWS, keyOfExpiryRow } from '../../state-machine/kv/layout/deadlines.js';
+import { ATTACHED_ROWS, idOfLeaseRow, keyRowOfAttached } from '../../state-machine/kv/keys/leases.js';
+import { decodeHeader, inlineValue, isBlob, leaseOf } from '../../state-machine/kv/layout/records.js';
+import type { RowBounds } from '../../state-machine/kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { StateReads } from '../reads/state-reads.js';
 

@@ -6,13 +6,13 @@
  */
 
 import { KEY_BYTES_MAX } from '../../api/limits.js';
-import { EXPIRE_KEYS_MAX } from '../../kv/commands/command.js';
-import type { Check } from '../../kv/operations/operation.js';
-import type { Command } from '../../machine/command.js';
-import { BYTE_ORDER } from '../../kv/key-order.js';
-import { keyOfExpiryRow } from '../../kv/layout/deadlines.js';
-import { splitKey } from '../../queues/layout.js';
-import { decodeCount, type Row, type RowBounds } from '../../kv/rows.js';
+import { EXPIRE_KEYS_MAX } from '../../state-machine/kv/commands/command.js';
+import type { Check } from '../../state-machine/kv/operations/operation.js';
+import type { Command } from '../../state-machine/command.js';
+import { BYTE_ORDER } from '../../state-machine/kv/key-order.js';
+import { keyOfExpiryRow } from '../../state-machine/kv/layout/deadlines.js';
+import { splitKey } from '../../state-machine/queues/layout.js';
+import { decodeCount, type Row, type RowBounds } from '../../state-machine/kv/rows.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 
 /** The oldest keys of a round. It takes as many from further ahead. */

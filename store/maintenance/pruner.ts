@@ -12,22 +12,22 @@ import {
   historyRow,
   isFormat5,
   revisionOfHistoryRow,
-} from '../../kv/layout/change-rows.js';
+} from '../../state-machine/kv/layout/change-rows.js';
 import {
   EXTENT_ROWS,
   PRUNED_BYTES_ROW,
   PRUNED_COUNT_ROW,
   decodeExtent,
   type HistoryExtent,
-} from '../../kv/layout/floor.js';
-import { listOwnedRows } from '../../kv/history.js';
-import { versionsFrom, decodeVersion, versionRowsOf } from '../../kv/layout/version-rows.js';
-import { keyRow } from '../../kv/key-order.js';
-import { lastEtcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { decodeHeader, type BlobRef } from '../../kv/layout/records.js';
-import { blobsOf } from '../../kv/older-formats/history.js';
-import { HISTORY_TRIMMED_ROW, blobRowAt, encodeCount, type Row } from '../../kv/rows.js';
-import { supports } from '../../kv/state-format.js';
+} from '../../state-machine/kv/layout/floor.js';
+import { listOwnedRows } from '../../state-machine/kv/history.js';
+import { versionsFrom, decodeVersion, versionRowsOf } from '../../state-machine/kv/layout/version-rows.js';
+import { keyRow } from '../../state-machine/kv/key-order.js';
+import { lastEtcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import { decodeHeader, type BlobRef } from '../../state-machine/kv/layout/records.js';
+import { blobsOf } from '../../state-machine/kv/older-formats/history.js';
+import { HISTORY_TRIMMED_ROW, blobRowAt, encodeCount, type Row } from '../../state-machine/kv/rows.js';
+import { supports } from '../../state-machine/kv/state-format.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 import type { RowChanges, SharedState } from '../../persistence/state/shared-state.js';
 import { UNTIL_CHANGE } from '../host.js';

@@ -1,11 +1,11 @@
 /** Reads jobs: one by its id, and those in one state. */
 
-import { keyRow } from '../../kv/key-order.js';
-import { dateOfDeadline, timeLeftMs } from '../../kv/layout/deadlines.js';
-import { listDelayedParts, takeFirst } from '../../queues/indexes/delayed-rows.js';
-import { decodeListed, listRows } from '../../queues/indexes/index-rows.js';
-import { keyIn } from '../../queues/layout.js';
-import { decodeFailures, decodeStoredJob, hasEnded } from '../../queues/records.js';
+import { keyRow } from '../../state-machine/kv/key-order.js';
+import { dateOfDeadline, timeLeftMs } from '../../state-machine/kv/layout/deadlines.js';
+import { listDelayedParts, takeFirst } from '../../state-machine/queues/indexes/delayed-rows.js';
+import { decodeListed, listRows } from '../../state-machine/queues/indexes/index-rows.js';
+import { keyIn } from '../../state-machine/queues/layout.js';
+import { decodeFailures, decodeStoredJob, hasEnded } from '../../state-machine/queues/records.js';
 import type {
   StoredEntry,
   FoundJob,

@@ -1,8 +1,8 @@
 /** Reads the jobs in the layout of state format 6, until the leader has converted them. */
 
 import type { JobState } from '../../api/types.js';
-import { folderPrefix, keyIn } from '../../queues/layout.js';
-import { decodeJob } from '../../queues/records.js';
+import { folderPrefix, keyIn } from '../../state-machine/queues/layout.js';
+import { decodeJob } from '../../state-machine/queues/records.js';
 import type { FoundJob, JobPageQuery } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
 

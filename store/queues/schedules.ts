@@ -1,6 +1,6 @@
 /** Reads the index of schedules, which orders them by their next time. */
 
-import { SCHEDULE_ROWS, decodeScheduleRow, scheduleRow } from '../../queues/indexes/indexes.js';
+import { SCHEDULE_ROWS, decodeScheduleRow, scheduleRow } from '../../state-machine/queues/indexes/indexes.js';
 import type { StateReads } from '../reads/state-reads.js';
 
 export async function findNextScheduleAt(state: StateReads, fromMs: number): Promise<number> {

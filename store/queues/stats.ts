@@ -3,10 +3,16 @@
 import { isFailing } from '../../api/queue-trouble.js';
 import { JOBS_MAX, JOB_STATES } from '../../api/queues.js';
 import type { QueueMinute, QueueStats } from '../../api/types.js';
-import { keyRow, prefixRows } from '../../kv/key-order.js';
-import { decodeListed, minutesRow, readyRows, summaryRow, ageRows } from '../../queues/indexes/index-rows.js';
-import { queueOfRow, queueRow, queueRows } from '../../queues/indexes/indexes.js';
-import { folderPrefix, type Folder } from '../../queues/layout.js';
+import { keyRow, prefixRows } from '../../state-machine/kv/key-order.js';
+import {
+  decodeListed,
+  minutesRow,
+  readyRows,
+  summaryRow,
+  ageRows,
+} from '../../state-machine/queues/indexes/index-rows.js';
+import { queueOfRow, queueRow, queueRows } from '../../state-machine/queues/indexes/indexes.js';
+import { folderPrefix, type Folder } from '../../state-machine/queues/layout.js';
 import {
   countJobs,
   decodeMinutes,
@@ -16,8 +22,8 @@ import {
   isLow,
   listMinutes,
   type QueueSummary,
-} from '../../queues/indexes/summary.js';
-import type { RowBounds } from '../../kv/rows.js';
+} from '../../state-machine/queues/indexes/summary.js';
+import type { RowBounds } from '../../state-machine/kv/rows.js';
 import type { StoreHost } from '../host.js';
 import type { QueuePage, QueuePageQuery, Supply } from '../queries.js';
 import type { Reader } from '../reads/reader.js';

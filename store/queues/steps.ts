@@ -1,10 +1,16 @@
-/** Reads the steps and messages of a job (`queues/steps/journal.ts`). */
+/** Reads the steps and messages of a job (`state-machine/queues/steps/journal.ts`). */
 
-import { dateOfDeadline, timeLeftMs } from '../../kv/layout/deadlines.js';
-import { findInJournal, type KeyReader } from '../../queues/steps/journal.js';
-import { keyIn } from '../../queues/layout.js';
-import { JOURNAL_MAX } from '../../queues/records.js';
-import { decodeSteps, isVoid, pageKey, stepKeys, type StepRecord } from '../../queues/steps/step-records.js';
+import { dateOfDeadline, timeLeftMs } from '../../state-machine/kv/layout/deadlines.js';
+import { findInJournal, type KeyReader } from '../../state-machine/queues/steps/journal.js';
+import { keyIn } from '../../state-machine/queues/layout.js';
+import { JOURNAL_MAX } from '../../state-machine/queues/records.js';
+import {
+  decodeSteps,
+  isVoid,
+  pageKey,
+  stepKeys,
+  type StepRecord,
+} from '../../state-machine/queues/steps/step-records.js';
 import type { JobQuery, StepPage, StepQuery } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
 import { decodeFound } from './jobs.js';

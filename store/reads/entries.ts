@@ -1,10 +1,15 @@
 /** Converts rows of the state to entries of the service. */
 
-import { keyOfRow } from '../../kv/key-order.js';
-import { dateOfDeadline, timeLeftMs, type ClusterTime } from '../../kv/layout/deadlines.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { blobRowOf, decodeHeader, decodeMetadata, inlineValue } from '../../kv/layout/records.js';
-import type { Row } from '../../kv/rows.js';
+import { keyOfRow } from '../../state-machine/kv/key-order.js';
+import { dateOfDeadline, timeLeftMs, type ClusterTime } from '../../state-machine/kv/layout/deadlines.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import {
+  blobRowOf,
+  decodeHeader,
+  decodeMetadata,
+  inlineValue,
+} from '../../state-machine/kv/layout/records.js';
+import type { Row } from '../../state-machine/kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { KeyVersion, StoredEntry } from '../queries.js';
 

@@ -4,12 +4,12 @@
  * confirm what it leaves out. A stale read waits for no leader, and goes by the time of its node.
  */
 
-import { BYTE_ORDER, keyRow } from '../../kv/key-order.js';
-import type { Check } from '../../kv/operations/operation.js';
-import { entryBytes } from '../../kv/layout/stretches.js';
-import { DATE_ROWS, TTL_ROWS, dueRows, keyOfExpiryRow } from '../../kv/layout/deadlines.js';
-import { endsAtDeadline, isExpiredRecord } from '../../machine/expiry.js';
-import { decodeCount, type RowBounds } from '../../kv/rows.js';
+import { BYTE_ORDER, keyRow } from '../../state-machine/kv/key-order.js';
+import type { Check } from '../../state-machine/kv/operations/operation.js';
+import { entryBytes } from '../../state-machine/kv/layout/stretches.js';
+import { DATE_ROWS, TTL_ROWS, dueRows, keyOfExpiryRow } from '../../state-machine/kv/layout/deadlines.js';
+import { endsAtDeadline, isExpiredRecord } from '../../state-machine/expiry.js';
+import { decodeCount, type RowBounds } from '../../state-machine/kv/rows.js';
 import type { Scan } from '../../persistence/state-store.js';
 import { readRecordsAt, unlessCompacted } from '../history/past-reads.js';
 import { planExpiry } from '../maintenance/due-keys.js';

@@ -1,9 +1,9 @@
 /** Collects one page of a listing from the rows of its range, which arrive in order. */
 
-import { STRETCH_KEYS, entryBytes, type Usage } from '../../kv/layout/stretches.js';
-import { BYTE_ORDER, encodeKey, keyOfRow, keyRow } from '../../kv/key-order.js';
-import { decodeHeader } from '../../kv/layout/records.js';
-import type { Row } from '../../kv/rows.js';
+import { STRETCH_KEYS, entryBytes, type Usage } from '../../state-machine/kv/layout/stretches.js';
+import { BYTE_ORDER, encodeKey, keyOfRow, keyRow } from '../../state-machine/kv/key-order.js';
+import { decodeHeader } from '../../state-machine/kv/layout/records.js';
+import type { Row } from '../../state-machine/kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Folder, ListQuery } from '../queries.js';
 

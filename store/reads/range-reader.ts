@@ -4,13 +4,13 @@
  * (`docs/internals/state-machine.md`).
  */
 
-import { STRETCH_KEYS, findStretch } from '../../kv/layout/stretches.js';
-import { BYTE_ORDER, keyOfRow, prefixRows, rangeRows } from '../../kv/key-order.js';
-import type { ClusterTime } from '../../kv/layout/deadlines.js';
-import { isExpiredRecord } from '../../machine/expiry.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { KEY_ROWS, intersect, rowsUnder, type Row, type RowBounds } from '../../kv/rows.js';
-import { overlaps } from '../../kv/layout/pending-deletes.js';
+import { STRETCH_KEYS, findStretch } from '../../state-machine/kv/layout/stretches.js';
+import { BYTE_ORDER, keyOfRow, prefixRows, rangeRows } from '../../state-machine/kv/key-order.js';
+import type { ClusterTime } from '../../state-machine/kv/layout/deadlines.js';
+import { isExpiredRecord } from '../../state-machine/expiry.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import { KEY_ROWS, intersect, rowsUnder, type Row, type RowBounds } from '../../state-machine/kv/rows.js';
+import { overlaps } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import { ServiceError, shuttingDown } from '../../api/service-error.js';

@@ -3,20 +3,20 @@
  * machine, on the keys as they were at one revision.
  */
 
-import { MACHINE } from '../../machine/machine.js';
+import { MACHINE } from '../../state-machine/machine.js';
 import { ServiceError } from '../../api/service-error.js';
-import { BYTE_ORDER } from '../../kv/key-order.js';
-import { METADATA_ROWS, rowsToFetch } from '../../kv/apply.js';
-import type { CommandResult } from '../../machine/command.js';
-import { applyTxn } from '../../machine/transactions/apply-txn.js';
-import { applyCompareTxn, newestBefore } from '../../machine/transactions/apply-compare-txn.js';
-import { REVISION_ROW } from '../../kv/layout/etcd-revision.js';
-import { isExpiredRecord } from '../../machine/expiry.js';
-import { PENDING_DELETES_ROW } from '../../kv/layout/pending-deletes.js';
-import type { AnyTxn } from '../../machine/any-txn.js';
-import type { Reading } from '../../kv/reading.js';
-import { isKeyRow, type Row } from '../../kv/rows.js';
-import { WorkingSet } from '../../kv/working-set.js';
+import { BYTE_ORDER } from '../../state-machine/kv/key-order.js';
+import { METADATA_ROWS, rowsToFetch } from '../../state-machine/kv/apply.js';
+import type { CommandResult } from '../../state-machine/command.js';
+import { applyTxn } from '../../state-machine/transactions/apply-txn.js';
+import { applyCompareTxn, newestBefore } from '../../state-machine/transactions/apply-compare-txn.js';
+import { REVISION_ROW } from '../../state-machine/kv/layout/etcd-revision.js';
+import { isExpiredRecord } from '../../state-machine/expiry.js';
+import { PENDING_DELETES_ROW } from '../../state-machine/kv/layout/pending-deletes.js';
+import type { AnyTxn } from '../../state-machine/any-txn.js';
+import type { Reading } from '../../state-machine/kv/reading.js';
+import { isKeyRow, type Row } from '../../state-machine/kv/rows.js';
+import { WorkingSet } from '../../state-machine/kv/working-set.js';
 import { readRecordsAt, scanAt, unlessCompacted } from '../history/past-reads.js';
 import { futureRevisionError, type Moment } from '../queries.js';
 import type { Reader } from './reader.js';

@@ -1,14 +1,14 @@
 /** Reads the stored keys. The gets of one turn of the event loop share one read of the state. */
 
-import { decodeHeader } from '../../kv/layout/records.js';
-import { keyRow } from '../../kv/key-order.js';
+import { decodeHeader } from '../../state-machine/kv/layout/records.js';
+import { keyRow } from '../../state-machine/kv/key-order.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { Listings } from '../counts/range-counter.js';
 import type { StoreHost } from '../host.js';
 import { decodeEntry, retryOnMissingBlob, type MissingBlob } from './entries.js';
 import type { ListResult, ReadResult, RowMeter, StoredEntry } from '../queries.js';
 import { RangeReader, type RangeQuery } from './range-reader.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
 import { StateReads, whenContinued, type ReadInternals } from './state-reads.js';
 
 interface PendingRead {

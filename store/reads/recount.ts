@@ -1,15 +1,25 @@
 /** What the leader reads to judge commands by the real usage, once all earlier ones are applied. */
 
-import type { Command } from '../../machine/command.js';
-import { keysOf } from '../../machine/commands.js';
-import { keyOfRow, keyRow, rangeRows, type KeyRange } from '../../kv/key-order.js';
-import { QUOTAS_ROW, QUOTA_ROWS, decodeQuotas, quotaRow, type Quota } from '../../kv/layout/quota-rows.js';
-import { decodeHeader } from '../../kv/layout/records.js';
-import { KnownKeys } from '../../kv/operations/plan.js';
-import { DATA_BYTES_ROW } from '../../kv/rows.js';
-import { PENDING_DELETES_ROW, decodePendingDeletes, hideDeleted } from '../../kv/layout/pending-deletes.js';
-import { KEEP_RULES_ROW, decodeStoredBytes } from '../../kv/layout/kept-rows.js';
-import { branchesOf, sizeOf } from '../../machine/write-sizes.js';
+import type { Command } from '../../state-machine/command.js';
+import { keysOf } from '../../state-machine/commands.js';
+import { keyOfRow, keyRow, rangeRows, type KeyRange } from '../../state-machine/kv/key-order.js';
+import {
+  QUOTAS_ROW,
+  QUOTA_ROWS,
+  decodeQuotas,
+  quotaRow,
+  type Quota,
+} from '../../state-machine/kv/layout/quota-rows.js';
+import { decodeHeader } from '../../state-machine/kv/layout/records.js';
+import { KnownKeys } from '../../state-machine/kv/operations/plan.js';
+import { DATA_BYTES_ROW } from '../../state-machine/kv/rows.js';
+import {
+  PENDING_DELETES_ROW,
+  decodePendingDeletes,
+  hideDeleted,
+} from '../../state-machine/kv/layout/pending-deletes.js';
+import { KEEP_RULES_ROW, decodeStoredBytes } from '../../state-machine/kv/layout/kept-rows.js';
+import { branchesOf, sizeOf } from '../../state-machine/write-sizes.js';
 import { RECOUNT_KEYS_MAX, type Count } from '../queries.js';
 import type { StateReads } from './state-reads.js';
 

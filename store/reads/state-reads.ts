@@ -1,8 +1,8 @@
 /** Reads rows of the state. */
 
 import { shuttingDown } from '../../api/service-error.js';
-import { blobRowOf, decodeHeader } from '../../kv/layout/records.js';
-import { isKeyRow, type Row, type RowBounds } from '../../kv/rows.js';
+import { blobRowOf, decodeHeader } from '../../state-machine/kv/layout/records.js';
+import { isKeyRow, type Row, type RowBounds } from '../../state-machine/kv/rows.js';
 import {
   PENDING_DELETES_ROW,
   decodePendingDeletes,
@@ -10,7 +10,7 @@ import {
   findDelete,
   hideDeleted,
   type PendingDelete,
-} from '../../kv/layout/pending-deletes.js';
+} from '../../state-machine/kv/layout/pending-deletes.js';
 import type { Range, Scan, StateRow, StateStore } from '../../persistence/state-store.js';
 import type { StoreInternals } from '../internals.js';
 import type { RowMeter } from '../queries.js';

@@ -3,7 +3,7 @@
  * node: beyond it, those with the oldest events lose their queue, and read the history instead.
  */
 
-import { decodeHeader } from '../../kv/layout/records.js';
+import { decodeHeader } from '../../state-machine/kv/layout/records.js';
 import { unshare } from '../../raft/unshare.js';
 import type { ChangeEvent } from '../changes.js';
 

@@ -3,10 +3,10 @@
  * concerns, so the others cost a write nothing. See "Watches" in `docs/internals/state-machine.md`.
  */
 
-import type { KeyRange } from '../../kv/key-order.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { countAllChanges } from '../../kv/layout/pending-deletes.js';
-import type { EntryChanges } from '../../kv/working-set.js';
+import type { KeyRange } from '../../state-machine/kv/key-order.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import { countAllChanges } from '../../state-machine/kv/layout/pending-deletes.js';
+import type { EntryChanges } from '../../state-machine/kv/working-set.js';
 import {
   CompactedError,
   lastRevisionSeen,

@@ -4,9 +4,9 @@
  */
 
 import { shuttingDown } from '../../api/service-error.js';
-import { encodeKey } from '../../kv/key-order.js';
-import { lastEtcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { countAllChanges, type PendingDelete } from '../../kv/layout/pending-deletes.js';
+import { encodeKey } from '../../state-machine/kv/key-order.js';
+import { lastEtcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import { countAllChanges, type PendingDelete } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { Index } from '../../raft/entry.js';
 import type { ChangeEvent, WatchPosition } from '../changes.js';
 import type { StoreInternals } from '../internals.js';

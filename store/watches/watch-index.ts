@@ -1,9 +1,9 @@
 /** Finds the watches of a key: those of single keys by a map, the others by an interval tree. */
 
 import { IntervalTree } from '@flatten-js/interval-tree';
-import { encodeKey, rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
-import { KEY_ROWS } from '../../kv/rows.js';
-import { overlaps, type PendingDelete } from '../../kv/layout/pending-deletes.js';
+import { encodeKey, rangeOfPrefix, type KeyRange } from '../../state-machine/kv/key-order.js';
+import { KEY_ROWS } from '../../state-machine/kv/rows.js';
+import { overlaps, type PendingDelete } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { WatchedKeys } from '../changes.js';
 
 /** Sorts after every encoded key. */

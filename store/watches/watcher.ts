@@ -5,7 +5,7 @@
  * Before a pending delete of its keys it waits, until the history has all of them.
  */
 
-import type { PendingDelete } from '../../kv/layout/pending-deletes.js';
+import type { PendingDelete } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { Index } from '../../raft/entry.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { ChangeEvent, CutOff, Watch, WatchPosition, WatchQuery } from '../changes.js';

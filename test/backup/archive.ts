@@ -9,8 +9,8 @@ import { readMarker } from '../../backup/ownership.js';
 import { readLog, type TimedEntry } from '../../backup/read-log.js';
 import { DirectoryTarget } from '../../backup/targets/directory-target.js';
 import type { Target } from '../../backup/targets/target.js';
-import { encodeCommand, writeStamp } from '../../machine/codec/commands.js';
-import type { Command } from '../../machine/command.js';
+import { encodeCommand, writeStamp } from '../../state-machine/codec/commands.js';
+import type { Command } from '../../state-machine/command.js';
 import type { KeyRing } from '../../persistence/encryption/key-ring.js';
 import type { Entry } from '../../raft/entry.js';
 

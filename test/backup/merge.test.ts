@@ -12,7 +12,7 @@ import { DirectoryTarget } from '../../backup/targets/directory-target.js';
 import type { Target } from '../../backup/targets/target.js';
 import { s3Error } from '../../scripts/bench/systems/memory-s3.js';
 import { wrappingKey, type KeyRing } from '../../persistence/encryption/key-ring.js';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 import { addSegment, openS3, startS3 } from './s3.js';
 
 /** A full backup of revision 1, and a segment for each of the revisions up to `lastIndex`. */

@@ -8,8 +8,8 @@ import fc from 'fast-check';
 import { findProxy } from '../../backup/targets/s3/agent.js';
 import { readObject, type Target } from '../../backup/targets/target.js';
 import { s3Error } from '../../scripts/bench/systems/memory-s3.js';
-import { listAll } from '../contracts/target.js';
-import { certificates } from '../integration/certificates.js';
+import { listAll } from '../support/contracts/target.js';
+import { certificates } from '../support/certificates.js';
 import { listen, openS3, startProxy, startS3 } from './s3.js';
 
 const LARGE = Buffer.alloc(6 * 2 ** 20, 'large');

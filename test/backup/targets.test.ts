@@ -11,8 +11,8 @@ import { configuredCredentials } from '../../backup/targets/s3/credentials.js';
 import { signRequest } from '../../backup/targets/s3/messages.js';
 import type { S3Target } from '../../backup/targets/s3/s3-target.js';
 import { readObject } from '../../backup/targets/target.js';
-import { directory } from '../cli/kv.js';
-import { listAll, testTarget } from '../contracts/target.js';
+import { directory } from '../apps/cli/kv.js';
+import { listAll, testTarget } from '../support/contracts/target.js';
 import { KEY, listen, openS3 } from './s3.js';
 
 testTarget({

@@ -9,7 +9,7 @@ import { rateLimit, type Options as LimitOptions } from 'express-rate-limit';
 import session, { type SessionOptions } from 'express-session';
 import { rateLimitStore } from 'quorumkv-client/rate-limit';
 import { expressSessionStore, fastifySessionStore } from 'quorumkv-client/session';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { clientOf } from './helpers.js';
 import { shareClock, startProxiedNode } from './proxied-node.js';
 import { problem } from './scripted-server.js';

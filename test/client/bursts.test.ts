@@ -9,7 +9,7 @@ import { createContext } from '../../client/namespace.js';
 import { settingsOf } from '../../client/settings.js';
 import { simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
 const codeOf = (error: unknown): string => (error as KVError).code;

@@ -9,7 +9,7 @@ import {
   type SetOptions,
   type TransactionOp,
 } from 'quorumkv-client';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientWithStoppedClock } from './stopped-clock.js';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { kv as run } from '../cli/kv.js';
+import { kv as run } from '../apps/cli/kv.js';
 import { assertProblem, postJson, startNode } from '../server/http/harness.js';
 import { startProxiedNode } from './proxied-node.js';
 

@@ -4,7 +4,7 @@ import { type ExecutionContext } from 'ava';
 import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { shareClock, startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 import { problem, scripted } from './scripted-server.js';
-import { type Test } from '../needs.js';
+import { type Test } from '../support/needs.js';
 
 /** The tested methods that both major versions have in common. */
 export interface Keyv {

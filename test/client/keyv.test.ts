@@ -5,7 +5,7 @@ import { Keyv as Keyv5, type KeyvStoreAdapter } from 'keyv';
 import { codecs, InvalidArgumentError } from 'quorumkv-client';
 import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { simulateCluster } from '../../apps/testing/index.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { problem } from './scripted-server.js';
 import { entriesOf, setUp, testKeyvContract } from './keyv-contract.js';
 import { shareClock } from './proxied-node.js';

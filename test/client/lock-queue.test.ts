@@ -7,7 +7,7 @@ import { createNamespace } from '../../apps/testing/client.js';
 import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { simulateCluster } from '../../apps/testing/index.js';
 import { Random } from '../../apps/testing/random.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 
 function start() {
   const cluster = simulateCluster({ seed: 1 });

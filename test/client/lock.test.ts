@@ -6,7 +6,7 @@ import { hostname } from 'node:os';
 import test from 'ava';
 import { ConflictError, KVClient } from 'quorumkv-client';
 import { decodeLockHolder } from '../../api/types/locks.js';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { postJson } from '../server/http/harness.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';

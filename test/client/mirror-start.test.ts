@@ -2,7 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { codecs, type MirrorChange, type MirrorOptions } from 'quorumkv-client';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { ok, problem, raw as page } from './scripted-server.js';

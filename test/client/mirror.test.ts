@@ -6,7 +6,7 @@ import { codecs, KVClient, type Mirror, type MirrorChange } from 'quorumkv-clien
 import { PATHS } from '../../api/paths.js';
 import { progressComment } from '../../api/watch-stream.js';
 import { startProxiedNode } from './proxied-node.js';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
 import { hung, ok, problem, scripted, type Step } from './scripted-server.js';
 

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { build } from 'esbuild';
 import * as sdk from 'quorumkv-client';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { consumer } from './consumer.js';
 import { ok, scripted } from './scripted-server.js';
 

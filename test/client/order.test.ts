@@ -2,7 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { type KVClient, KVError } from 'quorumkv-client';
-import { longTest, thinOut } from '../size.js';
+import { longTest, thinOut } from '../support/size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { opsOf, PIPELINED } from './pipelines.js';
 import { startProxiedNode } from './proxied-node.js';

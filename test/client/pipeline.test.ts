@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { AbortedError, ConflictError, TimeoutError, TooLargeError } from 'quorumkv-client';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, held, SHORT_ATTEMPTS, LONG_TIMEOUTS } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';

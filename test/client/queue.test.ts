@@ -1,4 +1,4 @@
-/** What queues send, over HTTP. `test/testing/queues.test.ts` has what depends on time. */
+/** What queues send, over HTTP. `test/apps/testing/queues.test.ts` has what depends on time. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { type CallTrace, codecs, type Job, type KVError } from 'quorumkv-client';
-import { waitFor } from '../integration/wait-for.js';
-import { longTest } from '../size.js';
+import { waitFor } from '../support/wait-for.js';
+import { longTest } from '../support/size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 import type { Seen } from './scripted-server.js';

@@ -11,10 +11,10 @@ import { join, resolve } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
-import { WAIT_MS } from '../integration/wait-for.js';
-import { blocksOf } from '../manual/blocks.js';
+import { WAIT_MS } from '../support/wait-for.js';
+import { blocksOf } from '../docs/blocks.js';
 
 const run = promisify(execFile);
 

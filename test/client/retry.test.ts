@@ -5,7 +5,7 @@ import { clientOf, LONG_TIMEOUTS } from './helpers.js';
 import { clientWithClock } from './manual-clock.js';
 import { broken, hung, problem, redirect, scripted, written } from './scripted-server.js';
 import { clientWithStoppedClock } from './stopped-clock.js';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { startNode } from '../server/http/harness.js';
 
 /** So long that a call could not wait for it. */

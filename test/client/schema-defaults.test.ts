@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { type Codec, codecs, type StandardSchema } from 'quorumkv-client';
 import * as v from 'valibot';
 import { z } from 'zod';
-import { bySize } from '../size.js';
+import { bySize } from '../support/size.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { collectWarnings } from './warnings.js';

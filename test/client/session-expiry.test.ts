@@ -3,7 +3,7 @@
 import test from 'ava';
 import { SessionExpiredError } from 'quorumkv-client';
 import { SESSION_WINDOW } from '../../api/limits.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { byValue, clientOf, errorOf, held, LONG_TIMEOUTS, sessions } from './helpers.js';
 import { opError, opsOf, PIPELINED, results } from './pipelines.js';
 import { broken, granted, problem, raw, scripted, written, type Step } from './scripted-server.js';

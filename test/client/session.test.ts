@@ -13,7 +13,7 @@ import {
   TimeoutError,
 } from 'quorumkv-client';
 import { SESSION_WINDOW } from '../../api/limits.js';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import {
   byValue,

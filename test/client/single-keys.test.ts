@@ -3,7 +3,7 @@
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { MIB, startNode } from '../server/http/harness.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { codecs, ConflictError, InvalidArgumentError, KVClient } from 'quorumkv-client';
 import { startProxiedNode } from './proxied-node.js';
-import { twoMembers } from '../cli/two-members.js';
+import { twoMembers } from '../apps/cli/two-members.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { broken, ok, problem, scripted } from './scripted-server.js';
 

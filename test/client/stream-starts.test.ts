@@ -3,8 +3,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { CompactedError } from 'quorumkv-client';
 import { PATHS } from '../../api/paths.js';
-import { waitFor } from '../integration/wait-for.js';
-import { longTest } from '../size.js';
+import { waitFor } from '../support/wait-for.js';
+import { longTest } from '../support/size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { broken, hung, ok, problem, refusing, type Step } from './scripted-server.js';

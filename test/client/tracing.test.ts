@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import test from 'ava';
 import type { CallTrace } from 'quorumkv-client';
-import { gatewayFor } from '../gateway/fake-node.js';
-import { blocksOf } from '../manual/blocks.js';
+import { gatewayFor } from '../apps/gateway/fake-node.js';
+import { blocksOf } from '../docs/blocks.js';
 import { startNode } from '../server/http/harness.js';
 import { clientOf } from './helpers.js';
 

@@ -16,7 +16,7 @@ import type { KVClientOptions } from '../../client/options.js';
 import type { Platform } from '../../client/platform.js';
 import { settingsOf } from '../../client/settings.js';
 import type { Exchange, Request } from '../../client/transport/transport.js';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 
 const ROUND_TRIP_MS = 100;
 const TIMEOUT_MS = 2.5 * ROUND_TRIP_MS;

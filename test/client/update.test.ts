@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { codecs, ConflictError, KVClient, type KVClientOptions } from 'quorumkv-client';
-import { kv as run } from '../cli/kv.js';
+import { kv as run } from '../apps/cli/kv.js';
 import { assertProblem, postJson, startNode } from '../server/http/harness.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 
 async function start(t: ExecutionContext, options: Partial<KVClientOptions> = {}) {

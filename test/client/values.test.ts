@@ -6,7 +6,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { codecs, InvalidArgumentError, KVClient, type KVClientOptions } from 'quorumkv-client';
-import { certificates } from '../integration/certificates.js';
+import { certificates } from '../support/certificates.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { found, ok, scripted, written } from './scripted-server.js';
 

@@ -10,7 +10,7 @@ import {
   KVClient,
   type WatchEvent,
 } from 'quorumkv-client';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { clientWithClock } from './manual-clock.js';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { parse } from 'yaml';
 import { describeConfig, maskSecret } from '../../configs/describe.js';
 import { loadConfig } from '../../configs/load.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { load } from './fixture.js';
 
 test('a description uses the names of the file, and is read as the same configuration', (t) => {

@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Command } from 'commander';
 import { withLongOptions } from '../../configs/sources/long-options.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { fileWith } from './fixture.js';
 
 test('a long option may have one dash, and a value that looks like one stays', (t) => {

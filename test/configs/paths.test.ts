@@ -9,8 +9,8 @@ import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { readPath } from '../../configs/checks/paths.js';
 import { findWarnings } from '../../configs/checks/warnings.js';
-import { directory } from '../cli/kv.js';
-import { longTest } from '../size.js';
+import { directory } from '../apps/cli/kv.js';
+import { longTest } from '../support/size.js';
 import { load, refused } from './fixture.js';
 
 const ID = 'raft: { nodeID: n1 }\n';

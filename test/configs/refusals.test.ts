@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 import { fileWith, load, problemsOf, refused } from './fixture.js';
 
 const ID = 'raft: { nodeID: n1 }\n';

@@ -11,9 +11,9 @@ import { StorageError } from '../../persistence/errors.js';
 import { openLogFiles } from '../../persistence/log/files/log-files.js';
 import type { StateBatch } from '../../persistence/state-store.js';
 import { openDiskStateStore } from '../../persistence/state/disk-state-store.js';
-import { ALL, readOf } from '../contracts/log-store.js';
-import { appliedAt, scanOf, valuesOf, written } from '../contracts/state-store.js';
-import { bySize } from '../size.js';
+import { ALL, readOf } from '../support/contracts/log-store.js';
+import { appliedAt, scanOf, valuesOf, written } from '../support/contracts/state-store.js';
+import { bySize } from '../support/size.js';
 import { inTemporaryDirectory, unexpected } from './directories.js';
 import { onEachEngine } from './engines.js';
 

@@ -8,9 +8,9 @@ import { openDatabase } from '../../persistence/engine/database.js';
 import type { Engine, Operation } from '../../persistence/engine/engine.js';
 import { openDiskStateStore } from '../../persistence/state/disk-state-store.js';
 import type { StateStore } from '../../persistence/state-store.js';
-import { nextOf, viewOf } from '../contracts/state-restore.js';
-import { batchOf, scanOf, valuesOf, written } from '../contracts/state-store.js';
-import { bySize } from '../size.js';
+import { nextOf, viewOf } from '../support/contracts/state-restore.js';
+import { batchOf, scanOf, valuesOf, written } from '../support/contracts/state-store.js';
+import { bySize } from '../support/size.js';
 import { inTemporaryDirectory, unexpected } from './directories.js';
 import { onEachEngine } from './engines.js';
 

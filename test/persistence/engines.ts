@@ -4,7 +4,7 @@ import type { Engine, EngineName } from '../../persistence/engine/engine.js';
 import { ENGINE_NAMES } from '../../persistence/engine/engine.js';
 import { EngineUnavailableError } from '../../persistence/errors.js';
 import { loadEngine } from '../../persistence/engine/load-engine.js';
-import { needs, onlyOn, type Test } from '../needs.js';
+import { needs, onlyOn, type Test } from '../support/needs.js';
 
 /** npm does not install the package `rocksdb`, so only the tests of `test/real/` ask for it. */
 export const TESTED_ENGINES = ENGINE_NAMES.filter(

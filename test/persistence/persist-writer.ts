@@ -8,8 +8,8 @@ import { openDiskStateStore } from '../../persistence/state/disk-state-store.js'
 import type { EngineName } from '../../persistence/engine/engine.js';
 import { isRowKey } from '../../persistence/state/state-rows.js';
 import { loadEngine } from '../../persistence/engine/load-engine.js';
-import { restoreOf } from '../contracts/state-restore.js';
-import { appliedAt } from '../contracts/state-store.js';
+import { restoreOf } from '../support/contracts/state-restore.js';
+import { appliedAt } from '../support/contracts/state-store.js';
 import { unexpected } from './directories.js';
 
 /** Compresses badly, so that the memtable grows by what is written. */

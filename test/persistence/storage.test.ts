@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { appended, entriesOf, hardState } from '../contracts/log-store.js';
+import { appended, entriesOf, hardState } from '../support/contracts/log-store.js';
 import { temporaryDirectory } from './directories.js';
 import type { OpenedStorage } from './test-data.js';
 import { closed, openOn } from './test-data.js';

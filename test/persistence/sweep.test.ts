@@ -2,7 +2,7 @@ import path from 'node:path';
 import test from 'ava';
 import fc from 'fast-check';
 import { EngineUnavailableError, StorageError } from '../../persistence/errors.js';
-import { bySize } from '../size.js';
+import { bySize } from '../support/size.js';
 import { inTemporaryDirectory } from './directories.js';
 import { onEachEngine } from './engines.js';
 import { damagedCopy, fill, inspect, rowsAfter } from './test-data.js';

@@ -11,8 +11,8 @@ import type { EngineName } from '../../persistence/engine/engine.js';
 import type { StorageError } from '../../persistence/errors.js';
 import type { Storage } from '../../persistence/storage.js';
 import { openStorage } from '../../persistence/storage.js';
-import { ALL, appended, entriesOf, hardState } from '../contracts/log-store.js';
-import { appliedAt, scanOf, valuesOf, written } from '../contracts/state-store.js';
+import { ALL, appended, entriesOf, hardState } from '../support/contracts/log-store.js';
+import { appliedAt, scanOf, valuesOf, written } from '../support/contracts/state-store.js';
 import { unexpected } from './directories.js';
 
 const KEYS = 400;

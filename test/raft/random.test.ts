@@ -8,7 +8,7 @@ import test from 'ava';
 import type { NodeId } from '../../membership/configuration.js';
 import { electorate, memberOf } from '../../membership/configuration.js';
 import { majority } from '../../membership/quorum.js';
-import { bySize } from '../size.js';
+import { bySize } from '../support/size.js';
 import type { Setup } from './toy-node.js';
 import { Cluster } from './cluster.js';
 import { prng, text } from './tools.js';

@@ -18,7 +18,7 @@ import {
   startExpress,
   startWorld,
   type WebWorld,
-} from '../testing/web-requests.js';
+} from '../apps/testing/web-requests.js';
 import { installPackages, run } from './programs.js';
 
 const VERSIONS = {

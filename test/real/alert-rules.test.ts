@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { type ExecutionContext } from 'ava';
 import { stringify } from 'yaml';
-import { needs, program } from '../needs.js';
+import { needs, program } from '../support/needs.js';
 
 const RULES = path.resolve('deploy/helm/quorumkv/prometheus-alerts.yaml');
 

@@ -3,9 +3,9 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { waitFor } from '../integration/wait-for.js';
-import { TERMINAL, needs, program } from '../needs.js';
-import { Reader } from '../manual/reader.js';
+import { waitFor } from '../support/wait-for.js';
+import { TERMINAL, needs, program } from '../support/needs.js';
+import { Reader } from '../docs/reader.js';
 
 const PAGES_MS_MAX = 600_000;
 

@@ -14,13 +14,13 @@ import { S3Target, calculatePartBytes, type S3Limits } from '../../backup/target
 import { readObject } from '../../backup/targets/target.js';
 import { LOOPBACK_HOST, freePort } from '../../scripts/launcher/loopback.js';
 import { BUCKET, startS3Server } from '../../scripts/bench/systems/seaweedfs.js';
-import { listAll, streamed, testTarget } from '../contracts/target.js';
-import { certificates } from '../integration/certificates.js';
-import { startCluster } from '../integration/cluster.js';
-import { shared } from '../integration/shared-fixture.js';
-import { waitFor } from '../integration/wait-for.js';
-import { loseCluster } from '../restore/lost-cluster.js';
-import { connect, runKv, waitUntilArchived } from '../restore/steps.js';
+import { listAll, streamed, testTarget } from '../support/contracts/target.js';
+import { certificates } from '../support/certificates.js';
+import { startCluster } from '../support/cluster.js';
+import { shared } from '../support/shared-fixture.js';
+import { waitFor } from '../support/wait-for.js';
+import { loseCluster } from '../backup/restore/lost-cluster.js';
+import { connect, runKv, waitUntilArchived } from '../backup/restore/steps.js';
 
 const MIB = 1024 * 1024;
 const LIMITS: S3Limits = { idleMs: 30_000, retryDelaysMs: [1, 1, 1], pageSize: 2 };

@@ -11,7 +11,7 @@ import { KVClient } from 'quorumkv-client';
 import { runLoad, type Load } from '../../scripts/bench/load/load.js';
 import { Authority, type Secured, secureEtcd, secureQuorumkv } from '../../scripts/bench/systems/secured.js';
 import { ROOT, startProduct } from '../../scripts/launcher/cluster.js';
-import { needs, program } from '../needs.js';
+import { needs, program } from '../support/needs.js';
 import { run, temporaryFolder } from './programs.js';
 
 const never = new AbortController().signal;

@@ -7,8 +7,8 @@ import type { ExecutionContext } from 'ava';
 import { KVClient, type Schedule } from 'quorumkv-client';
 import { ROOT, quorumkv, startProduct, type Product } from '../../scripts/launcher/cluster.js';
 import { JUMPS } from '../../server/node/time-of-day/steady-clock.js';
-import { WAIT_MS, waitFor } from '../integration/wait-for.js';
-import { needs, program } from '../needs.js';
+import { WAIT_MS, waitFor } from '../support/wait-for.js';
+import { needs, program } from '../support/needs.js';
 import { run, temporaryFolder } from './programs.js';
 
 const HOUR_MS = 3_600_000;

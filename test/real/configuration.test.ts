@@ -5,9 +5,9 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { Subprocess } from '../../scripts/launcher/subprocess.js';
-import { certificates } from '../integration/certificates.js';
-import { Cluster } from '../integration/cluster.js';
-import { waitFor } from '../integration/wait-for.js';
+import { certificates } from '../support/certificates.js';
+import { Cluster } from '../support/cluster.js';
+import { waitFor } from '../support/wait-for.js';
 import { installPackages, pack, programIn, run } from './programs.js';
 
 const STORY_MS_MAX = 900_000;

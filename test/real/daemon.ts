@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { Subprocess } from '../../scripts/launcher/subprocess.js';
-import type { Scope } from '../integration/shared-fixture.js';
+import type { Scope } from '../support/shared-fixture.js';
 import { temporaryFolder, type Command, type Environment } from './programs.js';
 
 export const STEP_MS_MAX = 300_000;

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { type Product, ROOT, startProduct } from '../../scripts/launcher/cluster.js';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { Comparison, type KnownDifference, classify, tellStory } from './differential/comparison.js';
 import { KNOWN_DIFFERENCES } from './differential/known-differences.js';
 import { Player } from './differential/player.js';

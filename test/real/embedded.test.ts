@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { shared } from '../integration/shared-fixture.js';
+import { shared } from '../support/shared-fixture.js';
 import { installNode, NPM_INSTALL, pack, run, temporaryFolder } from './programs.js';
 
 const IMPORTS = {

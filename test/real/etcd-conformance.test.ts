@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { startProduct } from '../../scripts/launcher/cluster.js';
-import { shared } from '../integration/shared-fixture.js';
+import { shared } from '../support/shared-fixture.js';
 import { CHECKS, Gateway } from '../server/etcd/conformance/checks.js';
 import { etcd } from './etcd-products.js';
 import { temporaryFolder } from './programs.js';

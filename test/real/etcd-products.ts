@@ -2,7 +2,7 @@
 
 import { startProduct, type Cluster, type Product } from '../../scripts/launcher/cluster.js';
 import { etcd, quorumkvAsEtcd } from '../../scripts/bench/systems/etcd.js';
-import type { Scope } from '../integration/shared-fixture.js';
+import type { Scope } from '../support/shared-fixture.js';
 import { run, temporaryFolder } from './programs.js';
 
 export { etcd, quorumkvAsEtcd };

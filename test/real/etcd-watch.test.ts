@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { startProduct, type Product } from '../../scripts/launcher/cluster.js';
 import { decode, encode } from '../../api/etcd/codec.js';
 import type { Message, MessageName } from '../../api/etcd/messages.js';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { etcd, quorumkvAsEtcd } from './etcd-products.js';
 import { temporaryFolder } from './programs.js';
 

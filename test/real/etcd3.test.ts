@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import test, { registerCompletionHandler, type ExecutionContext } from 'ava';
 import { Etcd3, type IKeyValue } from 'etcd3';
-import { shared } from '../integration/shared-fixture.js';
-import { waitFor } from '../integration/wait-for.js';
+import { shared } from '../support/shared-fixture.js';
+import { waitFor } from '../support/wait-for.js';
 import { etcd, quorumkvAsEtcd, startThreeNodes } from './etcd-products.js';
 
 type Check = (t: ExecutionContext, client: Etcd3, hosts: readonly string[]) => Promise<void>;

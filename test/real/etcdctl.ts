@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 
 /**
  * A command of etcdctl, as one types it. `<lease>` stands for the lease that was granted last,

@@ -3,8 +3,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { isRunning } from '../../scripts/launcher/subprocess.js';
-import type { Scope } from '../integration/shared-fixture.js';
-import { waitFor } from '../integration/wait-for.js';
+import type { Scope } from '../support/shared-fixture.js';
+import { waitFor } from '../support/wait-for.js';
 import { STEP_MS_MAX } from './daemon.js';
 import type { Command } from './programs.js';
 

@@ -2,7 +2,7 @@
 
 import type { KeyvQuorum } from 'quorumkv-client/keyv';
 import { setUp, testKeyvContract, type Keyv } from '../client/keyv-contract.js';
-import { needs } from '../needs.js';
+import { needs } from '../support/needs.js';
 
 /** The exports of Keyv 6 that the tests use. */
 interface Package6 {

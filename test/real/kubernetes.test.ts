@@ -4,8 +4,8 @@
  */
 
 import test from 'ava';
-import { shared } from '../integration/shared-fixture.js';
-import { rest, waitFor } from '../integration/wait-for.js';
+import { shared } from '../support/shared-fixture.js';
+import { rest, waitFor } from '../support/wait-for.js';
 import { STEP_MS_MAX } from './daemon.js';
 import { ApiError, namesOf } from './kubernetes/api.js';
 import { ControlPlane } from './kubernetes/control-plane.js';

@@ -1,8 +1,8 @@
 /** Follows the README, and the guides that need no other server. */
 
-import { waitFor } from '../integration/wait-for.js';
-import { TERMINAL, needs, program } from '../needs.js';
-import { Reader, type Part } from '../manual/reader.js';
+import { waitFor } from '../support/wait-for.js';
+import { TERMINAL, needs, program } from '../support/needs.js';
+import { Reader, type Part } from '../docs/reader.js';
 
 const PAGES_MS_MAX = 600_000;
 

@@ -5,7 +5,7 @@
  */
 
 import test from 'ava';
-import { leftOut, type Test } from '../needs.js';
+import { leftOut, type Test } from '../support/needs.js';
 
 const matrix = process.env['MATRIX'] ?? 'full';
 if (!['full', 'reduced'].includes(matrix))

@@ -3,8 +3,8 @@
 import { copyFileSync } from 'node:fs';
 import test from 'ava';
 import { base64 } from '../../scripts/bench/systems/etcd.js';
-import { COMPUTER } from '../manual/machines.js';
-import { Reader } from '../manual/reader.js';
+import { COMPUTER } from '../docs/machines.js';
+import { Reader } from '../docs/reader.js';
 import { etcd } from './etcd-products.js';
 import { createTlsFiles, startStore, type Store } from './store.js';
 

@@ -9,8 +9,8 @@ import { pipeline } from 'node:stream';
 import ava, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { LONG_TIMEOUTS } from '../client/helpers.js';
-import { certificates } from '../integration/certificates.js';
-import { shared } from '../integration/shared-fixture.js';
+import { certificates } from '../support/certificates.js';
+import { shared } from '../support/shared-fixture.js';
 import { startNode } from '../server/http/harness.js';
 import { type Environment, installPackages, run } from './programs.js';
 

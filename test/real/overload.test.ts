@@ -3,11 +3,11 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { peakBytes, resetPeak } from '../../scripts/bench/probes/processes.js';
-import { shared } from '../integration/shared-fixture.js';
-import { waitFor } from '../integration/wait-for.js';
-import { Flood } from '../overload/flood.js';
-import { GRPC_LOADS, HTTP_LOADS } from '../overload/loads.js';
-import { startVictim, useNode } from '../overload/victim.js';
+import { shared } from '../support/shared-fixture.js';
+import { waitFor } from '../support/wait-for.js';
+import { Flood } from '../server/overload/flood.js';
+import { GRPC_LOADS, HTTP_LOADS } from '../server/overload/loads.js';
+import { startVictim, useNode } from '../server/overload/victim.js';
 import { firstOrAll, isFullMatrix } from './matrix.js';
 
 const MIB = 1024 * 1024;

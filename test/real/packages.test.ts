@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { shared } from '../integration/shared-fixture.js';
+import { shared } from '../support/shared-fixture.js';
 import { Daemon } from './daemon.js';
 import { isFullMatrix } from './matrix.js';
 import {

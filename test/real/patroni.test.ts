@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../scripts/launcher/subprocess.js';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 import { startThreeNodes } from './etcd-products.js';
 import { run, temporaryFolder } from './programs.js';
 import { productUnderTest } from './store.js';

@@ -8,9 +8,9 @@ import { text } from 'node:stream/consumers';
 import test from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { TOKEN, startScene } from '../cli/config/scene.js';
-import { waitFor } from '../integration/wait-for.js';
-import { blocksOf, readPage } from '../manual/blocks.js';
+import { TOKEN, startScene } from '../apps/cli/config/scene.js';
+import { waitFor } from '../support/wait-for.js';
+import { blocksOf, readPage } from '../docs/blocks.js';
 import { installPackages, programIn, run, temporaryFolder } from './programs.js';
 
 const STOPS = 20;

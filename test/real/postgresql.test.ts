@@ -5,9 +5,9 @@ import { chownSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type * as Embedded from '../../server/embedded/index.js';
-import { waitFor } from '../integration/wait-for.js';
-import { blocksOf, readPage } from '../manual/blocks.js';
-import { needs } from '../needs.js';
+import { waitFor } from '../support/wait-for.js';
+import { blocksOf, readPage } from '../docs/blocks.js';
+import { needs } from '../support/needs.js';
 import { Daemon, STEP_MS_MAX } from './daemon.js';
 import { installPackages, run } from './programs.js';
 

@@ -6,7 +6,7 @@ import { rename } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { ROOT } from '../../scripts/launcher/cluster.js';
-import type { Scope } from '../integration/shared-fixture.js';
+import type { Scope } from '../support/shared-fixture.js';
 
 export type Command = readonly string[];
 export type Environment = Readonly<Record<string, string>>;

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { KVClient } from 'quorumkv-client';
-import { startCluster } from '../integration/cluster.js';
-import { WAIT_MS, waitFor } from '../integration/wait-for.js';
-import { needs, program } from '../needs.js';
+import { startCluster } from '../support/cluster.js';
+import { WAIT_MS, waitFor } from '../support/wait-for.js';
+import { needs, program } from '../support/needs.js';
 
 /** Its factors take longer than any test. */
 const PRIME = String(2n ** 127n - 1n);

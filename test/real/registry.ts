@@ -4,7 +4,7 @@ import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'no
 import path from 'node:path';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import type { Scope } from '../integration/shared-fixture.js';
+import type { Scope } from '../support/shared-fixture.js';
 import { Daemon } from './daemon.js';
 import {
   installNode,

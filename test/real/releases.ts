@@ -5,9 +5,9 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ROOT, ask, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import type { KVClient } from '../../client/index.js';
-import { STATE_FORMAT } from '../../kv/state-format.js';
-import type { Scope } from '../integration/shared-fixture.js';
-import { waitFor } from '../integration/wait-for.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
+import type { Scope } from '../support/shared-fixture.js';
+import { waitFor } from '../support/wait-for.js';
 import { cachedFolder, NPM_INSTALL, run, type Command } from './programs.js';
 
 /** The commit of each earlier version. */

@@ -10,11 +10,11 @@ import { build } from 'esbuild';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../scripts/launcher/subprocess.js';
 import { raw, scripted } from '../client/scripted-server.js';
-import { gatewayFor } from '../gateway/fake-node.js';
-import { type Scope, shared } from '../integration/shared-fixture.js';
-import { WAIT_MS } from '../integration/wait-for.js';
-import { blocksOf, readPage } from '../manual/blocks.js';
-import { needs, program } from '../needs.js';
+import { gatewayFor } from '../apps/gateway/fake-node.js';
+import { type Scope, shared } from '../support/shared-fixture.js';
+import { WAIT_MS } from '../support/wait-for.js';
+import { blocksOf, readPage } from '../docs/blocks.js';
+import { needs, program } from '../support/needs.js';
 import { peersOf, testNodes } from '../server/startup/nodes.js';
 import { BROWSER, launch, pageOf } from './console/browser.js';
 import {

@@ -8,10 +8,10 @@ import test, { type ExecutionContext } from 'ava';
 import { bytesOfKey } from '../../api/byte-keys.js';
 import { ROOT, quorumkv, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import { KVClient } from '../../client/index.js';
-import { STATE_FORMAT, supports } from '../../kv/state-format.js';
-import { shared } from '../integration/shared-fixture.js';
-import { waitFor } from '../integration/wait-for.js';
-import { readRecord } from '../machine/released/record.js';
+import { STATE_FORMAT, supports } from '../../state-machine/kv/state-format.js';
+import { shared } from '../support/shared-fixture.js';
+import { waitFor } from '../support/wait-for.js';
+import { readRecord } from '../state-machine/released/record.js';
 import { firstOrAll } from './matrix.js';
 import {
   BLOB,

@@ -5,7 +5,7 @@ import path from 'node:path';
 import test from 'ava';
 import { got, type Method } from 'got';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import type { Scope } from '../integration/shared-fixture.js';
+import type { Scope } from '../support/shared-fixture.js';
 import { Daemon } from './daemon.js';
 import { productUnderTest, startStore, type Store } from './store.js';
 

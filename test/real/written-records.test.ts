@@ -4,13 +4,13 @@ import { once } from 'node:events';
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../api/queues.js';
 import { KVClient } from '../../client/index.js';
-import { keyIn } from '../../queues/layout.js';
-import { JOURNAL_MAX, encodeStoredJob } from '../../queues/records.js';
-import { FIRST_FORMAT } from '../../kv/state-format.js';
+import { keyIn } from '../../state-machine/queues/layout.js';
+import { JOURNAL_MAX, encodeStoredJob } from '../../state-machine/queues/records.js';
+import { FIRST_FORMAT } from '../../state-machine/kv/state-format.js';
 import { quorumkv, startProduct } from '../../scripts/launcher/cluster.js';
 import { temporaryFolder } from './programs.js';
 import { RELEASES, buildRelease, waitForFormat } from './releases.js';
-import { shared } from '../integration/shared-fixture.js';
+import { shared } from '../support/shared-fixture.js';
 
 const JOBS = 1000;
 const SMALL_HEAP = '--max-old-space-size=100';

@@ -5,7 +5,7 @@ import path from 'node:path';
 import test from 'ava';
 import { ConfigError } from '../../configs/problem.js';
 import { CurrentCredentials, certificateWarning, readCredentials } from '../../server/common/credentials.js';
-import { type Certificates, certificates } from '../integration/certificates.js';
+import { type Certificates, certificates } from '../support/certificates.js';
 
 const NO_TLS = { certFile: '', keyFile: '', caFile: '', clientCaFile: '' };
 const DAY_MS = 24 * 60 * 60 * 1000;

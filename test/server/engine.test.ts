@@ -1,5 +1,5 @@
 import { readdirSync } from 'node:fs';
-import { bySize, longTest, thinOut } from '../size.js';
+import { bySize, longTest, thinOut } from '../support/size.js';
 import { TESTED_ENGINES, withEngine } from '../persistence/engines.js';
 import { fileWith, kvServer, ready, seedFile, temporaryDirectory } from './process.js';
 

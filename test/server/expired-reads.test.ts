@@ -2,8 +2,8 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { Random } from '../../apps/testing/random.js';
-import { kv as runCli } from '../cli/kv.js';
-import { longTest, thinOut } from '../size.js';
+import { kv as runCli } from '../apps/cli/kv.js';
+import { longTest, thinOut } from '../support/size.js';
 import { startCluster } from './cluster.js';
 import { setOf } from './requests.js';
 import {

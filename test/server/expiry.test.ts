@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { startCluster } from './cluster.js';
 import { setOf, write } from './requests.js';

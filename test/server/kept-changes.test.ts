@@ -1,9 +1,9 @@
 /** Kept changes on nodes: authors that cross the cluster, space, and the leader's work. */
 
 import test from 'ava';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { KEPT_KEYS_PER_ENTRY } from '../../machine/kept-keys.js';
-import { commandsOf } from '../../machine/codec/batch.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import { KEPT_KEYS_PER_ENTRY } from '../../state-machine/kept-keys.js';
+import { commandsOf } from '../../state-machine/codec/batch.js';
 import type { Entry } from '../../raft/entry.js';
 import { GuardedService, fixedRights } from '../../server/access/guarded-service.js';
 import { startCluster, type ClusterOptions, type TestNode } from './cluster.js';

@@ -2,14 +2,14 @@
 
 import test from 'ava';
 import { keyFromBytes } from '../../api/byte-keys.js';
-import { encodeCommand } from '../../machine/codec/commands.js';
-import { PREFIX_KEYS_MAX } from '../../kv/operations/range-budget.js';
-import { CHAIN_ROW } from '../../kv/hash-chain.js';
-import { isKeyRow } from '../../kv/rows.js';
-import { REMAINDER_ROW } from '../../kv/layout/remainder.js';
+import { encodeCommand } from '../../state-machine/codec/commands.js';
+import { PREFIX_KEYS_MAX } from '../../state-machine/kv/operations/range-budget.js';
+import { CHAIN_ROW } from '../../state-machine/kv/hash-chain.js';
+import { isKeyRow } from '../../state-machine/kv/rows.js';
+import { REMAINDER_ROW } from '../../state-machine/kv/layout/remainder.js';
 import type { StateRow, StateView } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';
-import { bySize, longTest, thinOut } from '../size.js';
+import { bySize, longTest, thinOut } from '../support/size.js';
 import { restrictTo } from './access/restrict.js';
 import { KeyRights } from '../../server/access/key-rights.js';
 import {

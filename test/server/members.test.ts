@@ -1,5 +1,5 @@
 import test from 'ava';
-import { STATE_FORMAT } from '../../kv/state-format.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { deadlineAfter } from '../../server/common/deadline.js';
 import { Members } from '../../server/members/members.js';
 import type { ClusterAnswer, ClusterRequest } from '../../server/members/request.js';

@@ -4,8 +4,8 @@
  */
 
 import type { LeaderHint } from '../../api/errors.js';
-import type { Command } from '../../machine/command.js';
-import type { AuthCommand } from '../../kv/commands/auth.js';
+import type { Command } from '../../state-machine/command.js';
+import type { AuthCommand } from '../../state-machine/kv/commands/auth.js';
 import type { Users } from '../../server/access/users.js';
 import type { StoredEntry } from '../../store/queries.js';
 import type { ClientService, Service } from '../../server/service/service.js';

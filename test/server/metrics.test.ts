@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { startCluster } from '../integration/cluster.js';
+import { startCluster } from '../support/cluster.js';
 import { emptyMetrics, startNode } from './http/harness.js';
 
 test('metrics of requests, consensus, disk and process', async (t) => {

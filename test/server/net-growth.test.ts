@@ -3,14 +3,14 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { JOB_DEFAULTS, JOB_ERROR_LENGTH_MAX } from '../../api/queues.js';
-import type { LockCommand } from '../../kv/commands/command.js';
-import type { Update } from '../../machine/command.js';
-import type { QuotaLimits } from '../../kv/layout/quota-rows.js';
-import type { KeyOp } from '../../machine/operation.js';
-import { decodeJob, decodeStoredJob } from '../../queues/records.js';
+import type { LockCommand } from '../../state-machine/kv/commands/command.js';
+import type { Update } from '../../state-machine/command.js';
+import type { QuotaLimits } from '../../state-machine/kv/layout/quota-rows.js';
+import type { KeyOp } from '../../state-machine/operation.js';
+import { decodeJob, decodeStoredJob } from '../../state-machine/queues/records.js';
 import { SHORT_DISK_WRITE_BYTES_MAX } from '../../server/node/proposals/quota-ledger.js';
 import { ServiceError } from '../../api/service-error.js';
-import { bySize } from '../size.js';
+import { bySize } from '../support/size.js';
 import { startCluster } from './cluster.js';
 import { setOf } from './requests.js';
 

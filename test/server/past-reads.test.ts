@@ -5,19 +5,19 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { encodeCommand } from '../../machine/codec/commands.js';
-import type { Write } from '../../kv/commands/command.js';
-import { historyBytesOf, historyRow } from '../../kv/layout/change-rows.js';
-import { blobsOf } from '../../kv/older-formats/history.js';
+import { encodeCommand } from '../../state-machine/codec/commands.js';
+import type { Write } from '../../state-machine/kv/commands/command.js';
+import { historyBytesOf, historyRow } from '../../state-machine/kv/layout/change-rows.js';
+import { blobsOf } from '../../state-machine/kv/older-formats/history.js';
 import { kvHandlers } from '../../server/etcd/kv/handlers.js';
 import { Call } from '../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../api/etcd/codec.js';
 import type { Message, Received } from '../../api/etcd/messages.js';
 import { watchHandlers } from '../../server/etcd/watch/handlers.js';
-import { positionOfRevision } from '../../kv/layout/etcd-revision.js';
-import { STATE_FORMAT } from '../../kv/state-format.js';
+import { positionOfRevision } from '../../state-machine/kv/layout/etcd-revision.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import type { ListQuery, ListResult, Moment, StoredEntry } from '../../store/queries.js';
-import { longTest } from '../size.js';
+import { longTest } from '../support/size.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { setOf, write } from './requests.js';
 

@@ -1,13 +1,13 @@
 /** Large deletes whose rows are purged in the background, on the nodes of a cluster. */
 
 import test from 'ava';
-import { CHAIN_ROW } from '../../kv/hash-chain.js';
-import { keyRow } from '../../kv/key-order.js';
-import { etcdRevisionOf } from '../../kv/layout/etcd-revision.js';
-import { isKeyRow } from '../../kv/rows.js';
+import { CHAIN_ROW } from '../../state-machine/kv/hash-chain.js';
+import { keyRow } from '../../state-machine/kv/key-order.js';
+import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
+import { isKeyRow } from '../../state-machine/kv/rows.js';
 import type { ChangeEvent, Watch } from '../../store/changes.js';
 import type { ListQuery } from '../../store/queries.js';
-import { longTest, thinOut } from '../size.js';
+import { longTest, thinOut } from '../support/size.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { caughtUp, fill, numbered, read, setOf, write } from './requests.js';
 

@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../scripts/launcher/subprocess.js';
-import { SHORT_LIVED_NODE_FLAGS } from '../integration/server-process.js';
-import type { Scope } from '../integration/shared-fixture.js';
-import { waitFor } from '../integration/wait-for.js';
+import { SHORT_LIVED_NODE_FLAGS } from '../support/server-process.js';
+import type { Scope } from '../support/shared-fixture.js';
+import { waitFor } from '../support/wait-for.js';
 
 const MAIN = path.resolve('bin/kv-server.js');
 

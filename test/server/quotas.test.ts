@@ -1,8 +1,8 @@
 /** Quotas with commands whose writes are known only when they are applied. */
 
 import test from 'ava';
-import type { Branches, NestedTxn } from '../../machine/compare-txn.js';
-import type { QuotaLimits } from '../../kv/layout/quota-rows.js';
+import type { Branches, NestedTxn } from '../../state-machine/compare-txn.js';
+import type { QuotaLimits } from '../../state-machine/kv/layout/quota-rows.js';
 import { FULL_AFTER_REFUSAL_MS } from '../../server/node/proposals/space-refusals.js';
 import { startCluster } from './cluster.js';
 import { ended, setOf, write } from './requests.js';

@@ -1,8 +1,8 @@
 import type { ExecutionContext } from 'ava';
-import { commandsOf } from '../../machine/codec/batch.js';
-import type { LeaseId } from '../../kv/codec/integers.js';
-import type { CommandResult } from '../../machine/command.js';
-import type { SetCommand } from '../../kv/commands/command.js';
+import { commandsOf } from '../../state-machine/codec/batch.js';
+import type { LeaseId } from '../../state-machine/kv/codec/integers.js';
+import type { CommandResult } from '../../state-machine/command.js';
+import type { SetCommand } from '../../state-machine/kv/commands/command.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Cluster, TestNode } from './cluster.js';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { throttledWarn } from '../../server/common/throttled-warn.js';
-import { waitFor } from '../integration/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 
 interface Line {
   readonly fields: object;

@@ -7,7 +7,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { WatchQuery } from '../../store/changes.js';
 import type { WatchItem } from '../../server/service/service.js';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { REVISIONS_AHEAD_MAX } from '../../store/watches/dispatcher.js';
 import { startCluster } from './cluster.js';

@@ -17,7 +17,7 @@ import {
   encodeRows,
 } from '../../snapshot/format.js';
 import { readSnapshot, type ReadSnapshot } from '../../snapshot/read.js';
-import { bySize, longTest } from '../size.js';
+import { bySize, longTest } from '../support/size.js';
 import { APPLIED, PLAIN, rowsOf, sample, sourceOf } from './samples.js';
 
 const HEADER: SnapshotHeader = {

@@ -13,8 +13,8 @@ import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import { readSnapshot, sourceOf as storedSource, type ReadSnapshot } from '../../snapshot/read.js';
 import { restoreSnapshot } from '../../snapshot/restore.js';
 import { openSnapshotStore, type SnapshotWriter } from '../../snapshot/store.js';
-import { closed, nextOf, viewOf } from '../contracts/state-restore.js';
-import { batchOf, scanOf, written } from '../contracts/state-store.js';
+import { closed, nextOf, viewOf } from '../support/contracts/state-restore.js';
+import { batchOf, scanOf, written } from '../support/contracts/state-store.js';
 import { anyEngine as engine } from '../persistence/engines.js';
 import { inTemporaryDirectory, unexpected } from '../persistence/directories.js';
 import {

@@ -12,7 +12,7 @@ import {
 } from '../../apps/testing/memory/snapshot-directory.js';
 import type { SnapshotSource } from '../../snapshot/decoder.js';
 import { openSnapshotStore, type SnapshotStore } from '../../snapshot/store.js';
-import { written } from '../contracts/state-store.js';
+import { written } from '../support/contracts/state-store.js';
 
 export const defer = (task: () => void): void => void setImmediate(task);
 export const PLAIN: Codec = identityCodec(defer);

@@ -12,7 +12,7 @@ import {
 } from '../../apps/testing/memory/snapshot-directory.js';
 import { SnapshotError } from '../../snapshot/errors.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
-import { offerOf, snapshotStoreContract } from '../contracts/snapshot-store.js';
+import { offerOf, snapshotStoreContract } from '../support/contracts/snapshot-store.js';
 import { inTemporaryDirectory, temporaryDirectory } from '../persistence/directories.js';
 
 const defer = (task: () => void): void => void setImmediate(task);

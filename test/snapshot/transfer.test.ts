@@ -26,7 +26,7 @@ import {
   type SnapshotSender,
 } from '../../snapshot/transfer/sender.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
-import { bySize } from '../size.js';
+import { bySize } from '../support/size.js';
 import { CHUNK_BYTES, ends, openIn, opening, prepared, senderOf } from './transfer-setup.js';
 import { PLAIN, bytesOf, rowsOf, sample, storeInMemory } from './samples.js';
 

@@ -1,10 +1,10 @@
 /** How the applier reports errors, and who gets a turn while it applies. */
 
 import test from 'ava';
-import { encodeCommand } from '../../machine/codec/commands.js';
-import { BATCH_RECORD_BYTES_MAX, METADATA_ROWS } from '../../kv/apply.js';
-import type { Command } from '../../machine/command.js';
-import { STATE_FORMAT } from '../../kv/state-format.js';
+import { encodeCommand } from '../../state-machine/codec/commands.js';
+import { BATCH_RECORD_BYTES_MAX, METADATA_ROWS } from '../../state-machine/kv/apply.js';
+import type { Command } from '../../state-machine/command.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { BufferedStateStore } from '../../persistence/state/cache/buffered-state-store.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../apps/testing/memory/state-store.js';
 import { NOTHING_APPLIED, type StateBatch } from '../../persistence/state-store.js';

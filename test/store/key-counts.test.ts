@@ -1,12 +1,12 @@
 /** The stretches of a running node: how many rows a count reads, and that it is exact. */
 
 import test from 'ava';
-import { encodeCommand } from '../../machine/codec/commands.js';
-import { PREFIX_KEYS_MAX } from '../../kv/operations/range-budget.js';
-import { isStretchRow } from '../../kv/layout/stretch-rows.js';
-import { STRETCH_KEYS } from '../../kv/layout/stretches.js';
-import { isKeyRow } from '../../kv/rows.js';
-import { FIRST_FORMAT } from '../../kv/state-format.js';
+import { encodeCommand } from '../../state-machine/codec/commands.js';
+import { PREFIX_KEYS_MAX } from '../../state-machine/kv/operations/range-budget.js';
+import { isStretchRow } from '../../state-machine/kv/layout/stretch-rows.js';
+import { STRETCH_KEYS } from '../../state-machine/kv/layout/stretches.js';
+import { isKeyRow } from '../../state-machine/kv/rows.js';
+import { FIRST_FORMAT } from '../../state-machine/kv/state-format.js';
 import { NOTHING_APPLIED, fetchRange, type Range, type StateRow } from '../../persistence/state-store.js';
 import { sourceOf } from '../../snapshot/read.js';
 import type { ListQuery } from '../../store/queries.js';

@@ -1,10 +1,10 @@
 import test from 'ava';
-import type { Row, RowBounds } from '../../kv/rows.js';
-import { STATE_FORMAT } from '../../kv/state-format.js';
+import type { Row, RowBounds } from '../../state-machine/kv/rows.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import type { StoreHost } from '../../store/host.js';
 import { readStats } from '../../store/queues/stats.js';
 import type { Reader } from '../../store/reads/reader.js';
-import { TestQueue, job, key } from '../queues/test-queue.js';
+import { TestQueue, job, key } from '../state-machine/queues/test-queue.js';
 
 async function countScans(priorities: number): Promise<number> {
   const queue = new TestQueue();

@@ -3,8 +3,8 @@
 import { buffer } from 'node:stream/consumers';
 import { crc32 } from 'node:zlib';
 import test from 'ava';
-import { INLINE_BYTES_MAX, encodeRecord, isBlob } from '../../kv/layout/records.js';
-import { blobRowAt } from '../../kv/rows.js';
+import { INLINE_BYTES_MAX, encodeRecord, isBlob } from '../../state-machine/kv/layout/records.js';
+import { blobRowAt } from '../../state-machine/kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { SnapshotSource } from '../../snapshot/decoder.js';
 import { readSnapshot } from '../../snapshot/read.js';

@@ -5,7 +5,7 @@
  */
 
 import { OLDEST_SERVED_FORMAT } from '../../../api/served-format.js';
-import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { memberOf } from '../../../membership/configuration.js';
 import type { ObservedNode } from '../invariants/raft-invariants.js';

@@ -1,7 +1,7 @@
 /** The settings of a run. */
 
 import { DEFAULTS } from '../../../configs/config.js';
-import { INLINE_BYTES_MAX } from '../../../kv/layout/records.js';
+import { INLINE_BYTES_MAX } from '../../../state-machine/kv/layout/records.js';
 import type { RaftOptions } from '../../../raft/state.js';
 import { leaseMsFor } from '../../../server/node/raft-options.js';
 import type { SnapshotSettings } from '../memory/snapshots.js';
@@ -23,7 +23,9 @@ export interface SessionSettings {
 export const SESSIONS: SessionSettings = { ttlMs: 2000, max: 8 };
 
 export interface ValueSettings {
-  /** The share of values that are large enough to be blobs (`kv/layout/records.ts`). */
+  /**
+   * The share of values that are large enough to be blobs (`state-machine/kv/layout/records.ts`).
+   */
   readonly blobShare: number;
   /** The size limit of the history. */
   readonly historyBytes: number;

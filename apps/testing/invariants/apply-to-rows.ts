@@ -6,21 +6,21 @@ import {
   QUOTAS_ROW,
   decodeQuotas,
   type Quota,
-} from '../../../kv/layout/quota-rows.js';
-import { MACHINE } from '../../../machine/machine.js';
+} from '../../../state-machine/kv/layout/quota-rows.js';
+import { MACHINE } from '../../../state-machine/machine.js';
 import {
   applyBatch,
   applyContinuation,
   type AppliedBatch,
   type AppliedChanges,
   type StateFacts,
-} from '../../../kv/apply.js';
-import type { CommandEntry, CommandResult } from '../../../machine/command.js';
-import type { Reading } from '../../../kv/reading.js';
-import { PREVIOUS_SINCE_ROW, decodeCount, type Row, type RowBounds } from '../../../kv/rows.js';
-import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
-import { REMAINDER_ROW, decodeRemainder } from '../../../kv/layout/remainder.js';
-import type { KeyChange } from '../../../kv/layout/version-rows.js';
+} from '../../../state-machine/kv/apply.js';
+import type { CommandEntry, CommandResult } from '../../../state-machine/command.js';
+import type { Reading } from '../../../state-machine/kv/reading.js';
+import { PREVIOUS_SINCE_ROW, decodeCount, type Row, type RowBounds } from '../../../state-machine/kv/rows.js';
+import { FORMAT_ROW, decodeFormat } from '../../../state-machine/kv/state-format.js';
+import { REMAINDER_ROW, decodeRemainder } from '../../../state-machine/kv/layout/remainder.js';
+import type { KeyChange } from '../../../state-machine/kv/layout/version-rows.js';
 
 /** Serves the reads of the state machine from a map, and truncates what it may. */
 export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>): T {

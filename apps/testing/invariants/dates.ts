@@ -1,7 +1,7 @@
 /** Compares the dates of keys and delayed jobs with the true time, which no node knows. */
 
-import { DATE_ROWS, dateOfDeadline } from '../../../kv/layout/deadlines.js';
-import { decodeHeader } from '../../../kv/layout/records.js';
+import { DATE_ROWS, dateOfDeadline } from '../../../state-machine/kv/layout/deadlines.js';
+import { decodeHeader } from '../../../state-machine/kv/layout/records.js';
 import type { Entry } from '../../../raft/entry.js';
 import { invariant } from '../../../raft/invariant.js';
 import { DRIFT_MS_MAX } from '../../../server/node/time-of-day/time-of-day.js';

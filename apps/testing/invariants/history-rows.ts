@@ -5,19 +5,29 @@ import {
   decodeChangeRow,
   isFormat5,
   revisionOfHistoryRow,
-} from '../../../kv/layout/change-rows.js';
+} from '../../../state-machine/kv/layout/change-rows.js';
 import {
   HISTORY_BYTES_ROW,
   HISTORY_COUNT_ROW,
   PRUNED_BYTES_ROW,
   PRUNED_COUNT_ROW,
-} from '../../../kv/layout/floor.js';
-import { listOwnedRows } from '../../../kv/history.js';
-import { VERSION_ROWS, decodeVersion, type KeyChange } from '../../../kv/layout/version-rows.js';
-import { keyOfRow } from '../../../kv/key-order.js';
-import { blobRowOf, decodeHeader } from '../../../kv/layout/records.js';
-import { blobsOf, decodeChanges } from '../../../kv/older-formats/history.js';
-import { HISTORY_TRIMMED_ROW, blobRowAt, isBlobRow, isKeyRow, type Row } from '../../../kv/rows.js';
+} from '../../../state-machine/kv/layout/floor.js';
+import { listOwnedRows } from '../../../state-machine/kv/history.js';
+import {
+  VERSION_ROWS,
+  decodeVersion,
+  type KeyChange,
+} from '../../../state-machine/kv/layout/version-rows.js';
+import { keyOfRow } from '../../../state-machine/kv/key-order.js';
+import { blobRowOf, decodeHeader } from '../../../state-machine/kv/layout/records.js';
+import { blobsOf, decodeChanges } from '../../../state-machine/kv/older-formats/history.js';
+import {
+  HISTORY_TRIMMED_ROW,
+  blobRowAt,
+  isBlobRow,
+  isKeyRow,
+  type Row,
+} from '../../../state-machine/kv/rows.js';
 
 type Rows = ReadonlyMap<Row, Buffer>;
 

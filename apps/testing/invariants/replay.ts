@@ -4,17 +4,17 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { STAMP_BYTES, encodeCommand, readStamp } from '../../../machine/codec/commands.js';
-import type { Command, CommandResult, TxnCommand } from '../../../machine/command.js';
-import { encodeCompareTxnResult } from '../../../machine/codec/results.js';
-import type { Row } from '../../../kv/rows.js';
-import { commandsOf } from '../../../machine/codec/batch.js';
+import { STAMP_BYTES, encodeCommand, readStamp } from '../../../state-machine/codec/commands.js';
+import type { Command, CommandResult, TxnCommand } from '../../../state-machine/command.js';
+import { encodeCompareTxnResult } from '../../../state-machine/codec/results.js';
+import type { Row } from '../../../state-machine/kv/rows.js';
+import { commandsOf } from '../../../state-machine/codec/batch.js';
 import {
   PENDING_DELETES_ROW,
   countAllChanges,
   decodePendingDeletes,
-} from '../../../kv/layout/pending-deletes.js';
-import type { KeyChange } from '../../../kv/layout/version-rows.js';
+} from '../../../state-machine/kv/layout/pending-deletes.js';
+import type { KeyChange } from '../../../state-machine/kv/layout/version-rows.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { Entry, Index } from '../../../raft/entry.js';
 import type { ReadResult, StoredEntry } from '../../../store/queries.js';

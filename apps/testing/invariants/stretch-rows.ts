@@ -1,7 +1,7 @@
-import { decodeStretches, isStretchRow } from '../../../kv/layout/stretch-rows.js';
-import { keyOfRow } from '../../../kv/key-order.js';
-import { decodeHeader } from '../../../kv/layout/records.js';
-import { isKeyRow } from '../../../kv/rows.js';
+import { decodeStretches, isStretchRow } from '../../../state-machine/kv/layout/stretch-rows.js';
+import { keyOfRow } from '../../../state-machine/kv/key-order.js';
+import { decodeHeader } from '../../../state-machine/kv/layout/records.js';
+import { isKeyRow } from '../../../state-machine/kv/rows.js';
 import type { StateRow } from '../../../persistence/state-store.js';
 
 /** Whether the stretches among the sorted rows, if any, count exactly the keys among them. */

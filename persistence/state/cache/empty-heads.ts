@@ -8,7 +8,7 @@
  * written, during that scan or later, the next one begins at `f`.
  */
 
-import { countBelow } from '../../../kv/key-order.js';
+import { countBelow } from '../../../state-machine/kv/key-order.js';
 import type { Range, RowKey, StateBatch, StateRow, StateStore } from '../../state-store.js';
 
 /** Beyond it, the range whose head was found longest ago is forgotten. */

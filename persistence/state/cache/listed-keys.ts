@@ -12,8 +12,8 @@
  * 3. The names come from the span, and the values from the row cache.
  */
 
-import { countBelow } from '../../../kv/key-order.js';
-import { KEY_ROWS, isKeyRow } from '../../../kv/rows.js';
+import { countBelow } from '../../../state-machine/kv/key-order.js';
+import { KEY_ROWS, isKeyRow } from '../../../state-machine/kv/rows.js';
 import type { Range, RowKey, Scan, StateRow, StateStore } from '../../state-store.js';
 import { boundsOf, ScanPage } from '../range.js';
 import { type Head, Heads } from './empty-heads.js';

@@ -19,7 +19,7 @@ import { DirectoryTarget } from '../../../backup/targets/directory-target.js';
 import { resolveAddress } from '../../../backup/targets/s3/address.js';
 import { S3Target } from '../../../backup/targets/s3/s3-target.js';
 import { readObject } from '../../../backup/targets/target.js';
-import { encodeCommand, writeStamp } from '../../../machine/codec/commands.js';
+import { encodeCommand, writeStamp } from '../../../state-machine/codec/commands.js';
 import type { Entry } from '../../../raft/entry.js';
 import { ROOT, quorumkv, startProduct } from '../../launcher/cluster.js';
 import { originOf, runBenchmark, saveResults } from '../command.js';

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { KVClient } from 'quorumkv-client';
 import { PATHS } from '../../../api/paths.js';
 import type { ListResponse, StatusResponse } from '../../../api/types.js';
-import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { preload } from '../load/load.js';
 import { randomValue } from '../load/workloads.js';
 import { peakBytes, processUse, resetPeak, transferredBytes } from '../probes/processes.js';

@@ -1,9 +1,9 @@
 /** A key of this store as etcd's clients see it. */
 
 import { bytesOfKey } from '../../../api/byte-keys.js';
-import type { WriteResult } from '../../../kv/commands/command.js';
+import type { WriteResult } from '../../../state-machine/kv/commands/command.js';
 import { versionOfEvent, type ChangeEvent } from '../../../store/changes.js';
-import { etcdRevisionOf } from '../../../kv/layout/etcd-revision.js';
+import { etcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
 import type { KeyVersion, StoredEntry } from '../../../store/queries.js';
 import { bufferOf } from '../keys.js';
 import type { Message } from '../../../api/etcd/messages.js';

@@ -1,7 +1,7 @@
 /** The `KV` service. */
 
 import type { Message } from '../../../api/etcd/messages.js';
-import { etcdRevisionOf } from '../../../kv/layout/etcd-revision.js';
+import { etcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { NodeStatusSource } from '../../service/service.js';
 import { headerFactory } from '../cluster.js';

@@ -1,7 +1,7 @@
 /** `Range`: one key or many, sorted, filtered and limited as requested. */
 
 import type { Consistency } from '../../../api/types.js';
-import { positionOfRevision } from '../../../kv/layout/etcd-revision.js';
+import { positionOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import type { StoredEntry } from '../../../store/queries.js';
 import { keysOf } from '../keys.js';
 import type { Call } from '../protocol/call.js';

@@ -6,8 +6,8 @@
  */
 
 import type { Consistency } from '../../../api/types.js';
-import { etcdRevisionOf } from '../../../kv/layout/etcd-revision.js';
-import type { OpOutcome, GetOptions, TxnEntry } from '../../../kv/operations/operation.js';
+import { etcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
+import type { OpOutcome, GetOptions, TxnEntry } from '../../../state-machine/kv/operations/operation.js';
 import type { StoredEntry } from '../../../store/queries.js';
 import type { ClientService, NodeStatusSource } from '../../service/service.js';
 import { TxnAbortedError } from '../../service/writes/results.js';

@@ -5,7 +5,7 @@
 
 import { once } from 'node:events';
 import { keyFromBytes } from '../../../api/byte-keys.js';
-import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
+import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { CompactedError, type Watch, type WatchedKeys } from '../../../store/changes.js';
 import type { NodeStatusSource } from '../../service/service.js';

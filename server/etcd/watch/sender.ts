@@ -5,7 +5,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
+import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { ChangeEvent, CutOff, Watch } from '../../../store/changes.js';
 import type { NodeStatusSource } from '../../service/service.js';

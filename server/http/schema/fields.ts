@@ -8,7 +8,7 @@ import { PORT_MAX } from '../../../configs/address.js';
 import { KEY_BYTES_MAX, TTL_MS_MAX, keyError, ttlError } from '../../../api/limits.js';
 import { CONSISTENCIES } from '../../../api/types.js';
 import { DATE_MS_MAX, dateError } from '../../../api/write-options.js';
-import { toInt64 } from '../../../kv/codec/integers.js';
+import { toInt64 } from '../../../state-machine/kv/codec/integers.js';
 
 export function object<Shape extends z.ZodRawShape>(shape: Shape) {
   const names = Object.keys(shape).join(', ');

@@ -4,7 +4,7 @@
  */
 
 import type { Shortage, SpaceStatus } from '../../../api/types.js';
-import type { Command } from '../../../machine/command.js';
+import type { Command } from '../../../state-machine/command.js';
 import type { StoreMetadata } from '../../../store/store.js';
 import { LOW_DISK_SHARE } from '../../../snapshot/policy.js';
 import type { Node } from '../node.js';

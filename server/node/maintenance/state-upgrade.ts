@@ -1,11 +1,12 @@
 /**
- * The leader raises the format of the state (`kv/state-format.ts`) to the newest one that all
- * members share: after the first election of a new cluster, or at the end of a rolling upgrade.
+ * The leader raises the format of the state (`state-machine/kv/state-format.ts`) to the newest one
+ * that all members share: after the first election of a new cluster, or at the end of a rolling
+ * upgrade.
  */
 
 import { OLDEST_SERVED_FORMAT } from '../../../api/served-format.js';
-import { encodeCommand } from '../../../machine/codec/commands.js';
-import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { encodeCommand } from '../../../state-machine/codec/commands.js';
+import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { isInactive } from '../../../raft/reads.js';
 import type { Node } from '../node.js';

@@ -1,13 +1,13 @@
 /**
  * Verifies that all nodes have the same state. The leader regularly proposes a mark; each voter,
- * when it has applied it, proposes the checksum of its state at that point (`kv/hash-chain.ts`).
- * All nodes see the same attestations in the same order: one that differs from a majority stops, to
- * be restored; without a majority, all of them stop.
+ * when it has applied it, proposes the checksum of its state at that point
+ * (`state-machine/kv/hash-chain.ts`). All nodes see the same attestations in the same order: one
+ * that differs from a majority stops, to be restored; without a majority, all of them stop.
  */
 
-import { encodeCommand } from '../../../machine/codec/commands.js';
-import type { ChainHash } from '../../../kv/hash-chain.js';
-import type { AttestCommand } from '../../../kv/commands/command.js';
+import { encodeCommand } from '../../../state-machine/codec/commands.js';
+import type { ChainHash } from '../../../state-machine/kv/hash-chain.js';
+import type { AttestCommand } from '../../../state-machine/kv/commands/command.js';
 import { voters, type NodeId } from '../../../membership/configuration.js';
 import { majority } from '../../../membership/quorum.js';
 import { StorageError } from '../../../persistence/errors.js';

@@ -3,10 +3,10 @@
  * with 64 connections.
  */
 
-import { BatchKeys, type Footprint } from '../../../machine/codec/batch-keys.js';
-import { writeStamp, hasAuthor } from '../../../machine/codec/commands.js';
-import { encodeBatch, bytesInBatch } from '../../../machine/codec/batch.js';
-import { KEPT_KEYS_PER_ENTRY } from '../../../machine/kept-keys.js';
+import { BatchKeys, type Footprint } from '../../../state-machine/codec/batch-keys.js';
+import { writeStamp, hasAuthor } from '../../../state-machine/codec/commands.js';
+import { encodeBatch, bytesInBatch } from '../../../state-machine/codec/batch.js';
+import { KEPT_KEYS_PER_ENTRY } from '../../../state-machine/kept-keys.js';
 import type { ProposalOutcome } from './waiters.js';
 
 /** The size limit of a batch, which is applied in one turn of the event loop. */

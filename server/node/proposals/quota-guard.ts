@@ -23,13 +23,13 @@
  */
 
 import { QUOTAS_MAX } from '../../../api/limits.js';
-import { decodeCommand, encodeCommand } from '../../../machine/codec/commands.js';
-import type { Command } from '../../../machine/command.js';
-import { keysOf } from '../../../machine/commands.js';
-import { comparesOf, opsOf } from '../../../machine/compare-txn.js';
-import type { Quota } from '../../../kv/layout/quota-rows.js';
-import { isRange } from '../../../kv/operations/operation.js';
-import { branchesOf } from '../../../machine/write-sizes.js';
+import { decodeCommand, encodeCommand } from '../../../state-machine/codec/commands.js';
+import type { Command } from '../../../state-machine/command.js';
+import { keysOf } from '../../../state-machine/commands.js';
+import { comparesOf, opsOf } from '../../../state-machine/compare-txn.js';
+import type { Quota } from '../../../state-machine/kv/layout/quota-rows.js';
+import { isRange } from '../../../state-machine/kv/operations/operation.js';
+import { branchesOf } from '../../../state-machine/write-sizes.js';
 import { RECOUNT_KEYS_MAX, type Count } from '../../../store/queries.js';
 import type { Node } from '../node.js';
 import type { ProposalOutcome } from './waiters.js';

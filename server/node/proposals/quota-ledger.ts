@@ -4,12 +4,12 @@
  * not learn whether they were applied.
  */
 
-import { keysOf } from '../../../machine/commands.js';
-import { PrefixMap } from '../../../kv/prefix-map.js';
-import type { Command } from '../../../machine/command.js';
-import type { Quota, QuotaLimits } from '../../../kv/layout/quota-rows.js';
-import { isQueueKey } from '../../../queues/layout.js';
-import { branchesOf, listRequiredSets, sizeOf } from '../../../machine/write-sizes.js';
+import { keysOf } from '../../../state-machine/commands.js';
+import { PrefixMap } from '../../../state-machine/kv/prefix-map.js';
+import type { Command } from '../../../state-machine/command.js';
+import type { Quota, QuotaLimits } from '../../../state-machine/kv/layout/quota-rows.js';
+import { isQueueKey } from '../../../state-machine/queues/layout.js';
+import { branchesOf, listRequiredSets, sizeOf } from '../../../state-machine/write-sizes.js';
 import type { KeyFacts } from '../../../store/queries.js';
 import type { QuotaLimit } from './space-refusals.js';
 

@@ -1,7 +1,7 @@
 /** Why the leader has refused writes for lack of space: for their clients, and for operators. */
 
 import { formatSizeBytes } from '../../../api/units.js';
-import type { Quota } from '../../../kv/layout/quota-rows.js';
+import type { Quota } from '../../../state-machine/kv/layout/quota-rows.js';
 
 /** The limit of a quota that a write would exceed. The prefix is empty for `limits.dataBytes`. */
 export interface QuotaLimit {

@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { JOBS_MAX } from '../../../api/queues.js';
 import type { MembersReport, SpaceStatus } from '../../../api/types.js';
-import { decodeResult, encodeResult } from '../../../machine/codec/results.js';
+import { decodeResult, encodeResult } from '../../../state-machine/codec/results.js';
 import { dataSchema } from './entries-wire.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
 

@@ -63,7 +63,10 @@ export function observeMethods(
   };
 }
 
-/** @param authRevision as for a command (`kv/commands/auth-rows.ts`); absent during the start */
+/**
+ * @param authRevision as for a command (`state-machine/kv/commands/auth-rows.ts`); absent during
+ * the start
+ */
 export function askObserver(
   control: Pick<ControlClient, 'call'>,
   id: string,

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import type * as Croner from 'croner';
 import { TTL_MS_MAX } from '../../../api/limits.js';
 import { MISSED_AFTER_MS } from '../../../api/queues.js';
-import type { ScheduleRecord } from '../../../queues/records.js';
+import type { ScheduleRecord } from '../../../state-machine/queues/records.js';
 import { ServiceError } from '../../../api/service-error.js';
 
 export interface DueTimes {

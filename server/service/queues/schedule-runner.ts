@@ -4,7 +4,7 @@
  * group rests, and only one of its schedules is tried each second.
  */
 
-import { splitKey } from '../../../queues/layout.js';
+import { splitKey } from '../../../state-machine/queues/layout.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../node/scheduler.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { SET_BACK_MS_MAX, rewindSchedules, stepSchedule, type ScheduleParts } from './schedules.js';

@@ -4,7 +4,11 @@
  * jobs, except those that the wrong clock has served.
  */
 
-import { SERVED_SPANS_MAX, type ScheduleRecord, type TimeSpan } from '../../../queues/records.js';
+import {
+  SERVED_SPANS_MAX,
+  type ScheduleRecord,
+  type TimeSpan,
+} from '../../../state-machine/queues/records.js';
 import type { DueTimes } from './cron.js';
 
 /** A release before 0.6.0 notes only the latest time, and repeats none within this time before. */

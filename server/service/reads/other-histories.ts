@@ -5,7 +5,7 @@
  */
 
 import { ServiceError } from '../../../api/service-error.js';
-import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
+import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import type { Index } from '../../../raft/entry.js';
 import type { HistorySpan, LeaderParts } from '../parts.js';
 

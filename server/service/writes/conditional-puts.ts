@@ -16,10 +16,10 @@
  */
 
 import { ServiceError } from '../../../api/service-error.js';
-import type { SetCommand } from '../../../kv/commands/command.js';
-import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
-import type { Command, CommandResult } from '../../../machine/command.js';
-import type { CompareTxnCommand } from '../../../machine/compare-txn.js';
+import type { SetCommand } from '../../../state-machine/kv/commands/command.js';
+import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
+import type { Command, CommandResult } from '../../../state-machine/command.js';
+import type { CompareTxnCommand } from '../../../state-machine/compare-txn.js';
 import type { Deadline } from '../../common/deadline.js';
 import type { CallContext } from '../call-context.js';
 import { propose, type ProposerParts } from './proposer.js';

@@ -5,24 +5,28 @@ import {
   PREFIX_KEYS_MAX,
   PREFIX_KEY_BYTES_MAX,
   PREFIX_VALUE_BYTES_MAX,
-} from '../../../kv/operations/range-budget.js';
+} from '../../../state-machine/kv/operations/range-budget.js';
 import {
   TXN_READ_BYTES_MAX,
   type Command,
   type CommandResult,
   type ResultOf,
   type Update,
-} from '../../../machine/command.js';
+} from '../../../state-machine/command.js';
 import {
   TXN_WRITE_BYTES_MAX,
   type KeyOrRange,
   type IncrementFailure,
   type CheckFailed,
-} from '../../../kv/operations/operation.js';
-import { COMPARE_TXN_READ_BYTES_MAX, LARGE_TXN_READ_BYTES_MAX, opsOf } from '../../../machine/compare-txn.js';
+} from '../../../state-machine/kv/operations/operation.js';
+import {
+  COMPARE_TXN_READ_BYTES_MAX,
+  LARGE_TXN_READ_BYTES_MAX,
+  opsOf,
+} from '../../../state-machine/compare-txn.js';
 import { LEASES_MAX, LEASE_KEYS_MAX } from '../../../api/limits.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../../api/queues.js';
-import type { KeyOp } from '../../../machine/operation.js';
+import type { KeyOp } from '../../../state-machine/operation.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { HISTORY_RULES_MAX } from '../../../api/types/history.js';
 

@@ -7,7 +7,7 @@
 
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
-import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
+import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import type { Member } from '../../../membership/configuration.js';
 import { newestCreationMs } from '../../../persistence/directory/incarnation.js';
 import { StorageError } from '../../../persistence/errors.js';

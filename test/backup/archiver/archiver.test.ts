@@ -20,8 +20,8 @@ import type { ArchiverParts } from '../../../backup/archiver/parts.js';
 import { NO_PROGRESS, describeProgress } from '../../../backup/archiver/report.js';
 import { listNames, readEntries, setEntry, temporaryTarget } from '../archive.js';
 import { addSegment, openS3, startS3 } from '../s3.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { longTest } from '../../size.js';
+import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 
 const DEADLINE_MS = 60_000;
 const TIMING = { shipMs: 5, checkMs: 50, stallMs: DEADLINE_MS, probeMs: 0 };

@@ -17,7 +17,7 @@ import { Archiver } from '../../../backup/archiver/archiver.js';
 import type { CommittedLog } from '../../../backup/archiver/parts.js';
 import type { Clock } from '../../../configs/system/clock.js';
 import { setEntry } from '../archive.js';
-import { openBucket, type Bucket } from '../../simulation/lifecycle/bucket.js';
+import { openBucket, type Bucket } from '../../robustness/simulation/lifecycle/bucket.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

@@ -1,7 +1,7 @@
 /** `SEED=100 RETENTION_SEEDS=500` searches further. */
 
 import test from 'ava';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 import { runRetention } from './retention-generator.js';
 
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);

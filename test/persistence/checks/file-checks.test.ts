@@ -4,7 +4,7 @@ import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { blobRowAt } from '../../../kv/rows.js';
+import { blobRowAt } from '../../../state-machine/kv/rows.js';
 import { configuration } from '../../../membership/configuration.js';
 import {
   createSizeCheck,

@@ -9,9 +9,9 @@ import { draftPages, sealPage, type PageRow } from '../../../persistence/encrypt
 import type { Engine, EngineDatabase, Operation } from '../../../persistence/engine/engine.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { reusedMemory } from '../../../persistence/reused-memory.js';
-import { ALL, del, openOn, put, rowsIn, valuesIn } from '../../contracts/engine.js';
-import { collectGarbage } from '../../memory/measure.js';
-import { bySize, longTest } from '../../size.js';
+import { ALL, del, openOn, put, rowsIn, valuesIn } from '../../support/contracts/engine.js';
+import { collectGarbage } from '../../server/memory/measure.js';
+import { bySize, longTest } from '../../support/size.js';
 
 type Disk = Map<string, Buffer>;
 

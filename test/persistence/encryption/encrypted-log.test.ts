@@ -5,7 +5,7 @@ import { createAead, type Aead } from '../../../persistence/encryption/aead.js';
 import type { Fatal, StorageError } from '../../../persistence/errors.js';
 import { openLogIn, type OpenedLog } from '../../../persistence/log/files/log-files.js';
 import type { Entry } from '../../../raft/entry.js';
-import { appended, entriesOf, entry, hardState, plain, readOf } from '../../contracts/log-store.js';
+import { appended, entriesOf, entry, hardState, plain, readOf } from '../../support/contracts/log-store.js';
 import { unexpected } from '../directories.js';
 import { simulatedDisk, type SimulatedDisk } from '../log/simulated-disk.js';
 

@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
 import { loadEngine, probe } from '../../../persistence/engine/load-engine.js';
-import { engineContract } from '../../contracts/engine.js';
-import { tombstoneContract } from '../../contracts/tombstones.js';
+import { engineContract } from '../../support/contracts/engine.js';
+import { tombstoneContract } from '../../support/contracts/tombstones.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
 

@@ -5,7 +5,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { withChecksum, verifyChecksum } from '../../../persistence/records.js';
 import { openLogFiles } from '../../../persistence/log/files/log-files.js';
-import { appended, hardState } from '../../contracts/log-store.js';
+import { appended, hardState } from '../../support/contracts/log-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
 
 const KEY = Buffer.from('key');

@@ -4,7 +4,7 @@ import path from 'node:path';
 import type RocksDB from 'rocksdb-native';
 import { trimInfoLog } from '../../../persistence/engine/info-log.js';
 import { openError, writeError } from '../../../persistence/errors.js';
-import { openOn, put, rowsIn, valuesIn, ALL } from '../../contracts/engine.js';
+import { openOn, put, rowsIn, valuesIn, ALL } from '../../support/contracts/engine.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { engineNamed, withEngine } from '../engines.js';
 

@@ -9,7 +9,7 @@ import type { TableChecksums } from '../../../persistence/engine/table-checksums
 import { checkTables } from '../../../persistence/engine/table-checksums.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
-import { onLinux } from '../../needs.js';
+import { onLinux } from '../../support/needs.js';
 
 const NAMES = ['000004.sst', '000007.ldb', '000012.sst'];
 

@@ -3,7 +3,7 @@ import path from 'node:path';
 import test from 'ava';
 import type { Engine } from '../../../persistence/engine/engine.js';
 import { truncateAtGap, findGap } from '../../../persistence/engine/write-ahead-log.js';
-import { openOn, put, rowsIn } from '../../contracts/engine.js';
+import { openOn, put, rowsIn } from '../../support/contracts/engine.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
 

@@ -7,8 +7,8 @@ import type { RecoveredWatermark } from '../../../persistence/watermark.js';
 import { INITIAL_WATERMARK } from '../../../persistence/watermark.js';
 import type { HardState } from '../../../raft/entry.js';
 import { ORIGIN } from '../../../raft/entry.js';
-import { hardState } from '../../contracts/log-store.js';
-import { watermarkOf, positionOf } from '../../contracts/watermark.js';
+import { hardState } from '../../support/contracts/log-store.js';
+import { watermarkOf, positionOf } from '../../support/contracts/watermark.js';
 
 const REST = { configurations: [], bytes: 0, tail: [] };
 const EMPTY: RecoveredLog = { hardState: undefined, base: ORIGIN, termRuns: [], lastIndex: 0, ...REST };

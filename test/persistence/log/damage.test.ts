@@ -12,9 +12,17 @@ import { StorageError } from '../../../persistence/errors.js';
 import type { OpenedLog } from '../../../persistence/log/files/log-files.js';
 import { openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { RecoveredLog } from '../../../persistence/log-store.js';
-import { ALL, appended, compacted, entriesOf, hardState, plain, reset } from '../../contracts/log-store.js';
+import {
+  ALL,
+  appended,
+  compacted,
+  entriesOf,
+  hardState,
+  plain,
+  reset,
+} from '../../support/contracts/log-store.js';
 import { unexpected } from '../directories.js';
-import { bySize, longTest } from '../../size.js';
+import { bySize, longTest } from '../../support/size.js';
 import type { SimulatedDisk } from './simulated-disk.js';
 import { simulatedDisk } from './simulated-disk.js';
 

@@ -6,8 +6,8 @@ import { StorageError } from '../../../persistence/errors.js';
 import type { LogFilesOptions } from '../../../persistence/log/files/log-files.js';
 import { openLogFiles, openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { LogStore } from '../../../persistence/log-store.js';
-import { ALL, entriesOf, hardState } from '../../contracts/log-store.js';
-import { baseAt } from '../../contracts/log-model.js';
+import { ALL, entriesOf, hardState } from '../../support/contracts/log-store.js';
+import { baseAt } from '../../support/contracts/log-model.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { simulatedDisk } from './simulated-disk.js';
 

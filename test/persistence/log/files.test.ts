@@ -15,8 +15,8 @@ import {
   hardState,
   plain,
   readOf,
-} from '../../contracts/log-store.js';
-import { waitFor } from '../../integration/wait-for.js';
+} from '../../support/contracts/log-store.js';
+import { waitFor } from '../../support/wait-for.js';
 import { inTemporaryDirectory, unexpected } from '../directories.js';
 
 function open(directory: string, segmentBytes?: number): Promise<OpenedLog> {

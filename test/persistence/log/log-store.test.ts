@@ -1,11 +1,11 @@
 import test from 'ava';
 import { openLogFiles } from '../../../persistence/log/files/log-files.js';
 import { memoryLogDisk, openMemoryLogStore } from '../../../apps/testing/memory/log-store.js';
-import { logCompactionContract } from '../../contracts/log-compaction.js';
-import type { LogContract } from '../../contracts/log-store.js';
-import { logStoreContract } from '../../contracts/log-store.js';
+import { logCompactionContract } from '../../support/contracts/log-compaction.js';
+import type { LogContract } from '../../support/contracts/log-store.js';
+import { logStoreContract } from '../../support/contracts/log-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 
 const memory: LogContract = {
   runs: bySize({ short: 50, long: 300 }),

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { RecoveredLog } from '../../../persistence/log-store.js';
-import { ALL, appended, entry, hardState, reset } from '../../contracts/log-store.js';
+import { ALL, appended, entry, hardState, reset } from '../../support/contracts/log-store.js';
 import { prng } from '../../raft/tools.js';
 import { unexpected } from '../directories.js';
 import type { Ending } from './simulated-disk.js';

@@ -10,7 +10,7 @@ import type { OpenedLog } from '../../../persistence/log/files/log-files.js';
 import { openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { LogStore, RecoveredLog } from '../../../persistence/log-store.js';
 import { ORIGIN } from '../../../raft/entry.js';
-import type { Model, Step } from '../../contracts/log-model.js';
+import type { Model, Step } from '../../support/contracts/log-model.js';
 import {
   batchFor,
   compactionOf,
@@ -19,10 +19,10 @@ import {
   resetOf,
   runsOf,
   step,
-} from '../../contracts/log-model.js';
-import { ALL, appended, compacted, plain, readOf, reset } from '../../contracts/log-store.js';
+} from '../../support/contracts/log-model.js';
+import { ALL, appended, compacted, plain, readOf, reset } from '../../support/contracts/log-store.js';
 import { unexpected } from '../directories.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 import type { Draw, Ending, SimulatedDisk } from './simulated-disk.js';
 import { simulatedDisk } from './simulated-disk.js';
 

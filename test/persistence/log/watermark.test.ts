@@ -8,9 +8,9 @@ import { memoryWatermarkDisk, openMemoryWatermark } from '../../../apps/testing/
 import type { RecoveredWatermark } from '../../../persistence/watermark.js';
 import { WATERMARK_LAG_MS_MAX } from '../../../persistence/watermark.js';
 import { openWatermarkFile } from '../../../persistence/log/watermark-file.js';
-import { watermarkOf, persisted, watermarkContract } from '../../contracts/watermark.js';
+import { watermarkOf, persisted, watermarkContract } from '../../support/contracts/watermark.js';
 import { inTemporaryDirectory, temporaryDirectory, unexpected } from '../directories.js';
-import { onLinux } from '../../needs.js';
+import { onLinux } from '../../support/needs.js';
 
 const defer = (task: () => void): void => void setImmediate(task);
 

@@ -12,7 +12,7 @@ import type { RecoveredWatermark } from '../../../persistence/watermark.js';
 import { endsBefore } from '../../../persistence/watermark.js';
 import type { Position } from '../../../raft/entry.js';
 import { ORIGIN } from '../../../raft/entry.js';
-import { entriesOf, hardState, logStoreContract } from '../../contracts/log-store.js';
+import { entriesOf, hardState, logStoreContract } from '../../support/contracts/log-store.js';
 
 interface Machine {
   readonly log: MemoryLogDisk;

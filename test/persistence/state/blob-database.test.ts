@@ -6,8 +6,13 @@ import test from 'ava';
 import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
 import { isRowKey } from '../../../persistence/state/state-rows.js';
 import type { BlobOptions } from '../../../persistence/state/blobs/blob-database.js';
-import { finished, restoredRows, restoreOf, stateRestoreContract } from '../../contracts/state-restore.js';
-import type { StateContract } from '../../contracts/state-store.js';
+import {
+  finished,
+  restoredRows,
+  restoreOf,
+  stateRestoreContract,
+} from '../../support/contracts/state-restore.js';
+import type { StateContract } from '../../support/contracts/state-store.js';
 import {
   appliedAt,
   batchOf,
@@ -15,11 +20,11 @@ import {
   stateStoreContract,
   valuesOf,
   written,
-} from '../../contracts/state-store.js';
-import { waitFor } from '../../integration/wait-for.js';
+} from '../../support/contracts/state-store.js';
+import { waitFor } from '../../support/wait-for.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
 import { anyEngine } from '../engines.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 
 /** Every row but the applied position is in a file, and files are rewritten all the time. */
 const blobs: BlobOptions = { isValue: isRowKey, isEnabled: () => true, bytesMin: 0, sparseFilesMax: 0 };

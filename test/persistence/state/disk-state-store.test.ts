@@ -8,13 +8,18 @@ import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import type { Engine } from '../../../persistence/engine/engine.js';
 import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
-import { withKey } from '../../contracts/engine.js';
-import { abandoned, restoredRows, restoreOf, stateRestoreContract } from '../../contracts/state-restore.js';
-import type { StateContract } from '../../contracts/state-store.js';
-import { stateStoreContract } from '../../contracts/state-store.js';
+import { withKey } from '../../support/contracts/engine.js';
+import {
+  abandoned,
+  restoredRows,
+  restoreOf,
+  stateRestoreContract,
+} from '../../support/contracts/state-restore.js';
+import type { StateContract } from '../../support/contracts/state-store.js';
+import { stateStoreContract } from '../../support/contracts/state-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
 import { anyEngine, onEachEngine } from '../engines.js';
-import { bySize, longTest } from '../../size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;

@@ -4,8 +4,8 @@ import { EMPTY_HEADS_MAX, withEmptyHeads } from '../../../persistence/state/cach
 import type { Range, StateStore } from '../../../persistence/state-store.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
-import { appliedAt } from '../../contracts/state-store.js';
-import { bySize } from '../../size.js';
+import { appliedAt } from '../../support/contracts/state-store.js';
+import { bySize } from '../../support/size.js';
 
 /** A store that calls back only in `finish`, so that its operations may overlap. */
 function openStore() {

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { READ_AHEAD_ROWS, withFirstRows } from '../../../persistence/state/cache/first-rows.js';
 import type { Range, Scan, StateStore } from '../../../persistence/state-store.js';
-import { appliedAt } from '../../contracts/state-store.js';
+import { appliedAt } from '../../support/contracts/state-store.js';
 
 const HEAD: Range = { gte: 'j', lt: 'k', limit: 1, bytesMax: 1000, readsAhead: true };
 const toKey = (number: number) => `j${String(number).padStart(3, '0')}`;

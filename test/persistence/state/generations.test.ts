@@ -5,8 +5,8 @@ import path from 'node:path';
 import test from 'ava';
 import { StorageError } from '../../../persistence/errors.js';
 import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
-import { finished, restoreOf, restoredRows } from '../../contracts/state-restore.js';
-import { appliedAt, batchOf, scanOf, written } from '../../contracts/state-store.js';
+import { finished, restoreOf, restoredRows } from '../../support/contracts/state-restore.js';
+import { appliedAt, batchOf, scanOf, written } from '../../support/contracts/state-store.js';
 import { anyEngine as engine } from '../engines.js';
 import { inTemporaryDirectory, unexpected } from '../directories.js';
 

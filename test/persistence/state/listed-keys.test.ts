@@ -5,12 +5,12 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { Random } from '../../../apps/testing/random.js';
-import { KEY_ROWS } from '../../../kv/rows.js';
+import { KEY_ROWS } from '../../../state-machine/kv/rows.js';
 import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
 import { ScanPage } from '../../../persistence/state/range.js';
 import type { Range, Scan, StateRow, StateStore } from '../../../persistence/state-store.js';
-import { appliedAt, batchOf } from '../../contracts/state-store.js';
-import { bySize, longTest } from '../../size.js';
+import { appliedAt, batchOf } from '../../support/contracts/state-store.js';
+import { bySize, longTest } from '../../support/size.js';
 
 const KIB = 1024;
 const LISTING = { ...KEY_ROWS, limit: Infinity, bytesMax: Infinity, isListing: true };

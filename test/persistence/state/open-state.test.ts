@@ -15,11 +15,11 @@ import type { StorageError } from '../../../persistence/errors.js';
 import { rowKey } from '../../../persistence/state/state-rows.js';
 import { writeStateMarker, readStateMarker } from '../../../persistence/state/state-marker.js';
 import { removeFormerStates } from '../../../persistence/state/open-state.js';
-import { appliedAt, valuesOf, written } from '../../contracts/state-store.js';
+import { appliedAt, valuesOf, written } from '../../support/contracts/state-store.js';
 import { temporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
 import { closed, openOn } from '../test-data.js';
-import { onLinux } from '../../needs.js';
+import { onLinux } from '../../support/needs.js';
 
 onEachEngine((engine) => {
   test(`${engine.name}: a damaged row ends the store, and the next start begins without it`, async (t) => {

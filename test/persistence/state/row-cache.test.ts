@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { RowCache } from '../../../persistence/state/cache/row-cache.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 
 const id = fc.constantFrom('a', 'b', 'c', 'd', 'e', `${'\xff'.repeat(300)}a`, `${'\xff'.repeat(300)}b`);
 // Up to rows that have memory of their own.

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
-import { encodeCount } from '../../../kv/rows.js';
-import { FORMAT_ROW } from '../../../kv/state-format.js';
+import { encodeCount } from '../../../state-machine/kv/rows.js';
+import { FORMAT_ROW } from '../../../state-machine/kv/state-format.js';
 import {
   NOTHING_APPLIED,
   fetchRange,

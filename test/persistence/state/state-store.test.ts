@@ -1,10 +1,10 @@
 import test from 'ava';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
-import { stateRestoreContract } from '../../contracts/state-restore.js';
-import type { StateContract } from '../../contracts/state-store.js';
-import { stateStoreContract } from '../../contracts/state-store.js';
-import { bySize } from '../../size.js';
+import { stateRestoreContract } from '../../support/contracts/state-restore.js';
+import type { StateContract } from '../../support/contracts/state-store.js';
+import { stateStoreContract } from '../../support/contracts/state-store.js';
+import { bySize } from '../../support/size.js';
 
 const memory: StateContract = {
   runs: bySize({ short: 50, long: 300 }),

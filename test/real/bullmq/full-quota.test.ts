@@ -5,7 +5,7 @@ import { FlowProducer, type FlowJob, type Job, Queue, Worker } from 'bullmq';
 import { startNode } from 'quorumkv/node';
 import { Random } from '../../../apps/testing/random.js';
 import { bullmqBackend } from '../../../client/adapters/bullmq.js';
-import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { WAIT_MS, waitFor } from '../../support/wait-for.js';
 
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const SEEDS = Number(process.env['BULLMQ_SEEDS'] ?? 2);

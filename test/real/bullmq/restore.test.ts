@@ -3,8 +3,8 @@ import test from 'ava';
 import { KVClient } from 'quorumkv';
 import { startNode } from 'quorumkv/node';
 import { LOOPBACK_HOST, freePort } from '../../../scripts/launcher/loopback.js';
-import { createFlow, createInstance, TOKEN } from '../../bullmq/instance.js';
-import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { createFlow, createInstance, TOKEN } from '../../client/bullmq/instance.js';
+import { WAIT_MS, waitFor } from '../../support/wait-for.js';
 import { peersOf, testNodes, type TestNode } from '../../server/startup/nodes.js';
 import { temporaryFolder } from '../programs.js';
 

@@ -1,7 +1,7 @@
 /** States of the backups that take a real cluster long to reach. */
 
 import type { BackupsResponse } from '../../../api/backups.js';
-import { needs } from '../../needs.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER } from './browser.js';
 import { consoleFor } from './mock-node.js';
 import { readRows } from './store-fixture.js';

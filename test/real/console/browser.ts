@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import type { ExecutionContext } from 'ava';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { type Need } from '../../needs.js';
+import { type Need } from '../../support/needs.js';
 
 /** The path of an installed browser, if any. */
 function browserPath(): string | undefined {

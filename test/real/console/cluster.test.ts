@@ -5,11 +5,11 @@ import path from 'node:path';
 import type { Page } from 'playwright-core';
 import type { EventsResponse } from '../../../api/observability.js';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
-import { startCluster } from '../../integration/cluster.js';
-import { ServerProcess } from '../../integration/server-process.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { startCluster } from '../../support/cluster.js';
+import { ServerProcess } from '../../support/server-process.js';
+import { waitFor } from '../../support/wait-for.js';
 import { BROWSER, launch, pageOf } from './browser.js';
-import { needs } from '../../needs.js';
+import { needs } from '../../support/needs.js';
 
 const SEEN_MS_MAX = 1_000;
 const SCRIPT = '<script>document.title = "broken"</script>';

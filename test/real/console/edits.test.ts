@@ -2,8 +2,8 @@
 
 import { KVClient } from 'quorumkv-client';
 import { BROWSER, launch, pageOf } from './browser.js';
-import { needs } from '../../needs.js';
-import { startCluster } from '../../integration/cluster.js';
+import { needs } from '../../support/needs.js';
+import { startCluster } from '../../support/cluster.js';
 
 const HOUR_MS = 3_600_000;
 

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { generate } from 'selfsigned';
 import type * as Embedded from '../../../server/embedded/index.js';
-import { needs } from '../../needs.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER, launch } from './browser.js';
 
 const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as typeof Embedded;

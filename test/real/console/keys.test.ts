@@ -1,7 +1,7 @@
 /** The page of keys, with a node whose responses each test specifies. */
 
 import type { Request } from 'playwright-core';
-import { needs } from '../../needs.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER } from './browser.js';
 import { consoleFor, refused } from './mock-node.js';
 

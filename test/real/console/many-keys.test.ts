@@ -10,8 +10,8 @@ import type { Page } from 'playwright-core';
 import type { GetResponse } from '../../../api/types.js';
 import { readRows, startStore, type Store, type User, visit } from './store-fixture.js';
 import { BROWSER } from './browser.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { needs } from '../../needs.js';
+import { waitFor } from '../../support/wait-for.js';
+import { needs } from '../../support/needs.js';
 
 const KEYS = Number(process.env['CONSOLE_KEYS'] ?? 100_000);
 /** One folder without subfolders, a folder of 100 folders, and keys with a time to live. */

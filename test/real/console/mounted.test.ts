@@ -8,7 +8,7 @@ import express from 'express';
 import { fastify } from 'fastify';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import type * as Embedded from '../../../server/embedded/index.js';
-import { needs } from '../../needs.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER, launch } from './browser.js';
 
 const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as typeof Embedded;

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { Page } from 'playwright-core';
 import type { AlarmsResponse } from '../../../api/observability.js';
-import { shared } from '../../integration/shared-fixture.js';
-import { needs } from '../../needs.js';
+import { shared } from '../../support/shared-fixture.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER } from './browser.js';
 import { readRows, startStore, visit } from './store-fixture.js';
 

@@ -1,7 +1,7 @@
 /** The pages of the console, with a node whose responses each test specifies. */
 
 import type { Locator, Request } from 'playwright-core';
-import { needs } from '../../needs.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER } from './browser.js';
 import { consoleFor, member, MEMBERS, NODE, refused, statusOf } from './mock-node.js';
 

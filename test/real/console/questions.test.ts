@@ -1,8 +1,8 @@
 /** The console asks before it drops input, or shuts somebody out. */
 
 import type { Page, Request } from 'playwright-core';
-import { startCluster } from '../../integration/cluster.js';
-import { needs } from '../../needs.js';
+import { startCluster } from '../../support/cluster.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER, launch, pageOf } from './browser.js';
 import { type Answers, consoleFor, MEMBERS, NODE, refused, statusOf } from './mock-node.js';
 

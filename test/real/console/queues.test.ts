@@ -2,8 +2,8 @@
 
 import { once } from 'node:events';
 import { UnrecoverableError } from 'quorumkv-client';
-import { waitFor } from '../../integration/wait-for.js';
-import { needs } from '../../needs.js';
+import { waitFor } from '../../support/wait-for.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER } from './browser.js';
 import { readRows, startStore, visit } from './store-fixture.js';
 

@@ -4,8 +4,8 @@ import type { ExecutionContext } from 'ava';
 import type { Page } from 'playwright-core';
 import { KVClient } from 'quorumkv-client';
 import type { TokenResponse } from '../../../api/types.js';
-import { startCluster } from '../../integration/cluster.js';
-import type { Scope } from '../../integration/shared-fixture.js';
+import { startCluster } from '../../support/cluster.js';
+import type { Scope } from '../../support/shared-fixture.js';
 import { launch, pageOf } from './browser.js';
 
 const ADMIN_TOKEN = 'admin-0123456789';

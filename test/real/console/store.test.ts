@@ -6,8 +6,8 @@ import type { HistoryResponse } from '../../../api/types/history.js';
 import type { PreviewListResponse } from '../../../api/inspection/previews.js';
 import type { LocksResponse } from '../../../api/inspection/locks.js';
 import type { GetResponse, LeaseResponse } from '../../../api/types.js';
-import { shared } from '../../integration/shared-fixture.js';
-import { needs } from '../../needs.js';
+import { shared } from '../../support/shared-fixture.js';
+import { needs } from '../../support/needs.js';
 import { BROWSER } from './browser.js';
 import { readRows, startStore, visit } from './store-fixture.js';
 

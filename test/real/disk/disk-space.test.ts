@@ -8,8 +8,8 @@ import { createCipheriv } from 'node:crypto';
 import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { MOUNT, needs } from '../../needs.js';
-import { Cluster, startCluster, type ClusterOptions } from '../../integration/cluster.js';
+import { MOUNT, needs } from '../../support/needs.js';
+import { Cluster, startCluster, type ClusterOptions } from '../../support/cluster.js';
 import { temporaryDirectory } from '../../persistence/directories.js';
 
 const KIB = 1024;

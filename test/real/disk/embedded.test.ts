@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { ClosedError, KVError } from 'quorumkv';
 import type * as Embedded from '../../../server/embedded/index.js';
-import { needs, program } from '../../needs.js';
+import { needs, program } from '../../support/needs.js';
 import { temporaryFolder } from '../programs.js';
 
 /** By a variable, since the types of the package are made by the build that compiles this file. */

@@ -3,8 +3,8 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import path from 'node:path';
-import { Cluster } from '../../integration/cluster.js';
-import { MOUNT, needs } from '../../needs.js';
+import { Cluster } from '../../support/cluster.js';
+import { MOUNT, needs } from '../../support/needs.js';
 
 function mountSmallDisk(directory: string, mebibytes: number): void {
   mkdirSync(directory, { recursive: true });

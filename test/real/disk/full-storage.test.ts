@@ -4,14 +4,14 @@ import { readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { openDatabase, type Database } from '../../../persistence/engine/database.js';
 import type { StorageError } from '../../../persistence/errors.js';
-import { hardState } from '../../contracts/log-store.js';
-import { appliedAt } from '../../contracts/state-store.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { hardState } from '../../support/contracts/log-store.js';
+import { appliedAt } from '../../support/contracts/state-store.js';
+import { waitFor } from '../../support/wait-for.js';
 import { temporaryDirectory } from '../../persistence/directories.js';
 import { onEachEngine } from '../../persistence/engines.js';
 import type { OpenedStorage } from '../../persistence/test-data.js';
 import { closed, openOn } from '../../persistence/test-data.js';
-import { MOUNT, needs } from '../../needs.js';
+import { MOUNT, needs } from '../../support/needs.js';
 
 const DISK_MIB = 12;
 const DATA = Buffer.alloc(16 * 1024, 'x');

@@ -6,11 +6,11 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { DiskRule } from './disk-shim.js';
 import { ShimmedDisk, compileShim } from './disk-shim.js';
-import type { Cluster } from '../../integration/cluster.js';
-import { startCluster } from '../../integration/cluster.js';
-import type { Load } from '../../integration/load.js';
-import { checkWrites, startLoad } from '../../integration/load.js';
-import { COMPILER, needs } from '../../needs.js';
+import type { Cluster } from '../../support/cluster.js';
+import { startCluster } from '../../support/cluster.js';
+import type { Load } from '../../support/load.js';
+import { checkWrites, startLoad } from '../../support/load.js';
+import { COMPILER, needs } from '../../support/needs.js';
 
 /** A snapshot whenever there is something new, so that the state is synced, too. */
 const BUSY_SNAPSHOTS = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 };

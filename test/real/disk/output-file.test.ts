@@ -5,8 +5,8 @@ import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { writeOutput } from '../../../apps/cli/files/output-file.js';
 import { write } from '../../../apps/cli/output.js';
-import { directory } from '../../cli/kv.js';
-import { needs, permission } from '../../needs.js';
+import { directory } from '../../apps/cli/kv.js';
+import { needs, permission } from '../../support/needs.js';
 
 const output = (file: string, text = 'all of it') => writeOutput(file, (out) => write(out, text));
 

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import path from 'node:path';
 import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
 import { isRowKey } from '../../../persistence/state/state-rows.js';
-import { valuesOf } from '../../contracts/state-store.js';
+import { valuesOf } from '../../support/contracts/state-store.js';
 import { ShimmedDisk, compileShim } from './disk-shim.js';
 import { inTemporaryDirectory, unexpected } from '../../persistence/directories.js';
 import { anyEngine, onEachEngine } from '../../persistence/engines.js';
-import { COMPILER, needs } from '../../needs.js';
+import { COMPILER, needs } from '../../support/needs.js';
 
 const WRITER = path.join(import.meta.dirname, '../../persistence/persist-writer.js');
 /** Of 512 KiB each: the engine starts a new write-ahead log at the writer's 16 MiB memtable. */

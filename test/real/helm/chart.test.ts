@@ -6,7 +6,7 @@ import type { ExecutionContext } from 'ava';
 import { parse, parseAllDocuments } from 'yaml';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { load } from '../../configs/fixture.js';
-import { needs, program } from '../../needs.js';
+import { needs, program } from '../../support/needs.js';
 import { run, temporaryFolder } from '../programs.js';
 import type { PodObject } from './pod.js';
 import { CHART, OPTIONS } from './values.js';

@@ -7,7 +7,7 @@ import path from 'node:path';
 import { pipeline } from 'node:stream';
 import { parseAddress } from '../../../configs/address.js';
 import { LOOPBACK_HOST } from '../../../scripts/launcher/loopback.js';
-import type { Scope } from '../../integration/shared-fixture.js';
+import type { Scope } from '../../support/shared-fixture.js';
 import { etcd } from '../etcd-products.js';
 import { ControlPlane } from '../kubernetes/control-plane.js';
 import { temporaryFolder } from '../programs.js';

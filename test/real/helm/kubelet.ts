@@ -6,7 +6,7 @@
 import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Scope } from '../../integration/shared-fixture.js';
+import type { Scope } from '../../support/shared-fixture.js';
 import { STEP_MS_MAX } from '../daemon.js';
 import { ApiError } from '../kubernetes/api.js';
 import type { Network } from './network.js';

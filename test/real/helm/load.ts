@@ -5,7 +5,7 @@
  */
 
 import { KVClient } from 'quorumkv-client';
-import { rest } from '../../integration/wait-for.js';
+import { rest } from '../../support/wait-for.js';
 
 const { ENDPOINT = '', TOKEN = '', CA = '', KEY = '' } = process.env;
 const kv = new KVClient({

@@ -5,8 +5,8 @@
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import type { Scope } from '../../integration/shared-fixture.js';
-import { permission } from '../../needs.js';
+import type { Scope } from '../../support/shared-fixture.js';
+import { permission } from '../../support/needs.js';
 
 export const NAMESPACES = permission(
   'create network namespaces with ip',

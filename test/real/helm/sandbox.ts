@@ -7,7 +7,7 @@ import { chmodSync, existsSync, mkdirSync, renameSync, writeFileSync } from 'nod
 import path from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../scripts/launcher/subprocess.js';
-import { SHORT_LIVED_NODE_FLAGS } from '../../integration/server-process.js';
+import { SHORT_LIVED_NODE_FLAGS } from '../../support/server-process.js';
 import type { Command, Environment } from '../programs.js';
 import type { Host } from './network.js';
 

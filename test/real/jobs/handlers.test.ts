@@ -5,8 +5,8 @@
 import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { KVClient } from 'quorumkv';
-import { startCluster } from '../../integration/cluster.js';
-import { JOBS_PER_TRIAL, Trial } from '../../testing/handlers/trial.js';
+import { startCluster } from '../../support/cluster.js';
+import { JOBS_PER_TRIAL, Trial } from '../../apps/testing/handlers/trial.js';
 
 const TRIALS = Number(process.env['HANDLERS'] ?? 40) / JOBS_PER_TRIAL;
 /** Beyond it, a job counts as stranded. */

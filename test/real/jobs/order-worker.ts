@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { KVClient } from '../../../client/index.js';
-import { handleOrder } from '../../simulation/jobs/shop.js';
+import { handleOrder } from '../../robustness/simulation/jobs/shop.js';
 
 const WORK_MS = 5;
 const FAILS_EVERY = 50;

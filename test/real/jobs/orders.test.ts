@@ -5,9 +5,9 @@
 
 import test from 'ava';
 import { KVClient, KVError } from '../../../client/index.js';
-import { startCluster } from '../../integration/cluster.js';
-import { rest, WAIT_MS, waitFor } from '../../integration/wait-for.js';
-import { findFaults, placeOrder, shipOrder, STEPS } from '../../simulation/jobs/shop.js';
+import { startCluster } from '../../support/cluster.js';
+import { rest, WAIT_MS, waitFor } from '../../support/wait-for.js';
+import { findFaults, placeOrder, shipOrder, STEPS } from '../../robustness/simulation/jobs/shop.js';
 import { startWorker } from './start-worker.js';
 
 const ORDERS = Number(process.env['ORDERS'] ?? 100);

@@ -3,8 +3,8 @@
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Subprocess } from '../../../scripts/launcher/subprocess.js';
-import type { Cluster } from '../../integration/cluster.js';
-import { waitFor } from '../../integration/wait-for.js';
+import type { Cluster } from '../../support/cluster.js';
+import { waitFor } from '../../support/wait-for.js';
 
 export function startWorker(t: ExecutionContext, file: string, { urls }: Cluster) {
   const lines: string[] = [];

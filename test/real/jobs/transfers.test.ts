@@ -5,8 +5,8 @@
 
 import test from 'ava';
 import { codecs, KVClient, KVError } from 'quorumkv-client';
-import { startCluster } from '../../integration/cluster.js';
-import { rest, WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { startCluster } from '../../support/cluster.js';
+import { rest, WAIT_MS, waitFor } from '../../support/wait-for.js';
 import { startWorker } from './start-worker.js';
 import type { Transfer } from './transfer-worker.js';
 

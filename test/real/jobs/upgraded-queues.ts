@@ -2,7 +2,7 @@
 
 import type { ExecutionContext } from 'ava';
 import type { KVClient } from '../../../client/index.js';
-import { messageOf, waitFor } from '../../integration/wait-for.js';
+import { messageOf, waitFor } from '../../support/wait-for.js';
 
 const WAIT_MS_MAX = 120_000;
 /** More than one step of the conversion takes. Their ids don't sort in their order. */

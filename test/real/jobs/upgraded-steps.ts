@@ -2,7 +2,7 @@
 
 import type { ExecutionContext } from 'ava';
 import type { Job, KVClient } from '../../../client/index.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 
 const WAIT_MS_MAX = 120_000;
 /** Too long for the key of its job. */

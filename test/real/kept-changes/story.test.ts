@@ -8,11 +8,11 @@ import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { PATHS } from '../../../api/paths.js';
-import { directory } from '../../cli/kv.js';
-import { startCluster } from '../../integration/cluster.js';
-import { filesBelow, filesWith } from '../../integration/plain-text.js';
-import { needs } from '../../needs.js';
-import { runKv } from '../../restore/steps.js';
+import { directory } from '../../apps/cli/kv.js';
+import { startCluster } from '../../support/cluster.js';
+import { filesBelow, filesWith } from '../../support/plain-text.js';
+import { needs } from '../../support/needs.js';
+import { runKv } from '../../backup/restore/steps.js';
 import { BROWSER, launch } from '../console/browser.js';
 import { isFullMatrix } from '../matrix.js';
 import {

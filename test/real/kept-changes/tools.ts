@@ -3,7 +3,7 @@
 import type { ExecutionContext } from 'ava';
 import type { Browser, Page } from 'playwright-core';
 import { KVClient } from 'quorumkv-client';
-import { runKv, STEP_MS_MAX } from '../../restore/steps.js';
+import { runKv, STEP_MS_MAX } from '../../backup/restore/steps.js';
 import { pageOf } from '../console/browser.js';
 
 /** A user, and the only node that this user calls. */

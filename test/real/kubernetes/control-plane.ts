@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { LOOPBACK_HOST, freeAddresses } from '../../../scripts/launcher/loopback.js';
-import type { Scope } from '../../integration/shared-fixture.js';
+import type { Scope } from '../../support/shared-fixture.js';
 import { Daemon, toFlags } from '../daemon.js';
 import { run } from '../programs.js';
 import type { Store, TlsFiles } from '../store.js';

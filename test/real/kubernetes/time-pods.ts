@@ -5,7 +5,7 @@
 
 import type { Sample } from '../../../scripts/bench/etcd/go-load.js';
 import { clusterUse } from '../../../scripts/bench/probes/processes.js';
-import { messageOf } from '../../integration/wait-for.js';
+import { messageOf } from '../../support/wait-for.js';
 import { createTlsFiles, productUnderTest, startStore } from '../store.js';
 import { ControlPlane } from './control-plane.js';
 import { createNodes, deploy } from './workload.js';

@@ -5,8 +5,8 @@ import { connect, createServer, type Socket } from 'node:net';
 import { parseAddress } from '../../../configs/address.js';
 import { withValueAt } from '../../../configs/tree.js';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
-import { kv } from '../../cli/kv.js';
-import type { Addresses, Cluster } from '../../integration/cluster.js';
+import { kv } from '../../apps/cli/kv.js';
+import type { Addresses, Cluster } from '../../support/cluster.js';
 import { isFullMatrix } from '../matrix.js';
 import { testMistakes, type Mistake, type Scene } from './mistake.js';
 

@@ -5,9 +5,9 @@ import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Cluster, type ClusterOptions } from '../../integration/cluster.js';
-import { MOUNT, needs, onLinux, permission, program } from '../../needs.js';
-import { runKv } from '../../restore/steps.js';
+import { Cluster, type ClusterOptions } from '../../support/cluster.js';
+import { MOUNT, needs, onLinux, permission, program } from '../../support/needs.js';
+import { runKv } from '../../backup/restore/steps.js';
 import { isFullMatrix } from '../matrix.js';
 
 /** Large enough for a blob file. */

@@ -2,8 +2,8 @@ import { cpSync, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import type * as Embedded from '../../../server/embedded/index.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { onLinux } from '../../needs.js';
+import { waitFor } from '../../support/wait-for.js';
+import { onLinux } from '../../support/needs.js';
 import { temporaryFolder } from '../programs.js';
 
 /** By a variable, since the types of the package are made by the build that compiles this file. */

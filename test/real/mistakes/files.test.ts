@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
-import type { Cluster } from '../../integration/cluster.js';
+import type { Cluster } from '../../support/cluster.js';
 import { isFullMatrix } from '../matrix.js';
 import { testMistakes, type Mistake, type Scene, type Victims } from './mistake.js';
 

@@ -5,7 +5,7 @@
  */
 
 import test, { type ExecutionContext } from 'ava';
-import { Cluster, type ClusterOptions } from '../../integration/cluster.js';
+import { Cluster, type ClusterOptions } from '../../support/cluster.js';
 import { Writer } from './writer.js';
 
 export type Victims = 'a single node' | 'the leader' | 'a follower' | 'all nodes';

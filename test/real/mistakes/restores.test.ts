@@ -6,8 +6,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Cluster } from '../../integration/cluster.js';
-import { connect, runKv, waitUntilArchived } from '../../restore/steps.js';
+import { Cluster } from '../../support/cluster.js';
+import { connect, runKv, waitUntilArchived } from '../../backup/restore/steps.js';
 import { isFullMatrix, releaseTest } from '../matrix.js';
 
 const SOURCES = ['a file', 'an archive', 'an archive that the nodes take over'] as const;

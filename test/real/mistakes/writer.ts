@@ -1,7 +1,7 @@
 /** A client that writes new keys through each node in turn, and remembers the acknowledged ones. */
 
-import type { Cluster } from '../../integration/cluster.js';
-import { rest } from '../../integration/wait-for.js';
+import type { Cluster } from '../../support/cluster.js';
+import { rest } from '../../support/wait-for.js';
 
 export class Writer {
   readonly #cluster: Cluster;

@@ -5,9 +5,9 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { keyFromBytes } from '../../../api/byte-keys.js';
 import type { KVClient } from '../../../client/index.js';
-import { supports } from '../../../kv/state-format.js';
+import { supports } from '../../../state-machine/kv/state-format.js';
 import { quorumkv, startProduct } from '../../../scripts/launcher/cluster.js';
-import type { Scope } from '../../integration/shared-fixture.js';
+import type { Scope } from '../../support/shared-fixture.js';
 import { run, temporaryFolder } from '../programs.js';
 import { waitForFormat, type Release, type RELEASES } from '../releases.js';
 

@@ -3,7 +3,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import type { Scope } from '../../integration/shared-fixture.js';
+import type { Scope } from '../../support/shared-fixture.js';
 import { run, temporaryFolder } from '../programs.js';
 import { RELEASES, buildRelease } from '../releases.js';
 import { startFilled, type Contents, type Origin } from './origins.js';

@@ -8,7 +8,8 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { transformSync } from 'esbuild';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import type { Scope } from '../../integration/shared-fixture.js';
+import type { Scope } from '../../support/shared-fixture.js';
+import { toCurrentPath } from '../../support/moved-folders.js';
 import { run } from '../programs.js';
 import { RELEASES } from '../releases.js';
 import { NO_PROGRAMS } from './differences.js';
@@ -52,7 +53,9 @@ export function writeSuite(folder: string, tests: string, skipped: readonly stri
     .filter((name) => name.endsWith('.test.ts') && !(`${tests}/${name}` in NO_PROGRAMS))
     .map((name) => compile(folder, `${tests}/${name.replace(/\.ts$/, '.js')}`));
   const stem = path.join(folder, path.basename(tests));
-  const imports = ['../test/one-at-a-time.js', ...files].map((file) => `import ${JSON.stringify(file)};`);
+  const imports = ['../test/support/one-at-a-time.js', ...files].map(
+    (file) => `import ${JSON.stringify(file)};`,
+  );
   writeFileSync(`${stem}.suite.js`, imports.join('\n'));
   const options = {
     files: [path.relative(ROOT, `${stem}.suite.js`)],
@@ -85,7 +88,8 @@ function compile(folder: string, file: string, started = new Set<string>()): str
 }
 
 /** A file may have moved within its top folder. */
-function findBuilt(file: string): string {
+function findBuilt(released: string): string {
+  const file = toCurrentPath(released);
   if (existsSync(path.join(BUILD, file))) return path.join(BUILD, file);
   const top = path.join(BUILD, file.split('/')[0]!);
   const found = readdirSync(top, { recursive: true, encoding: 'utf8' }).filter(

@@ -5,7 +5,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import { shared } from '../../integration/shared-fixture.js';
+import { shared } from '../../support/shared-fixture.js';
 import { isFullMatrix, releaseTest } from '../matrix.js';
 import { buildRelease, RELEASES } from '../releases.js';
 import { isListed } from './differences.js';

@@ -6,11 +6,11 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv';
-import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
-import { PENDING_RANGES_MAX } from '../../../kv/layout/pending-deletes.js';
+import { FIRST_BATCH_KEYS_MAX } from '../../../state-machine/kv/large-entries/deferred-deletes.js';
+import { PENDING_RANGES_MAX } from '../../../state-machine/kv/layout/pending-deletes.js';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { temporaryTarget } from '../../backup/archive.js';
-import { startCluster, type Cluster } from '../../integration/cluster.js';
+import { startCluster, type Cluster } from '../../support/cluster.js';
 import { releaseTest } from '../matrix.js';
 
 const BUG = { NODE_OPTIONS: `--import=${import.meta.resolve('./planted-bug.js')}` };

@@ -1,6 +1,6 @@
 /** Loaded into a program with `--import`, it breaks the state machine for the key `poison`. */
 
-import { keyRow } from '../../../kv/key-order.js';
+import { keyRow } from '../../../state-machine/kv/key-order.js';
 
 const ROW = keyRow('poison');
 /** The function in which the bug strikes. */

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../../api/queues.js';
 import { ask, quorumkv, startProduct } from '../../../scripts/launcher/cluster.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 import { temporaryFolder } from '../programs.js';
 import { RELEASES, buildRelease, waitForFormat } from '../releases.js';
 

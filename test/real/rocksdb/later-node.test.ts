@@ -7,9 +7,9 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import { Cluster } from '../../integration/cluster.js';
-import type { Answer } from '../../integration/http.js';
-import { needs } from '../../needs.js';
+import { Cluster } from '../../support/cluster.js';
+import type { Answer } from '../../support/http.js';
+import { needs } from '../../support/needs.js';
 import { installNode } from '../programs.js';
 
 const LENGTHS = [0, 1, 200, 2047, 2049, 5_000, 120_000];

@@ -5,8 +5,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Namespace, Server, ServerOptions, Socket } from 'socket.io';
 import { io as connect } from 'socket.io-client';
-import type { Scope } from '../../integration/shared-fixture.js';
-import { waitFor } from '../../integration/wait-for.js';
+import type { Scope } from '../../support/shared-fixture.js';
+import { waitFor } from '../../support/wait-for.js';
 
 export const TIMEOUT_MS = 60_000;
 /** The last server lacks the last namespace. */

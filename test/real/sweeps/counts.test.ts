@@ -4,8 +4,8 @@ import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import type { ListResponse } from '../../../api/types.js';
 import { Random } from '../../../apps/testing/random.js';
-import { startCluster, type Cluster } from '../../integration/cluster.js';
-import { rest } from '../../integration/wait-for.js';
+import { startCluster, type Cluster } from '../../support/cluster.js';
+import { rest } from '../../support/wait-for.js';
 
 const FOLDERS = ['a/', 'b/', 'c/'];
 /** Each folder has several stretches. */

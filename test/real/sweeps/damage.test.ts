@@ -1,5 +1,5 @@
 import test from 'ava';
-import { sweep } from '../../sweep/sweep.js';
+import { sweep } from '../../robustness/sweep/sweep.js';
 
 test('damage to any file of a stopped node is repaired or refused, and no read is wrong', async (t) => {
   const report = await sweep({ flips: 8, cuts: 8, seed: 1, report: (line) => t.log(line) });

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { startCluster } from '../../integration/cluster.js';
-import { FUZZ_CLUSTER, fuzz } from '../../fuzz/fuzz.js';
+import { startCluster } from '../../support/cluster.js';
+import { FUZZ_CLUSTER, fuzz } from '../../robustness/fuzz/fuzz.js';
 
 test('thousands of random requests: no 500, no crash, no refused write is stored', async (t) => {
   const cluster = await startCluster(t, FUZZ_CLUSTER);

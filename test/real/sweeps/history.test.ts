@@ -3,8 +3,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { AbortedError, CompactedError, KVClient, type KVEntry, type WatchEvent } from 'quorumkv-client';
 import { Random } from '../../../apps/testing/random.js';
-import { startCluster, type Cluster } from '../../integration/cluster.js';
-import { rest } from '../../integration/wait-for.js';
+import { startCluster, type Cluster } from '../../support/cluster.js';
+import { rest } from '../../support/wait-for.js';
 
 const CALL_MS = 60_000;
 const KEYS = Array.from({ length: 12 }, (_, at) => `h/${at}`);

@@ -3,8 +3,8 @@
 import { readdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { startCluster } from '../../integration/cluster.js';
-import { checkWrites, startLoad } from '../../integration/load.js';
+import { startCluster } from '../../support/cluster.js';
+import { checkWrites, startLoad } from '../../support/load.js';
 
 /** A snapshot whenever there is something new, and a log that is compacted right after it. */
 const BUSY_SNAPSHOTS = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 };

@@ -1,9 +1,9 @@
 /** The simulator finds some mutants, and none where there is no fault. */
 
 import test from 'ava';
-import { LIFECYCLE_MUTANTS } from '../../simulation/mutants/lifecycle.js';
-import { MUTANTS } from '../../simulation/mutants/mutants.js';
-import { search } from '../../simulation/mutants/search.js';
+import { LIFECYCLE_MUTANTS } from '../../robustness/simulation/mutants/lifecycle.js';
+import { MUTANTS } from '../../robustness/simulation/mutants/mutants.js';
+import { search } from '../../robustness/simulation/mutants/search.js';
 
 /** Found with the first seeds. The whole list takes minutes: `npm run simulate -- --mutants`. */
 const QUICK = [

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { PARSER_NAMES, fuzzParser } from '../../fuzz/parsers.js';
+import { PARSER_NAMES, fuzzParser } from '../../robustness/fuzz/parsers.js';
 import { scaled } from '../store.js';
 
 for (const name of PARSER_NAMES)

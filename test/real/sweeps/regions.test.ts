@@ -1,8 +1,8 @@
 /** The figures of `docs/operations/regions.md` are those that the simulator gives. */
 
-import '../../simulation/v8-flags.js';
+import '../../robustness/simulation/v8-flags.js';
 import test from 'ava';
-import { readTable, TABLES } from '../../simulation/regions/tables.js';
+import { readTable, TABLES } from '../../robustness/simulation/regions/tables.js';
 
 /** Fewer than for the page, so their outages can only be checked against its range. */
 const RUNS = 2;

@@ -5,12 +5,12 @@
 
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { checkHistory } from '../../linearizability/checker.js';
-import type { Operation } from '../../linearizability/history.js';
-import type { Cluster } from '../../integration/cluster.js';
-import { startCluster } from '../../integration/cluster.js';
-import { waitForVoters } from '../../integration/voters.js';
-import { rest } from '../../integration/wait-for.js';
+import { checkHistory } from '../../robustness/linearizability/checker.js';
+import type { Operation } from '../../robustness/linearizability/history.js';
+import type { Cluster } from '../../support/cluster.js';
+import { startCluster } from '../../support/cluster.js';
+import { waitForVoters } from '../../support/voters.js';
+import { rest } from '../../support/wait-for.js';
 
 const CLIENTS = 4;
 const SHARED_KEYS = ['a', 'b'];

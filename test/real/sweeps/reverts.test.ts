@@ -3,9 +3,9 @@
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
-import { checkReverts } from '../../cli/config/revert-model.js';
-import { REVERT_MUTANTS } from '../../simulation/mutants/plans.js';
-import { copyWith } from '../../simulation/mutants/mutated-copy.js';
+import { checkReverts } from '../../apps/cli/config/revert-model.js';
+import { REVERT_MUTANTS } from '../../robustness/simulation/mutants/plans.js';
+import { copyWith } from '../../robustness/simulation/mutants/mutated-copy.js';
 
 const SEEDS = 60;
 const SWEEP_MS_MAX = 600_000;
@@ -22,7 +22,7 @@ for (const mutant of REVERT_MUTANTS) {
     t.timeout(SWEEP_MS_MAX);
     const copy = copyWith(mutant);
     t.teardown(() => copy.remove());
-    const { href } = pathToFileURL(path.join(copy.root, 'test/cli/config/revert-model.js'));
+    const { href } = pathToFileURL(path.join(copy.root, 'test/apps/cli/config/revert-model.js'));
     const mutated = (await import(href)) as { checkReverts: typeof checkReverts };
     const { message } = await t.throwsAsync(mutated.checkReverts(t, SEEDS), { message: /has a wrong plan/ });
     t.log(message.split('\n')[0]);

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { soakWatches } from '../../soak/watch-soak.js';
+import { soakWatches } from '../../robustness/soak/watch-soak.js';
 
 test('watches during kills, restarts, pauses and partitions: no gaps, duplicates or reordering', async (t) => {
   const { faults, acknowledged, events, comparedWithLog } = await soakWatches(12, 1);

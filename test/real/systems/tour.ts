@@ -11,7 +11,7 @@ import { KVClient } from 'quorumkv';
 import type * as Embedded from '../../../server/embedded/index.js';
 import { ROOT, quorumkv, startProduct } from '../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../scripts/launcher/subprocess.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 
 const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as typeof Embedded;
 

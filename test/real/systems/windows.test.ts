@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import { needs, program } from '../../needs.js';
+import { needs, program } from '../../support/needs.js';
 import { run, temporaryFolder } from '../programs.js';
 
 const toWindows = (file: string): string => `Z:${file.replaceAll('/', '\\')}`;

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import type { ExecutionContext } from 'ava';
 import { clientOf } from '../../client/helpers.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { TERMINAL, needs } from '../../needs.js';
+import { waitFor } from '../../support/wait-for.js';
+import { TERMINAL, needs } from '../../support/needs.js';
 
 function startOnTerminal(t: ExecutionContext, address: string, args: string) {
   const child = spawn('script', ['-qec', `${process.execPath} bin/kv.js ${args}`, '/dev/null'], {

@@ -1,6 +1,6 @@
 import path from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import { needs, program } from '../../needs.js';
+import { needs, program } from '../../support/needs.js';
 import { run, temporaryFolder } from '../programs.js';
 
 needs(program('fish'))('fish completes commands, options and their values', async (t) => {

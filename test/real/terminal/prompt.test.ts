@@ -3,9 +3,9 @@
 import { spawn } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { directory } from '../../cli/kv.js';
+import { directory } from '../../apps/cli/kv.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
-import { needs, TERMINAL } from '../../needs.js';
+import { needs, TERMINAL } from '../../support/needs.js';
 
 needs(TERMINAL)('on a terminal: completion, history, exit', async (t) => {
   const store = await startProxiedNode(t);

@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { clientOf } from '../../client/helpers.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { TERMINAL, needs } from '../../needs.js';
+import { waitFor } from '../../support/wait-for.js';
+import { TERMINAL, needs } from '../../support/needs.js';
 
 needs(TERMINAL)('kv queue delete counts the jobs, and asks on a terminal', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();

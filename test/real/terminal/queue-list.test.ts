@@ -1,7 +1,7 @@
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { clientOf } from '../../client/helpers.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
-import { needs, TERMINAL } from '../../needs.js';
+import { needs, TERMINAL } from '../../support/needs.js';
 import { run } from '../programs.js';
 
 needs(TERMINAL)('kv queue list drops columns to keep each queue on one line', async (t) => {

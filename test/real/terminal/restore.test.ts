@@ -2,10 +2,10 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { waitFor } from '../../integration/wait-for.js';
-import { TERMINAL, needs } from '../../needs.js';
-import { STEP_MS_MAX } from '../../restore/steps.js';
-import { archivedNode } from '../../restore/archived-node.js';
+import { waitFor } from '../../support/wait-for.js';
+import { TERMINAL, needs } from '../../support/needs.js';
+import { STEP_MS_MAX } from '../../backup/restore/steps.js';
+import { archivedNode } from '../../backup/restore/archived-node.js';
 
 needs(TERMINAL).serial('--prefix asks, and keeps what others write until it has the answer', async (t) => {
   const { cluster, client, flags, good } = await archivedNode();

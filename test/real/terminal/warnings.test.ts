@@ -4,11 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
-import { serveEvents } from '../../cli/scripted-events.js';
+import { serveEvents } from '../../apps/cli/scripted-events.js';
 import { clientOf } from '../../client/helpers.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
 import { hung, ok, refusing, scripted } from '../../client/scripted-server.js';
-import { needs, TERMINAL } from '../../needs.js';
+import { needs, TERMINAL } from '../../support/needs.js';
 import { run } from '../programs.js';
 
 needs(TERMINAL).serial('no node is ready: a warning appears early on a terminal', async (t) => {

@@ -17,7 +17,7 @@ const { install, installReason, removeOrphans } = (await import(
 test('only compiled files without a source are removed, so that a complete build stays complete', (t) => {
   const outputs = mkdtempSync(path.join(tmpdir(), 'quorumkv-outputs-'));
   t.teardown(() => rmSync(outputs, { recursive: true }));
-  const kept = ['bundle/kv.js', 'kv/apply.js', 'ui/assets/index-D4.js'];
+  const kept = ['bundle/kv.js', 'state-machine/kv/apply.js', 'ui/assets/index-D4.js'];
   for (const file of [...kept, 'kv/deleted.js', '.tsbuildinfo']) {
     mkdirSync(path.join(outputs, path.dirname(file)), { recursive: true });
     writeFileSync(path.join(outputs, file), '');

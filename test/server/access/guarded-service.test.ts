@@ -1,7 +1,7 @@
 /** The service as seen by a user with limited rights. */
 
 import test from 'ava';
-import { encodeJob, encodeSchedule } from '../../../queues/records.js';
+import { encodeJob, encodeSchedule } from '../../../state-machine/queues/records.js';
 import type { ListQuery } from '../../../store/queries.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { restrictTo } from './restrict.js';

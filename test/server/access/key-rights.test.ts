@@ -4,7 +4,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { AccessRule } from '../../../api/types.js';
 import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
-import { rangeOfPrefix } from '../../../kv/key-order.js';
+import { rangeOfPrefix } from '../../../state-machine/kv/key-order.js';
 import { KeyRights, intersection } from '../../../server/access/key-rights.js';
 
 /** Short, so that prefixes overlap; with characters at the boundaries of UTF-16 and UTF-8. */

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { KVClient, UnauthorizedError } from 'quorumkv-client';
 import { digestOf } from '../../../server/common/bearer.js';
-import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { WAIT_MS, waitFor } from '../../support/wait-for.js';
 import { type TestNode, peersOf, testNodes } from '../startup/nodes.js';
 
 const tokenOf = (name: string): string => `${name}-0123456789abcdef`;

@@ -9,10 +9,10 @@ import { type TenantsResponse, listLimitUses, sumOverNodes } from '../../../api/
 import { encode } from '../../../api/etcd/codec.js';
 import { frame } from '../../../server/etcd/protocol/frames.js';
 import type { MessageName } from '../../../api/etcd/messages.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 import { testNodes } from '../startup/nodes.js';
-import { destroySession } from '../../destroy-session.js';
-import { longTest } from '../../size.js';
+import { destroySession } from '../../support/destroy-session.js';
+import { longTest } from '../../support/size.js';
 
 const ROOT = 'admin-0123456789';
 /** Per node. */

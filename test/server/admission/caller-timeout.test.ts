@@ -3,7 +3,7 @@
 import test from 'ava';
 import { allowLongHold } from '../../../api/caller-timeout.js';
 import { parseMetadata } from '../../../server/etcd/protocol/exchange.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { addNetwork, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 import { codeOf, set } from './shared-cluster.js';
 

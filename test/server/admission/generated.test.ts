@@ -6,7 +6,7 @@ import { FairQueue, type Work } from '../../../server/admission/fair-queue.js';
 import { Throttle } from '../../../server/admission/throttle.js';
 import { cutIntoPieces, orderKeysOf } from '../../../server/service/pipeline-order.js';
 import type { PipelineOp } from '../../../server/service/service.js';
-import { bySize, longTest } from '../../size.js';
+import { bySize, longTest } from '../../support/size.js';
 import { codeOf, renewal, set, sets, startSharedCluster } from './shared-cluster.js';
 
 const scenario = fc.record({

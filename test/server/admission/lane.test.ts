@@ -13,7 +13,7 @@ import { leaseHandlers } from '../../../server/etcd/lease.js';
 import { CallRunner } from '../../../server/etcd/protocol/call-runner.js';
 import type { Exchange } from '../../../server/etcd/protocol/exchange.js';
 import { methodsOf } from '../../../server/etcd/protocol/methods.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { start } from './sdk-cluster.js';
 import { type SharedClusterOptions, codeOf, set, sets, startSharedCluster } from './shared-cluster.js';
 

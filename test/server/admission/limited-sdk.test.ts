@@ -6,7 +6,7 @@ import { Random } from '../../../apps/testing/random.js';
 import type { KVClient } from '../../../client/client.js';
 import type { KVError } from '../../../client/errors.js';
 import type { Exchange } from '../../../client/transport/transport.js';
-import { longTest, thinOut } from '../../size.js';
+import { longTest, thinOut } from '../../support/size.js';
 import { contextOf, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 
 const times = <T>(count: number, call: (at: number) => Promise<T>): Promise<T[]> =>

@@ -2,13 +2,13 @@
 
 import test from 'ava';
 import type { Job } from '../../../client/operations/queues/worker/types.js';
-import { FIRST_FORMAT } from '../../../kv/state-format.js';
+import { FIRST_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { createMetrics } from '../../../server/metrics/metrics.js';
 import { TENANT_SERIES_MAX } from '../../../server/metrics/tenant-metrics.js';
 import { configuredPrincipal } from '../../../server/access/principal.js';
 import type { ClientService } from '../../../server/service/service.js';
-import { longTest, thinOut } from '../../size.js';
+import { longTest, thinOut } from '../../support/size.js';
 import { codeOf, failuresOf, renewal, set } from './shared-cluster.js';
 import { overdraw, start } from './sdk-cluster.js';
 

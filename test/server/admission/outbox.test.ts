@@ -3,7 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Job, KVClientOptions, WorkOptions } from '../../../client/index.js';
 import type { Exchange, Request } from '../../../client/transport/transport.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { addNetwork, intercept, overdraw, start } from './sdk-cluster.js';
 
 const ignore = (): void => undefined;

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import type { ClientService } from '../../../server/service/service.js';
-import { longTest, thinOut } from '../../size.js';
+import { longTest, thinOut } from '../../support/size.js';
 import { sets, startSharedCluster } from './shared-cluster.js';
 
 const PAGE = { prefix: 'k', limit: 10, bytesMax: Infinity, reverse: false, keysOnly: false };

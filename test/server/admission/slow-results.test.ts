@@ -2,7 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import type { Job, JobOptions } from '../../../client/index.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { start } from './sdk-cluster.js';
 
 const TTL_MS = 6000;

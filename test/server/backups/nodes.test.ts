@@ -9,9 +9,9 @@ import { wrappingKey } from '../../../persistence/encryption/key-ring.js';
 import { answers } from '../../../server/http/schema/answers.js';
 import { keyIdOf, FILE_HEADER_BYTES } from '../../../snapshot/encryption/encrypted-file.js';
 import { listNames, readEntries, temporaryTarget } from '../../backup/archive.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 import { peersOf, testNodes, type TestNode } from '../startup/nodes.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { get, set, whenAlarm, whenArchived, whenBackups } from './steps.js';
 
 async function takeSnapshot({ address }: TestNode): Promise<number> {

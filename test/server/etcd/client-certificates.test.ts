@@ -5,9 +5,9 @@ import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { encode } from '../../../api/etcd/codec.js';
 import type { MessageName } from '../../../api/etcd/messages.js';
-import { certificates } from '../../integration/certificates.js';
+import { certificates } from '../../support/certificates.js';
 import { type TestNode, testNodes } from '../startup/nodes.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 type Identity = { readonly cert: string; readonly key: string } | undefined;
 

@@ -4,7 +4,7 @@ import test from 'ava';
 import { decode, encode } from '../../../api/etcd/codec.js';
 import { ENUMS, type Message, type Received } from '../../../api/etcd/messages.js';
 import { ServiceError } from '../../../api/service-error.js';
-import { indexOfRevision } from '../../../kv/layout/etcd-revision.js';
+import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import { GuardedService, fixedRights } from '../../../server/access/guarded-service.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { revisionOfEvent } from '../../../server/etcd/kv/entries.js';

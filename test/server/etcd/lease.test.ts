@@ -9,7 +9,7 @@ import { ENUMS, type Message, type MessageName, type Received } from '../../../a
 import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster } from '../cluster.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 type Id = number | bigint;
 

@@ -6,7 +6,7 @@ import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { decode, encode } from '../../../api/etcd/codec.js';
 import { fieldsOf, type MessageName, type Received } from '../../../api/etcd/messages.js';
 import { peersOf, testNodes } from '../startup/nodes.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 const VALUE_BYTES_MAX = 1.5 * 1024 * 1024;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');

@@ -18,7 +18,7 @@ import { PREFACE, TYPE, encodeFrameHeader } from '../../../server/etcd/protocol/
 import type { MessageName } from '../../../api/etcd/messages.js';
 import { ETCD_VERSION } from '../../../api/etcd/version.js';
 import type { NodeTls } from '../../../server/common/credentials.js';
-import { certificates } from '../../integration/certificates.js';
+import { certificates } from '../../support/certificates.js';
 import { Authenticator } from '../../../server/access/authenticator.js';
 import { encodeRecord } from '../../../server/access/records.js';
 import { UserAdmin } from '../../../server/access/user-admin.js';

@@ -3,7 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { peersOf, testNodes } from '../startup/nodes.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 async function startCluster(t: ExecutionContext) {
   const nodes = await testNodes(t, 3);

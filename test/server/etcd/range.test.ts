@@ -14,7 +14,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { setOf } from '../requests.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 
 type KeyValue = Received<'KeyValue'>;
 

@@ -10,11 +10,11 @@ import { Call } from '../../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../../api/etcd/codec.js';
 import { ENUMS, type Message } from '../../../api/etcd/messages.js';
 import { PENDING_MAX, watchHandlers } from '../../../server/etcd/watch/handlers.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 import { setOf } from '../requests.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 type Response = Message<'WatchResponse'>;
 

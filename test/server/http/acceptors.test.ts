@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { ACCEPTS_PER_TURN, openAcceptors } from '../../../server/http/fast/acceptors.js';
-import { onLinux } from '../../needs.js';
+import { onLinux } from '../../support/needs.js';
 
 async function listen(t: ExecutionContext) {
   const server = createServer().listen(0, '127.0.0.1');

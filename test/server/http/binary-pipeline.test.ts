@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { PIPELINE_OPS_MAX, SESSION_WINDOW } from '../../../api/limits.js';
 import { OP_KINDS, type OpKind, BinaryWriter } from '../../../api/pipeline-codec.js';
 import type { PipelineResponse } from '../../../api/types.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 import { type Node, VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 import { type JsonOp, jsonResults, encodeOps, sessionOf } from './binary-pipeline.js';
 

@@ -14,9 +14,9 @@ import { encodeRecord } from '../../../server/access/records.js';
 import { openApiDocument, admissionErrors } from '../../../server/http/schema/openapi.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { mayBePriorityCall } from '../../../api/priority-lane.js';
-import { longTest, thinOut } from '../../size.js';
+import { longTest, thinOut } from '../../support/size.js';
 import { type Node, rawConnection, startNode } from './harness.js';
-import { type Example, KEY, addJob, exampleOf, ID, send } from '../../operations/examples.js';
+import { type Example, KEY, addJob, exampleOf, ID, send } from '../../support/examples.js';
 import { encodeOps } from './binary-pipeline.js';
 
 const sha256 = (token: string): string => createHash('sha256').update(token).digest('hex');

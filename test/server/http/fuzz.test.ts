@@ -6,7 +6,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import type { Problem } from '../../../api/errors.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 import { startNode } from './harness.js';
 
 const scalar = fc.oneof(

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { createRpcApp } from '../../../server/http/app.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 import {
   CONFIG,
   MIB,

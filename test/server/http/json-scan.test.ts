@@ -2,8 +2,8 @@ import test from 'ava';
 import fc from 'fast-check';
 import { duplicateName, hasMoreParts, nestsDeeper, quoteLongNumbers } from '../../../api/json/scan.js';
 import { parseJsonObject } from '../../../server/http/body.js';
-import { readCpuMs } from '../../cpu-time.js';
-import { bySize } from '../../size.js';
+import { readCpuMs } from '../../support/cpu-time.js';
+import { bySize } from '../../support/size.js';
 
 /** Slow and plain: parses the text by recursion, keeping every name of every object. */
 function referenceDuplicate(text: string): string | undefined {

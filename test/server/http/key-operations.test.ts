@@ -4,11 +4,11 @@ import { createHash } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { JOB_DEFAULTS } from '../../../api/queues.js';
 import type { PipelineResponse } from '../../../api/types.js';
-import type { KeyOp } from '../../../machine/operation.js';
+import type { KeyOp } from '../../../state-machine/operation.js';
 import { JOB_PRIORITY_MAX } from '../../../api/queues.js';
-import { KEY_OPERATIONS } from '../../../machine/operations.js';
+import { KEY_OPERATIONS } from '../../../state-machine/operations.js';
 import { keyAnswers } from '../../../server/http/schema/answers/keys.js';
-import { longTest, thinOut } from '../../size.js';
+import { longTest, thinOut } from '../../support/size.js';
 import { VALUE_BYTES_MAX, startNode, userAdmin } from './harness.js';
 
 const QUEUE = 'app/queues/q/';

@@ -7,9 +7,9 @@ import { connect as connectTls } from 'node:tls';
 import { readFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { MemoryBudget } from '../../../server/common/memory-budget.js';
-import { certificates } from '../../integration/certificates.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { longTest } from '../../size.js';
+import { certificates } from '../../support/certificates.js';
+import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { MIB, assertProblem, startNode } from './harness.js';
 
 /** More than the kernel takes for a client that does not read. */

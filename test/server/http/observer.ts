@@ -1,7 +1,7 @@
 /** The observer of a cluster of one, for tests of HTTP. */
 
 import { DEFAULTS } from '../../../configs/config.js';
-import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { initialStatus } from '../../../server/backups/backups.js';
 import { CallLog } from '../../../server/observability/call-log.js';
 import { ClusterObserver } from '../../../server/observability/cluster-observer.js';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { PIPELINE_OPS_MAX } from '../../../api/limits.js';
 import type { PipelineResponse } from '../../../api/types.js';
-import { bySize, longTest } from '../../size.js';
+import { bySize, longTest } from '../../support/size.js';
 import { VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 
 async function results(response: Response): Promise<PipelineResponse['results']> {

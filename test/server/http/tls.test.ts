@@ -5,7 +5,7 @@ import { connect } from 'node:tls';
 import test from 'ava';
 import { pino } from 'pino';
 import { peerGate } from '../../../server/rpc/connection/gate.js';
-import { certificates } from '../../integration/certificates.js';
+import { certificates } from '../../support/certificates.js';
 import { startNode } from './harness.js';
 
 const CALL = '{"jsonrpc":"2.0","id":1,"method":"x"}';

@@ -8,10 +8,10 @@ import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { createRpcHost } from '../../../server/rpc/connection/host.js';
 import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
-import { certificates } from '../../integration/certificates.js';
+import { certificates } from '../../support/certificates.js';
 import { type Node, exchange, rawConnection, startNode } from './harness.js';
-import { onlyOn } from '../../needs.js';
-import { longTest } from '../../size.js';
+import { onlyOn } from '../../support/needs.js';
+import { longTest } from '../../support/size.js';
 
 /** As Java's client and `curl --http2` send it. */
 const OFFER =

@@ -5,8 +5,8 @@ import test from 'ava';
 import { WatchStream } from '../../../server/http/routes/watch/watch-stream.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { WatchItem } from '../../../server/service/service.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { longTest } from '../../size.js';
+import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { assertProblem, rawConnection, startNode } from './harness.js';
 
 test('changes are server-sent events with ids to resume from, and the last one says why they end', async (t) => {

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import test from 'ava';
-import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { WAIT_MS, waitFor } from '../../support/wait-for.js';
 import { exchange, exchangeInTime, MIB, rawConnection, startNode } from './harness.js';
 
 const SET_BODY = '{"key":"k","value":"v"}';

@@ -3,11 +3,11 @@
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../../api/queues.js';
 import type { JobState } from '../../../api/types.js';
-import type { JobInput } from '../../../queues/command.js';
+import type { JobInput } from '../../../state-machine/queues/command.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { startCluster } from '../cluster.js';
-import { thinOut } from '../../size.js';
+import { thinOut } from '../../support/size.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

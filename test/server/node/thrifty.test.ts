@@ -4,7 +4,7 @@ import test from 'ava';
 import { CLIENTS_MS, POSTPONED_MS_MAX } from '../../../server/node/lazy-apply.js';
 import { type Cluster, type ClusterOptions, startCluster, type TestNode } from '../cluster.js';
 import { caughtUp, read, write } from '../requests.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 /** Resolves when no follower has had a client for a while, just after a write that one lacks. */
 async function begin(options: ClusterOptions = {}) {

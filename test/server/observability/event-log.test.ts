@@ -9,7 +9,7 @@ import {
   recordLogLine,
   type EventLogOptions,
 } from '../../../server/observability/event-log.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 interface TestOptions extends EventLogOptions {
   readonly directory: string;

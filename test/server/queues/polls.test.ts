@@ -2,18 +2,18 @@
 
 import test from 'ava';
 import { JOB_DEFAULTS, POLL_ITEMS_MAX } from '../../../api/queues.js';
-import type { Update } from '../../../machine/command.js';
-import type { JobInput } from '../../../queues/command.js';
-import { FIRST_FORMAT, STATE_FORMAT } from '../../../kv/state-format.js';
+import type { Update } from '../../../state-machine/command.js';
+import type { JobInput } from '../../../state-machine/queues/command.js';
+import { FIRST_FORMAT, STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { JOB_WAITERS_MAX } from '../../../server/service/queues/polls/polls.js';
 import { WORKER_SEEN_MS } from '../../../server/service/queues/seen-workers.js';
 import type { Interest, PollQuery } from '../../../server/service/queues/types.js';
 import { ServiceError } from '../../../api/service-error.js';
-import { faultOf } from '../../simulation/workload/exchange.js';
+import { faultOf } from '../../robustness/simulation/workload/exchange.js';
 import { restrictTo } from '../access/restrict.js';
 import { startCluster, type ClusterOptions } from '../cluster.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 const key = 'queues/mail/';
 const JOB = { value: Buffer.from('v'), delayMs: 0, ...JOB_DEFAULTS };

@@ -2,11 +2,11 @@
 
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../../api/queues.js';
-import { decodeJob, decodeSchedule, encodeSchedule } from '../../../queues/records.js';
+import { decodeJob, decodeSchedule, encodeSchedule } from '../../../state-machine/queues/records.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
-import { faultOf } from '../../simulation/workload/exchange.js';
+import { faultOf } from '../../robustness/simulation/workload/exchange.js';
 import { type Cluster, type TestNode, startCluster } from '../cluster.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 const key = 'queues/mail/';
 const value = Buffer.from('v');

@@ -13,7 +13,7 @@ import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
 import { type Credentials, NO_CREDENTIALS } from '../../../server/common/credentials.js';
 import { connectChannel } from '../../../server/rpc/connection/upgrade.js';
 import type { ConnectOptions } from '../../../server/rpc/connection/upgrade.js';
-import { WAIT_MS } from '../../integration/wait-for.js';
+import { WAIT_MS } from '../../support/wait-for.js';
 import { type Served, frameOf, recorder, rejection, serve, silent, until } from './fixtures.js';
 
 function open(

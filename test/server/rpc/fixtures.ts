@@ -13,7 +13,7 @@ import { createRpcHost } from '../../../server/rpc/connection/host.js';
 import type { RpcHost, RpcHostOptions } from '../../../server/rpc/connection/host.js';
 import type { Roster } from '../../../server/rpc/methods/identity.js';
 import { createPeerTransport } from '../../../server/rpc/peer-transport.js';
-import { WAIT_MS } from '../../integration/wait-for.js';
+import { WAIT_MS } from '../../support/wait-for.js';
 import type { PeerTransport, PeerTransportOptions } from '../../../server/rpc/peer-transport.js';
 
 export interface Line {

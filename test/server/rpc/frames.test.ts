@@ -2,8 +2,8 @@ import test from 'ava';
 import fc from 'fast-check';
 import { createFrameParser, encodeFrame, FrameError } from '../../../server/rpc/connection/frames.js';
 import { frameOf } from './fixtures.js';
-import { anyCharacter } from '../../any-character.js';
-import { readCpuMs } from '../../cpu-time.js';
+import { anyCharacter } from '../../support/any-character.js';
+import { readCpuMs } from '../../support/cpu-time.js';
 
 type Sent = readonly [text: string, attached?: Buffer];
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { FEATURES, formatKnownBy } from '../../../server/members/address-book.js';
 import { pendingMembers } from '../../../server/service/upgrade-error.js';
 import { PROTOCOL_VERSION } from '../../../server/rpc/connection/upgrade.js';

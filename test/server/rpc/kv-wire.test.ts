@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { CommandResult } from '../../../machine/command.js';
+import type { CommandResult } from '../../../state-machine/command.js';
 import { readProposalOutcomes, wireOutcome } from '../../../server/rpc/methods/kv-wire.js';
 import type { ProposalOutcome } from '../../../server/node/proposals/waiters.js';
 

@@ -11,7 +11,7 @@ import {
   RAFT_METHODS,
   requestShapes,
 } from '../../../server/rpc/methods/raft-wire.js';
-import { blocksOf, readPage } from '../../manual/blocks.js';
+import { blocksOf, readPage } from '../../docs/blocks.js';
 
 const METHODS_FOLDER = 'server/rpc/methods';
 const page = readPage('docs/internals/rpc.md');

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { encodeLockValue } from '../../../api/types/locks.js';
 import type { AccessRule } from '../../../api/types.js';
-import type { LeaseId } from '../../../kv/codec/integers.js';
+import type { LeaseId } from '../../../state-machine/kv/codec/integers.js';
 import type { WatchQuery } from '../../../store/changes.js';
 import type { LeasePage, LockPage } from '../../../store/queries.js';
 import { ServiceError } from '../../../api/service-error.js';

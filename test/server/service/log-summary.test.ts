@@ -1,5 +1,5 @@
 import test from 'ava';
-import { encodeCommand } from '../../../machine/codec/commands.js';
+import { encodeCommand } from '../../../state-machine/codec/commands.js';
 import { summarizeLog } from '../../../server/service/log-summary.js';
 import type { Entry } from '../../../raft/entry.js';
 

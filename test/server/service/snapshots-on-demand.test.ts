@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { RaftState } from '../../../raft/state.js';
 import { SnapshotsOnDemand } from '../../../server/service/snapshots-on-demand.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 import { oneNode } from '../../snapshot/lifecycle/one-node.js';
 import { rowsOf } from '../../snapshot/samples.js';
 

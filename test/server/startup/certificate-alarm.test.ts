@@ -6,8 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { KVClient } from 'quorumkv-client';
-import { certificates } from '../../integration/certificates.js';
-import { longTest } from '../../size.js';
+import { certificates } from '../../support/certificates.js';
+import { longTest } from '../../support/size.js';
 import { peersOf, testNodes, type TestNode } from './nodes.js';
 
 async function ask(address: string, ca: string, pathname: string): Promise<string> {

@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import type { ListResponse } from '../../../api/types.js';
-import { STATE_FORMAT } from '../../../kv/state-format.js';
-import { kv } from '../../cli/kv.js';
-import { longTest } from '../../size.js';
+import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
+import { kv } from '../../apps/cli/kv.js';
+import { longTest } from '../../support/size.js';
 import { testNodes } from './nodes.js';
 
 const KEYS = ['a/1', 'a/b/2', 'a/b/c/3', 'a/d/4', 'a/e', 'z'];

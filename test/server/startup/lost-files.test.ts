@@ -6,10 +6,10 @@ import test, { type ExecutionContext } from 'ava';
 import { isCopy } from '../../../persistence/directory/copy-detection.js';
 import { findIdentity, writeIdentity } from '../../../persistence/directory/identity.js';
 import { openLogFiles } from '../../../persistence/log/files/log-files.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { onLinux } from '../../needs.js';
+import { waitFor } from '../../support/wait-for.js';
+import { onLinux } from '../../support/needs.js';
 import { unexpected } from '../../persistence/directories.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { peersOf, testNodes, type TestNode } from './nodes.js';
 
 async function startWithKey(t: ExecutionContext, value = 'kept'): Promise<TestNode> {

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { peersOf, testNodes } from './nodes.js';
 
 setFlagsFromString('--expose-gc');

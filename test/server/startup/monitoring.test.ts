@@ -4,7 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import type { NodeVitals } from '../../../api/observability.js';
 import { startMonitoring } from '../../../server/startup/monitoring.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { waitFor } from '../../support/wait-for.js';
 
 test('samples report the free space that decides whether writes are refused', async (t) => {
   const dataDir = mkdtempSync(path.join(tmpdir(), 'quorumkv-observer-'));

@@ -13,7 +13,7 @@ import type { Config } from '../../../configs/config.js';
 import { loadConfig } from '../../../configs/load.js';
 import type { RunningServer } from '../../../server/startup/stages/run.js';
 import { startServer } from '../../../server/startup/start.js';
-import type { Scope } from '../../integration/shared-fixture.js';
+import type { Scope } from '../../support/shared-fixture.js';
 
 const SETTLE_MS = 60_000;
 

@@ -6,7 +6,7 @@ import Koa from 'koa';
 import { KVClient } from 'quorumkv-client';
 import { parse } from 'yaml';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
-import { WAIT_MS } from '../../integration/wait-for.js';
+import { WAIT_MS } from '../../support/wait-for.js';
 import { testNodes } from './nodes.js';
 
 const CALLS = ['POST /set', 'GET /get', 'DELETE /delete'];

@@ -14,7 +14,7 @@ import { memorySnapshotDisk } from '../../../apps/testing/memory/snapshot-direct
 import type { SnapshotStore } from '../../../snapshot/store.js';
 import { Throttle } from '../../../snapshot/transfer/sender.js';
 import { openContent } from '../../../store/snapshots.js';
-import { written } from '../../contracts/state-store.js';
+import { written } from '../../support/contracts/state-store.js';
 import { APPLIED, PLAIN, defer, rowsOf, stateOf, storeInMemory } from '../samples.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 

@@ -6,7 +6,7 @@ import { startCluster } from '../../server/cluster.js';
 import { write } from '../../server/requests.js';
 import { SnapshotError, snapshotErrorOf } from '../../../snapshot/errors.js';
 import { defer, rowsOf } from '../samples.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { oneNode } from './one-node.js';
 
 test('stopping ends the pause between two blocks, and leaves no file', async (t) => {

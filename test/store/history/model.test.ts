@@ -6,14 +6,18 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { keyFromBytes } from '../../../api/byte-keys.js';
-import { encodeCommand } from '../../../machine/codec/commands.js';
-import type { Write } from '../../../kv/commands/command.js';
-import { historyBytesOf } from '../../../kv/layout/change-rows.js';
-import { isHistoryRow, listOwnedRows } from '../../../kv/history.js';
-import { compareKeys } from '../../../kv/key-order.js';
-import { etcdRevisionOf, indexOfRevision, positionOfRevision } from '../../../kv/layout/etcd-revision.js';
-import { INLINE_BYTES_MAX } from '../../../kv/layout/records.js';
-import { isBlobRow } from '../../../kv/rows.js';
+import { encodeCommand } from '../../../state-machine/codec/commands.js';
+import type { Write } from '../../../state-machine/kv/commands/command.js';
+import { historyBytesOf } from '../../../state-machine/kv/layout/change-rows.js';
+import { isHistoryRow, listOwnedRows } from '../../../state-machine/kv/history.js';
+import { compareKeys } from '../../../state-machine/kv/key-order.js';
+import {
+  etcdRevisionOf,
+  indexOfRevision,
+  positionOfRevision,
+} from '../../../state-machine/kv/layout/etcd-revision.js';
+import { INLINE_BYTES_MAX } from '../../../state-machine/kv/layout/records.js';
+import { isBlobRow } from '../../../state-machine/kv/rows.js';
 import { readHistory, type HistoryQuery } from '../../../store/history/history-reader.js';
 import { readExtent } from '../../../store/history/past-reads.js';
 import type { KeyHistoryCursor, ListQuery } from '../../../store/queries.js';
@@ -22,7 +26,7 @@ import { listUsedBlobs } from '../../../apps/testing/invariants/history-rows.js'
 import { Random } from '../../../apps/testing/random.js';
 import { startCluster, type Cluster, type TestNode } from '../../server/cluster.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
-import { bySize } from '../../size.js';
+import { bySize } from '../../support/size.js';
 import { Model } from './model.js';
 
 /** Prefixes of each other, with the bytes that the rows of versions escape or end with. */

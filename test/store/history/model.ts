@@ -1,6 +1,6 @@
 /** A plain model of the history: every change of every key, kept for ever. */
 
-import { compareKeys } from '../../../kv/key-order.js';
+import { compareKeys } from '../../../state-machine/kv/key-order.js';
 
 export interface Change {
   readonly key: string;

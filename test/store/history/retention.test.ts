@@ -6,10 +6,10 @@ import { DRIFT_MS_MAX } from '../../../server/node/time-of-day/time-of-day.js';
 import { kvHandlers } from '../../../server/etcd/kv/handlers.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
 import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
-import { positionOfRevision } from '../../../kv/layout/etcd-revision.js';
+import { positionOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import { startCluster, type Cluster, type TestNode } from '../../server/cluster.js';
 import { write } from '../../server/requests.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;

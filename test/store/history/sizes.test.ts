@@ -2,13 +2,13 @@
 
 import test from 'ava';
 import { keyFromBytes } from '../../../api/byte-keys.js';
-import { encodeCommand } from '../../../machine/codec/commands.js';
-import { revisionOfHistoryRow } from '../../../kv/layout/change-rows.js';
-import { isHistoryRow } from '../../../kv/history.js';
-import { compareKeys, keyRow } from '../../../kv/key-order.js';
-import { lastEtcdRevisionOf } from '../../../kv/layout/etcd-revision.js';
-import type { KeyOp } from '../../../machine/operation.js';
-import { HISTORY_TRIMMED_ROW, KEY_ROWS, decodeCount } from '../../../kv/rows.js';
+import { encodeCommand } from '../../../state-machine/codec/commands.js';
+import { revisionOfHistoryRow } from '../../../state-machine/kv/layout/change-rows.js';
+import { isHistoryRow } from '../../../state-machine/kv/history.js';
+import { compareKeys, keyRow } from '../../../state-machine/kv/key-order.js';
+import { lastEtcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
+import type { KeyOp } from '../../../state-machine/operation.js';
+import { HISTORY_TRIMMED_ROW, KEY_ROWS, decodeCount } from '../../../state-machine/kv/rows.js';
 import type { StateRow } from '../../../persistence/state-store.js';
 import { readHistory } from '../../../store/history/history-reader.js';
 import { readExtent, scanAt } from '../../../store/history/past-reads.js';

@@ -1,10 +1,10 @@
 /** A store and its host as a dispatcher sees them, whose state is a plain list of all events. */
 
-import { encodeKey, type KeyRange } from '../../../kv/key-order.js';
-import { blobRowOf, decodeHeader, encodeRecord } from '../../../kv/layout/records.js';
-import type { Row } from '../../../kv/rows.js';
-import type { EntryChanges } from '../../../kv/working-set.js';
-import type { KeyChange } from '../../../kv/layout/version-rows.js';
+import { encodeKey, type KeyRange } from '../../../state-machine/kv/key-order.js';
+import { blobRowOf, decodeHeader, encodeRecord } from '../../../state-machine/kv/layout/records.js';
+import type { Row } from '../../../state-machine/kv/rows.js';
+import type { EntryChanges } from '../../../state-machine/kv/working-set.js';
+import type { KeyChange } from '../../../state-machine/kv/layout/version-rows.js';
 import type { RaftState } from '../../../raft/state.js';
 import { hasLostLeader } from '../../../server/members/announce-address.js';
 import type { ChangeEvent, WatchLimits } from '../../../store/changes.js';

@@ -8,7 +8,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import type { ChangeEvent, Watch, WatchPosition, WatchQuery, WatchedKeys } from '../../../store/changes.js';
 import { WatchIndex } from '../../../store/watches/watch-index.js';
 import { Random } from '../../../apps/testing/random.js';
-import { longTest } from '../../size.js';
+import { longTest } from '../../support/size.js';
 import { ModelNode, type Write } from './model-node.js';
 
 const BACKLOG_BYTES_MAX = 20_000;

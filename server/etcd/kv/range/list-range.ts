@@ -4,7 +4,7 @@
  */
 
 import type { Consistency } from '../../../../api/types.js';
-import type { KeyRange } from '../../../../kv/key-order.js';
+import type { KeyRange } from '../../../../state-machine/kv/key-order.js';
 import { inTurnIfLarge } from '../../../http/turns.js';
 import type { ListQuery, Moment, StoredEntry } from '../../../../store/queries.js';
 import { ServiceError } from '../../../../api/service-error.js';

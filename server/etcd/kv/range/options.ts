@@ -1,7 +1,7 @@
 /** What the options of a `Range` request mean: its filters, its order, and its limit. */
 
 import { ENUMS, type Received } from '../../../../api/etcd/messages.js';
-import { compareKeys } from '../../../../kv/key-order.js';
+import { compareKeys } from '../../../../state-machine/kv/key-order.js';
 import type { StoredEntry } from '../../../../store/queries.js';
 import { versionOf } from '../entries.js';
 

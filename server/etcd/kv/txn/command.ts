@@ -1,11 +1,11 @@
 /** Checks a `TxnRequest` as etcd does, and converts it into a transaction with compares. */
 
-import type { Branches, NestedTxn } from '../../../../machine/compare-txn.js';
-import type { Compare, NumberTarget, Operator } from '../../../../kv/operations/compares.js';
-import { countBelow, keyRow, rangeRows } from '../../../../kv/key-order.js';
-import type { KeyOp } from '../../../../machine/operation.js';
-import type { GetOptions, KeyOrRange } from '../../../../kv/operations/operation.js';
-import type { Row, RowBounds } from '../../../../kv/rows.js';
+import type { Branches, NestedTxn } from '../../../../state-machine/compare-txn.js';
+import type { Compare, NumberTarget, Operator } from '../../../../state-machine/kv/operations/compares.js';
+import { countBelow, keyRow, rangeRows } from '../../../../state-machine/kv/key-order.js';
+import type { KeyOp } from '../../../../state-machine/operation.js';
+import type { GetOptions, KeyOrRange } from '../../../../state-machine/kv/operations/operation.js';
+import type { Row, RowBounds } from '../../../../state-machine/kv/rows.js';
 import { bufferOf, keyOf, keysOf } from '../../keys.js';
 import { ENUMS, type Received } from '../../../../api/etcd/messages.js';
 import { EtcdError } from '../../protocol/status.js';

@@ -2,8 +2,8 @@
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { ServiceError } from '../../../../api/service-error.js';
-import { isReadOnly, type AnyTxn } from '../../../../machine/any-txn.js';
-import { partsOf } from '../../../../machine/compare-txn.js';
+import { isReadOnly, type AnyTxn } from '../../../../state-machine/any-txn.js';
+import { partsOf } from '../../../../state-machine/compare-txn.js';
 import type { ClientService } from '../../../service/service.js';
 import { answerValues } from '../../answer.js';
 import { badField } from '../../errors.js';

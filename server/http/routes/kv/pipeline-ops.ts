@@ -12,8 +12,8 @@ import {
 import { countParts } from '../../../../api/json/scan.js';
 import type { PipelineOutput } from '../../../../api/types.js';
 import { isPlainObject } from '../../../../configs/tree.js';
-import type { WriteResult } from '../../../../kv/commands/command.js';
-import type { SessionTag } from '../../../../kv/layout/session-rows.js';
+import type { WriteResult } from '../../../../state-machine/kv/commands/command.js';
+import type { SessionTag } from '../../../../state-machine/kv/layout/session-rows.js';
 import type { OrderKeys } from '../../../../api/failed-keys.js';
 import type { ServiceError } from '../../../../api/service-error.js';
 import type { PipelineOp, PipelineOutcome } from '../../../service/service.js';

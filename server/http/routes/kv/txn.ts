@@ -2,16 +2,16 @@
 
 import type { z } from 'zod';
 import type { CompareTxnResponse, FoundResponse, TxnResponse } from '../../../../api/types.js';
-import type { ResultOf, TxnCommand, Update } from '../../../../machine/command.js';
-import type { SetCommand } from '../../../../kv/commands/command.js';
-import type { TxnOpResult, KeyOp } from '../../../../machine/operation.js';
-import type { AnyTxn } from '../../../../machine/any-txn.js';
-import type { Compare } from '../../../../kv/operations/compares.js';
-import type { CompareTxnCommand } from '../../../../machine/compare-txn.js';
-import { rangeOfPrefix } from '../../../../kv/key-order.js';
-import type { ExpireOp, KeyOrRange } from '../../../../kv/operations/operation.js';
-import { runsLast } from '../../../../machine/operations.js';
-import type { JobOutcome, SendOp, StepOp } from '../../../../queues/command.js';
+import type { ResultOf, TxnCommand, Update } from '../../../../state-machine/command.js';
+import type { SetCommand } from '../../../../state-machine/kv/commands/command.js';
+import type { TxnOpResult, KeyOp } from '../../../../state-machine/operation.js';
+import type { AnyTxn } from '../../../../state-machine/any-txn.js';
+import type { Compare } from '../../../../state-machine/kv/operations/compares.js';
+import type { CompareTxnCommand } from '../../../../state-machine/compare-txn.js';
+import { rangeOfPrefix } from '../../../../state-machine/kv/key-order.js';
+import type { ExpireOp, KeyOrRange } from '../../../../state-machine/kv/operations/operation.js';
+import { runsLast } from '../../../../state-machine/operations.js';
+import type { JobOutcome, SendOp, StepOp } from '../../../../state-machine/queues/command.js';
 import { intersection } from '../../../access/key-rights.js';
 import type { ServiceError } from '../../../../api/service-error.js';
 import { checkFailed } from '../../../service/writes/results.js';

@@ -2,8 +2,8 @@
 
 import type { z } from 'zod';
 import type { Output } from '../../../../api/operations/table.js';
-import type { DeletePrefixResult, Write } from '../../../../kv/commands/command.js';
-import type { KeyUpdate, ResultOf, Update } from '../../../../machine/command.js';
+import type { DeletePrefixResult, Write } from '../../../../state-machine/kv/commands/command.js';
+import type { KeyUpdate, ResultOf, Update } from '../../../../state-machine/command.js';
 import { mismatch, wireWrite } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
 import { anyTxnBody, deleteBody, params, setBody } from '../../schema/requests.js';

@@ -1,4 +1,4 @@
-/** Converts the fields of requests on jobs to the commands of `queues/`. */
+/** Converts the fields of requests on jobs to the commands of `state-machine/queues/`. */
 
 import type { z } from 'zod';
 import {
@@ -9,7 +9,7 @@ import {
   JOB_STACK_LENGTH_MAX,
 } from '../../../../api/queues.js';
 import { parseTraceparent } from '../../../../api/types/trace-context.js';
-import type { JobAction } from '../../../../queues/command.js';
+import type { JobAction } from '../../../../state-machine/queues/command.js';
 import { ServiceError } from '../../../../api/service-error.js';
 import { badField } from '../../errors.js';
 import type { enqueueBody, settleBody } from '../../schema/queue-requests.js';

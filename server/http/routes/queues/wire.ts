@@ -1,12 +1,12 @@
-/** Converts the records and results of `queues/` to JSON. */
+/** Converts the records and results of `state-machine/queues/` to JSON. */
 
 import { JOB_PRIORITY_MAX } from '../../../../api/queues.js';
 import { RUN_OPTION_NAMES } from '../../../../api/job-options.js';
 import type { ClaimResponse, JobDetails, Schedule, StepInfo } from '../../../../api/types.js';
-import { asBuffer } from '../../../../kv/codec/cursor.js';
-import { invariant } from '../../../../kv/invariant.js';
-import type { ClaimResult, JobOpResult } from '../../../../queues/command.js';
-import { decodeJob, type JobRecord, type ScheduleRecord } from '../../../../queues/records.js';
+import { asBuffer } from '../../../../state-machine/kv/codec/cursor.js';
+import { invariant } from '../../../../state-machine/kv/invariant.js';
+import type { ClaimResult, JobOpResult } from '../../../../state-machine/queues/command.js';
+import { decodeJob, type JobRecord, type ScheduleRecord } from '../../../../state-machine/queues/records.js';
 import type { FoundJob, FoundStep, JobWithFailures } from '../../../../store/queries.js';
 import { wireValue } from '../../answer.js';
 

@@ -9,8 +9,8 @@ import { BufferedStateStore } from '../../../../persistence/state/cache/buffered
 import { withEmptyHeads } from '../../../../persistence/state/cache/empty-heads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/memory/state-store.js';
 import type { Range, StateBatch, StateStore } from '../../../../persistence/state-store.js';
-import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../../contracts/state-store.js';
-import { bySize } from '../../../size.js';
+import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../../support/contracts/state-store.js';
+import { bySize } from '../../../support/size.js';
 
 const OPTIONS = {
   pendingBytesMax: 400,

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import type { codecs } from 'quorumkv';
 import type { SimulatedCluster, SimulationOptions } from '../../../../apps/testing/index.js';
 import type { RateLimits } from '../../../../server/admission/rate.js';
-import type { Scope } from '../../../integration/shared-fixture.js';
+import type { Scope } from '../../../support/shared-fixture.js';
 import { temporaryFolder } from '../../programs.js';
 
 export type Limits = Partial<RateLimits>;

@@ -3,7 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { listFullBackups } from '../../../../backup/catalog.js';
 import { temporaryTarget } from '../../../backup/archive.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { testNodes } from '../../../server/startup/nodes.js';
 import { restoreKeys, set, shipEvery, takeClock, whenArchived } from '../../../server/backups/steps.js';
 

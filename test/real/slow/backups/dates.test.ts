@@ -4,8 +4,8 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { temporaryTarget } from '../../../backup/archive.js';
-import { kv as runKv } from '../../../cli/kv.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { kv as runKv } from '../../../apps/cli/kv.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { testNodes } from '../../../server/startup/nodes.js';
 import { get, restoreKeys, shipEvery, takeClock, whenAlarm, wipe } from '../../../server/backups/steps.js';
 

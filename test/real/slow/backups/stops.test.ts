@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { KEY, openS3, startS3 } from '../../../backup/s3.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { peersOf, testNodes, type TestNode } from '../../../server/startup/nodes.js';
 import { get, restoreKeys, set, shipEvery, whenArchived } from '../../../server/backups/steps.js';
 import { s3Error } from '../../../../scripts/bench/systems/memory-s3.js';

@@ -8,8 +8,8 @@ import { fullBackupName } from '../../../../backup/names.js';
 import { readRunTimes, writeRunTimes } from '../../../../backup/run-times.js';
 import { DirectoryTarget } from '../../../../backup/targets/directory-target.js';
 import { listNames, temporaryTarget } from '../../../backup/archive.js';
-import { waitFor } from '../../../integration/wait-for.js';
-import { runKv } from '../../../restore/steps.js';
+import { waitFor } from '../../../support/wait-for.js';
+import { runKv } from '../../../backup/restore/steps.js';
 import { peersOf, testNodes } from '../../../server/startup/nodes.js';
 import {
   get,

@@ -17,7 +17,7 @@ import { TIMING } from '../../../../backup/archiver/parts.js';
 import { systemClock } from '../../../../configs/system/clock.js';
 import { ArchiveSurvey } from '../../../../server/startup/decision/archive-survey.js';
 import { listNames } from '../../../backup/archive.js';
-import { runKv } from '../../../restore/steps.js';
+import { runKv } from '../../../backup/restore/steps.js';
 import { TestNode, peersOf } from '../../../server/startup/nodes.js';
 import { lastSegment, setUp, whenHeld, write } from '../../../server/backups/restoring-nodes.js';
 import { DEADLINE_MS, listKeys, openAccess, set, wipe } from '../../../server/backups/steps.js';

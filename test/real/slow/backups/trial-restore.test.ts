@@ -6,12 +6,12 @@ import { listFullBackups } from '../../../../backup/catalog.js';
 import { fetchSegments } from '../../../../backup/read-log.js';
 import { decodeSegment, encodeSegment } from '../../../../backup/segment.js';
 import type { DirectoryTarget } from '../../../../backup/targets/directory-target.js';
-import { decodeCommand } from '../../../../machine/codec/commands.js';
+import { decodeCommand } from '../../../../state-machine/codec/commands.js';
 import { readEntries, temporaryTarget } from '../../../backup/archive.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { set, whenArchived } from '../../../server/backups/steps.js';
 import { testNodes } from '../../../server/startup/nodes.js';
-import { runKv } from '../../../restore/steps.js';
+import { runKv } from '../../../backup/restore/steps.js';
 
 async function verify(t: ExecutionContext, { location }: DirectoryTarget, ...flags: string[]) {
   return runKv(t, ['backups', 'verify', '--from', location, ...flags]);

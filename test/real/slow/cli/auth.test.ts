@@ -3,7 +3,7 @@
 import test from 'ava';
 import { verifyPassword } from '../../../../server/access/password.js';
 import { startNode } from '../../../server/http/harness.js';
-import { kv } from '../../../cli/kv.js';
+import { kv } from '../../../apps/cli/kv.js';
 
 test('roles, users and tokens from the command line', async (t) => {
   const node = await startNode(t);

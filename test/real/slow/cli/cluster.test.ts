@@ -6,7 +6,7 @@ import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import type { Step } from '../../../client/scripted-server.js';
 import { broken, ok, problem, refusing, scripted, type Scripted } from '../../../client/scripted-server.js';
-import { directory, kv } from '../../../cli/kv.js';
+import { directory, kv } from '../../../apps/cli/kv.js';
 import { startProxiedNode } from '../../../client/proxied-node.js';
 
 interface Given {

@@ -7,11 +7,11 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { LOOPBACK_HOST, freeAddresses, freePort } from '../../../../scripts/launcher/loopback.js';
-import { certificates } from '../../../integration/certificates.js';
-import { shared, type Scope } from '../../../integration/shared-fixture.js';
+import { certificates } from '../../../support/certificates.js';
+import { shared, type Scope } from '../../../support/shared-fixture.js';
 import { kvServer, ready, seedFile, temporaryDirectory } from '../../../server/process.js';
-import { waitFor } from '../../../integration/wait-for.js';
-import { kv, startKv } from '../../../cli/kv.js';
+import { waitFor } from '../../../support/wait-for.js';
+import { kv, startKv } from '../../../apps/cli/kv.js';
 
 const ADMIN = 'admin-0123456789abcdef';
 const WRITER = 'writer-0123456789abcdef';

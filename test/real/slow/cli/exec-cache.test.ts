@@ -4,8 +4,8 @@ import { chmodSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
-import { TOKEN, startScene } from '../../../cli/config/scene.js';
-import { needs, program } from '../../../needs.js';
+import { TOKEN, startScene } from '../../../apps/cli/config/scene.js';
+import { needs, program } from '../../../support/needs.js';
 import { temporaryFolder } from '../../programs.js';
 
 /** Without its capabilities, root is bound by the modes of files. */

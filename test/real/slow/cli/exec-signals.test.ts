@@ -5,10 +5,10 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
-import { TOKEN, startScene } from '../../../cli/config/scene.js';
+import { TOKEN, startScene } from '../../../apps/cli/config/scene.js';
 import { hung, scripted } from '../../../client/scripted-server.js';
-import { WAIT_MS, waitFor } from '../../../integration/wait-for.js';
-import { TERMINAL, needs, permission } from '../../../needs.js';
+import { WAIT_MS, waitFor } from '../../../support/wait-for.js';
+import { TERMINAL, needs, permission } from '../../../support/needs.js';
 import { temporaryFolder, type Command } from '../../programs.js';
 
 const KV_EXEC = [process.execPath, path.join(ROOT, 'bin/kv.js'), 'exec', 'c/', '--timeout', `${WAIT_MS}ms`];

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { KVClient, type KVVersion } from 'quorumkv-client';
 import type { StatusResponse } from '../../../../api/types.js';
-import { WAIT_MS, waitFor } from '../../../integration/wait-for.js';
+import { WAIT_MS, waitFor } from '../../../support/wait-for.js';
 import { testNodes } from '../../../server/startup/nodes.js';
 
 const run = promisify(execFile);

@@ -4,7 +4,7 @@ import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import { broken, hung, ok, problem, scripted, type Step } from '../../../client/scripted-server.js';
 import type { ClaimResponse } from '../../../../api/types.js';
-import { directory, kv, startKv } from '../../../cli/kv.js';
+import { directory, kv, startKv } from '../../../apps/cli/kv.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from '../../../client/proxied-node.js';
 
 /**

@@ -11,10 +11,10 @@ import { parseAddress } from '../../../../configs/address.js';
 import { loadNodeConfig } from '../../../../configs/load.js';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { freeAddresses, freeAddressPair } from '../../../../scripts/launcher/loopback.js';
-import { ServerProcess } from '../../../integration/server-process.js';
-import { type Scope, shared } from '../../../integration/shared-fixture.js';
-import { rest, waitFor, WAIT_MS } from '../../../integration/wait-for.js';
-import { needs, program } from '../../../needs.js';
+import { ServerProcess } from '../../../support/server-process.js';
+import { type Scope, shared } from '../../../support/shared-fixture.js';
+import { rest, waitFor, WAIT_MS } from '../../../support/wait-for.js';
+import { needs, program } from '../../../support/needs.js';
 import { firstOrAll, releaseTest } from '../../matrix.js';
 import { run, temporaryFolder } from '../../programs.js';
 

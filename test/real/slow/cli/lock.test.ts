@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
 import { clientOf } from '../../../client/helpers.js';
 import { startProxiedNode } from '../../../client/proxied-node.js';
-import { kv, startKv } from '../../../cli/kv.js';
+import { kv, startKv } from '../../../apps/cli/kv.js';
 
 async function start(t: ExecutionContext) {
   const store = await startProxiedNode(t);

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import { problem, scripted } from '../../../client/scripted-server.js';
-import { directory, kv, startKv } from '../../../cli/kv.js';
+import { directory, kv, startKv } from '../../../apps/cli/kv.js';
 import { startProxiedNode } from '../../../client/proxied-node.js';
-import { twoMembers } from '../../../cli/two-members.js';
+import { twoMembers } from '../../../apps/cli/two-members.js';
 
 test.serial('list: in every format, with its options', async (t) => {
   const store = await startProxiedNode(t);

@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
 import { measureData } from '../../../../server/node/maintenance/data-sizes.js';
-import { directory, kv } from '../../../cli/kv.js';
+import { directory, kv } from '../../../apps/cli/kv.js';
 import { clientOf } from '../../../client/helpers.js';
 import { problem, scripted } from '../../../client/scripted-server.js';
 import { peersOf, testNodes } from '../../../server/startup/nodes.js';

@@ -11,13 +11,19 @@ import { type Value } from '../../../../apps/cli/value.js';
 import { readKeyFile, type ArchiveAccess } from '../../../../backup/restore/archive-access.js';
 import { replay, type Goal } from '../../../../backup/restore/replay.js';
 import { verifyArchive } from '../../../../backup/restore/verify.js';
-import { directory } from '../../../cli/kv.js';
-import { filesBelow, filesWith } from '../../../integration/plain-text.js';
-import { waitFor } from '../../../integration/wait-for.js';
-import { blocksOf, readPage, stepsOf } from '../../../manual/blocks.js';
-import { matchesSome } from '../../../manual/output.js';
-import { runKv } from '../../../restore/steps.js';
-import { BINARY_KEY, BINARY_VALUE, MANY, SECRET, archivedNode } from '../../../restore/archived-node.js';
+import { directory } from '../../../apps/cli/kv.js';
+import { filesBelow, filesWith } from '../../../support/plain-text.js';
+import { waitFor } from '../../../support/wait-for.js';
+import { blocksOf, readPage, stepsOf } from '../../../docs/blocks.js';
+import { matchesSome } from '../../../docs/output.js';
+import { runKv } from '../../../backup/restore/steps.js';
+import {
+  BINARY_KEY,
+  BINARY_VALUE,
+  MANY,
+  SECRET,
+  archivedNode,
+} from '../../../backup/restore/archived-node.js';
 
 /** A copy of the archive, which the test may damage. */
 async function copyArchive(t: ExecutionContext) {

@@ -5,10 +5,10 @@
 import test from 'ava';
 import { ConflictError, KVClient, KVError } from 'quorumkv-client';
 import { HEADERS } from '../../../../api/types.js';
-import { startCluster, type Cluster } from '../../../integration/cluster.js';
-import type { Answer } from '../../../integration/http.js';
-import { shared } from '../../../integration/shared-fixture.js';
-import { rest, WAIT_MS } from '../../../integration/wait-for.js';
+import { startCluster, type Cluster } from '../../../support/cluster.js';
+import type { Answer } from '../../../support/http.js';
+import { shared } from '../../../support/shared-fixture.js';
+import { rest, WAIT_MS } from '../../../support/wait-for.js';
 import { releaseTest } from '../../matrix.js';
 
 const CLIENTS = 4;

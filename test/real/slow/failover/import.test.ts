@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { startCluster, type Cluster } from '../../../integration/cluster.js';
+import { startCluster, type Cluster } from '../../../support/cluster.js';
 
 const CLI = 'bin/kv.js';
 

@@ -1,11 +1,11 @@
 import test from 'ava';
-import { checkHistory } from '../../../linearizability/checker.js';
-import type { Action, Condition, Operation, Outcome } from '../../../linearizability/history.js';
-import { random, type Random } from '../../../linearizability/simulate.js';
+import { checkHistory } from '../../../robustness/linearizability/checker.js';
+import type { Action, Condition, Operation, Outcome } from '../../../robustness/linearizability/history.js';
+import { random, type Random } from '../../../robustness/linearizability/simulate.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
-import { startCluster, type Cluster } from '../../../integration/cluster.js';
-import { EtcdClient } from '../../../integration/etcd-client.js';
-import { rest } from '../../../integration/wait-for.js';
+import { startCluster, type Cluster } from '../../../support/cluster.js';
+import { EtcdClient } from '../../../support/etcd-client.js';
+import { rest } from '../../../support/wait-for.js';
 
 const CLIENTS = 10;
 const KEYS = ['a', 'b/c', 'ключ'];

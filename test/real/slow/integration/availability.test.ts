@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { startCluster, type Cluster } from '../../../integration/cluster.js';
-import { shared } from '../../../integration/shared-fixture.js';
+import { startCluster, type Cluster } from '../../../support/cluster.js';
+import { shared } from '../../../support/shared-fixture.js';
 
 /** `http.requestTimeout` in these tests; a busy machine may add `SLACK_MS`. */
 const REQUEST_TIMEOUT_MS = 2_000;

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { Cluster, startCluster } from '../../../integration/cluster.js';
+import { Cluster, startCluster } from '../../../support/cluster.js';
 import { releaseTest } from '../../matrix.js';
 
 const run = promisify(execFile);

@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { kv as runKv } from '../../../cli/kv.js';
+import { kv as runKv } from '../../../apps/cli/kv.js';
 import { clientOf } from '../../../client/helpers.js';
-import { startCluster } from '../../../integration/cluster.js';
+import { startCluster } from '../../../support/cluster.js';
 
 test('with the same configuration, a wiped node and a restored one are other clusters', async (t) => {
   const cluster = await startCluster(t, { nodes: 1 });

@@ -1,15 +1,15 @@
 import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { KEY_COUNT_ROW } from '../../../../kv/rows.js';
+import { KEY_COUNT_ROW } from '../../../../state-machine/kv/rows.js';
 import { recordedEngine } from '../../../../persistence/directory/identity.js';
 import { openDatabase } from '../../../../persistence/engine/database.js';
 import type { EngineName } from '../../../../persistence/engine/engine.js';
 import { putRow } from '../../../../persistence/state/state-rows.js';
 import { loadEngine } from '../../../../persistence/engine/load-engine.js';
-import type { Cluster } from '../../../integration/cluster.js';
-import { startCluster } from '../../../integration/cluster.js';
-import { shared } from '../../../integration/shared-fixture.js';
+import type { Cluster } from '../../../support/cluster.js';
+import { startCluster } from '../../../support/cluster.js';
+import { shared } from '../../../support/shared-fixture.js';
 
 async function fill(cluster: Cluster, from: number, to: number): Promise<void> {
   const [url] = cluster.urls;

@@ -3,9 +3,9 @@
 import { existsSync, readFileSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { type Cluster, startCluster } from '../../../integration/cluster.js';
-import { ServerProcess } from '../../../integration/server-process.js';
-import { shared } from '../../../integration/shared-fixture.js';
+import { type Cluster, startCluster } from '../../../support/cluster.js';
+import { ServerProcess } from '../../../support/server-process.js';
+import { shared } from '../../../support/shared-fixture.js';
 
 function newestLog(dataDir: string): string {
   const files = readdirSync(path.join(dataDir, 'log'));

@@ -7,8 +7,8 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
-import { Cluster } from '../../../integration/cluster.js';
-import { filesBelow, filesWith } from '../../../integration/plain-text.js';
+import { Cluster } from '../../../support/cluster.js';
+import { filesBelow, filesWith } from '../../../support/plain-text.js';
 
 const run = promisify(execFile);
 const kv = (...args: string[]): Promise<{ stdout: string; stderr: string }> =>

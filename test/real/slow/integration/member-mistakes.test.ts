@@ -5,10 +5,10 @@ import path from 'node:path';
 import test from 'ava';
 import { stringify } from 'yaml';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
-import { kv } from '../../../cli/kv.js';
-import { Cluster, startCluster } from '../../../integration/cluster.js';
-import { waitForVoters } from '../../../integration/voters.js';
-import { WAIT_MS, waitFor } from '../../../integration/wait-for.js';
+import { kv } from '../../../apps/cli/kv.js';
+import { Cluster, startCluster } from '../../../support/cluster.js';
+import { waitForVoters } from '../../../support/voters.js';
+import { WAIT_MS, waitFor } from '../../../support/wait-for.js';
 
 const fileOf = (cluster: Cluster, id: string): string => path.join(cluster.folder, `${id}.yaml`);
 

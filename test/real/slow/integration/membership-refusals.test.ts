@@ -2,10 +2,10 @@
 
 import { readFileSync, rmSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import { kv } from '../../../cli/kv.js';
-import { Links } from '../../../soak/links.js';
-import type { Cluster } from '../../../integration/cluster.js';
-import { startCluster } from '../../../integration/cluster.js';
+import { kv } from '../../../apps/cli/kv.js';
+import { Links } from '../../../robustness/soak/links.js';
+import type { Cluster } from '../../../support/cluster.js';
+import { startCluster } from '../../../support/cluster.js';
 
 interface Answer {
   readonly status: number;

@@ -4,11 +4,11 @@ import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
-import type { Cluster } from '../../../integration/cluster.js';
-import { startCluster } from '../../../integration/cluster.js';
-import { shared } from '../../../integration/shared-fixture.js';
-import { waitForVoters } from '../../../integration/voters.js';
-import { rest } from '../../../integration/wait-for.js';
+import type { Cluster } from '../../../support/cluster.js';
+import { startCluster } from '../../../support/cluster.js';
+import { shared } from '../../../support/shared-fixture.js';
+import { waitForVoters } from '../../../support/voters.js';
+import { rest } from '../../../support/wait-for.js';
 import { releaseTest } from '../../matrix.js';
 
 function votersOf(client: KVClient): Promise<readonly string[]> {

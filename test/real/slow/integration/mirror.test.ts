@@ -6,9 +6,9 @@ import path from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { Links } from '../../../soak/links.js';
-import { startCluster } from '../../../integration/cluster.js';
-import { WAIT_MS } from '../../../integration/wait-for.js';
+import { Links } from '../../../robustness/soak/links.js';
+import { startCluster } from '../../../support/cluster.js';
+import { WAIT_MS } from '../../../support/wait-for.js';
 
 const GROUP = ['a', 'b', 'c'];
 

@@ -9,9 +9,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { type Cluster, startCluster } from '../../../integration/cluster.js';
-import { shared } from '../../../integration/shared-fixture.js';
-import { rest } from '../../../integration/wait-for.js';
+import { type Cluster, startCluster } from '../../../support/cluster.js';
+import { shared } from '../../../support/shared-fixture.js';
+import { rest } from '../../../support/wait-for.js';
 
 const CALL_MS = 30_000;
 
@@ -148,7 +148,7 @@ test.serial('SIGTERM of each node in turn, under load: no errors for the client'
 async function clusterWithClock(
   t: ExecutionContext,
 ): Promise<{ cluster: Cluster; readonly setClock: (ms: number) => Promise<void> }> {
-  const preload = pathToFileURL(path.resolve('dist/test/integration/clock-jump.js')).href;
+  const preload = pathToFileURL(path.resolve('dist/test/support/clock-jump.js')).href;
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-clock-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const file = path.join(folder, 'clock');

@@ -8,15 +8,15 @@ import { KVClient, KVError } from 'quorumkv-client';
 import type { NameWith } from '../../../../api/operations/table.js';
 import { PATHS } from '../../../../api/paths.js';
 import { HEADERS, type PipelineResponse, type StatusResponse } from '../../../../api/types.js';
-import { STATE_FORMAT } from '../../../../kv/state-format.js';
+import { STATE_FORMAT } from '../../../../state-machine/kv/state-format.js';
 import { ROUTES } from '../../../../server/http/routes/index.js';
 import type { Route } from '../../../../server/http/routes/route.js';
-import { fakeNode, gatewayFor } from '../../../gateway/fake-node.js';
-import { shared } from '../../../integration/shared-fixture.js';
+import { fakeNode, gatewayFor } from '../../../apps/gateway/fake-node.js';
+import { shared } from '../../../support/shared-fixture.js';
 import { emptyMetrics, postJson, startNode } from '../../../server/http/harness.js';
 import { peersOf, testNodes } from '../../../server/startup/nodes.js';
-import { type Example, ID, exampleOf, pipelineOpOf, send } from '../../../operations/examples.js';
-import { startLossyProxy } from '../../../operations/lossy-proxy.js';
+import { type Example, ID, exampleOf, pipelineOpOf, send } from '../../../support/examples.js';
+import { startLossyProxy } from '../../../support/lossy-proxy.js';
 
 /** The SDK has no method of the same name for these; `kv.queue()` makes their calls. */
 const isOnQueue = ({ path }: Route): boolean => path.startsWith('/queue');

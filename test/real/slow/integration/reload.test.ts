@@ -9,9 +9,9 @@ import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
 import test from 'ava';
 import { parseAddress } from '../../../../configs/address.js';
-import { certificates } from '../../../integration/certificates.js';
-import { Cluster } from '../../../integration/cluster.js';
-import { rest } from '../../../integration/wait-for.js';
+import { certificates } from '../../../support/certificates.js';
+import { Cluster } from '../../../support/cluster.js';
+import { rest } from '../../../support/wait-for.js';
 
 const OLD = 'old-token-0123456789';
 const NEW = 'new-token-0123456789';

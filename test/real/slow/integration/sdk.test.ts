@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { ConflictError, KVClient, type WatchEvent } from 'quorumkv-client';
-import { startCluster } from '../../../integration/cluster.js';
+import { startCluster } from '../../../support/cluster.js';
 
 const CALL_MS = 30_000;
 const WAVES = 12;

@@ -16,9 +16,9 @@ import {
   type WatchEvent,
 } from 'quorumkv-client';
 import { RPC_PROTOCOL } from '../../../../server/rpc/connection/upgrade.js';
-import { asksForCertificate, certificates, type Certificates } from '../../../integration/certificates.js';
-import { Cluster } from '../../../integration/cluster.js';
-import { shared, type Scope } from '../../../integration/shared-fixture.js';
+import { asksForCertificate, certificates, type Certificates } from '../../../support/certificates.js';
+import { Cluster } from '../../../support/cluster.js';
+import { shared, type Scope } from '../../../support/shared-fixture.js';
 
 const run = promisify(execFile);
 const READER = 'reader-0123456789';

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { startCluster } from '../../../integration/cluster.js';
-import { checkWrites, startLoad } from '../../../integration/load.js';
-import { shared } from '../../../integration/shared-fixture.js';
+import { startCluster } from '../../../support/cluster.js';
+import { checkWrites, startLoad } from '../../../support/load.js';
+import { shared } from '../../../support/shared-fixture.js';
 import { firstOrAll } from '../../matrix.js';
 
 const STOP_MS = 5_000;

@@ -13,7 +13,7 @@ import { ClosedError, codecs, ConflictError, KVClient, UnauthorizedError } from 
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import type * as Embedded from '../../../../server/embedded/index.js';
-import { onLinux } from '../../../needs.js';
+import { onLinux } from '../../../support/needs.js';
 
 /** By a variable, since the types of the package are made by the build that compiles this file. */
 const ENTRY = 'quorumkv/node';

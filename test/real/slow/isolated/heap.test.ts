@@ -5,7 +5,7 @@ import { getHeapStatistics } from 'node:v8';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { collectGarbage, trimMalloc } from '../../../../server/node/maintenance/idle-memory.js';
-import { onlyOn } from '../../../needs.js';
+import { onlyOn } from '../../../support/needs.js';
 
 const MIB = 1024 * 1024;
 

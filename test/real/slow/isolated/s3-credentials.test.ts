@@ -12,9 +12,9 @@ import test, { type ExecutionContext } from 'ava';
 import { fullBackupName } from '../../../../backup/names.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { s3Error } from '../../../../scripts/bench/systems/memory-s3.js';
-import { directory } from '../../../cli/kv.js';
+import { directory } from '../../../apps/cli/kv.js';
 import { load, refused } from '../../../configs/fixture.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { listen, readSigner, startProxy, startS3 } from '../../../backup/s3.js';
 
 const CHAIN = '--s3-credential-chain';

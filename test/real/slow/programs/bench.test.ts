@@ -8,7 +8,7 @@ import test from 'ava';
 import { trackCpu } from '../../../../scripts/bench/probes/cpu.js';
 import { diskBytes, processUse } from '../../../../scripts/bench/probes/processes.js';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
-import { onLinux } from '../../../needs.js';
+import { onLinux } from '../../../support/needs.js';
 import { temporaryDirectory } from '../../../server/process.js';
 
 onLinux('another busy process is reported as other load, a server is not', async (t) => {

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
-import { WAIT_MS } from '../../../integration/wait-for.js';
+import { WAIT_MS } from '../../../support/wait-for.js';
 import { temporaryFolder } from '../../programs.js';
 
 /** A project with the real scripts and without dependencies. */

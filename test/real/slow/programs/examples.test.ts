@@ -4,9 +4,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { startCluster } from '../../../integration/cluster.js';
-import { shared } from '../../../integration/shared-fixture.js';
-import { WAIT_MS, waitFor } from '../../../integration/wait-for.js';
+import { startCluster } from '../../../support/cluster.js';
+import { shared } from '../../../support/shared-fixture.js';
+import { WAIT_MS, waitFor } from '../../../support/wait-for.js';
 
 const sharedCluster = shared((scope) => startCluster(scope));
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { startCluster } from '../../../integration/cluster.js';
-import { gatewayFor } from '../../../gateway/fake-node.js';
+import { startCluster } from '../../../support/cluster.js';
+import { gatewayFor } from '../../../apps/gateway/fake-node.js';
 
 const WRITES = 60;
 

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, wri
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { describeConfig } from '../../../../configs/describe.js';
-import { onLinux } from '../../../needs.js';
+import { onLinux } from '../../../support/needs.js';
 import { fileWith, load } from '../../../configs/fixture.js';
 
 const FILES = ['ca.pem', 'node.env', 'node.key', 'node.pem', 'node.yaml', 'storage.key'];

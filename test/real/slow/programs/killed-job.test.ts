@@ -6,7 +6,7 @@ import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
-import { blocksOf, KILLED, readPage, stepsOf } from '../../../manual/blocks.js';
+import { blocksOf, KILLED, readPage, stepsOf } from '../../../docs/blocks.js';
 
 test("the guide's job is killed, starts again, and charges once", async (t) => {
   const cwd = mkdtempSync(path.join(tmpdir(), 'quorumkv-killed-job-'));

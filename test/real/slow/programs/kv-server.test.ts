@@ -9,8 +9,8 @@ import { json, text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
-import { certificates } from '../../../integration/certificates.js';
-import { WAIT_MS } from '../../../integration/wait-for.js';
+import { certificates } from '../../../support/certificates.js';
+import { WAIT_MS } from '../../../support/wait-for.js';
 import {
   fileWith,
   kvServer,

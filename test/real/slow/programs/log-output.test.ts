@@ -5,7 +5,7 @@ import { Writable } from 'node:stream';
 import test from 'ava';
 import { LogOutput } from '../../../../server/log-output.js';
 import { kvServer, ready, seedFile, temporaryDirectory } from '../../../server/process.js';
-import { onlyOn } from '../../../needs.js';
+import { onlyOn } from '../../../support/needs.js';
 
 test('lines that nobody reads are dropped and counted', (t) => {
   const taken: string[] = [];

@@ -8,8 +8,8 @@ import type { EventsResponse } from '../../../../api/observability.js';
 import { gatewaySettings } from '../../../../apps/gateway/settings.js';
 import { type Manager, startManager } from '../../../../apps/manager/manager.js';
 import type { EventRecord } from '../../../../apps/manager/event-store.js';
-import { type Cluster, startCluster } from '../../../integration/cluster.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { type Cluster, startCluster } from '../../../support/cluster.js';
+import { waitFor } from '../../../support/wait-for.js';
 
 async function managerFor(t: ExecutionContext, cluster: Cluster): Promise<Manager & { url: string }> {
   const endpoints = cluster.ids.map((id) => cluster.addresses(id).http).join(',');

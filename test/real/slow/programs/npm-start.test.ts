@@ -10,7 +10,7 @@ import test from 'ava';
 import { parseAddress } from '../../../../configs/address.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
-import { WAIT_MS } from '../../../integration/wait-for.js';
+import { WAIT_MS } from '../../../support/wait-for.js';
 
 type Step = readonly [text: string, signal: NodeJS.Signals];
 

@@ -5,8 +5,8 @@ import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } f
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
-import { waitFor } from '../../../integration/wait-for.js';
-import { onLinux } from '../../../needs.js';
+import { waitFor } from '../../../support/wait-for.js';
+import { onLinux } from '../../../support/needs.js';
 import { temporaryFolder } from '../../programs.js';
 
 const PREPARE = `
@@ -41,9 +41,9 @@ function createProject(t: ExecutionContext) {
     'scripts/checks',
     'scripts/test.mjs',
     'scripts/tests',
-    'dist/test/one-at-a-time.js',
-    'dist/test/needs.js',
-    'dist/test/size.js',
+    'dist/test/support/one-at-a-time.js',
+    'dist/test/support/needs.js',
+    'dist/test/support/size.js',
   ])
     cpSync(path.join(ROOT, file), path.join(cwd, file), { recursive: true });
   cpSync(path.join(ROOT, 'scripts/prepare.mjs'), path.join(cwd, 'scripts/real-prepare.mjs'));
@@ -52,7 +52,7 @@ function createProject(t: ExecutionContext) {
   write('.gitignore', 'dist\nnode_modules\n');
   write('scripts/prepare.mjs', PREPARE);
   write('scripts/tests/lists.mjs', LISTS);
-  for (const file of ['seed', 'persistence/engines']) write(`dist/test/${file}.js`);
+  for (const file of ['support/seed', 'persistence/engines']) write(`dist/test/${file}.js`);
   for (const [name, code] of Object.entries(TESTS))
     write(`test/${name}.test.ts`, `import { existsSync } from 'node:fs'; import test from 'ava'; ${code}`);
   const shell = (command: string) => spawnSync('sh', ['-c', command], { cwd, encoding: 'utf8' });
@@ -102,7 +102,7 @@ test('the long list adds the long tests and some whole files, and a release the 
   const { write, shell } = createProject(t);
   const lines = [
     "import test from 'ava';",
-    "import { bySize, longTest } from '../size.js';",
+    "import { bySize, longTest } from '../support/size.js';",
     "test('sized', (t) => t.is(bySize({ short: 1, long: 2 }), 2));",
     "longTest('long', (t) => t.is(process.env.TEST_SIZE, 'long'));",
     "longTest.serial('broken', (t) => t.fail());",

@@ -5,9 +5,9 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
-import { certificates } from '../../../integration/certificates.js';
-import { WAIT_MS } from '../../../integration/wait-for.js';
-import { needs, onLinux, permission } from '../../../needs.js';
+import { certificates } from '../../../support/certificates.js';
+import { WAIT_MS } from '../../../support/wait-for.js';
+import { needs, onLinux, permission } from '../../../support/needs.js';
 import { fileWith, kvServer, ready, seedFile, temporaryDirectory } from '../../../server/process.js';
 
 const ISOLATED = ['unshare', '--user', '--map-root-user', '--net', '--mount', 'sh', '-ec'];

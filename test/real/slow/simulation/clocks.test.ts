@@ -1,7 +1,7 @@
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
-import { simulate } from '../../../simulation/run.js';
-import { LAYOUTS } from '../../../simulation/clocks/run.js';
+import { simulate } from '../../../robustness/simulation/run.js';
+import { LAYOUTS } from '../../../robustness/simulation/clocks/run.js';
 
 // `npm run simulate -- --workload clocks` tries further seeds.
 for (const [seed, { nodes, wrong }] of LAYOUTS.entries())

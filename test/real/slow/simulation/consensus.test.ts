@@ -3,12 +3,12 @@
  * limit.
  */
 
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
 import type { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { RAFT } from '../../../../apps/testing/cluster/settings.js';
-import { testLeaderFailures } from '../../../simulation/leader-failures.js';
+import { testLeaderFailures } from '../../../robustness/simulation/leader-failures.js';
 import {
   MAX_ELECTION_MS,
   begin,
@@ -18,7 +18,7 @@ import {
   leaderOf,
   avoid,
   acknowledged,
-} from '../../../simulation/scripted-run.js';
+} from '../../../robustness/simulation/scripted-run.js';
 
 function terms(cluster: SimulatedCluster): number {
   return Math.max(...cluster.hostList.map(({ node }) => node?.state.term ?? 0));

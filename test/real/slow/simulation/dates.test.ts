@@ -3,7 +3,7 @@
  * condition, once its date has passed.
  */
 
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../../../api/queues.js';
 import { invariant } from '../../../../raft/invariant.js';
@@ -12,8 +12,8 @@ import { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { DateInvariants } from '../../../../apps/testing/invariants/dates.js';
 import { Random } from '../../../../apps/testing/random.js';
-import { pass } from '../../../simulation/scripted-run.js';
-import { exchange } from '../../../simulation/workload/exchange.js';
+import { pass } from '../../../robustness/simulation/scripted-run.js';
+import { exchange } from '../../../robustness/simulation/workload/exchange.js';
 import { isFullMatrix } from '../../matrix.js';
 
 const FORTY_DAYS_MS = 40 * 86_400_000;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { searchSeeds } from '../../../simulation/search/seed-search.js';
+import { searchSeeds } from '../../../robustness/simulation/search/seed-search.js';
 import { World } from '../../../../apps/testing/world.js';
 
 test('an endless run fails after a number of steps', (t) => {

@@ -1,7 +1,7 @@
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test, { type ExecutionContext } from 'ava';
-import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
-import { CASES } from '../../../simulation/history/parts.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../robustness/simulation/run.js';
+import { CASES } from '../../../robustness/simulation/history/parts.js';
 import { releaseTest } from '../../matrix.js';
 
 /** `npm run simulate -- --workload history` tries further ones. */

@@ -1,7 +1,7 @@
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
-import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
-import { LIFECYCLE_CASES } from '../../../simulation/lifecycle/ledger.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../robustness/simulation/run.js';
+import { LIFECYCLE_CASES } from '../../../robustness/simulation/lifecycle/ledger.js';
 
 /** One for each layout. `npm run simulate -- --workload lifecycle` tries further ones. */
 const SEEDS_MIN = 7;

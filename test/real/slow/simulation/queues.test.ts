@@ -1,9 +1,9 @@
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
-import { MODEL_CASES } from '../../../simulation/jobs/model.js';
-import { QUOTA_CASES } from '../../../simulation/quotas/workload.js';
-import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
-import { QUEUE_CASES } from '../../../simulation/queues/workload.js';
+import { MODEL_CASES } from '../../../robustness/simulation/jobs/model.js';
+import { QUOTA_CASES } from '../../../robustness/simulation/quotas/workload.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../robustness/simulation/run.js';
+import { QUEUE_CASES } from '../../../robustness/simulation/queues/workload.js';
 import { isFullMatrix } from '../../matrix.js';
 
 /** `npm run simulate -- --workload NAME` tries further ones. */

@@ -1,9 +1,9 @@
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
 import type { Message } from '../../../../raft/messages.js';
 import type { Trace } from '../../../../raft/trace.js';
 import { traceLine } from '../../../../raft/trace.js';
-import { simulate } from '../../../simulation/run.js';
+import { simulate } from '../../../robustness/simulation/run.js';
 import { Cluster } from '../../../raft/cluster.js';
 import { prng } from '../../../raft/tools.js';
 import type { Line } from '../../../raft/trace-model.js';

@@ -1,7 +1,7 @@
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
-import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
-import { RIGHTS_CASES } from '../../../simulation/rights/workload.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../robustness/simulation/run.js';
+import { RIGHTS_CASES } from '../../../robustness/simulation/rights/workload.js';
 import { isFullMatrix } from '../../matrix.js';
 
 /** `npm run simulate -- --workload rights` tries further ones. */

@@ -1,8 +1,8 @@
-import '../../../simulation/v8-flags.js';
+import '../../../robustness/simulation/v8-flags.js';
 import test from 'ava';
-import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
-import { ACTORS } from '../../../simulation/swarm/actors/actors.js';
-import { Plan, findSeed } from '../../../simulation/swarm/plan.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../robustness/simulation/run.js';
+import { ACTORS } from '../../../robustness/simulation/swarm/actors/actors.js';
+import { Plan, findSeed } from '../../../robustness/simulation/swarm/plan.js';
 
 /** Every change of the product gives a seed another run, so a rare case may take several. */
 const SEEDS_MAX = 60;

@@ -13,8 +13,8 @@ import { pemOf } from '../../../../apps/cli/context.js';
 import { parseAddress } from '../../../../configs/address.js';
 import { freeAddresses, LOOPBACK_HOST } from '../../../../scripts/launcher/loopback.js';
 import { CurrentCredentials, readCredentials } from '../../../../server/common/credentials.js';
-import { certificates, type Certificates } from '../../../integration/certificates.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { certificates, type Certificates } from '../../../support/certificates.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { fileWith, kvServer, temporaryDirectory } from '../../../server/process.js';
 import { peersOf, testNodes, type TestNode } from '../../../server/startup/nodes.js';
 

@@ -6,7 +6,7 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import type { AuthResponse, TokenResponse } from '../../../../api/types.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
-import { rest, waitFor } from '../../../integration/wait-for.js';
+import { rest, waitFor } from '../../../support/wait-for.js';
 import { type TestNode, peersOf, testNodes } from '../../../server/startup/nodes.js';
 
 type Request = readonly [route: string, body?: object];

@@ -7,7 +7,7 @@ import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { NO_CREDENTIALS } from '../../../../server/common/credentials.js';
 import { connectChannel } from '../../../../server/rpc/connection/upgrade.js';
 import { addAdmin } from '../../../../server/startup/data/add-admin.js';
-import { certificates } from '../../../integration/certificates.js';
+import { certificates } from '../../../support/certificates.js';
 import { silent } from '../../../server/rpc/fixtures.js';
 import { type TestNode, peersOf, testNodes } from '../../../server/startup/nodes.js';
 

@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
 import type { KVError } from 'quorumkv-client';
-import { kv as runKv } from '../../../cli/kv.js';
+import { kv as runKv } from '../../../apps/cli/kv.js';
 import { clientOf } from '../../../client/helpers.js';
 import { peersOf, testNodes, type TestNode } from '../../../server/startup/nodes.js';
 

@@ -1,7 +1,7 @@
 import { cpSync, existsSync, renameSync, rmSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { refused } from '../../../configs/fixture.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { setUp, whenWaiting, write } from '../../../server/backups/restoring-nodes.js';
 import { listKeys, wipe } from '../../../server/backups/steps.js';
 import { peersOf, testNodes, type TestNode } from '../../../server/startup/nodes.js';

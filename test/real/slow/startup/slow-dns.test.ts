@@ -3,7 +3,7 @@ import test from 'ava';
 import { LOOPBACK_HOST } from '../../../../scripts/launcher/loopback.js';
 import { NO_CREDENTIALS } from '../../../../server/common/credentials.js';
 import { askStatus } from '../../../../server/rpc/ask-status.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { testNodes, type TestNode } from '../../../server/startup/nodes.js';
 
 const DOMAIN = '.slow.invalid';

@@ -6,7 +6,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { LOOPBACK_HOST } from '../../../../scripts/launcher/loopback.js';
-import { certificates } from '../../../integration/certificates.js';
+import { certificates } from '../../../support/certificates.js';
 import { fileWith, temporaryDirectory } from '../../../server/process.js';
 import { peersOf, TestNode, testNodes } from '../../../server/startup/nodes.js';
 

@@ -7,9 +7,9 @@ import { ForbiddenError, KVClient, type KVClientOptions, UnauthorizedError } fro
 import type { AuthResponse, TokenResponse } from '../../../../api/types.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { addAdmin } from '../../../../server/startup/data/add-admin.js';
-import { kv as runKv } from '../../../cli/kv.js';
+import { kv as runKv } from '../../../apps/cli/kv.js';
 import { clientOf } from '../../../client/helpers.js';
-import { certificates } from '../../../integration/certificates.js';
+import { certificates } from '../../../support/certificates.js';
 import { type TestNode, peersOf, testNodes } from '../../../server/startup/nodes.js';
 
 /** On a busy machine; `test/server/users.test.ts` has the guaranteed bound. */

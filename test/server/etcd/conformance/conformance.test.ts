@@ -2,8 +2,8 @@
 
 import test from 'ava';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
-import { shared } from '../../../integration/shared-fixture.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { shared } from '../../../support/shared-fixture.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { peersOf, testNodes } from '../../startup/nodes.js';
 import { CHECKS, Gateway } from './checks.js';
 

@@ -1,4 +1,6 @@
-/** `RangeStream`, as `rpc.proto` of etcd 3.7 describes it. `test/overload/` has its memory. */
+/**
+ * `RangeStream`, as `rpc.proto` of etcd 3.7 describes it. `test/server/overload/` has its memory.
+ */
 
 import { Client, Metadata, credentials } from '@grpc/grpc-js';
 import test from 'ava';
@@ -7,9 +9,9 @@ import { decode, encode } from '../../../../api/etcd/codec.js';
 import type { Message, Received } from '../../../../api/etcd/messages.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { toJson } from '../../../../server/etcd/protocol/gateway/json.js';
-import { shared } from '../../../integration/shared-fixture.js';
+import { shared } from '../../../support/shared-fixture.js';
 import { peersOf, testNodes } from '../../startup/nodes.js';
-import { longTest } from '../../../size.js';
+import { longTest } from '../../../support/size.js';
 import { Gateway } from './checks.js';
 
 type Chunk = Received<'RangeResponse'>;

@@ -1,7 +1,7 @@
 /** The `Lock` and `Election` services on a cluster in one process. */
 
 import test, { type ExecutionContext } from 'ava';
-import type { LeaseId } from '../../../../kv/codec/integers.js';
+import type { LeaseId } from '../../../../state-machine/kv/codec/integers.js';
 import { ServiceError } from '../../../../api/service-error.js';
 import { restrictTo } from '../../access/restrict.js';
 import type { AccessRule } from '../../../../api/types.js';

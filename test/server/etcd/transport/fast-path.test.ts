@@ -22,7 +22,7 @@ import {
   STREAM_WINDOW_BYTES,
   type Http2Stream,
 } from '../../../../server/etcd/protocol/http2/http2.js';
-import { bySize, longTest } from '../../../size.js';
+import { bySize, longTest } from '../../../support/size.js';
 import { BLOCK, FrameClient, cancel, frameOf, headers, settings, windowUpdate } from './frame-client.js';
 
 const OPTIONS = { seed: 9113, numRuns: bySize({ short: 30, long: 150 }) };

@@ -20,10 +20,10 @@ import { serveWithNodeHttp2 } from '../../../../server/etcd/protocol/http2/node-
 import type { Received } from '../../../../api/etcd/messages.js';
 import type { Handlers } from '../../../../server/etcd/protocol/methods.js';
 import { EtcdError } from '../../../../server/etcd/protocol/status.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { BYTES_MAX, framed, readOutcome, serveGrpc, type ServeOptions } from './serve.js';
-import { destroySession } from '../../../destroy-session.js';
-import { bySize } from '../../../size.js';
+import { destroySession } from '../../../support/destroy-session.js';
+import { bySize } from '../../../support/size.js';
 
 const PUT = 'etcdserverpb.KV/Put';
 const RANGE = 'etcdserverpb.KV/Range';

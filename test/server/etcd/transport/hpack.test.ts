@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { MemoryBudget } from '../../../../server/common/memory-budget.js';
 import { serveWithFastPath } from '../../../../server/etcd/protocol/http2/fast/connection.js';
 import { Decoder } from '../../../../server/etcd/protocol/http2/fast/hpack/decoder.js';
-import { destroySession } from '../../../destroy-session.js';
+import { destroySession } from '../../../support/destroy-session.js';
 
 /** The fields of each block as `name: value`, all on one connection. */
 function decodeAll(...blocks: readonly string[]): string[][] {

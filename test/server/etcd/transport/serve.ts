@@ -17,7 +17,7 @@ import { methodsOf, type Handlers } from '../../../../server/etcd/protocol/metho
 import { accessCheck } from '../../../../server/access/access-check.js';
 import { CONFIG } from '../../http/harness.js';
 import { startMemoryNode } from '../../memory-node.js';
-import { destroySession } from '../../../destroy-session.js';
+import { destroySession } from '../../../support/destroy-session.js';
 
 export const BYTES_MAX = 4 * 1024 * 1024;
 

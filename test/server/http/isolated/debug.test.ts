@@ -3,11 +3,11 @@
 import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../../../server/access/authenticator.js';
 import { createDebugApp } from '../../../../server/http/app.js';
-import { WAIT_MS } from '../../../integration/wait-for.js';
+import { WAIT_MS } from '../../../support/wait-for.js';
 import { startMemoryNode } from '../../memory-node.js';
 import { assertProblem, CONFIG, type Node, startNode } from '../harness.js';
 import { pino } from 'pino';
-import { longTest } from '../../../size.js';
+import { longTest } from '../../../support/size.js';
 
 const logger = pino({ level: 'silent' });
 const settings = (): string => 'raft:\n  nodeID: n1\n';

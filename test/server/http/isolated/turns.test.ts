@@ -2,7 +2,7 @@ import type { RequestListener } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { inTurn, jsonInTurns } from '../../../../server/http/turns.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { rawConnection, startNode } from '../harness.js';
 
 /** Keeps the event loop busy. */

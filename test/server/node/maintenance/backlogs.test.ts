@@ -2,10 +2,10 @@
 
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../../../api/queues.js';
-import type { Update } from '../../../../machine/command.js';
-import { decodeJob, encodeSchedule } from '../../../../queues/records.js';
+import type { Update } from '../../../../state-machine/command.js';
+import { decodeJob, encodeSchedule } from '../../../../state-machine/queues/records.js';
 import { startCluster, type ClusterOptions } from '../../cluster.js';
-import { longTest } from '../../../size.js';
+import { longTest } from '../../../support/size.js';
 
 const value = Buffer.from('v');
 const PAGE = { limit: 10_000, bytesMax: Infinity, reverse: false, keysOnly: false };

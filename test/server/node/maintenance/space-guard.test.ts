@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { Command } from '../../../../machine/command.js';
-import { DATA_BYTES_ROW, encodeCount } from '../../../../kv/rows.js';
+import type { Command } from '../../../../state-machine/command.js';
+import { DATA_BYTES_ROW, encodeCount } from '../../../../state-machine/kv/rows.js';
 import type { Node } from '../../../../server/node/node.js';
 import type { SpaceGuardOptions } from '../../../../server/node/maintenance/space-guard.js';
 import { SpaceGuard } from '../../../../server/node/maintenance/space-guard.js';

@@ -1,13 +1,13 @@
 /** Nodes with different states detect it, and which of them is wrong. */
 
 import test from 'ava';
-import { keyRow } from '../../../../kv/key-order.js';
-import { encodeRecord } from '../../../../kv/layout/records.js';
+import { keyRow } from '../../../../state-machine/kv/key-order.js';
+import { encodeRecord } from '../../../../state-machine/kv/layout/records.js';
 import { MARK_EVERY_MS } from '../../../../server/node/maintenance/verification.js';
 import type { Cluster, TestNode } from '../../cluster.js';
 import { startCluster } from '../../cluster.js';
 import { write } from '../../requests.js';
-import { longTest } from '../../../size.js';
+import { longTest } from '../../../support/size.js';
 
 /**
  * Replaces the record of `key` by another valid one, as only a mistake in the program or

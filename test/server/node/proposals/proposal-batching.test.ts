@@ -1,10 +1,10 @@
 import test from 'ava';
-import { encodeCommand, readStamp } from '../../../../machine/codec/commands.js';
-import type { Command } from '../../../../machine/command.js';
-import { findFootprint } from '../../../../machine/codec/batch-keys.js';
-import type { KeyOp } from '../../../../machine/operation.js';
-import { FIRST_FORMAT, STATE_FORMAT } from '../../../../kv/state-format.js';
-import { commandsOf } from '../../../../machine/codec/batch.js';
+import { encodeCommand, readStamp } from '../../../../state-machine/codec/commands.js';
+import type { Command } from '../../../../state-machine/command.js';
+import { findFootprint } from '../../../../state-machine/codec/batch-keys.js';
+import type { KeyOp } from '../../../../state-machine/operation.js';
+import { FIRST_FORMAT, STATE_FORMAT } from '../../../../state-machine/kv/state-format.js';
+import { commandsOf } from '../../../../state-machine/codec/batch.js';
 import {
   BATCH_BYTES_MAX,
   BATCH_WRITES_MAX,

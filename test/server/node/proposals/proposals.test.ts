@@ -1,6 +1,6 @@
 import test from 'ava';
-import { encodeCommand } from '../../../../machine/codec/commands.js';
-import { commandsOf } from '../../../../machine/codec/batch.js';
+import { encodeCommand } from '../../../../state-machine/codec/commands.js';
+import { commandsOf } from '../../../../state-machine/codec/batch.js';
 import type { ProposeResult, Refusal } from '../../../../raft/raft.js';
 import { APPENDED_BYTES_MAX, Proposals } from '../../../../server/node/proposals/proposals.js';
 import type { ProposalOutcome } from '../../../../server/node/proposals/waiters.js';

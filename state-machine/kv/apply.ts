@@ -1,0 +1,347 @@
+/**
+ * Applies commands, as their definitions say. The outcome depends only on the state and the entry,
+ * never on a clock, randomness or a node's settings, so that all nodes reach the same state and
+ * results.
+ */
+
+import { AUTH_REVISION_ROW, haveRightsChanged } from './commands/auth-rows.js';
+import type { CommandRefusal } from './commands/command.js';
+import type { NamedCommand, CommandDefinition } from './commands/definition.js';
+import { findExpiredKeys } from './commands/expired-keys.js';
+import { decode, encode } from './codec/fields.js';
+import { CHAIN_ROW, decodeChain, encodeChain } from './hash-chain.js';
+import { appendHistory } from './history.js';
+import type { Hooks } from './hooks.js';
+import { findKey, purgeKey, removeKey } from './keys/keys.js';
+import { fetchRows, leaseCountRows, needsWholeRecords, readRows, scanRows } from './keys/reads.js';
+import { storeAndTrim, storeChanges } from './kept/store-changes.js';
+import { CONTINUATION_ROWS_MAX, runTasks } from './large-entries/continuation.js';
+import { updatePendingDeletes } from './large-entries/purge.js';
+import { REVISION_ROW, encodePosition } from './layout/etcd-revision.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from './layout/floor.js';
+import { PENDING_DELETES_ROW } from './layout/pending-deletes.js';
+import { QUOTAS_ROW, QUOTA_COUNT_ROW, QUOTA_ROWS, decodeQuotas, type Quota } from './layout/quota-rows.js';
+import { REMAINDER_ROW, encodeRemainder, type Remainder } from './layout/remainder.js';
+import { resultBucketOf, resultsRow, sessionRow, type SessionTag } from './layout/session-rows.js';
+import type { Stretch } from './layout/stretches.js';
+import { AUTHOR, KEEP_RULES_ROW, REMAINDER_AUTHOR_ROW, type Author } from './layout/kept-rows.js';
+import type { PrefixMap } from './prefix-map.js';
+import { isReading, type Reading } from './reading.js';
+import {
+  CLOCK_ROW,
+  DATA_BYTES_ROW,
+  HISTORY_TRIMMED_ROW,
+  KEY_COUNT_ROW,
+  PREVIOUS_SINCE_ROW,
+  RECORD_HEADER_BYTES_MAX,
+  WALL_CLOCK_ROW,
+  decodeTime,
+  encodeTime,
+  type Row,
+} from './rows.js';
+import { findAnswer, recordResult } from './sessions.js';
+import { FORMAT_ROW, STATE_FORMAT, keyOrderOf } from './state-format.js';
+import { WorkingSet } from './working-set.js';
+
+/** The commands that there are, and the hooks. `state-machine/machine.ts` has the only one. */
+export interface StateMachine<C extends NamedCommand, Result> {
+  definitionOf(command: C): CommandDefinition<C, Result>;
+  /** Tells two commands apart that a client has sent under one number of its session. */
+  fingerprintOf(command: C): number;
+  encodeResult(result: Result): Buffer;
+  decodeResult(bytes: Buffer): Result;
+  readonly createHooks: (set: WorkingSet) => Hooks;
+}
+
+/** A command as it is in the log. */
+export type Logged<C> = C & {
+  /** The revision at which its client's rights were checked; absent for a command of a node. */
+  readonly authRevision?: number;
+  /** Present only if the command may make a change that a rule keeps. */
+  readonly author?: Author;
+};
+
+/** A committed entry of the log that holds commands. */
+export interface EntryOf<C> {
+  /** One command, or a batch of writes to different keys. */
+  readonly commands: readonly Logged<C>[];
+  /** The index of the entry, which is the revision of its writes. */
+  readonly index: number;
+  /** The leader's log time when they were proposed. */
+  readonly stampMs: number;
+}
+
+/** What must be known of the state before its rows are read. */
+export interface StateFacts {
+  readonly stateFormat: number;
+  /** See `PREVIOUS_SINCE_ROW`; 0: there is none. */
+  readonly previousSince: number;
+  /** Without them, a count reads every row. */
+  readonly stretches?: readonly Stretch[];
+  /**
+   * The `metadata` that the previous batch has returned; undefined if the state was replaced since.
+   */
+  readonly metadata?: Metadata | undefined;
+  /** Called before each entry of a batch, so that the rows which it scans can be counted for it. */
+  readonly onEntry?: (index: number) => void;
+}
+
+/** What passes from one batch to the next in memory. Only that next batch may use it. */
+export interface Metadata {
+  /** The records of `METADATA_ROWS`. */
+  readonly records: readonly (Buffer | undefined)[];
+  readonly quotas: PrefixMap<Quota>;
+}
+
+export interface AppliedChanges {
+  /** Has the changes to write. */
+  readonly set: WorkingSet;
+  /**
+   * Set if the entry is not finished: once the changes are written, `applyContinuation` goes on.
+   */
+  readonly remainder: Remainder | undefined;
+  readonly metadata: Metadata;
+}
+
+export interface AppliedBatch<Result = unknown> extends AppliedChanges {
+  /** The results of each entry's commands. Entries without any are left to the next batch. */
+  readonly results: readonly (readonly (Result | CommandRefusal)[])[];
+}
+
+/**
+ * A batch ends early once its entries have read and written this much. Their own size is no
+ * measure of that: a short `expire` writes a value of any size again.
+ */
+export const BATCH_RECORD_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Any entry may read these, and nothing but entries changes them. */
+export const METADATA_ROWS: readonly Row[] = [
+  KEY_COUNT_ROW,
+  DATA_BYTES_ROW,
+  CLOCK_ROW,
+  HISTORY_COUNT_ROW,
+  HISTORY_BYTES_ROW,
+  CHAIN_ROW,
+  FORMAT_ROW,
+  QUOTAS_ROW,
+  QUOTA_COUNT_ROW,
+  PREVIOUS_SINCE_ROW,
+  WALL_CLOCK_ROW,
+  AUTH_REVISION_ROW,
+  PENDING_DELETES_ROW,
+  KEEP_RULES_ROW,
+];
+
+/** The rows that the commands name, without duplicates. They are read together, beforehand. */
+export function rowsToFetch<C extends NamedCommand>(
+  machine: StateMachine<C, unknown>,
+  entries: readonly Omit<EntryOf<C>, 'stampMs'>[],
+  format = STATE_FORMAT,
+): Row[] {
+  const order = keyOrderOf(format);
+  // Not among the metadata, since each node also changes it as it prunes its history.
+  const rows = new Set<Row>([HISTORY_TRIMMED_ROW]);
+  const clients = new Set<number>();
+  for (const { commands, index: revision } of entries) {
+    const at = { revision, order, format, idCount: 0 };
+    for (const command of commands) {
+      const definition = machine.definitionOf(command);
+      for (const key of definition.keys?.(command, format) ?? []) rows.add(order.keyRow(key));
+      for (const row of definition.rows?.(command, at) ?? []) rows.add(row);
+      if (command.session !== undefined) clients.add(command.session.clientId);
+    }
+  }
+  for (const clientId of clients) rows.add(sessionRow(clientId));
+  return [...rows];
+}
+
+function* fetchWorkingSet<C extends NamedCommand>(
+  machine: StateMachine<C, unknown>,
+  entries: readonly EntryOf<C>[],
+  facts: StateFacts,
+): Reading<WorkingSet> {
+  const set = new WorkingSet(
+    facts.metadata === undefined ? [] : METADATA_ROWS,
+    facts.metadata?.records ?? [],
+    machine.createHooks,
+  );
+  if (facts.stretches !== undefined) set.stretches = facts.stretches;
+  const rows = rowsToFetch(machine, entries, facts.stateFormat);
+  if (facts.metadata === undefined) rows.push(...METADATA_ROWS);
+  const isWhole = needsWholeRecords(facts.stateFormat, facts.previousSince);
+  yield* readRows(set, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
+  if (!isWhole && set.get(QUOTAS_ROW) !== undefined) yield* readRows(set, [QUOTAS_ROW]);
+  if (facts.metadata !== undefined) set.quotas = facts.metadata.quotas;
+  else if (set.getCounter(QUOTA_COUNT_ROW) > 0)
+    yield* scanRows(QUOTA_ROWS, (_row, record) => {
+      for (const quota of decodeQuotas(record)) set.quotas.set(quota);
+      return true;
+    });
+  yield* fetchRows(set, [...resultRowsToFetch(set, entries), ...leaseCountRows(set, rows)]);
+  return set;
+}
+
+/** The rows in which sessions may have results of the commands. */
+function resultRowsToFetch(set: WorkingSet, entries: readonly EntryOf<NamedCommand>[]): Row[] {
+  const rows: Row[] = [];
+  let last: SessionTag | undefined;
+  for (const { commands } of entries)
+    for (const command of commands) {
+      if (command.session === undefined) continue;
+      const { clientId, seq } = command.session;
+      if (clientId === last?.clientId && resultBucketOf(seq) === resultBucketOf(last.seq)) continue;
+      last = command.session;
+      const row = resultsRow(clientId, resultBucketOf(seq));
+      // A new bucket has no row; looking that up would cost a call to the engine.
+      if (resultBucketOf(set.session(clientId)?.highest ?? -1) < resultBucketOf(seq))
+        set.addFetched(row, undefined);
+      else rows.push(row);
+    }
+  return rows;
+}
+
+/** The first of these entries that `applyBatch` may get together. */
+export function takeBatch<C extends NamedCommand, Entry extends Pick<EntryOf<C>, 'commands'>>(
+  machine: StateMachine<C, unknown>,
+  entries: readonly Entry[],
+): readonly Entry[] {
+  const isAlone = (command: C): boolean => {
+    const definition = machine.definitionOf(command);
+    return definition.isAlone?.(command) === true && !('mayShare' in definition);
+  };
+  const at = entries.findIndex(({ commands }) => commands.some(isAlone));
+  return at < 0 ? entries : entries.slice(0, Math.max(1, at));
+}
+
+/** Applies consecutive entries, whose changes are then written together. */
+export function* applyBatch<C extends NamedCommand, Result extends object>(
+  machine: StateMachine<C, Result>,
+  entries: readonly EntryOf<C>[],
+  facts: StateFacts,
+): Reading<AppliedBatch<Result>> {
+  const set = yield* fetchWorkingSet(machine, entries, facts);
+  const bytesMax = set.recordBytes + BATCH_RECORD_BYTES_MAX;
+  const beforeMs = decodeTime(set.get(CLOCK_ROW));
+  set.logTimeMs = beforeMs;
+  const chain = decodeChain(set.get(CHAIN_ROW));
+  const { a, b } = chain;
+  set.trackChain(chain);
+  const results: (readonly (Result | CommandRefusal)[])[] = [];
+  const needsOwnBatch = (command: C): boolean =>
+    machine.definitionOf(command).mayShare?.(set, command) === false;
+  for (const entry of entries) {
+    const isAlone = entry.commands.some(needsOwnBatch);
+    if (isAlone && results.length > 0) break;
+    facts.onEntry?.(entry.index);
+    // A new leader's clock starts at the last stamp that it knows; log time must never decrease.
+    set.logTimeMs = Math.max(set.logTimeMs, entry.stampMs);
+    set.revision = entry.index;
+    results.push(yield* applyCommands(machine, set, entry.commands));
+    if (set.changesToKeep.length > 0) yield* storeAndTrim(set);
+    appendHistory(set);
+    if (set.pendingDeletes.length > 0) updatePendingDeletes(set);
+    set.endEntry();
+    if (isAlone || set.recordBytes > bytesMax) break;
+  }
+  set.hooks.afterBatch();
+  set.endBatch();
+  if (chain.a !== a || chain.b !== b) set.putUnchained(CHAIN_ROW, encodeChain(chain));
+  const { revision, commandIndex } = set.newestChange;
+  if (revision > 0) set.putUnchained(REVISION_ROW, encodePosition(revision, commandIndex));
+  if (set.logTimeMs > beforeMs) set.putUnchained(CLOCK_ROW, encodeTime(set.logTimeMs));
+  const remainder = storeRemainder(set, set.tasks);
+  if (remainder !== undefined && set.author !== undefined)
+    set.putUnchained(REMAINDER_AUTHOR_ROW, encode(AUTHOR, set.author));
+  return { set, results, remainder, metadata: takeMetadata(set) };
+}
+
+function takeMetadata(set: WorkingSet): Metadata {
+  return { records: METADATA_ROWS.map((row) => set.get(row)), quotas: set.quotas };
+}
+
+/**
+ * Applies the next continuation of an unfinished entry. Nobody may read the state between two
+ * batches.
+ */
+export function* applyContinuation<C extends NamedCommand>(
+  machine: StateMachine<C, unknown>,
+  { revision, changeCount, tasks }: Remainder,
+  facts: StateFacts,
+  rowsMax = CONTINUATION_ROWS_MAX,
+): Reading<AppliedChanges> {
+  const set = yield* fetchWorkingSet(machine, [], facts);
+  set.logTimeMs = decodeTime(set.get(CLOCK_ROW));
+  set.revision = revision;
+  set.firstChangeIndex = changeCount;
+  yield* fetchRows(set, [REMAINDER_AUTHOR_ROW]);
+  const author = set.get(REMAINDER_AUTHOR_ROW);
+  set.author = author && decode(AUTHOR, author);
+  const chain = decodeChain(set.get(CHAIN_ROW));
+  set.trackChain(chain);
+  const left = yield* runTasks(set, tasks, rowsMax);
+  yield* set.hooks.afterCommand() ?? [];
+  set.hooks.afterBatch();
+  appendHistory(set);
+  set.endContinuation();
+  // Outside the hash chain and without trimming, so that nothing depends on where this batch ends.
+  yield* storeChanges(set);
+  set.endEntry();
+  set.putUnchained(CHAIN_ROW, encodeChain(chain));
+  if (left.length === 0) for (const row of [REMAINDER_ROW, REMAINDER_AUTHOR_ROW]) set.delete(row);
+  return { set, remainder: storeRemainder(set, left), metadata: takeMetadata(set) };
+}
+
+function storeRemainder(set: WorkingSet, tasks: Remainder['tasks']): Remainder | undefined {
+  if (tasks.length === 0) return undefined;
+  const changeCount = set.firstChangeIndex + (set.entryChanges.at(-1)?.changes.length ?? 0);
+  const remainder = { revision: set.revision, changeCount, tasks };
+  set.putUnchained(REMAINDER_ROW, encodeRemainder(remainder));
+  return remainder;
+}
+
+/** A command with a session is applied only once; a retry gets the first result. */
+function* applyCommands<C extends NamedCommand, Result extends object>(
+  machine: StateMachine<C, Result>,
+  set: WorkingSet,
+  commands: readonly Logged<C>[],
+): Reading<(Result | CommandRefusal)[]> {
+  const results: (Result | CommandRefusal)[] = [];
+  for (const command of commands) {
+    set.commandIndex = results.length;
+    set.author = command.author;
+    // Before the session is asked, since a stored result may contain values.
+    if (command.authRevision !== undefined && haveRightsChanged(set, command.authRevision)) {
+      results.push({ status: 'rights-changed' });
+      continue;
+    }
+    const definition = machine.definitionOf(command);
+    // So no command meets a record that a pending delete has ended.
+    if (set.pendingDeletes.length > 0)
+      for (const key of definition.keys?.(command, set.format) ?? []) purgeKey(set, set.order.keyRow(key));
+    const tag = command.session;
+    const fingerprint = tag === undefined ? 0 : machine.fingerprintOf(command);
+    const answer = tag && findAnswer(set, tag, fingerprint);
+    if (answer === undefined) {
+      for (const key of findExpiredKeys(set, definition.inspects?.(command, set.format)))
+        removeKey(set, findKey(set, key), 'expired');
+      const outcome = definition.apply(set, command);
+      const result = isReading(outcome) ? yield* outcome : outcome;
+      if (tag !== undefined)
+        recordResult(
+          set,
+          tag,
+          fingerprint,
+          machine.encodeResult(definition.condense?.(set, result) ?? result),
+        );
+      results.push(result);
+    } else if ('status' in answer) results.push(answer);
+    else {
+      const kept = machine.decodeResult(yield* answer);
+      results.push(definition.restore === undefined ? kept : yield* definition.restore(set, command, kept));
+    }
+    const following = set.hooks.afterCommand();
+    if (following !== undefined) yield* following;
+  }
+  yield* set.hooks.afterEntry() ?? [];
+  return results;
+}

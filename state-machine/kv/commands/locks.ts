@@ -1,0 +1,207 @@
+/**
+ * `lock` and `unlock`. A permit is a key with a deadline, whose value names its holder. A lock has
+ * one permit, and a semaphore several. These commands take a permit only while its key is missing,
+ * so they exclude whoever takes it by a plain `set` with `ifAbsent`, and are excluded by them.
+ */
+
+import { keyError } from '../../../api/limits.js';
+import {
+  HOLDER_LENGTH_MAX,
+  LOCK_ID,
+  PERMITS_MAX,
+  PLACE_MS_MAX,
+  WAITERS_MAX,
+  decodeLockHolder,
+  encodeLockValue,
+  permitKey,
+  permitKeys,
+  type LockTarget,
+} from '../../../api/types/locks.js';
+import { haveRightsChanged } from './auth-rows.js';
+import { FLAG_SESSION, SESSION } from './bodies.js';
+import { CommandFormatError } from '../codec/cursor.js';
+import { BOUND, KEY, PRESENT, TTL_MS, UINT16, struct, type Field } from '../codec/fields.js';
+import type { LockCommand, LockResult, UnlockCommand, UnlockResult } from './command.js';
+import { findKey, putKey, removeKey } from '../keys/keys.js';
+import { findRoom } from '../keys/quotas.js';
+import { decodeHeader, decodeMetadata, inlineValue } from '../layout/records.js';
+import { Waiter, decodeWaiters, encodeWaiters, startsWith, waitersRow } from '../layout/waiters.js';
+import type { Access } from '../operations/access.js';
+import type { KnownKeys, PlannedOp } from '../operations/plan.js';
+import type { Row } from '../rows.js';
+import { supports } from '../state-format.js';
+import type { WorkingSet } from '../working-set.js';
+
+/**
+ * Takes a free permit, unless others wait for it. Otherwise it joins the queue, or keeps its place
+ * there. For a client that has a permit already, it restarts the time to live.
+ */
+export function applyLock(set: WorkingSet, command: LockCommand): LockResult {
+  const { id, holder, ttlMs, wait = false } = command;
+  const { revision, logTimeMs } = set;
+  const keys = permitKeys(command);
+  const value = Buffer.from(encodeLockValue(id, holder));
+  const head = Buffer.from(encodeLockValue(id));
+  const held = findPermit(set, keys, head);
+  if (held !== undefined) {
+    putKey(set, findKey(set, held.key), { value, ttlMs });
+    return { status: 'locked', revision, key: held.key, token: held.token };
+  }
+  const deadlineMs = logTimeMs + Math.min(ttlMs, PLACE_MS_MAX);
+  const own = Waiter.create({ permits: keys.length, deadlineMs, revision, value });
+  const waiters = decodeWaiters(set.get(queueRow(command)), logTimeMs);
+  const place = waiters.findIndex((waiter) => waiter.valueStartsWith(head));
+  waiters[place < 0 ? waiters.length : place] = own;
+  const key = handOver(set, keys, waiters, { own, ttlMs });
+  const position = waiters.indexOf(own) + 1;
+  const records = keys.map((one) => findKey(set, one).record);
+  const holdsData = supports(set.format, 'lockOnData') && records.every(isData);
+  // A value that expires may be the lock of a client that takes it by a plain `set`.
+  const isQueued = wait && position <= WAITERS_MAX && !(holdsData && records.every(isPermanent));
+  storeWaiters(set, command, isQueued ? waiters : waiters.filter((waiter) => waiter !== own));
+  if (key !== undefined) return { status: 'locked', revision, key, token: revision };
+  const currentRevision = findKey(set, permitKey(command, 0)).header?.revision ?? 0;
+  const status = holdsData ? 'holds-data' : 'not-locked';
+  return { status, revision, position: isQueued ? position : 0, currentRevision };
+}
+
+function isData(record: Buffer | undefined): boolean {
+  return record !== undefined && decodeLockHolder(inlineValue(record).toString()) === undefined;
+}
+
+function isPermanent(record: Buffer | undefined): boolean {
+  return record !== undefined && decodeHeader(record).deadlineMs === 0 && decodeMetadata(record).lease === 0;
+}
+
+/** Gives up a permit or a place in the queue. The next waiter gets the permit in the same entry. */
+export function applyUnlock(set: WorkingSet, command: UnlockCommand): UnlockResult {
+  const keys = permitKeys(command);
+  const head = command.id === undefined ? undefined : Buffer.from(encodeLockValue(command.id));
+  const held = head && findPermit(set, keys, head);
+  // Deleted, not overwritten: the revision that created the key is the token of its holder.
+  if (held !== undefined) removeKey(set, findKey(set, held.key));
+  const waiters = decodeWaiters(set.get(queueRow(command)), set.logTimeMs);
+  const others = waiters.filter((waiter) => head === undefined || !waiter.valueStartsWith(head));
+  handOver(set, keys, others);
+  storeWaiters(set, command, others);
+  return { status: 'unlocked', revision: set.revision, isReleased: held !== undefined };
+}
+
+/**
+ * Gives the free permits to the first waiters, and takes those out of the list. They keep the
+ * deadline of their place, so that any number of dead ones delay the others by that time only once.
+ *
+ * @param caller the waiter that has sent this command, and so is known to be alive
+ * @returns the key that the caller has got
+ */
+function handOver(
+  set: WorkingSet,
+  keys: readonly string[],
+  waiters: Waiter[],
+  caller?: { readonly own: Waiter; readonly ttlMs: number },
+): string | undefined {
+  let ownKey: string | undefined;
+  for (const [permit, key] of keys.entries()) {
+    const found = findKey(set, key);
+    if (found.record !== undefined) continue;
+    const next = waiters.find(({ permits }) => permit < permits);
+    // A waiter that may have lost its rights keeps its place, but must ask again to get the permit.
+    if (next === undefined || haveRightsChanged(set, next.revision)) break;
+    // So must one for which a quota has no room. The leader then tells it so.
+    const room = findRoom(set, key);
+    if (room.keys < 1 || room.bytes < Buffer.byteLength(key) + next.value.length) break;
+    waiters.splice(waiters.indexOf(next), 1);
+    const isCaller = next === caller?.own;
+    putKey(set, found, {
+      value: next.value,
+      ttlMs: isCaller ? caller.ttlMs : next.deadlineMs - set.logTimeMs,
+    });
+    if (isCaller) ownKey = key;
+  }
+  return ownKey;
+}
+
+/** @param head how the values with one id begin */
+function findPermit(set: WorkingSet, keys: readonly string[], head: Uint8Array) {
+  for (const key of keys) {
+    const { record } = findKey(set, key);
+    if (record !== undefined && startsWith(inlineValue(record), head))
+      return { key, token: decodeMetadata(record).created.revision };
+  }
+  return undefined;
+}
+
+function queueRow(target: LockTarget): Row {
+  return waitersRow(permitKey(target, 0));
+}
+
+function storeWaiters(set: WorkingSet, target: LockTarget, waiters: readonly Waiter[]): void {
+  const row = queueRow(target);
+  if (waiters.length > 0) set.put(row, encodeWaiters(waiters));
+  else if (set.get(row) !== undefined) set.delete(row);
+}
+
+const LONGEST_VALUE = Buffer.from(encodeLockValue('x'.repeat(64), '€'.repeat(HOLDER_LENGTH_MAX)));
+
+/** Either command may give any permit to a waiter, whose value the leader does not know. */
+export function planHandovers(target: LockTarget): PlannedOp[] {
+  return permitKeys(target).map((key) => ({ op: 'set', key, value: LONGEST_VALUE, ifRoom: true }));
+}
+
+/** It needs room for one permit at most: the one that it renews, or the first that may be free. */
+export function planLock(command: LockCommand, known: KnownKeys | undefined): PlannedOp[] {
+  const permits = permitKeys(command).map((key) => ({ key, held: known?.valueOf(key) }));
+  const head = Buffer.from(encodeLockValue(command.id));
+  const own =
+    permits.find(({ held }) => held !== undefined && startsWith(held, head)) ??
+    permits.find(({ held }) => held === undefined);
+  const value = Buffer.from(encodeLockValue(command.id, command.holder));
+  const handovers = planHandovers(command);
+  return own === undefined ? handovers : [{ op: 'set', key: own.key, value, isOptional: true }, ...handovers];
+}
+
+/** What both commands have in common in the table of commands. */
+export const LOCK_TRAITS = {
+  keys: permitKeys,
+  inspects: (target: LockTarget, format: number) =>
+    supports(format, 'liveRanges') ? permitKeys(target).map((key) => ({ key })) : [],
+  rows: (target: LockTarget): Row[] => [queueRow(target)],
+  access: (target: LockTarget): Access => ({
+    keys: permitKeys(target).map((key) => ({ right: 'write', keys: { key } })),
+    leases: [],
+  }),
+};
+
+/** Refuses what would make keys or values that the state can't hold. */
+function checked<T extends Omit<UnlockCommand, 'op'> & { readonly holder?: string }>(
+  field: Field<T>,
+): Field<T> {
+  return {
+    write: (command, out) => field.write(command, out),
+    read(cursor) {
+      const command = field.read(cursor);
+      const { id = 'none', holder = '', permits = 1 } = command;
+      if (!LOCK_ID.test(id) || holder.length > HOLDER_LENGTH_MAX || permits < 1 || permits > PERMITS_MAX)
+        throw new CommandFormatError('a lock has an invalid id, holder or number of permits');
+      const fault = keyError(permitKey(command, permits - 1));
+      if (fault !== undefined) throw new CommandFormatError(`the key of a permit ${fault}`);
+      return command;
+    },
+  };
+}
+
+export const LOCK = checked<Omit<LockCommand, 'op'>>(
+  struct({
+    session: [FLAG_SESSION, SESSION],
+    wait: [1, PRESENT],
+    permits: [2, UINT16],
+    holder: [8, BOUND],
+    ttlMs: TTL_MS,
+    id: KEY,
+    key: KEY,
+  }),
+);
+
+export const UNLOCK = checked<Omit<UnlockCommand, 'op'>>(
+  struct({ session: [FLAG_SESSION, SESSION], id: [1, KEY], permits: [2, UINT16], key: KEY }),
+);

@@ -1,0 +1,157 @@
+/**
+ * Quotas limit the number and total size of the keys and values under a prefix. Every change
+ * updates the usage in the state. The leader checks quotas before it proposes a write
+ * (`server/node/proposals/quota-guard.ts`); a committed write is never refused.
+ */
+
+import { QUOTAS_MAX } from '../../../api/limits.js';
+import { TEXT_ORDER, hasPrefix, BYTE_ORDER } from '../key-order.js';
+import {
+  quotaRow,
+  encodeQuotas,
+  QUOTA_COUNT_ROW,
+  type QuotaLimits,
+  type Quota,
+} from '../layout/quota-rows.js';
+import type { Usage } from '../layout/stretches.js';
+import {
+  readSharedRow,
+  addToSharedRow,
+  writeSharedRow,
+  SHARED_ROW_QUOTAS_MAX,
+} from '../older-formats/quotas.js';
+import type { Reading } from '../reading.js';
+import { KEY_ROWS, type RowBounds } from '../rows.js';
+import { supports } from '../state-format.js';
+import type { WorkingSet } from '../working-set.js';
+
+/** Sets a quota, or deletes it if both limits are 0. */
+export interface QuotaCommand extends QuotaLimits {
+  readonly op: 'quota';
+}
+
+export type QuotaResult =
+  | { readonly status: 'set'; readonly revision: number }
+  | { readonly status: 'deleted'; readonly revision: number }
+  | { readonly status: 'not-found'; readonly revision: number }
+  /** There are too many quotas, or too many keys to count in one entry. */
+  | { readonly status: 'too-large' };
+
+const hasRows = (set: WorkingSet): boolean => supports(set.format, 'quotaRows');
+
+/** The quotas with a prefix of this key. */
+export function findQuotas(set: WorkingSet, key: string): readonly Quota[] {
+  return hasRows(set)
+    ? set.quotas.covering(key)
+    : readSharedRow(set).filter(({ prefix }) => hasPrefix(key, prefix));
+}
+
+/** What may still be added at this key; negative beyond a quota. */
+export function findRoom(set: WorkingSet, key: string): Usage {
+  const room = { keys: Infinity, bytes: Infinity };
+  if (!supports(set.format, 'quotaRoom')) return room;
+  for (const { keysMax, keys, bytesMax, bytes } of findQuotas(set, key)) {
+    if (keysMax > 0) room.keys = Math.min(room.keys, keysMax - keys);
+    if (bytesMax > 0) room.bytes = Math.min(room.bytes, bytesMax - bytes);
+  }
+  return room;
+}
+
+function putQuota(set: WorkingSet, quota: Quota): void {
+  set.quotas.set(quota);
+  set.put(quotaRow(quota.prefix), encodeQuotas([quota]));
+}
+
+function withUsage({ prefix, keysMax, bytesMax, keys, bytes }: Quota, added: Usage): Quota {
+  return { prefix, keysMax, bytesMax, keys: keys + added.keys, bytes: bytes + added.bytes };
+}
+
+/** Adds a change of a key to the usage of every quota that covers it. */
+export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes: number): void {
+  if (!hasRows(set)) addToSharedRow(set, key, keys, bytes);
+  else if (keys !== 0 || bytes !== 0)
+    for (const quota of set.quotas.covering(key)) putQuota(set, withUsage(quota, { keys, bytes }));
+}
+
+/**
+ * Takes many keys off the quotas at once. They lie within the bounds, and `measure` tells how much
+ * of them a prefix has.
+ */
+export function* releaseQuotaUsage(
+  set: WorkingSet,
+  { gte, lt }: RowBounds,
+  measure: (prefix: string) => Reading<Usage>,
+): Reading {
+  const overlaps = (bytes: string): boolean => {
+    const first = KEY_ROWS.gte + bytes;
+    return first < lt && (first >= gte || gte.startsWith(first));
+  };
+  const quotas: Quota[] = [];
+  for (const quota of hasRows(set) ? set.quotas.list(overlaps) : readSharedRow(set)) {
+    const { keys, bytes } = yield* measure(quota.prefix);
+    if (keys !== 0 || !hasRows(set)) quotas.push(withUsage(quota, { keys: -keys, bytes: -bytes }));
+  }
+  if (hasRows(set)) for (const quota of quotas) putQuota(set, quota);
+  else if (quotas.length > 0) writeSharedRow(set, quotas);
+}
+
+/** A prefix that ends within a character covers other keys by bytes than it did by text. */
+export function countByBytes(set: WorkingSet, key: string, bytes: number): void {
+  if (hasRows(set))
+    for (const quota of set.quotas.list()) {
+      const keys = Number(hasPrefix(key, quota.prefix)) - Number(key.startsWith(quota.prefix));
+      if (keys !== 0) putQuota(set, withUsage(quota, { keys, bytes: keys * bytes }));
+    }
+  else {
+    addToSharedRow(set, key, -1, -bytes, TEXT_ORDER);
+    addToSharedRow(set, key, 1, bytes, BYTE_ORDER);
+  }
+}
+
+/** Gives each quota a row of its own, at the upgrade. */
+export function splitSharedRow(set: WorkingSet): void {
+  const quotas = readSharedRow(set);
+  if (quotas.length === 0) return;
+  writeSharedRow(set, []);
+  for (const quota of quotas) putQuota(set, quota);
+  set.count(QUOTA_COUNT_ROW, quotas.length);
+}
+
+/** @param usage the current usage under the prefix; undefined if there is too much to count */
+export function applyQuota(
+  set: WorkingSet,
+  { prefix, keysMax, bytesMax }: QuotaCommand,
+  usage: Usage | undefined,
+): QuotaResult {
+  const { revision } = set;
+  const before = hasRows(set)
+    ? set.quotas.get(prefix)
+    : readSharedRow(set).find((one) => one.prefix === prefix);
+  if (keysMax === 0 && bytesMax === 0) {
+    if (before === undefined) return { status: 'not-found', revision };
+    replaceQuota(set, prefix, undefined);
+    return { status: 'deleted', revision };
+  }
+  const counts = before ?? usage;
+  const isFull = hasRows(set)
+    ? set.quotas.size >= QUOTAS_MAX
+    : readSharedRow(set).length >= SHARED_ROW_QUOTAS_MAX;
+  if (counts === undefined || (before === undefined && isFull)) return { status: 'too-large' };
+  replaceQuota(set, prefix, { prefix, keysMax, bytesMax, keys: counts.keys, bytes: counts.bytes });
+  return { status: 'set', revision };
+}
+
+/** @param quota undefined deletes it */
+function replaceQuota(set: WorkingSet, prefix: string, quota: Quota | undefined): void {
+  if (!hasRows(set)) {
+    const others = readSharedRow(set).filter((one) => one.prefix !== prefix);
+    writeSharedRow(set, quota === undefined ? others : [...others, quota]);
+    return;
+  }
+  const countBefore = set.quotas.size;
+  if (quota === undefined) {
+    set.quotas.delete(prefix);
+    set.delete(quotaRow(prefix));
+  } else putQuota(set, quota);
+  set.count(QUOTA_COUNT_ROW, set.quotas.size - countBefore);
+}

@@ -1,0 +1,173 @@
+/**
+ * A step of the time of day is either time that has passed, as in an outage or a sleep, or the
+ * correction of a wrong clock. Which steps a duration must count depends on when it began. So the
+ * durations that begin between two steps share a **stopwatch**: the time of day, without the steps
+ * that it has skipped. A step changes one row, and no deadline.
+ *
+ *     step        a stopwatch from before both     one that starts between them
+ *     +24 days    counts it, as it would a sleep
+ *     -24 days    takes it back                    skips it
+ */
+
+import { JUMP_MS_MIN } from '../../../api/limits.js';
+import { INTEGER_BYTES } from '../codec/integers.js';
+import { isSameDoubt, type Doubt } from '../doubt.js';
+import { WALL_CLOCK_ROW, encodeTime, type Row } from '../rows.js';
+import { supports } from '../state-format.js';
+
+export interface Stopwatch {
+  /** The time of day minus what it shows. */
+  readonly skippedMs: number;
+  /** The sum of the steps that it has counted. */
+  readonly countedMs: number;
+  /** How far the time of day may have been behind at its start, until that doubt ends. */
+  readonly behindMs: number;
+  /** When it shows this, all its durations have ended. */
+  readonly endMs: number;
+}
+
+/** A step back that may yet be reversed. */
+interface SetBack {
+  readonly lengthMs: number;
+  /** The stopwatches that went back with it. */
+  readonly followers: readonly number[];
+}
+
+export interface Corrections extends Doubt {
+  readonly stopwatches: readonly Stopwatch[];
+  /** The stopwatch for new durations, unless the next one must start another. */
+  readonly current?: number | undefined;
+  /** The latest first. */
+  readonly setBacks: readonly SetBack[];
+}
+
+/** The part of a working set that holds the time of day. */
+export interface ClockState {
+  readonly format: number;
+  readonly logTimeMs: number;
+  readonly wallClockOffsetMs: number;
+  readonly corrections: Corrections;
+  putUnchained(row: Row, record: Buffer): void;
+}
+
+export const STOPWATCHES_MAX = 32;
+const SET_BACKS_MAX = 8;
+/** A stopwatch takes new durations until it has counted this much, so elections use up none. */
+const SHARED_MS_MAX = 10_000;
+/** `endMs` is rounded up to this, so that few durations have to write it. */
+const END_STEP_MS = 60_000;
+/** A clock that was ahead may have drifted, so the step back may be longer by this factor. */
+const DRIFT_FACTOR = 1.1;
+
+const UNUSED: Stopwatch = { skippedMs: 0, countedMs: 0, behindMs: 0, endMs: 0 };
+export const NO_CORRECTIONS: Corrections = { stopwatches: [UNUSED], setBacks: [] };
+
+/** Each batch and each deadline reads the row, which seldom changes. */
+const decoded = new WeakMap<Buffer, Corrections>();
+
+/** The corrections follow the offset in `WALL_CLOCK_ROW`, as JSON. */
+export function decodeCorrections(record: Buffer | undefined): Corrections {
+  if (record === undefined || record.length === INTEGER_BYTES) return NO_CORRECTIONS;
+  if (!decoded.has(record))
+    decoded.set(record, JSON.parse(record.toString('latin1', INTEGER_BYTES)) as Corrections);
+  return decoded.get(record) ?? NO_CORRECTIONS;
+}
+
+function save(set: ClockState, corrections: Corrections, offsetMs = set.wallClockOffsetMs): void {
+  const json = supports(set.format, 'corrections') ? JSON.stringify(corrections) : '';
+  // Not in the chain, like the format: a state that has only this counts as unused.
+  set.putUnchained(WALL_CLOCK_ROW, Buffer.concat([encodeTime(offsetMs), Buffer.from(json)]));
+}
+
+export function setWallClock(set: ClockState, command: Doubt & { readonly offsetMs: number }): void {
+  const { offsetMs, doubtMs, behindMs } = command;
+  const before = set.corrections;
+  const stepMs = offsetMs - set.wallClockOffsetMs;
+  const takeStep = stepMs < 0 ? stepBack : stepForward;
+  const after = Math.abs(stepMs) < JUMP_MS_MIN ? before : takeStep(before, Math.abs(stepMs));
+  const stopwatches = after.stopwatches.map((one) => (doubtMs === undefined ? { ...one, behindMs: 0 } : one));
+  const current = isSameDoubt(before, command, JUMP_MS_MIN) ? after.current : undefined;
+  save(set, { stopwatches, current, setBacks: after.setBacks, doubtMs, behindMs }, offsetMs);
+}
+
+/** The stopwatch counts that part of the step, and skips the rest. */
+function count(stopwatch: Stopwatch, stepMs: number, partMs: number): Stopwatch {
+  return {
+    ...stopwatch,
+    skippedMs: stopwatch.skippedMs + stepMs - partMs,
+    countedMs: stopwatch.countedMs + partMs,
+    behindMs: Math.max(0, stopwatch.behindMs - Math.max(0, stepMs)),
+  };
+}
+
+/** Time never runs backwards. A stopwatch that has counted as much may have done so wrongly. */
+function stepBack({ stopwatches, setBacks }: Corrections, lengthMs: number): Corrections {
+  const follows = ({ countedMs }: Stopwatch): boolean => lengthMs <= countedMs * DRIFT_FACTOR;
+  const followers = stopwatches.flatMap((one, at) => (follows(one) ? [at] : []));
+  const dropped = setBacks.toSorted((a, b) => b.lengthMs - a.lengthMs)[SET_BACKS_MAX - 1];
+  return {
+    stopwatches: stopwatches.map((one) => count(one, -lengthMs, follows(one) ? -lengthMs : 0)),
+    setBacks: [{ lengthMs, followers }, ...setBacks.filter((one) => one !== dropped)],
+  };
+}
+
+function stepForward(before: Corrections, stepMs: number): Corrections {
+  const { setBacks, current } = before;
+  const reversed = findReversed(setBacks, stepMs);
+  const stopwatches = before.stopwatches.map((one, at) => {
+    if (reversed.length > 0)
+      return count(one, stepMs, sumLengths(reversed.filter(({ followers }) => followers.includes(at))));
+    const sinceStartMs = stepMs - one.behindMs;
+    return count(one, stepMs, sinceStartMs < JUMP_MS_MIN ? 0 : sinceStartMs);
+  });
+  const goesOn = stepMs < SHARED_MS_MAX && (stopwatches[current ?? 0]?.countedMs ?? 0) < SHARED_MS_MAX;
+  return { stopwatches, current: goesOn ? current : undefined, setBacks: setBacks.slice(reversed.length) };
+}
+
+/** The return of a clock may be longer than its steps back, by an outage that they have hidden. */
+function findReversed(setBacks: readonly SetBack[], stepMs: number): readonly SetBack[] {
+  const latest = setBacks.filter((_, at) => sumLengths(setBacks.slice(0, at + 1)) < stepMs + JUMP_MS_MIN);
+  return stepMs < 2 * sumLengths(latest) ? latest : [];
+}
+
+function sumLengths(setBacks: readonly SetBack[]): number {
+  return setBacks.reduce((sum, { lengthMs }) => sum + lengthMs, 0);
+}
+
+/**
+ * The stopwatch for a duration that begins now. A new one is set by the wall clocks, so that its
+ * readings are dates and hold in an export. If all are in use, the one that ends first runs on, and
+ * its durations take further steps as if they began now.
+ */
+export function chooseStopwatch(set: ClockState): number {
+  const { corrections } = set;
+  const { current, doubtMs, behindMs } = corrections;
+  if (current !== undefined) return current;
+  const skippedMs = (doubtMs ?? 0) - (behindMs ?? 0);
+  const nowMs = set.logTimeMs + set.wallClockOffsetMs;
+  const candidates = [...corrections.stopwatches, UNUSED].slice(0, STOPWATCHES_MAX);
+  const leftMs = candidates.map((one) => Math.max(0, one.endMs + Math.max(one.skippedMs, skippedMs) - nowMs));
+  const at = leftMs.indexOf(Math.min(...leftMs));
+  const stopwatches = corrections.stopwatches.toSpliced(at, 1, {
+    ...(candidates[at] ?? UNUSED),
+    ...(leftMs[at] === 0 && { skippedMs }),
+    countedMs: 0,
+    behindMs: doubtMs === undefined ? 0 : (behindMs ?? Number.MAX_SAFE_INTEGER),
+  });
+  const setBacks = corrections.setBacks.map(({ lengthMs, followers }) => ({
+    lengthMs,
+    followers: followers.filter((one) => one !== at),
+  }));
+  save(set, { ...corrections, stopwatches, current: at, setBacks });
+  return at;
+}
+
+/** Keeps a stopwatch in use until it shows that time. */
+export function reserveStopwatch(set: ClockState, at: number, untilMs: number): void {
+  const { corrections } = set;
+  if (untilMs <= (corrections.stopwatches[at]?.endMs ?? -1)) return;
+  const stopwatches = [...corrections.stopwatches];
+  while (stopwatches.length < at) stopwatches.push(UNUSED);
+  stopwatches[at] = { ...(stopwatches[at] ?? UNUSED), endMs: Math.ceil(untilMs / END_STEP_MS) * END_STEP_MS };
+  save(set, { ...corrections, stopwatches });
+}

@@ -1,0 +1,166 @@
+/**
+ * When a key expires, or a wait ends. A deadline is one number: 0 for never, a positive log time
+ * for a time to live, or a negated reading of one of the `CLOCKS`. The bytes of floats sort by sign
+ * and then by magnitude, so the index by deadline has a range for each, with the earliest first.
+ */
+
+import { DATE_MS_MAX } from '../../../api/write-options.js';
+import { INTEGER_BYTES } from '../codec/integers.js';
+import { BYTE_ORDER } from '../key-order.js';
+import { EXPIRY_ROWS, rowsUnder, decodeTime, encodeTime, type RowBounds, type Row } from '../rows.js';
+import { supports } from '../state-format.js';
+import {
+  NO_CORRECTIONS,
+  STOPWATCHES_MAX,
+  chooseStopwatch,
+  reserveStopwatch,
+  type ClockState,
+  type Corrections,
+} from './corrections.js';
+
+/** One moment, by all clocks of the cluster. */
+export interface ClusterTime {
+  readonly logTimeMs: number;
+  /** The time of day minus log time. */
+  readonly wallClockOffsetMs: number;
+  readonly corrections?: Corrections;
+}
+
+/** When a key expires. If several of these fields are given, the last one counts. */
+export interface Expiry {
+  readonly ttlMs?: number | undefined;
+  /** In ms since 1970. */
+  readonly expiresAt?: number | undefined;
+  readonly deadlineMs?: number | undefined;
+}
+
+/** A clock that counts outages. Its readings are from `first` to `last`, so they tell the clock. */
+export interface DeadlineClock {
+  readonly first: number;
+  readonly last: number;
+  /** The steps of the time of day that it has left out. */
+  skippedMs(corrections: Corrections): number;
+}
+
+/** Up to the year 2286. All readings are safe integers. */
+const SPAN_MS = 1e13;
+
+/** For dates. While the time of day is in doubt, it shows the earliest time that it may be. */
+const CALENDAR: DeadlineClock = {
+  first: 0,
+  last: DATE_MS_MAX,
+  skippedMs: ({ doubtMs = 0 }) => doubtMs,
+};
+/** For durations (`corrections.ts`). */
+const STOPWATCHES = Array.from({ length: STOPWATCHES_MAX }, (_, at): DeadlineClock => ({
+  first: CALENDAR.last + at * SPAN_MS + 1,
+  last: CALENDAR.last + (at + 1) * SPAN_MS,
+  skippedMs: ({ stopwatches }) => stopwatches[at]?.skippedMs ?? 0,
+}));
+
+const CLOCKS: readonly DeadlineClock[] = [CALENDAR, ...STOPWATCHES];
+
+/** The clocks that have been in use. Further ones join at the end of the list. */
+export function listClocks({ corrections = NO_CORRECTIONS }: ClusterTime): readonly DeadlineClock[] {
+  return CLOCKS.slice(0, 1 + corrections.stopwatches.length);
+}
+
+export const TTL_ROWS: RowBounds = { gte: EXPIRY_ROWS.gte, lt: expiryRow(-0, '') };
+/** The rows of the deadlines on all `CLOCKS`. */
+export const DATE_ROWS: RowBounds = { gte: TTL_ROWS.lt, lt: EXPIRY_ROWS.lt };
+
+export function clockRows({ first, last }: DeadlineClock): RowBounds {
+  return { gte: expiryRow(-first, ''), lt: expiryRow(-(last + 1), '') };
+}
+
+/** In ms since 1970. */
+export function timeOfDayMs(now: ClusterTime): number {
+  return now.logTimeMs + now.wallClockOffsetMs;
+}
+
+export function readClock(clock: DeadlineClock, now: ClusterTime): number {
+  const timeMs = Math.floor(timeOfDayMs(now)) - clock.skippedMs(now.corrections ?? NO_CORRECTIONS);
+  return Math.min(clock.first + Math.max(0, timeMs), clock.last);
+}
+
+/** The latest date that has passed, even if the time of day is in doubt. */
+export function readCalendar(now: ClusterTime): number {
+  return readClock(CALENDAR, now);
+}
+
+/** What to subtract from a reading of the clock, to get the date for which it stands now. */
+export function offsetOfClock(clock: DeadlineClock, { corrections = NO_CORRECTIONS }: ClusterTime): number {
+  return clock === CALENDAR
+    ? 0
+    : clock.first - clock.skippedMs(corrections) + CALENDAR.skippedMs(corrections);
+}
+
+function findClock(deadlineMs: number): DeadlineClock {
+  return CLOCKS.find(({ last }) => -deadlineMs <= last) ?? CALENDAR;
+}
+
+export function toDeadline({ ttlMs, expiresAt, deadlineMs }: Expiry, logTimeMs: number): number {
+  if (deadlineMs !== undefined) return deadlineMs;
+  if (expiresAt !== undefined) return deadlineAt(expiresAt);
+  return ttlMs === undefined ? 0 : logTimeMs + ttlMs;
+}
+
+export function deadlineAt(date: number): number {
+  // The date 0 has passed, too, and must not mean never.
+  return -Math.max(1, date);
+}
+
+/** The end of a wait that begins now. Unlike a time to live, it counts outages. */
+export function deadlineAfter(durationMs: number, set: ClockState): number {
+  if (durationMs === Infinity) return 0;
+  const stopwatch = supports(set.format, 'corrections') ? STOPWATCHES[chooseStopwatch(set)] : undefined;
+  const clock = stopwatch ?? CALENDAR;
+  const deadlineMs = -Math.max(1, Math.min(readClock(clock, set) + durationMs, clock.last));
+  reserveClock(deadlineMs, set);
+  return deadlineMs;
+}
+
+/** Keeps the clock of a deadline in use until then. */
+export function reserveClock(deadlineMs: number, set: ClockState): void {
+  const clock = findClock(deadlineMs);
+  if (clock !== CALENDAR) reserveStopwatch(set, STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
+}
+
+/** Undefined for a time to live. A correction moves the date of a duration, so that needs `now`. */
+export function dateOfDeadline(deadlineMs: number, now?: ClusterTime): number | undefined {
+  if (deadlineMs >= 0) return undefined;
+  const clock = findClock(deadlineMs);
+  return clock === CALENDAR ? -deadlineMs : now && Math.max(1, -deadlineMs - offsetOfClock(clock, now));
+}
+
+/** In whole ms: 0 once the deadline has passed, and undefined if there is none. */
+export function timeLeftMs(deadlineMs: number, now: ClusterTime): number | undefined {
+  if (deadlineMs === 0) return undefined;
+  const leftMs =
+    deadlineMs < 0 ? -deadlineMs - readClock(findClock(deadlineMs), now) : deadlineMs - now.logTimeMs;
+  return Math.max(0, Math.ceil(leftMs));
+}
+
+export function hasPassed(deadlineMs: number, now: ClusterTime): boolean {
+  return timeLeftMs(deadlineMs, now) === 0;
+}
+
+/** The rows whose deadlines have passed, on the clock with which these rows begin. */
+export function dueRows({ gte }: RowBounds, now: ClusterTime): RowBounds {
+  const deadlineMs = gte === TTL_ROWS.gte ? now.logTimeMs : -readClock(findClock(deadlineOfRow(gte)), now);
+  return { gte, lt: rowsUnder(expiryRow(deadlineMs, '')).lt };
+}
+
+/** Orders keys by their deadline. */
+export function expiryRow(deadlineMs: number, key: string, order = BYTE_ORDER): Row {
+  return EXPIRY_ROWS.gte + encodeTime(deadlineMs).toString('latin1') + order.encodeKey(key);
+}
+
+export function keyOfExpiryRow(row: Row, order = BYTE_ORDER): string {
+  return order.decodeKey(row.slice(1 + INTEGER_BYTES));
+}
+
+/** For a row of an index by deadline: that of keys, or that of leases. */
+export function deadlineOfRow(row: Row): number {
+  return decodeTime(Buffer.from(row.slice(1, 1 + INTEGER_BYTES), 'latin1'));
+}

@@ -1,0 +1,144 @@
+/** The operations on keys, of which lone writes and both forms of a transaction consist. */
+
+import type { MapOptions, WriteName } from '../../../api/write-options.js';
+import type { LeaseId } from '../codec/integers.js';
+import type { KeyRange } from '../key-order.js';
+import type { LeaseFailure } from '../keys/leases.js';
+import type { KeyMetadata } from '../layout/records.js';
+
+export interface OptionValues {
+  flag: boolean;
+  integer: number;
+  ttl: number;
+  date: number;
+  revision: number;
+  lease: LeaseId;
+}
+
+/** The options of a write (`api/write-options.ts`), as a command has them. */
+export type Options<Name extends WriteName> = Partial<MapOptions<Name, OptionValues>>;
+
+export type KeyOrRange = { readonly key: string } | KeyRange;
+
+export interface GetOptions {
+  /** Returns only the first entries; all are counted. */
+  readonly limit?: number;
+  /**
+   * Finds nothing, since the caller reads these keys from the history, on which no result of an
+   * entry may depend. Requires state format 5.
+   */
+  readonly isExternal?: boolean;
+  /**
+   * The caller's read has failed: if this branch is taken, the result is `aborted` with this id.
+   */
+  readonly failureId?: number;
+}
+
+export type GetOp = KeyOrRange & GetOptions & { readonly op: 'get' };
+
+export interface SetOp extends Omit<Options<'set'>, 'lease'> {
+  readonly op: 'set';
+  readonly key: string;
+  /** If absent, the key keeps its value. */
+  readonly value?: Uint8Array;
+  readonly lease?: LeaseId | 'kept';
+  /** Returns the entry that it replaces. */
+  readonly previous?: boolean;
+}
+
+/** Only the delete of one key has conditions. */
+export type DeleteOp = KeyOrRange &
+  Options<'delete'> & { readonly op: 'delete'; readonly previous?: boolean };
+
+/** Adds to a counter. A missing key counts as 0. The key keeps its deadline and its lease. */
+export interface Increment extends Options<'increment'> {
+  readonly op: 'increment';
+  readonly key: string;
+  readonly by: number;
+}
+
+/** Sets the expiry of an existing key, or without options removes it. */
+export interface ExpireOp extends Options<'expire'> {
+  readonly op: 'expire';
+  readonly key: string;
+}
+
+export type PlainOp = GetOp | SetOp | DeleteOp | Increment | ExpireOp;
+
+/** What the executor knows of an operation, which may also be one of a layer above. */
+export type NamedOp = KeyOrRange & { readonly op: string };
+
+/** Holds if the key is at this revision; 0 requires that the key does not exist. */
+export interface Check {
+  readonly key: string;
+  readonly revision: number;
+}
+
+/** A key with its value and metadata, as read by an operation. */
+export interface TxnEntry extends KeyMetadata {
+  readonly key: string;
+  readonly value: Buffer;
+  readonly revision: number;
+  readonly ttlMs?: number;
+}
+
+export interface DeferredExpired {
+  /**
+   * The expired keys that a large delete has left to purges; absent if there are none. Its count
+   * leaves them out, except in the result that a session stores (`state-machine/stored-result.ts`).
+   */
+  readonly deferredExpired?: number;
+}
+
+/** What an operation has done. A transaction with compares reports it as it is. */
+export interface OpOutcome extends DeferredExpired {
+  /** The number of keys that the operation has found. */
+  readonly count: number;
+  readonly entries: readonly TxnEntry[];
+}
+
+export type IncrementFailure =
+  | { readonly status: 'not-an-integer'; readonly key: string }
+  | { readonly status: 'out-of-bounds'; readonly key: string; readonly current: number };
+
+/** A key that should keep its value or lease does not exist. */
+export interface KeyMissing {
+  readonly status: 'key-missing';
+}
+
+/** Conditions did not hold; nothing changed. */
+export interface CheckFailed {
+  readonly status: 'check-failed';
+  /** Their positions, in the checks followed by the operations. */
+  readonly failed: readonly number[];
+}
+
+/** An operation can't be executed, so its command has changed nothing. */
+export type OpRefusal =
+  | IncrementFailure
+  | KeyMissing
+  | LeaseFailure
+  /** The command reads or deletes more than one entry may. */
+  | { readonly status: 'too-large' }
+  /** See `GetOptions.failureId`. */
+  | { readonly status: 'aborted'; readonly failureId: number };
+
+/** What a transaction with checks reports of an operation. */
+export type PlainOpResult =
+  | ({ readonly status: 'prefix-deleted'; readonly deleted: number } & DeferredExpired)
+  | { readonly status: 'found'; readonly count: number; readonly entries: readonly TxnEntry[] }
+  | { readonly status: 'incremented'; readonly value: number }
+  | { readonly status: 'incremented-with-ttl'; readonly value: number; readonly ttlMs: number }
+  | { readonly status: 'set' | 'deleted' | 'not-found' | 'missing' }
+  | { readonly status: 'got'; readonly revision: number; readonly ttlMs?: number; readonly value: Buffer };
+
+/**
+ * The total size of the values that a transaction may write, since every log entry must fit into
+ * one message to a follower.
+ */
+export const TXN_WRITE_BYTES_MAX = 64 * 1024 * 1024;
+
+export const isRange = (keys: KeyOrRange): boolean => !('key' in keys);
+
+export const pickDeferredExpired = ({ deferredExpired = 0 }: DeferredExpired = {}): DeferredExpired =>
+  deferredExpired === 0 ? {} : { deferredExpired };

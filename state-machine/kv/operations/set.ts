@@ -1,0 +1,79 @@
+/** `set`: writes one key. */
+
+import { WRITE_OPTIONS } from '../../../api/write-options.js';
+import { KEY, PRESENT, VALUE, concat, struct } from '../codec/fields.js';
+import { findKey, recordOf, valueOf, putClientKey } from '../keys/keys.js';
+import { checkAttach } from '../keys/leases.js';
+import { leaseOf } from '../layout/records.js';
+import type { ReadonlyWorkingSet } from '../working-set.js';
+import { optionsField, withKeptLease, type StoredSet } from './codec.js';
+import type { PlainOperation, PreparedOp } from './definition.js';
+import type { Options, SetOp } from './operation.js';
+import type { PlanningView } from './txn-view.js';
+
+const EMPTY = Buffer.alloc(0);
+
+export const SET: PlainOperation<SetOp> = {
+  feature: 'base',
+  options: WRITE_OPTIONS.set,
+  codec: withKeptLease(
+    concat(
+      optionsField('set'),
+      struct<Omit<StoredSet, keyof Options<'set'>>>({
+        previous: [1, PRESENT],
+        keepsLease: [2, PRESENT],
+        key: KEY,
+        value: [4, VALUE],
+      }),
+    ),
+  ),
+  access: (keys) => [{ right: 'write', keys }],
+  plan: (op) => [op],
+  readsValues,
+  holds: (set, op) => meetsConditions(set, op.key, op),
+  prepare: prepareSet,
+  result: (outcome, { previous }) =>
+    previous === true ? { status: 'found', ...outcome } : { status: 'set' },
+};
+
+export function prepareSet(view: PlanningView, op: SetOp): PreparedOp {
+  const row = view.set.order.keyRow(op.key);
+  const rows = view.exists(row) ? [row] : [];
+  if (readsValues(op)) view.willReturn(rows);
+  if (op.value !== undefined || rows.length === 0) view.write(row, op.value ?? EMPTY);
+  return {
+    lack: findLack(view.set, op, rows.length > 0),
+    execute({ set }) {
+      const entries = op.previous === true ? view.readEntries(rows) : [];
+      const value = op.value ?? valueOf(set, row);
+      const lease = op.lease === 'kept' ? leaseOf(recordOf(set, row)) : op.lease;
+      putClientKey(set, op.key, keepsNothing(op) ? op : { ...op, value, lease }, row);
+      return { count: rows.length, entries };
+    },
+  };
+}
+
+export function meetsConditions(
+  set: ReadonlyWorkingSet,
+  key: string,
+  { ifRevision, ifAbsent = false, ifExists = false }: Pick<SetOp, 'ifRevision' | 'ifAbsent' | 'ifExists'>,
+): boolean {
+  if (ifRevision === undefined && !ifAbsent && !ifExists) return true;
+  const revision = findKey(set, key).header?.revision ?? 0;
+  return (ifRevision ?? revision) === revision && (revision === 0 ? !ifExists : !ifAbsent);
+}
+
+function readsValues({ previous, value }: SetOp): boolean {
+  return previous === true || value === undefined;
+}
+
+function keepsNothing(op: SetOp): op is SetOp & Options<'set'> & { readonly value: Uint8Array } {
+  return op.value !== undefined && op.lease !== 'kept';
+}
+
+/** The keys that the same transaction attaches don't count toward the limit of a lease. */
+function findLack(set: ReadonlyWorkingSet, op: SetOp, exists: boolean): PreparedOp['lack'] {
+  const { key, lease = 0 } = op;
+  if (!exists && !keepsNothing(op)) return { status: 'key-missing' };
+  return lease === 0 || lease === 'kept' ? undefined : checkAttach(set, lease, findKey(set, key).record);
+}

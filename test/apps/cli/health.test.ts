@@ -1,0 +1,101 @@
+/** `kv health check` on nodes that do not form one cluster, or not the one that was meant. */
+
+import { rm } from 'node:fs/promises';
+import test, { type ExecutionContext } from 'ava';
+import { classifyEndpoints } from '../../../apps/cli/cluster/health.js';
+import { DEFAULT_ENDPOINTS } from '../../../apps/cli/options.js';
+import { refusing, scripted } from '../../client/scripted-server.js';
+import { waitFor } from '../../support/wait-for.js';
+import { peersOf, testNodes } from '../../server/startup/nodes.js';
+import { longTest } from '../../support/size.js';
+import { kv, type Outcome } from './kv.js';
+
+/** Repeats the check until it says this, since a probe may time out on a busy machine. */
+function checkUntil(t: ExecutionContext, endpoints: string, text: string): Promise<Outcome> {
+  return waitFor(`the health check says: ${text}`, async () => {
+    const outcome = await kv(t, endpoints, ['health', 'check']);
+    const output = String(outcome.stdout) + outcome.stderr;
+    if (!outcome.stderr.includes(text) || output.includes('no response within')) throw new Error(output);
+    return outcome;
+  });
+}
+
+longTest.serial('health check fails for nodes without peers, each of which is a cluster', async (t) => {
+  const nodes = await testNodes(t, 3);
+  for (const node of nodes) node.start();
+  await Promise.all(nodes.map((node) => node.waitUntilReady()));
+  const [first, ...others] = nodes.map(({ address }) => address);
+  const verdict = `different clusters: that of n1 lacks ${others.join(', ')}. `;
+  for (const endpoints of [[first, ...others].join(), [...others, first].join()]) {
+    const { code, stdout, stderr } = await checkUntil(t, endpoints, verdict);
+    t.is(code, 1);
+    t.is(String(stdout).match(/leads to another cluster/g)?.length, 2);
+    t.regex(stderr, /lists no peers/);
+  }
+});
+
+test('health check says what a node waits for that has no cluster yet', async (t) => {
+  const nodes = await testNodes(t, 2);
+  const [waiting] = nodes;
+  waiting!.start(peersOf(nodes));
+  await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
+  const { code, stderr } = await kv(t, waiting!.address, ['health', 'check']);
+  t.is(code, 1);
+  t.regex(stderr, /^kv: unhealthy: no leader; .*n2/m);
+});
+
+longTest.serial('health check only warns of silent and waiting non-members, in any order', async (t) => {
+  const [waiting, absent, ready] = await testNodes(t, 3);
+  waiting!.start(peersOf([waiting!, absent!]));
+  ready!.start();
+  await waiting!.waitForResponse('/readyz', ({ text }) => text.includes('n2'));
+  await ready!.waitUntilReady();
+  const otherProgram = await scripted(t, (response) => {
+    response.removeHeader('kv-cluster');
+    response.writeHead(404).end('{"reason":"not found"}');
+  });
+  const cases = [
+    { other: waiting!.address, says: 'is not ready: the first start waits' },
+    { other: await refusing(), says: 'does not respond' },
+    { other: otherProgram.address, says: 'leads to no node' },
+  ];
+  for (const { other, says } of cases)
+    for (const endpoints of [`${ready!.address},${other}`, `${other},${ready!.address}`]) {
+      const outcome = await checkUntil(t, endpoints, `warning: the endpoint ${other} ${says}`);
+      t.is(outcome.code, 0);
+      t.is(String(outcome.stdout), `n3\t${ready!.address}\thealthy\t-\n`);
+    }
+});
+
+test('health check warns of silent endpoints only if the user has given them', (t) => {
+  const access = { fastPath: true, auth: undefined, tls: undefined };
+  const fault = { isSilent: true, text: 'does not respond' };
+  const reports = DEFAULT_ENDPOINTS.map((http) => ({ http, clusterId: undefined, status: undefined, fault }));
+  const countSilent = (endpoints: readonly string[]): number =>
+    classifyEndpoints({ access, endpoints }, reports, [{ http: '127.0.0.1:8080' }]).faulty.length;
+  t.is(countSilent(DEFAULT_ENDPOINTS), 0);
+  t.is(countSilent([...DEFAULT_ENDPOINTS]), 2);
+});
+
+longTest.serial('health check warns that a second restore of one backup has restored nothing', async (t) => {
+  const [source, first, second] = await testNodes(t, 3);
+  source!.start();
+  await source!.waitUntilReady();
+  const file = `${source!.dataDir}.snap`;
+  const restore = (dataDir: string): string => `restore '${file}' --data-dir '${dataDir}'`;
+  const script = [`backup '${file}'`, restore(first!.dataDir), restore(second!.dataDir)];
+  t.like(await kv(t, source!.address, [], script.join('\n')), { code: 0 });
+  first!.start();
+  await first!.waitUntilReady();
+  const joinAndCheck = async (): Promise<string> => {
+    second!.start({ join: [first!.address], learner: true });
+    await second!.waitUntilReady();
+    return (await checkUntil(t, first!.address, '')).stderr;
+  };
+  t.notRegex(await joinAndCheck(), /restored/);
+
+  await second!.stop();
+  await rm(second!.dataDir, { recursive: true });
+  await kv(t, first!.address, [], restore(second!.dataDir));
+  t.regex(await joinAndCheck(), /warning: n3: Nothing was restored on n3.* stop all nodes/);
+});

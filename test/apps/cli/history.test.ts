@@ -1,0 +1,186 @@
+/** `kv keep`, `kv history` and `kv revert`. The prompt runs many commands in one process. */
+
+import assert from 'node:assert/strict';
+import test, { type ExecutionContext } from 'ava';
+import type { KVClient } from 'quorumkv-client';
+import { clientOf } from '../../client/helpers.js';
+import { startProxiedNode } from '../../client/proxied-node.js';
+import { kv } from './kv.js';
+
+async function startPrompt(t: ExecutionContext) {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const run = async (...commands: string[]) => {
+    const { code, stdout, stderr } = await kv(t, address, [], commands.join('\n'));
+    const rows = String(stdout)
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => line.split('\t'));
+    return { code, rows, stdout: String(stdout), stderr };
+  };
+  return { run, client: clientOf(t, address) };
+}
+
+async function commit(transaction: ReturnType<KVClient['atomic']>) {
+  const result = await transaction.commit();
+  assert(result.ok);
+  return result;
+}
+
+function assertLines(t: ExecutionContext, text: string, patterns: readonly string[]): void {
+  t.regex(text, new RegExp(`^${patterns.map((pattern) => `kv: ${pattern}\n`).join('')}$`));
+}
+
+test('scripts get four columns under a rule too, and never an erased value', async (t) => {
+  const { run } = await startPrompt(t);
+  const written = await run('keep c/', 'set c/a secret', 'set c/a 2', 'set c/a 3', 'delete c/a');
+  t.deepEqual(written.rows[0], ['c/', '0', '20', '0', String(64 * 1024 * 1024)]);
+  const { rows, stderr } = await run(
+    `revert c/a --to ${written.rows[2]![0]}`,
+    'history c/a',
+    'history c/a --erase',
+    'history c/a',
+    'revert c/a --to x',
+  );
+  const changes = rows.filter((row) => row.length > 1).map((row) => row.slice(2).join());
+  t.deepEqual(changes.slice(0, 5), ['put,2', 'delete,', 'put,3', 'put,2', 'put,secret']);
+  t.deepEqual(changes.slice(5), ['put,2', 'delete,', 'erased,', 'erased,', 'erased,']);
+  t.regex(stderr, /^kv: .*backups.*Rotate it\.\n.*kv compact.*\n.*\nkv: --to must be a revision.*\n$/);
+});
+
+test('history says when versions are gone, and where to turn', async (t) => {
+  const { run } = await startPrompt(t);
+  const { rows } = await run('set a 1', 'set a 2', 'set b 1', 'delete b', 'set x 1', 'set new 1');
+  const { stderr } = await run(`compact ${rows.at(-1)![0]}`, 'history new', 'history a', 'history b');
+  const advice = 'gone .* a backup .*\n.*kv keep PREFIX"\n';
+  t.regex(
+    stderr,
+    new RegExp(`^kv: older versions are ${advice}kv: key not found: b\nkv: if it was deleted.*${advice}$`),
+  );
+});
+
+test('keep changes only the given limit, removes a rule, and explains mistakes', async (t) => {
+  const { run } = await startPrompt(t);
+  const mistakes = {
+    'keep --off': /--off needs a prefix/,
+    'keep c --off': /no rule has the prefix c;/,
+    'keep c/d/': /overlap.*c\//,
+    'keep c/ --changes 101': /--changes.* from 1 to 100/,
+    'keep c/ --bytes 1B': /--bytes/,
+    'history --prefix c/ --erase': /cannot be used with/,
+    'history --prefix d/': /no changes .* "kv keep"/,
+  };
+  const { stdout, stderr } = await run(
+    'keep c/ --bytes 2KiB',
+    'keep c/ --changes 3',
+    ...Object.keys(mistakes),
+    'keep',
+    'keep c/ --off',
+    'keep',
+  );
+  t.is(stdout, `c/\t0\t20\t0\t2048\n${'c/\t0\t3\t0\t2048\n'.repeat(2)}removed\n`);
+  for (const [at, message] of Object.values(mistakes).entries())
+    t.regex(stderr.split('\n')[at] ?? '', message);
+});
+
+test('revert warns of a lost expiry, and a dry run refuses the empty prefix as a delete does', async (t) => {
+  const { run } = await startPrompt(t);
+  const { stderr } = await run('set a 1 --ttl 1h', 'delete a', 'revert a', 'delete --prefix "" --dry-run');
+  t.regex(stderr, /^kv: .*now permanent.*\nkv: --prefix must not be empty\n$/);
+});
+
+test('a revert says when it has not brought an earlier value back, and names the command that does', async (t) => {
+  const { run, client } = await startPrompt(t);
+  await client.set('lost/a', 'good');
+  await client.atomic().deletePrefix('lost/').set('lost/a', 'bad').commit();
+  await client.compact((await client.set('other', '')).revision);
+  const good = await commit(client.atomic().set('a b', 'good').set('-d/a', 'good').set('gone', 'good'));
+  await client.atomic().set('a b', 'never seen').set('a b', 'bad').commit();
+  const bad = await client.set('a b', 'bad');
+  const deletion = await commit(client.atomic().deletePrefix('-d/').delete('gone'));
+  await client.set('-d/a', 'bad');
+  for (const ttlMs of [7_200_000, 3_600_000]) await client.set('ttl', String(ttlMs), { ttlMs });
+  const { code, stdout, stderr } = await run(
+    'revert "a b" --json',
+    `revert "a b" --to ${bad.revision}`,
+    'revert -- -d/a',
+    'revert lost/a',
+    'revert ttl',
+    `revert gone --to ${deletion.revision}`,
+  );
+  assertLines(t, stderr, [
+    'the value of a b is the same as before',
+    `.*: kv revert 'a b' --to ${good.revision}`,
+    'the value of a b is the same as before',
+    '-d/a is now deleted.*',
+    `.*: kv revert --to ${good.revision} -- -d/a`,
+    'lost/a is now deleted.*',
+    'if the key existed before, its earlier values may be gone.*',
+    'the key keeps its present expiry.*',
+    'gone is still missing.*',
+    `.*: kv revert gone --to ${good.revision}`,
+  ]);
+  t.is(code, 0);
+  t.is(
+    stdout.replace(/\d+/g, 'N'),
+    '{"success":true,"key":"a b","type":"put","revision":"N","restored":"N"}\nN\ndeleted\ndeleted\nN\ndeleted\n',
+  );
+  t.is(await client.get('a b'), 'bad');
+});
+
+test('erasing names the compaction that takes a secret from watches, and warns if it erases nothing', async (t) => {
+  const { run, client } = await startPrompt(t);
+  await client.keepHistory('c/', { changesMax: 2 });
+  await client.atomic().set('c/a', 'secret').set('c/only', 'secret').set('plain', 'secret').commit();
+  const { revision } = await commit(client.atomic().set('c/a', 'new').delete('plain'));
+  const { code, stdout, stderr } = await run(
+    ...['c/a', 'plain', 'c/only'].map((key) => `history ${key} --erase`),
+  );
+  t.deepEqual([code, stdout], [0, '1\n0\n0\n']);
+  const next = String(Number(revision) + 1);
+  const [notice, ...compaction] = ['.*Rotate it.', `.*readable.*"kv compact ${next}"`, '.*all other keys.*'];
+  assertLines(t, stderr, [
+    ...[notice, ...compaction],
+    ...['nothing was erased.*', notice, ...compaction],
+    ...['nothing was erased.*', notice],
+  ]);
+
+  const readPrevious = async (): Promise<string | undefined> => {
+    for await (const event of client.watch({ key: 'c/a' }, { fromRevision: revision, previous: true }))
+      return event.previous?.value;
+    return undefined;
+  };
+  await client.compact(revision);
+  t.is(await readPrevious(), 'secret');
+  await client.compact(next);
+  await t.throwsAsync(readPrevious, { name: 'CompactedError' });
+  for (const value of ['1', '2', '3']) await client.set('c/a', value);
+  for await (const version of client.history('c/a')) t.notRegex(JSON.stringify(version), /secret/);
+});
+
+test('a deleted folder and a kept version lead to their commands, and a pipe gets whole values', async (t) => {
+  const { run, client } = await startPrompt(t);
+  await client.keepHistory('c/');
+  const long = `a${'😀'.repeat(150)}`;
+  const { revision } = await commit(client.atomic().set('c/d/a', long).set('other', ''));
+  await client.deletePrefix('c/d/');
+  await client.set('other', '1');
+  await client.compact((await client.set('other', '2')).revision);
+  const { rows, stdout, stderr } = await run(
+    'history c/d/',
+    'revert c/d/',
+    'revert c/d',
+    `get c/d/a --rev ${revision}`,
+    `get other --rev ${revision}`,
+    'history c/d/a --output table',
+    'history c/d/a',
+  );
+  const folder = '.*"kv history --prefix c/d/".*"kv revert --prefix c/d/".*';
+  assertLines(t, stderr, [
+    'key not found: c/d/',
+    ...[folder, folder, folder],
+    `.*revision ${revision} in: kv history c/d/a`,
+    '(?!.*kv history).*',
+  ]);
+  t.true(stdout.includes(`│ ${long} │`));
+  t.is(rows.at(-1)![3], long);
+});

@@ -1,0 +1,52 @@
+import test, { type ExecutionContext } from 'ava';
+import { ConfigError } from '../../../configs/problem.js';
+import { gatewaySettings, type GatewayOptions } from '../../../apps/gateway/settings.js';
+import { fileWith } from '../../configs/fixture.js';
+import { certificates } from '../../support/certificates.js';
+
+const of = (options: GatewayOptions, env: NodeJS.ProcessEnv = {}) => {
+  const { listen, client } = gatewaySettings(options, env, '/nowhere');
+  return [`${listen.host ?? ''}:${listen.port}`, ...client.endpoints];
+};
+
+const refusal = (t: ExecutionContext, options: GatewayOptions, env: NodeJS.ProcessEnv = {}) =>
+  t.throws(() => of(options, env), { instanceOf: ConfigError }).message;
+
+test('the nodes come from options, a file, or variables', (t) => {
+  t.deepEqual(of({ endpoints: 'a:1, http://b:2' }), ['127.0.0.1:8000', 'http://a:1', 'http://b:2']);
+  const nodes = [
+    { id: 1, rpcAddr: 'h:1', httpAddr: 'h:2' },
+    { id: 2, rpcAddr: 'i:1' },
+  ];
+  const config = fileWith(t, JSON.stringify({ nodes }));
+  t.deepEqual(of({ config, listen: ':8080' }), [':8080', 'http://h:2', 'http://i:1']);
+  const env = {
+    GATEWAY_ADDR: '0.0.0.0:8080',
+    CLUSTER_NODES: 'h:50051,i:50051',
+    NODE_ID: '1',
+    NODE_ADDR: 'elsewhere:1',
+    HTTP_PORT: 'tcp://10.0.0.1:80',
+  };
+  t.deepEqual(of({}, env), ['0.0.0.0:8080', 'http://h:50051', 'http://i:50051']);
+  const envFile = fileWith(t, 'CLUSTER_NODES=h:1 # one\nGATEWAY_ADDR=:2\n');
+  t.deepEqual(of({ envFile }), [':2', 'http://h:1']);
+  t.deepEqual(of({}, { PEER_URLS: 'http://h:1' }), ['127.0.0.1:8000', 'http://h:1']);
+});
+
+test('a mistyped scheme is refused, also where TLS is the default', async (t) => {
+  const options = { endpoints: 'htps:/x', ca: (await certificates(t)).caFile };
+  t.regex(refusal(t, options), /"htps:\/x", whose scheme is wrong/);
+});
+
+test('invalid settings are refused with the remedy', (t) => {
+  t.regex(refusal(t, {}), /no node is given; use --endpoints/);
+  t.regex(
+    refusal(t, { endpoints: 'a:1', listen: 'nowhere' }),
+    /^command line --listen: .*the port is missing/,
+  );
+  t.regex(refusal(t, { endpoints: 'a:1' }, { GATEWAY_ADDR: '80' }), /^environment GATEWAY_ADDR: /);
+  t.regex(refusal(t, { endpoints: 'localhost:80', listen: ':80' }), /is the address of a node/);
+  t.regex(refusal(t, { endpoints: 'a:1', cert: '/none.pem' }), /^--cert: .* can't be read/);
+  t.regex(refusal(t, { endpoints: 'a:1', ca: fileWith(t, 'no PEM') }), /^--ca: .* holds no certificate/);
+  t.throws(() => of({ endpoints: 'ftp://a' }), { message: /^endpoints must be/ });
+});

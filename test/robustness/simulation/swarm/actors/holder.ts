@@ -1,0 +1,99 @@
+/** Holds locks, leaderships and leases for the whole run. Only an outage may take one away. */
+
+import type { KVClient } from '../../../../../client/client.js';
+import { checkLock } from '../../../../../client/operations/check-lock.js';
+import { invariant } from '../../../../../raft/invariant.js';
+import type { Actor, ActorContext } from '../actor.js';
+import { RANGES } from '../draws/options.js';
+import { drawNumber } from '../draws/ranges.js';
+
+interface Held {
+  readonly signal: AbortSignal;
+  isHeld(): boolean;
+  release(): Promise<unknown>;
+}
+
+type Acquire = (kv: KVClient, key: string, ttlMs: number) => Promise<Held>;
+
+/** Each creates the key. */
+const KINDS: Readonly<Record<'lock' | 'leadership' | 'lease', Acquire>> = {
+  lock: (kv, key, ttlMs) => kv.lock(key, { ttlMs }),
+  async leadership(kv, key, ttlMs) {
+    const leadership = await kv.election(key).campaign('me', { ttlMs });
+    return {
+      signal: leadership.signal,
+      isHeld: () => leadership.isLeader(),
+      release: () => leadership.resign(),
+    };
+  },
+  async lease(kv, key, ttlMs) {
+    const lease = await kv.lease({ ttlMs });
+    await lease.set(key, 'mine').catch(async (error: unknown) => {
+      await lease[Symbol.asyncDispose]();
+      throw error;
+    });
+    return { signal: lease.signal, isHeld: () => lease.isAlive(), release: () => lease.revoke() };
+  },
+};
+
+export const holder: Actor = {
+  name: 'holder',
+  weight: 3,
+  async run(context) {
+    // A short one notices any delay, and a long one must also survive a brief outage.
+    const ttlsMs = new Set([1000, 10_000, drawNumber(context.random, RANGES.ttlMs)]);
+    const holds = [...ttlsMs].map((ttlMs) => hold(context, ttlMs));
+    if (context.random.chance(0.4)) holds.push(writeFenced(context, 'fence', 1000));
+    await Promise.all(holds);
+  },
+};
+
+async function hold(context: ActorContext, ttlMs: number): Promise<void> {
+  const { kv, random, swarm, prefix } = context;
+  const key = `${ttlMs}ms`;
+  context.process.ttlsMs.add(ttlMs);
+  const kind = random.choose(key, ['lock', 'lock', 'leadership', 'lease']);
+  const rules = { isPatient: true, expected: ['lease-not-found'] } as const;
+  const { value: held } = await context.call(kind, () => KINDS[kind](kv, key, ttlMs), rules);
+  if (held === undefined) return;
+  context.checkKept(`a ${kind}`, held.signal, ttlMs);
+  const exists = (): boolean => swarm.ledger.get(prefix + key) !== undefined;
+  await context.until('the end', () => {
+    invariant(!held.isHeld() || exists(), `a holder has no key: its ${kind} has ended`);
+    return !context.isActive;
+  });
+  const { outcome } = await context.call('release', () => held.release(), rules);
+  invariant(
+    outcome !== 'applied' || held.signal.aborted || !exists(),
+    `a release has no effect: on a ${kind}`,
+  );
+}
+
+/** A write with `checkLock` must succeed while the lock is held, and never later. */
+async function writeFenced(context: ActorContext, key: string, ttlMs: number): Promise<void> {
+  const { kv, random, swarm, prefix } = context;
+  const rules = { isPatient: true, expected: ['lease-not-found'] } as const;
+  const isLock = random.chance(0.6);
+  const acquire = async () => (isLock ? kv.lock(key, { ttlMs }) : kv.election(key).campaign('me', { ttlMs }));
+  const { value: held } = await context.call('acquire', acquire, rules);
+  if (held === undefined) return;
+  const token = Number('token' in held ? held.token : held.revision);
+  const findEnd = () =>
+    swarm.ledger
+      .versions(prefix + key)
+      .find(({ revision, value }) => revision > token && value === undefined);
+  for (let count = 0; count < 3; count += 1) {
+    await context.sleepUpTo(0.05);
+    // As an operator does who breaks a lock. The holder notices that only later.
+    if (random.chance(0.3)) await context.call('delete', (options) => kv.delete(key, options));
+    const { value: result } = await context.call('commit', (options) =>
+      checkLock(kv.atomic(), held).increment('writes').commit(options),
+    );
+    if (result === undefined) continue;
+    const end = findEnd()?.revision ?? Infinity;
+    const isHeld = 'token' in held ? held.isHeld() : held.isLeader();
+    if (result.ok) invariant(Number(result.revision) <= end, 'a check is wrong: its lock had ended');
+    else invariant(end < Infinity || !isHeld, 'a check is wrong: its lock is still held');
+  }
+  await context.call('release', () => held[Symbol.asyncDispose](), rules);
+}

@@ -1,0 +1,97 @@
+/**
+ * Two tellers move money between accounts, in every form of transaction, and count with `update`.
+ * Each transfer writes a receipt, so it must take effect once, and no revision may lack money.
+ */
+
+import type { KVClient } from '../../../../../client/client.js';
+import type { CallOptions } from '../../../../../client/options.js';
+import { invariant } from '../../../../../raft/invariant.js';
+import type { Actor, ActorContext } from '../actor.js';
+
+const ACCOUNTS = ['accounts/a', 'accounts/b', 'accounts/c'];
+
+interface Transfer {
+  readonly from: string;
+  readonly to: string;
+  readonly receipt: string;
+}
+
+const add = (balance: string | undefined, amount: number): string => String(Number(balance ?? 0) + amount);
+
+/** Each resolves with false if it has lost a race, and so changed nothing. */
+const FORMS: Record<string, (kv: KVClient, transfer: Transfer, options: CallOptions) => Promise<boolean>> = {
+  async atomic(kv, { from, to, receipt }, options) {
+    return (await kv.atomic().increment(from, -1).increment(to).set('receipt', receipt).commit(options)).ok;
+  },
+  transact: (kv, { from, to, receipt }, options) =>
+    kv.transact(async (tx) => {
+      const [source, target] = await tx.getMany([from, to]);
+      tx.set(from, add(source, -1)).set(to, add(target, 1)).set('receipt', receipt);
+      return true;
+    }, options),
+  async transaction(kv, { from, to, receipt }, options) {
+    const { succeeded } = await kv.transaction(
+      {
+        compares: [{ prefix: 'accounts/', version: 25, operator: '<' }],
+        then: [
+          { op: 'increment', key: from, by: -1 },
+          { op: 'increment', key: to },
+          { op: 'set', key: 'receipt', value: receipt },
+        ],
+        else: [{ op: 'get', prefix: 'accounts/' }],
+      },
+      options,
+    );
+    return succeeded;
+  },
+};
+
+export const transfers: Actor = {
+  name: 'transfers',
+  async run(context) {
+    const { swarm, prefix, tenant } = context;
+    swarm.ledger.follow(({ index }) => {
+      const sum = ACCOUNTS.reduce((total, key) => total + Number(swarm.ledger.get(prefix + key) ?? 0), 0);
+      invariant(sum === 0, () => `a transaction is not atomic: the accounts have ${sum} at ${index}`);
+    });
+    const tellers = [context.kv, tenant.client(2).namespace(prefix)];
+    await Promise.all(
+      tellers.flatMap((kv) => [
+        context.repeat(10, () => transfer(context, kv)),
+        context.repeat(5, () => count(context, kv)),
+      ]),
+    );
+  },
+};
+
+async function transfer(context: ActorContext, kv: KVClient): Promise<void> {
+  const [from = '', to = ''] = context.random.shuffled(ACCOUNTS);
+  const [name, form] = context.random.pick(Object.entries(FORMS));
+  const write = context.expectWrite('receipt');
+  const { outcome, value } = await context.call(
+    name,
+    (options) => form(kv, { from, to, receipt: write.value }, options),
+    {
+      isContended: true,
+    },
+  );
+  context.swarm.ledger.settle(write, value === false ? 'not-applied' : outcome);
+}
+
+/** Appends a value to a list, which must then have it once. */
+async function count(context: ActorContext, kv: KVClient): Promise<void> {
+  const { ledger } = context.swarm;
+  const item = context.nextValue();
+  const { outcome } = await context.call(
+    'update',
+    (options) => kv.update('list', (list = '') => `${list} ${item}`, options),
+    {
+      isContended: true,
+    },
+  );
+  const found = (ledger.get(`${context.prefix}list`) ?? '').split(' ').filter((one) => one === item).length;
+  invariant(
+    found <= Number(outcome !== 'not-applied') && found >= Number(outcome === 'applied'),
+    `an update is not applied once: it is ${outcome}, and the list has it ${found} times`,
+  );
+}

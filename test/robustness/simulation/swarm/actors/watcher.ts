@@ -1,0 +1,53 @@
+/** Watches its own keys, or all of its tenant, while they change. No event may differ. */
+
+import { codecs } from '../../../../../client/codec.js';
+import { invariant } from '../../../../../raft/invariant.js';
+import type { Actor, ActorContext } from '../actor.js';
+
+export const watcher: Actor = {
+  name: 'watcher',
+  weight: 1.5,
+  async run(context) {
+    const watches = Array.from({ length: context.random.choose('watches', [1, 3, 3]) }, () =>
+      follow(context),
+    );
+    await Promise.all(watches);
+  },
+};
+
+async function follow(context: ActorContext): Promise<void> {
+  const { random, client, tenant, swarm } = context;
+  const { changes } = swarm.ledger;
+  await context.sleepUpTo(0.6);
+  const prefix = random.chance(0.3) ? `${tenant.name}/` : context.prefix;
+  const earliest = changes.length;
+  // The steps of jobs are no text.
+  const watch = client.namespace(prefix, { codec: codecs.bytes }).watch({ prefix: '' });
+  if ('error' in (await context.call('watch', () => watch.ready(), { isPatient: true }))) return;
+  // It begins somewhere between these two.
+  const latest = changes.length;
+  const findNext = (from: number): number => {
+    let at = from;
+    while (changes[at]?.key.startsWith(prefix) === false) at += 1;
+    return at;
+  };
+  let next: number | undefined;
+  const hasEnded = context.follow('watch', watch, (event) => {
+    const first = () =>
+      changes.findIndex(({ revision, key }) => revision === Number(event.revision) && key.startsWith(prefix));
+    const at = findNext(next ?? Math.max(earliest, Math.min(first(), latest)));
+    const { key, value, revision } = changes[at] ?? {};
+    invariant(
+      key === prefix + event.key &&
+        revision === Number(event.revision) &&
+        value === (event.type === 'put' ? Buffer.from(event.value).toString() : undefined),
+      () =>
+        `a watch skips or repeats an event: it has ${event.key} at ${event.revision}, and not ${key} at ${revision}`,
+    );
+    next = at + 1;
+  });
+  await context.repeat(5, () => context.set('key'));
+  const end = changes.length;
+  await context.until('an event', () => hasEnded() || findNext(next ?? latest) >= end);
+  await watch.return?.();
+}
