@@ -86,6 +86,7 @@ const SECTIONS = {
       'start',
       'backups',
       'etcd',
+      'events',
       'faults',
       'upgrade-notes',
       'older-upgrade-notes',
