@@ -69,6 +69,8 @@ export interface CertificateEnds {
   /** Both are absent before 0.13.0. */
   readonly caEndMs?: number | undefined;
   readonly clientCaEndMs?: number | undefined;
+  /** The whole lifetime of the certificate that expires then. Absent before 0.14.0. */
+  readonly lifetimesMs?: Readonly<Partial<Record<keyof Expiring, number | undefined>>>;
 }
 
 export function findCertificateEnds(tls: TlsFiles | undefined): CertificateEnds {
@@ -78,5 +80,22 @@ export function findCertificateEnds(tls: TlsFiles | undefined): CertificateEnds 
     certificateEndMs: certFile && Date.parse(certFile.validTo),
     caEndMs: caFile && Date.parse(caFile.validTo),
     clientCaEndMs: clientCaFile && Date.parse(clientCaFile.validTo),
+    lifetimesMs: {
+      certFile: certFile && calculateLifetimeMs(certFile),
+      caFile: caFile && calculateLifetimeMs(caFile),
+      clientCaFile: clientCaFile && calculateLifetimeMs(clientCaFile),
+    },
   };
+}
+
+export function calculateLifetimeMs({ validFrom, validTo }: X509Certificate): number {
+  return Date.parse(validTo) - Date.parse(validFrom);
+}
+
+/** step-ca and cert-manager renew when a third is left, so a timely renewal causes no warning. */
+const WARNING_SHARE = 1 / 5;
+
+/** How long before its expiry a certificate is reported. */
+export function calculateWarningMs(limitMs: number, lifetimeMs = Infinity): number {
+  return Math.min(limitMs, lifetimeMs * WARNING_SHARE);
 }

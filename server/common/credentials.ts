@@ -10,7 +10,7 @@ import {
   readPem,
 } from '../../configs/system/certificates.js';
 import { ConfigError, messageOf } from '../../configs/problem.js';
-import { findExpiring } from './certificate-expiry.js';
+import { calculateLifetimeMs, calculateWarningMs, findExpiring } from './certificate-expiry.js';
 
 /** Certificate and key of this node, and the CA of the others, in PEM. */
 export interface NodeTls {
@@ -145,7 +145,7 @@ export function readCredentials({ auth, tls, source }: Pick<Config, 'auth' | 'tl
 }
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-/** Certificates are reported this long before they expire. */
+/** Certificates are reported at most this long before they expire. */
 const SOON_MS = 30 * DAY_MS;
 
 /** What is wrong with the validity of the certificates, or soon will be; undefined: nothing. */
@@ -158,12 +158,14 @@ export function certificateWarning({ tls }: Credentials, nowMs: number): string 
   return undefined;
 }
 
-function validityProblem({ validFrom, validTo }: X509Certificate, nowMs: number): string | undefined {
+function validityProblem(certificate: X509Certificate, nowMs: number): string | undefined {
+  const { validFrom, validTo } = certificate;
   const leftMs = Date.parse(validTo) - nowMs;
   if (leftMs < 0) return `has expired on ${validTo}, and others refuse it;`;
   if (nowMs < Date.parse(validFrom))
     return `is not valid before ${validFrom}, and the clock of this machine shows ${new Date(nowMs).toISOString()}; correct the clock, or else`;
-  return leftMs < SOON_MS ? `expires on ${validTo}, in ${Math.floor(leftMs / DAY_MS)} days;` : undefined;
+  if (leftMs >= calculateWarningMs(SOON_MS, calculateLifetimeMs(certificate))) return undefined;
+  return `expires on ${validTo}, in ${leftMs < DAY_MS ? 'less than a day' : `${Math.floor(leftMs / DAY_MS)} days`};`;
 }
 
 function refusal(source: string, key: string, why: string): ConfigError {

@@ -54,7 +54,7 @@ needs(program('promtool'))('a certificate that every node warns about raises one
     at: '6m',
     exp_labels: { severity: 'warning', job: 'quorumkv', node: 'n2' },
     exp_annotations: {
-      summary: 'the certificate of n2, or a CA that it trusts, expires within 14 days or has expired',
+      summary: 'the certificate of n2, or a CA that it trusts, expires soon or has expired',
       description: 'kv health says which. Get new files from kv certs renew or from your own CA.',
     },
   });

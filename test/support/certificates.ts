@@ -24,6 +24,8 @@ export interface Certificates {
 
 export interface CertificateOptions {
   readonly days?: number;
+  /** The time from the start of each certificate to its end; by default at least a year. */
+  readonly lifetimeDays?: number;
   /** How long the authority lasts. */
   readonly caDays?: number;
   /** The authority that signs this one, which is then an intermediate. */
@@ -46,7 +48,7 @@ export async function certificates(t: Scope, options: CertificateOptions = {}): 
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const authority = await generate([{ name: 'commonName', value: parent ? 'intermediate' : 'authority' }], {
     ...KEYS,
-    notAfterDate: new Date(Date.now() + caDays * DAY_MS),
+    ...chooseDates(caDays, options.lifetimeDays),
     ...(parent && { ca: { cert: parent.ca, key: parent.caKey } }),
     extensions: [
       { name: 'basicConstraints', cA: true, critical: true },
@@ -78,10 +80,15 @@ export async function certificates(t: Scope, options: CertificateOptions = {}): 
   };
 }
 
+function chooseDates(daysLeft: number, lifetimeDays = Math.max(daysLeft, 365)) {
+  const endMs = Date.now() + daysLeft * DAY_MS;
+  return { notBeforeDate: new Date(endMs - lifetimeDays * DAY_MS), notAfterDate: new Date(endMs) };
+}
+
 function certificateFor(
   names: readonly string[],
   ca: { readonly key: string; readonly cert: string },
-  { days = 365, hosts = [LOOPBACK_HOST], clientAuth = true }: CertificateOptions,
+  { days = 365, lifetimeDays, hosts = [LOOPBACK_HOST], clientAuth = true }: CertificateOptions,
 ): ReturnType<typeof generate> {
   const subject = names.map((value) => ({ name: 'commonName', value }));
   const altNames = hosts.map((host) =>
@@ -90,7 +97,7 @@ function certificateFor(
   return generate(subject, {
     ...KEYS,
     ca,
-    notAfterDate: new Date(Date.now() + days * DAY_MS),
+    ...chooseDates(days, lifetimeDays),
     extensions: [
       { name: 'basicConstraints', cA: false },
       { name: 'keyUsage', digitalSignature: true },

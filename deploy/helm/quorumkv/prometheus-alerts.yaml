@@ -70,7 +70,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'the certificate of {{ $labels.node }}, or a CA that it trusts, expires within 14 days or has expired'
+          summary: 'the certificate of {{ $labels.node }}, or a CA that it trusts, expires soon or has expired'
           description: 'kv health says which. Get new files from kv certs renew or from your own CA.'
       - alert: QuorumkvErrors
         # 507 means a full disk or quota, which have their own rules.
