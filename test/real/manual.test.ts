@@ -72,9 +72,9 @@ test.serial('the guides for operators compact, restore, grow, repair and reset a
   const url = await reader.addresses.localize('http://localhost:8080');
   const read = async (route: string): Promise<string> => (await fetch(url + route)).text();
 
-  await follow('snapshots', { until: 'Give disk space back' });
+  await follow('snapshots');
   await waitFor('the log is compacted', async () => /"firstLogIndex":(?![01]\b)/.test(await read('/status')));
-  await follow('snapshots', { from: 'Give disk space back' });
+  await follow('disk-space');
   await follow('backups', { until: 'Back up automatically' });
   t.regex(await read('/get?key=colour'), /"blue"/);
   await follow('maintenance');
