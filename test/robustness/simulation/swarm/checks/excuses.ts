@@ -54,7 +54,7 @@ export const EXCUSES = {
   /** For a call whose time limit is short, or whose caller does not repeat it. */
   anyOutage: {
     page: RULES,
-    sentence: 'A call waits for the cluster until its time limit.',
+    sentence: 'A call waits for the cluster until it times out.',
     applies: hadOutage,
   },
   administration: {
@@ -87,7 +87,7 @@ export const EXCUSES = {
   /** No other session can tell whether an attempt of an expired one was applied. */
   expiredSession: {
     page: RULES,
-    sentence: 'a write is not sent again if it finds its [session](#limits-of-client-sessions) expired',
+    sentence: 'a write is not resent if its [session](#limits-of-client-sessions) has expired',
     applies: ({ plan }: Swarm) => plan.has('short-sessions'),
   },
   shortHistory: {
@@ -124,7 +124,7 @@ export const EXCUSES = {
   },
   heldProbe: {
     page: RULES,
-    sentence: 'Under a limit, the client may notice that later.',
+    sentence: 'A rate-limited client may take longer to notice.',
     applies: (tenant: Tenant, tookMs: number) => tenant.isLimited && tookMs === 0,
   },
   unusedLock: {
