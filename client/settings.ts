@@ -13,7 +13,10 @@ import type { ClusterPin } from './transport/known-cluster.js';
 import { hasBrokenScheme, originOf } from './transport/origin.js';
 import { checkToken } from './transport/transport.js';
 
-export type RetryPolicy = Readonly<Record<keyof RetryOptions, number>>;
+export interface RetryPolicy extends Readonly<Record<keyof RetryOptions, number>> {
+  /** False if the user has chosen how long an attempt lasts, or counts on a number of full ones. */
+  readonly leavesSilentNodes: boolean;
+}
 
 export type Settings<V> = Readonly<ReturnType<typeof settingsOf<V>>>;
 
@@ -95,6 +98,7 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
       backoffBaseMs: retryMs('backoffBaseMs'),
       backoffMaxMs: retryMs('backoffMaxMs'),
       attemptTimeoutMs: retryMs('attemptTimeoutMs'),
+      leavesSilentNodes: retry.attemptTimeoutMs === undefined && retry.attemptsMax === undefined,
     },
   };
 }

@@ -11,12 +11,12 @@ import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { type Failure, isThrottle } from '../../client/transport/failure.js';
 import { interpret } from '../../client/transport/response.js';
 import { replacedFailure } from '../../client/transport/known-cluster.js';
-import { calculateResponseMs, type Exchange } from '../../client/transport/transport.js';
+import { calculateResponseMs, type Exchange, isLargeUpload } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
 import { createSequenceNumbers } from './sequence-numbers.js';
 import { requestBackup } from './request-backup.js';
 import type { RequestKind } from './request-kind.js';
-import type { Streaming, Upstream } from './upstream.js';
+import type { Streaming, Upstream, UpstreamRequest } from './upstream.js';
 
 export interface ForwardRequest {
   readonly method: string;
@@ -114,11 +114,11 @@ async function forward(
       }
       const origin = nodes.pick(state.nodeRequest());
       const sentMs = clock.nowMs();
-      const { isStream, isBackup = false } = kind;
+      const { isStream } = kind;
       const limits = calculateLimits(channel, endMs, request.body, isStream || policy === 'at-most-once');
       const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
       const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
-      const exchange = await (isBackup ? requestBackup(upstream, channel, sent) : upstream.send(sent));
+      const exchange = await send(channel, upstream, sent, kind, policy);
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);
@@ -148,6 +148,20 @@ async function forward(
   } finally {
     sequence?.release();
   }
+}
+
+function send(
+  channel: Channel,
+  upstream: Upstream,
+  request: UpstreamRequest & Pick<ForwardRequest, 'signal'>,
+  kind: RequestKind,
+  policy: RequestKind['retry'],
+): Promise<Exchange | Streaming> {
+  if (kind.isBackup === true) return requestBackup(upstream, channel, request);
+  // A watch gets its headers at once, unlike a long poll.
+  const isPrompt = !kind.isStream || request.path.startsWith(`${PATHS.watch}?`);
+  const isRepeatable = policy !== 'at-most-once' && isPrompt && !isLargeUpload(request.body?.length);
+  return channel.silence.guard({ isRepeatable, ...request }, (guarded) => upstream.send(guarded));
 }
 
 /**

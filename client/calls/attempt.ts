@@ -12,8 +12,10 @@ import type { AttemptResult, AttemptLimits, Operation } from './operation.js';
 import type { RetryPolicy, Settings } from '../settings.js';
 import { withCallerTimeout } from '../transport/caller-timeout.js';
 import { ClusterIdentity, withIdentity } from '../transport/cluster-identity.js';
+import { SilenceDetector, withSilenceDetector } from '../transport/silence-detector.js';
 import {
   calculateResponseMs,
+  isLargeUpload,
   type ResponseHeaders,
   type Transport,
   withToken,
@@ -23,6 +25,7 @@ import {
 export interface Channel {
   readonly nodes: NodePool;
   readonly identity: ClusterIdentity;
+  readonly silence: SilenceDetector;
   readonly transport: Transport;
   readonly retry: RetryPolicy;
   readonly platform: Platform;
@@ -33,13 +36,15 @@ export function createChannel(settings: Settings<unknown>, platform = systemPlat
   const { endpoints, discovery, auth, retry } = settings;
   const { clock } = platform;
   const nodes = new NodePool(endpoints, platform, discovery);
+  const plain = platform.createTransport(settings, clock);
+  const silence = new SilenceDetector(nodes, plain, platform, retry);
   const transport = withToken(
-    withCallerTimeout(platform.createTransport(settings, clock), clock, settings.timeoutMs),
+    withCallerTimeout(withSilenceDetector(plain, silence), clock, settings.timeoutMs),
     auth,
     clock,
   );
   const identity = new ClusterIdentity(nodes, transport, clock, retry.attemptTimeoutMs);
-  return { nodes, identity, transport: withIdentity(transport, identity), retry, platform, clock };
+  return { nodes, identity, silence, transport: withIdentity(transport, identity), retry, platform, clock };
 }
 
 const SUCCESS = [200];
@@ -62,6 +67,9 @@ export async function attempt<T>(
     const message = `the arguments must be JSON values: ${messageOf(cause)}`;
     return { origin: undefined, failure: { code: 'invalid-argument', message, cause } };
   }
+  // Membership changes are not retried, and the server needs the time to report what they are
+  // waiting for.
+  const waitsToDeadline = operation.retry === 'at-most-once' || operation.isSlow === true;
   const exchange = await transport.exchange({
     method,
     origin,
@@ -76,12 +84,10 @@ export async function attempt<T>(
     signal,
     remainingMs,
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
-    // Membership changes are not retried, and the server needs the time to report what they are
-    // waiting for.
-    responseMs:
-      operation.retry === 'at-most-once' || operation.isSlow === true
-        ? remainingMs
-        : calculateResponseMs(retry.attemptTimeoutMs, remainingMs, text?.length),
+    responseMs: waitsToDeadline
+      ? remainingMs
+      : calculateResponseMs(retry.attemptTimeoutMs, remainingMs, text?.length),
+    isRepeatable: !waitsToDeadline && isLongPoll !== true && !isLargeUpload(text?.length),
   });
   const result = interpret(origin, statuses, exchange);
   const failure = 'failure' in result ? result.failure : undefined;

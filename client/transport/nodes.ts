@@ -114,6 +114,13 @@ export class NodePool {
     return this.#all.map(({ origin }) => origin);
   }
 
+  /** The other nodes that a call could use now. */
+  listAlternatives(origin: string): readonly string[] {
+    const isUsable = (node: Node): boolean =>
+      (node.isOwn ?? node.isEndpoint) && this.#isTrusted(node) && !this.#isPaused(node);
+    return this.#all.filter((node) => node.origin !== origin && isUsable(node)).map((node) => node.origin);
+  }
+
   identityOf(origin: string): NodeIdentity {
     return this.#find(origin) ?? createNode(origin, false, 0);
   }

@@ -152,3 +152,19 @@ export class SilenceTimer {
     this.#restartMs = this.#clock.nowMs();
   }
 }
+
+const RUNNING_STEPS = 4;
+
+/**
+ * Like `clock.after`, but a pause of the event loop counts for a quarter of `ms` at most. Data that
+ * arrived during the pause is read before the task runs, and can still cancel it.
+ */
+export function afterRunning(clock: Clock, ms: number, task: () => void): () => void {
+  let cancel: () => void;
+  const wait = (steps: number): void => {
+    cancel =
+      steps === 0 ? clock.after(1, task) : clock.after(Math.ceil(ms / RUNNING_STEPS), () => wait(steps - 1));
+  };
+  wait(RUNNING_STEPS);
+  return () => cancel();
+}

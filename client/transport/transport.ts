@@ -30,6 +30,8 @@ export interface RequestLimits {
   /** The limit of the response, instead of `phaseMs`. */
   readonly responseMs?: number | undefined;
   readonly signal: AbortSignalLike;
+  /** Called whenever a part of the response arrives. */
+  readonly onProgress?: () => void;
 }
 
 export interface Request extends RequestLimits {
@@ -44,6 +46,8 @@ export interface Request extends RequestLimits {
   readonly deadlineMs?: number | undefined;
   /** The node may hold it for seconds, so other requests must not wait for its connection. */
   readonly isLongPoll?: boolean | undefined;
+  /** The request may be ended early, and sent to another node (`silence-detector.ts`). */
+  readonly isRepeatable?: boolean | undefined;
   /** The request must not wait for the connections of ordinary ones (`api/priority-lane.ts`). */
   readonly isPriority?: boolean | undefined;
 }
@@ -113,7 +117,12 @@ const SMALL_LENGTH = 16 << 10;
  */
 export function calculateResponseMs(attemptTimeoutMs: number, remainingMs: number, length = 0): number {
   const uploadMs = Math.min(remainingMs * UPLOAD_SHARE, UPLOAD_MS_MAX) * Math.min(1, length / UPLOAD_LENGTH);
-  return Math.min(remainingMs, attemptTimeoutMs + (length < SMALL_LENGTH ? 0 : uploadMs));
+  return Math.min(remainingMs, attemptTimeoutMs + (isLargeUpload(length) ? uploadMs : 0));
+}
+
+/** Whether a body may fill a slow link, so that its node only seems silent. */
+export function isLargeUpload(length = 0): boolean {
+  return length >= SMALL_LENGTH;
 }
 
 /** Any other response, even with status 200, will never contain events. */

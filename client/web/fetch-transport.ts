@@ -63,7 +63,11 @@ export function createFetchTransport({ tls, connect }: TransportOptions, clock: 
       sent = true;
       const response = await fetch(url, { ...COMMON, method, headers, body: body ?? null, signal });
       const isHidden = response.type === 'opaqueredirect';
-      const progress = { onChunk: () => silence.restart(), onEnd: () => stop.abort() };
+      const onChunk = (): void => {
+        silence.restart();
+        request.onProgress?.();
+      };
+      const progress = { onChunk, onEnd: () => stop.abort() };
       return await read(isHidden ? await revealRedirect(origin, signal) : response, progress);
     } catch (error) {
       stop.abort();

@@ -44,6 +44,7 @@ export const systemPlatform: Platform = {
   processName: () => (globalThis as { location?: { host: string } }).location?.host ?? 'web',
   createTransport: createFetchTransport,
   repeatsRequests: true,
+  connectionsPerNodeMax: 6,
 };
 
 /** The web has nothing like `AsyncLocalStorage`. */

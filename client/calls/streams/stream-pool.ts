@@ -1,7 +1,6 @@
 /** The streams of a client. Its watches share one, since a browser has only six connections. */
 
-import { OPERATIONS } from '../../../api/operations/table.js';
-import { runInBackground } from '../../platform.js';
+import { isUnanswered } from '../../transport/silence-detector.js';
 import type { Channel } from '../attempt.js';
 import { SharedStream } from './shared-stream.js';
 import type { Subscription } from './subscription.js';
@@ -16,8 +15,6 @@ export class StreamPool {
   readonly #channel: Channel;
   /** The stream that further watches join, by node. */
   readonly #streams = new Map<string, SharedStream>();
-  /** The liveness probes in flight, by node. */
-  readonly #probes = new Map<string, Promise<boolean>>();
 
   constructor(channel: Channel) {
     this.#channel = channel;
@@ -39,7 +36,7 @@ export class StreamPool {
 
   #open(origin: string, first: Subscription, isAlone = false): void {
     const stream: SharedStream = new SharedStream(this.#channel, origin, {
-      isHanging: () => this.#isHanging(origin),
+      isHanging: () => this.#channel.silence.probe(origin).then(isUnanswered),
       onClosedToOthers: (waiting, canShare) => {
         if (this.#streams.get(origin) === stream) this.#streams.delete(origin);
         for (const subscription of waiting)
@@ -49,28 +46,5 @@ export class StreamPool {
     });
     if (!isAlone) this.#streams.set(origin, stream);
     void stream.run(first);
-  }
-
-  /** Whether the node fails to respond within `retry.attemptTimeoutMs`. Streams share a probe. */
-  #isHanging(origin: string): Promise<boolean> {
-    const { retry, transport } = this.#channel;
-    const probe = async (): Promise<boolean> => {
-      const exchange = await transport.exchange({
-        method: 'GET',
-        origin,
-        url: origin + OPERATIONS.livez.path,
-        headers: {},
-        signal: new AbortController().signal,
-        remainingMs: retry.attemptTimeoutMs,
-        phaseMs: retry.attemptTimeoutMs,
-      });
-      this.#probes.delete(origin);
-      // A refused connection proves nothing: the node may be at its connection limit. If its
-      // process has exited, the stream breaks anyway.
-      return exchange.kind === 'failed' && exchange.timedOutMs !== undefined;
-    };
-    const check = this.#probes.get(origin) ?? runInBackground(probe);
-    this.#probes.set(origin, check);
-    return check;
   }
 }

@@ -76,7 +76,7 @@ export async function gatewayFor(
   );
   const limited = bodyBytes === undefined ? settings : { ...settings, bodyBytes };
   const { client } = settings;
-  const retry = { ...client.retry, attemptTimeoutMs };
+  const retry = { ...client.retry, attemptTimeoutMs, leavesSilentNodes: false };
   const gateway = await startGateway({ ...limited, client: { ...client, retry } }, pino({ level: 'silent' }));
   t.teardown(() => gateway.stop(0));
   return `http://127.0.0.1:${gateway.port}`;

@@ -1,0 +1,113 @@
+/** A client of three simulated nodes, on a network that can go silent and a loop that can pause. */
+
+import { createPlatform } from '../../apps/testing/client.js';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import { originOf } from '../../apps/testing/http/transport.js';
+import { Random } from '../../apps/testing/random.js';
+import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
+import { KVClient } from '../../client/client.js';
+import { createContext, Namespace } from '../../client/namespace.js';
+import type { KVClientOptions } from '../../client/options.js';
+import type { Platform } from '../../client/platform.js';
+import { settingsOf } from '../../client/settings.js';
+import { sleep } from '../../client/transport/signals.js';
+import type { Exchange, Request, Transport } from '../../client/transport/transport.js';
+import { drainTicks } from '../robustness/simulation/swarm/simulated-globals.js';
+
+class FaultyNetwork {
+  readonly cluster = new SimulatedCluster(3, new Random(1), REAL_LIMITS);
+  readonly endpoints = this.cluster.hostList.map(originOf);
+  readonly requests: Request[] = [];
+  readonly platform: Platform;
+  /** The delay of a response. The node gets the request in any case. */
+  delayMs: (request: Request) => number = () => 0;
+  /** The errors with which connections fail, by node. */
+  readonly connectErrors = new Map<string, Error>();
+  #pausedUntilMs = 0;
+
+  constructor(traits: Partial<Platform>) {
+    const plain = createPlatform('client', this.cluster, new Random(2));
+    const transport = plain.createTransport({}, plain.clock);
+    this.platform = {
+      ...plain,
+      ...traits,
+      clock: { ...plain.clock, after: (ms, task) => this.#after(ms, task) },
+      createTransport: () => ({
+        exchange: async (request) => this.#refuse(request.origin) ?? this.#exchange(transport, request),
+        stream: async (request) => this.#refuse(request.origin) ?? transport.stream(request),
+        destroy: () => transport.destroy(),
+      }),
+    };
+  }
+
+  get leader(): string {
+    return originOf(this.cluster.leader()!);
+  }
+
+  /** The nodes that have got a request for this path, in order. */
+  receivers(path: string): string[] {
+    return this.requests.filter(({ url }) => url.includes(path)).map(({ origin }) => origin);
+  }
+
+  silence(...origins: string[]): void {
+    this.delayMs = ({ origin }) => (origins.includes(origin) ? Infinity : 0);
+  }
+
+  /** Blocks the client's event loop. As in Node.js, timers then run before responses are read. */
+  pause(ms: number): void {
+    this.#pausedUntilMs = this.cluster.world.nowMs + ms;
+  }
+
+  /** Lets time pass until the promise is settled. */
+  async run<T>(promise: Promise<T>): Promise<{ readonly value: T; readonly ms: number }> {
+    const startMs = this.cluster.world.nowMs;
+    let isSettled = false;
+    void Promise.allSettled([promise]).then(() => (isSettled = true));
+    if (!(await this.cluster.run(startMs + 60_000, () => isSettled, drainTicks)))
+      throw new Error('the call hangs');
+    return { value: await promise, ms: this.cluster.world.nowMs - startMs };
+  }
+
+  #after(ms: number, task: () => void): () => void {
+    const { world } = this.cluster;
+    let cancel = world.after(ms, () => {
+      if (world.nowMs < this.#pausedUntilMs) cancel = world.after(this.#pausedUntilMs - world.nowMs, task);
+      else task();
+    });
+    return () => cancel();
+  }
+
+  #refuse(origin: string): Exchange | undefined {
+    const cause = this.connectErrors.get(origin);
+    return cause && { kind: 'failed', sent: false, timedOutMs: undefined, cause };
+  }
+
+  async #exchange(transport: Transport, request: Request): Promise<Exchange> {
+    const { clock } = this.platform;
+    const { signal, remainingMs, phaseMs, responseMs = phaseMs } = request;
+    this.requests.push(request);
+    const limitMs = Math.min(remainingMs, responseMs);
+    const endMs = clock.nowMs() + limitMs;
+    const answer = await transport.exchange(request);
+    const delayMs = Math.max(this.delayMs(request), this.#pausedUntilMs + 0.1 - clock.nowMs());
+    const leftMs = endMs - clock.nowMs();
+    await sleep(clock, Math.min(delayMs, leftMs), signal);
+    if (delayMs < leftMs && !signal.aborted) return answer;
+    return { kind: 'failed', sent: true, timedOutMs: signal.aborted ? undefined : limitMs, cause: undefined };
+  }
+}
+
+/** The client has a session, and knows the leader and its usual response time. */
+export async function startFaultyNetwork(
+  options: Partial<KVClientOptions> = {},
+  traits: Partial<Platform> = {},
+) {
+  const network = new FaultyNetwork(traits);
+  await network.cluster.run(1000);
+  const settings = settingsOf<string>({ endpoints: network.endpoints, ...options });
+  const namespace = new Namespace(settings, createContext(settings, network.platform));
+  const kv = new KVClient(namespace);
+  for (let writes = 0; writes < 3; writes += 1) await network.run(kv.set('k', 'v'));
+  network.requests.length = 0;
+  return { network, kv, namespace };
+}

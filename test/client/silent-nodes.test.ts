@@ -1,0 +1,115 @@
+/** When calls leave a node that does not answer, and when they stay. */
+
+import test from 'ava';
+import { PATHS } from '../../api/paths.js';
+import { createOperation } from '../../client/calls/operation.js';
+import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
+import { startFaultyNetwork } from './faulty-network.js';
+
+test('writes leave a silent leader within a second, after one probe, and are applied once', async (t) => {
+  for (const autoPipeline of [true, false]) {
+    const { network, kv } = await startFaultyNetwork({ autoPipeline });
+    network.silence(network.leader);
+    const keys = ['a', 'b', 'c'];
+    const { ms } = await network.run(Promise.all(keys.map((key) => kv.increment(key))));
+    t.true(ms < 1000, `${ms} ms`);
+    t.deepEqual(network.receivers(PATHS.livez).sort(), network.endpoints);
+    for (const key of keys) t.is((await network.run(kv.get(key))).value, '1');
+  }
+});
+
+test('the gateway leaves a silent leader within a second', async (t) => {
+  const { network } = await startFaultyNetwork();
+  const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
+  const request = {
+    method: 'POST',
+    url: PATHS.set,
+    headers: { 'content-type': 'application/json' },
+    socket: {},
+    body: Buffer.from('{"key":"a","value":"1"}'),
+  };
+  const write = () => network.run(gateway(request, new AbortController().signal));
+  for (let writes = 0; writes < 3; writes += 1) await write();
+  network.silence(network.leader);
+  const { value, ms } = await write();
+  t.is(value?.status, 200);
+  t.true(ms > 600 && ms < 1000, `${ms} ms`);
+});
+
+test('a slow node that answers probes gets no call twice, and then no more probes', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.delayMs = ({ url }) => (url.endsWith(PATHS.livez) ? 0 : 2500);
+  for (let writes = 0; writes < 3; writes += 1) await network.run(kv.set('k', 'v'));
+  t.is(network.requests.filter(({ method }) => method !== 'GET').length, 3);
+  t.deepEqual(network.receivers(PATHS.livez), [network.leader, network.leader]);
+});
+
+test('a node that slows down under load gets no probes', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  for (const delayMs of [200, 600, 1400, 50, 2500]) {
+    network.delayMs = () => delayMs;
+    await network.run(kv.set('k', 'v'));
+  }
+  t.deepEqual(network.receivers(PATHS.livez), []);
+});
+
+test('a call is not repeated if the other nodes are just as late', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.delayMs = () => 2000;
+  await network.run(kv.set('k', 'v'));
+  t.is(network.requests.filter(({ method }) => method !== 'GET').length, 1);
+});
+
+test('a response that keeps arriving is not silence', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.delayMs = ({ onProgress }) => {
+    for (let ms = 200; ms < 2000; ms += 200) network.cluster.world.after(ms, () => onProgress?.());
+    return 2000;
+  };
+  await network.run(kv.get('k'));
+  t.deepEqual(network.receivers(PATHS.livez), []);
+});
+
+for (const retry of [{ attemptTimeoutMs: 3000 }, { attemptsMax: 2 }])
+  test(`with ${JSON.stringify(retry)}, an attempt gets its full time`, async (t) => {
+    const { network, kv } = await startFaultyNetwork({ retry });
+    network.silence(network.leader);
+    t.true((await network.run(kv.get('k'))).ms >= 3000);
+  });
+
+test('a call that is unsafe to repeat keeps waiting while others leave its node', async (t) => {
+  const { network, kv, namespace } = await startFaultyNetwork();
+  const { leader } = network;
+  network.delayMs = ({ origin }) => (origin === leader ? 2000 : 0);
+  const read = createOperation('list', {}, (_, origin) => origin);
+  const once = namespace.call({ ...read, retry: 'at-most-once' }, {});
+  t.true((await network.run(kv.get('k'))).ms < 1000);
+  t.is((await network.run(once)).value, leader);
+});
+
+test('a browser sends no probe that would wait behind its own requests', async (t) => {
+  const { network, kv } = await startFaultyNetwork({}, { connectionsPerNodeMax: 6 });
+  network.delayMs = () => 2000;
+  await network.run(Promise.all(Array.from({ length: 6 }, () => kv.list().next())));
+  t.deepEqual(network.receivers(PATHS.livez), []);
+});
+
+test('a pause of the event loop is not silence', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const read = kv.get('k');
+  network.pause(2000);
+  t.true((await network.run(read)).ms >= 2000);
+  t.deepEqual(network.receivers(PATHS.livez), []);
+});
+
+test('failFast tells a pause of the event loop from an outage', async (t) => {
+  const { network, kv } = await startFaultyNetwork({ failFast: true, timeoutMs: 500 });
+  const read = kv.get('k');
+  network.pause(600);
+  await t.throwsAsync(network.run(read), { code: 'timeout' });
+  t.is((await network.run(kv.get('k'))).value, 'v');
+
+  network.silence(...network.endpoints);
+  await t.throwsAsync(network.run(kv.get('k')), { code: 'timeout' });
+  await t.throwsAsync(kv.get('k'), { message: /failFast does not wait/ });
+});
