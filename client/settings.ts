@@ -8,7 +8,7 @@ import { readDurationMs, readSizeBytes, type Amount } from '../api/units.js';
 import { CONDITIONS, WRITE_OPTIONS } from '../api/write-options.js';
 import { codecs, type Codec } from './codec.js';
 import { invalidArgument } from './errors.js';
-import type { AuthOptions, KVClientOptions, RetryOptions, TlsOptions } from './options.js';
+import type { AuthOptions, Endpoints, KVClientOptions, RetryOptions, TlsOptions } from './options.js';
 import type { ClusterPin } from './transport/known-cluster.js';
 import { hasBrokenScheme, originOf } from './transport/origin.js';
 import { checkToken } from './transport/transport.js';
@@ -17,6 +17,9 @@ export interface RetryPolicy extends Readonly<Record<keyof RetryOptions, number>
   /** False if the user has chosen how long an attempt lasts, or counts on a number of full ones. */
   readonly leavesSilentNodes: boolean;
 }
+
+/** The constructor also takes URLs. `KVClientOptions` doesn't, since programs read its strings. */
+export type ClientInput<V> = Omit<KVClientOptions<V>, 'endpoints'> & { endpoints: Endpoints };
 
 export type Settings<V> = Readonly<ReturnType<typeof settingsOf<V>>>;
 
@@ -52,8 +55,8 @@ const TLS_OPTIONS = ['ca', 'cert', 'key', 'passphrase', 'rejectUnauthorized'];
 const RETRY_OPTIONS = Object.keys(DEFAULTS.retry);
 
 /** Merges constructor arguments, which are either `(options)` or `(endpoints, otherOptions)`. */
-export function optionsOf<O extends Pick<KVClientOptions, 'endpoints'>>(
-  argument: string | readonly string[] | O,
+export function optionsOf<O extends { endpoints: Endpoints }>(
+  argument: Endpoints | O,
   rest: Omit<O, 'endpoints'> | undefined,
 ): O {
   if (!isEndpoints(argument) && rest === undefined) return argument;
@@ -70,7 +73,7 @@ function isOptionsWithoutEndpoints(options: unknown): boolean {
 }
 
 /** Checks the options of a client and adds the defaults. Throws an `InvalidArgumentError`. */
-export function settingsOf<V>(options: KVClientOptions<V>) {
+export function settingsOf<V>(options: ClientInput<V>) {
   checkKnownOptions(options, OPTIONS, '');
   const retry = options.retry ?? {};
   checkKnownOptions(retry, RETRY_OPTIONS, 'retry.');
@@ -112,6 +115,7 @@ const LIST_NAMES = [
   'offset',
   'reverse',
   'cursor',
+  'latest',
   'keysOnly',
   'verbose',
   'onDecodeError',
@@ -259,9 +263,10 @@ function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
 
 function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[] {
   const list: readonly unknown[] = isArray(value) ? value : [value];
-  const endpoints = list.flatMap((item) =>
-    typeof item === 'string' ? item.split(',').map((one) => one.trim()) : [item],
-  );
+  const endpoints = list.flatMap((item) => {
+    if (item instanceof URL) return [item.href];
+    return typeof item === 'string' ? item.split(',').map((one) => one.trim()) : [item];
+  });
   const invalid = (requirement: string) => invalidArgument('endpoints', `endpoints must ${requirement}`);
   if (value === undefined || value === null || endpoints.length === 0)
     throw invalid('name at least one node, such as http://localhost:8080');
@@ -287,9 +292,7 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
 
 /** Leaves out the fields of an object, such as a password. */
 function describeEndpoint(endpoint: unknown): string {
-  return typeof endpoint === 'object' && endpoint !== null && !(endpoint instanceof URL)
-    ? 'an object'
-    : String(endpoint);
+  return typeof endpoint === 'object' && endpoint !== null ? 'an object' : String(endpoint);
 }
 
 export function checkCodec(codec: { readonly encode: unknown; readonly decode: unknown } | null): void {
@@ -319,8 +322,8 @@ export function checkKnownOptions(options: unknown, known: readonly string[], pa
 }
 
 /** Anything but an object of options, so that an unset variable causes an error about endpoints. */
-function isEndpoints(argument: unknown): argument is string | readonly string[] {
-  return typeof argument !== 'object' || isArray(argument);
+function isEndpoints(argument: unknown): argument is Endpoints {
+  return typeof argument !== 'object' || isArray(argument) || argument instanceof URL;
 }
 
 // `Array.isArray` narrows a readonly array to any[].

@@ -12,3 +12,9 @@ export function checkClient(kv: unknown): void {
   if (!isClient(kv))
     throw invalidArgument('kv', 'the first argument must be a KVClient, such as the kv of an embedded node');
 }
+
+/** Without a prefix, an adapter would overwrite or clear the other keys of its client. */
+export function checkPrefix(prefix: string): string {
+  if (prefix === '') throw invalidArgument('prefix', 'prefix must not be empty');
+  return prefix;
+}

@@ -1,6 +1,6 @@
 /** A store for Keyv 5 and 6: `new Keyv({ store: new KeyvQuorum(kv) })`. */
 
-import { type AnyClient, isClient } from './check-client.js';
+import { type AnyClient, isClient, checkPrefix } from './check-client.js';
 import { toExpiryDate } from './to-expiry-date.js';
 import { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
@@ -76,7 +76,7 @@ export class KeyvQuorum extends EventEmitter {
     super();
     if (isClient(target)) {
       checkKnownOptions(options ?? {}, ['prefix'], '');
-      this.#entries = (target as KVClient).namespace(options?.prefix ?? PREFIX_DEFAULT, {
+      this.#entries = (target as KVClient).namespace(checkPrefix(options?.prefix ?? PREFIX_DEFAULT), {
         codec: codecs.string,
       });
       this.opts = { dialect: 'etcd', url: '' };

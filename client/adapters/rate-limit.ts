@@ -4,7 +4,7 @@ import type { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { checkKnownOptions } from '../settings.js';
-import { checkClient } from './check-client.js';
+import { checkClient, checkPrefix } from './check-client.js';
 import { toExpiryDate } from './to-expiry-date.js';
 
 const PREFIX_DEFAULT = 'rate-limits/';
@@ -52,7 +52,7 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
   checkKnownOptions(options, ['prefix'], '');
   const { prefix = PREFIX_DEFAULT } = options;
   const codec = codecs.json<number>();
-  let counters = kv.namespace(prefix, { codec });
+  let counters = kv.namespace(checkPrefix(prefix), { codec });
   let windowMs: number | undefined;
   return {
     prefix,

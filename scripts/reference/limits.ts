@@ -91,7 +91,7 @@ const KEYS: readonly Limit[] = [
     text: `A counter stays within ±${count(Number.MAX_SAFE_INTEGER)}. An increment beyond that fails with \`out-of-bounds\`.`,
   },
   {
-    calls: ['kv.listPages'],
+    calls: ['kv.listPages', 'kv.listPage'],
     routes: ['GET /kv'],
     text: `A page of a listing has at most ${count(api.LIST_LIMIT_MAX)} entries, and ends early once it has ${size(PAGE_BYTES_MAX)}. Its cursor leads to the rest.`,
   },

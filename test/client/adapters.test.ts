@@ -7,8 +7,10 @@ import ava, { type ExecutionContext } from 'ava';
 import express, { type Express } from 'express';
 import { rateLimit, type Options as LimitOptions } from 'express-rate-limit';
 import session, { type SessionOptions } from 'express-session';
+import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { rateLimitStore } from 'quorumkv-client/rate-limit';
 import { expressSessionStore, fastifySessionStore } from 'quorumkv-client/session';
+import { createAdapter } from 'quorumkv-client/socket.io';
 import { waitFor } from '../support/wait-for.js';
 import { clientOf } from './helpers.js';
 import { shareClock, startProxiedNode } from './proxied-node.js';
@@ -172,6 +174,9 @@ test('the stores name a wrong argument', (t) => {
     message: /module express-session/,
   });
   t.throws(() => fastifySessionStore(kv, { ttl: 5 } as never), { message: /no option ttl/ });
+  t.throws(() => new KeyvQuorum(kv, { prefix: '' }), { message: /prefix must not be empty/ });
+  t.throws(() => rateLimitStore(kv, { prefix: '' }), { message: /prefix must not be empty/ });
+  t.throws(() => createAdapter(kv, { prefix: '' }), { message: /prefix must not be empty/ });
   t.throws(() => fastifySessionStore(kv, { prefix: '' }), { message: /prefix must not be empty/ });
 });
 

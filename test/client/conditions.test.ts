@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import {
   checkLock,
+  codecs,
   type Atomic,
   type DeleteOptions,
   type KVClient,
@@ -205,4 +206,18 @@ test('a step and the completion of a job can check a lock', async (t) => {
   await t.throwsAsync(queue.result((await queue.enqueue('lost')).id), { message: /check of "lock"/ });
   t.is(await kv.get('n'), '2');
   await worker.close();
+});
+
+test('tx.has sees the writes of its transaction, decodes nothing, and is checked by the commit', async (t) => {
+  const { kv, node } = await setUp(t);
+  const other = clientOf(t, node.address);
+  const seen: unknown[] = [];
+  await kv.namespace('n/', { codec: codecs.json<number>() }).transact(async (tx) => {
+    seen.push(await tx.has?.('a'));
+    if (seen.length === 1) await other.set('n/a', 'not JSON');
+    t.true(await tx.set('b', 1).has?.('b'));
+    t.false(await tx.delete('b').has?.('b'));
+    t.true(await tx.increment('b').has?.('b'));
+  });
+  t.deepEqual(seen, [false, true]);
 });

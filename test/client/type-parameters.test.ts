@@ -137,3 +137,26 @@ test('a type argument of a queue compiles wherever it works', async (t) => {
   const observed: Queue<Mail>[] = [kv.queue<Mail>('q'), kv.queue('q')];
   for (const queue of observed) t.like(await queue.stats(), { waiting: 9 });
 });
+
+test('an endpoint may be a URL in each form of the constructor', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const url = new URL(address.includes('//') ? address : `http://${address}`);
+  const codec = codecs.json<Mail>();
+  for (await using kv of [new KVClient([url, address], { codec }), new KVClient({ endpoints: url, codec })]) {
+    await kv.set('k', mail);
+    t.is((await kv.get('k'))?.to, 'ada');
+  }
+  await using plain = new KVClient(url);
+  t.is(await plain.get('k'), JSON.stringify(mail));
+  url.password = 's3cret';
+  t.notRegex(t.throws(() => new KVClient(url), { message: /auth\.token/ }).message, /s3cret/);
+});
+
+test('a namespace without a prefix changes only the codec', async (t) => {
+  const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
+  const mails = kv.namespace('', { codec: codecs.json<Mail>() });
+  await mails.set('k', mail);
+  t.like(await errorOf(t, mails.deletePrefix('')), { field: 'prefix' });
+  await mails.close();
+  t.is(await kv.get('k'), JSON.stringify(mail));
+});

@@ -5,8 +5,9 @@ import { stopError } from '../../calls/stop-error.js';
 import { claimRange } from '../../calls/ordering/key-claims.js';
 import { createOperation } from '../../calls/operation.js';
 import { codecs } from '../../codec.js';
+import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
-import type { CountOptions, ListOptions, PageOptions } from '../../options.js';
+import type { CountOptions, ListOptions, ListPageOptions } from '../../options.js';
 import { checkOptions, checkCount, checkFlag } from '../../settings.js';
 import type { ResponseBody } from '../../transport/response.js';
 import type { ResponseHeaders } from '../../transport/transport.js';
@@ -32,6 +33,15 @@ export async function* listEntries<V>(
     }
 }
 
+export async function listPage<V>(
+  namespace: Namespace<V>,
+  options: WithKeysOnly<ListPageOptions>,
+): Promise<ListPage<KVKey>> {
+  const first = await listPages(namespace, options).next();
+  if (first.done === true) throw new Error('a listing has ended without a page');
+  return first.value;
+}
+
 interface ListingTraits {
   /** The listing does not wait for the earlier writes of its client. */
   readonly isUnordered?: boolean | undefined;
@@ -41,20 +51,24 @@ interface ListingTraits {
 
 export async function* listPages<V>(
   namespace: Namespace<V>,
-  options: WithKeysOnly<PageOptions>,
+  options: WithKeysOnly<ListPageOptions>,
   { isUnordered = false, onHeaders }: ListingTraits = {},
 ): AsyncGenerator<ListPage<KVKey>, void> {
   checkOptions('listPages', options);
   const { delimiter } = options;
-  const flag = (name: 'reverse' | 'verbose' | 'keysOnly') =>
+  const flag = (name: 'reverse' | 'verbose' | 'keysOnly' | 'latest') =>
     checkFlag(name, options[name], false) ? 'true' : undefined;
   const common = {
     ...encodeRange(namespace, options),
     reverse: flag('reverse'),
     verbose: flag('verbose'),
     keysOnly: flag('keysOnly'),
+    latest: flag('latest'),
     delimiter: delimiter === undefined ? undefined : fullKey('', delimiter, 'delimiter'),
   };
+  const isLatest = options.latest === true;
+  if (isLatest && options.revision !== undefined)
+    throw invalidArgument('latest', 'latest and revision contradict each other; give one of them');
   const raw = namespace.withCodec(codecs.bytes).pinned();
   const readEntry = (entry: unknown): RawEntry => {
     if (options.keysOnly === true) return keyOf(raw.prefix, entry);
@@ -78,8 +92,8 @@ export async function* listPages<V>(
       limit: String(Math.min(remaining, pageSize)),
       cursor: cursor ?? undefined,
     };
-    // Later pages have the revision of the first.
-    const claims = cursor === null && !isUnordered ? [claimRange('follow', common)] : undefined;
+    // Only a page of the current keys has to wait for this client's earlier writes.
+    const claims = (cursor === null || isLatest) && !isUnordered ? [claimRange('follow', common)] : undefined;
     const operation = createOperation('list', { query, isSlow, preferred, claims }, read);
     const page = await raw.call(operation, options);
     ({ cursor } = page);

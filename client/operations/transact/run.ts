@@ -74,6 +74,7 @@ export class Run {
       in: (other) => this.#createTx(findNamespace(other, namespace)),
       get: async (key) => (await this.#read(prefix, codec, [key]))[0],
       getMany: (keys) => this.#read(prefix, codec, keys),
+      has: (key) => this.#has(prefix, key),
       set: (key, given, options = {}) => {
         checkOptions('txSet', options);
         const full = fullKey(prefix, key);
@@ -117,6 +118,17 @@ export class Run {
       this.#lastRead.set(prefix + key, bytes);
       return bytes && decodeValue(codec, key, bytes);
     });
+  }
+
+  /**
+   * Leaves `#lastRead` alone: a later `set` must not keep fields of a value that was never read.
+   */
+  async #has(prefix: string, key: string): Promise<boolean> {
+    this.#checkRunning();
+    const full = fullKey(prefix, key);
+    const pending = this.#pending.get(full);
+    if (pending !== undefined) return pending.added !== undefined || pending.value !== null;
+    return (await this.#snapshot.read([full])).get(full) !== undefined;
   }
 
   #checkRunning(): void {

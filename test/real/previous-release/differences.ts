@@ -60,7 +60,8 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.12.0': {},
+  '0.13.0': KNOWN_METHODS,
+  '0.12.0': KNOWN_METHODS,
   '0.11.0': {
     ...KNOWN_METHODS,
     'if the deadline ends the last attempt, the error says why the one before it failed':

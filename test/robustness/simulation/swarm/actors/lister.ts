@@ -1,6 +1,7 @@
 /** Reads keys, pages, counts and versions, now and at past revisions, while it changes them. */
 
 import { isDeepStrictEqual } from 'node:util';
+import type { ListPageOptions } from '../../../../../client/options.js';
 import { invariant } from '../../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 
@@ -32,7 +33,7 @@ export const lister: Actor = {
       return context.call('expire', (options) => kv.expire(key, TTL_MS, options));
     };
     const read = (): Promise<void> =>
-      random.pick([listPages, listPages, count, getMany, listVersions])(
+      random.pick([listPages, listPages, listPage, count, getMany, listVersions])(
         context,
         keys,
         random.integer(Number(value.revision), context.swarm.ledger.revision),
@@ -75,14 +76,50 @@ async function listPages(
     return;
   invariant(isPast ? revision === past : revision >= since, `a read is stale: a listing is at ${revision}`);
   const found = pages.flatMap(({ entries }) => entries.map(({ key, value }) => [key, value]));
-  // A listing of the present leaves out a key that has expired since its first page.
-  const hasExpired = (key: string): boolean =>
-    !isPast && (expiriesMs.get(key) ?? Infinity) <= performance.now() && !found.some(([one]) => one === key);
   compare(
     `the listing at ${revision}`,
     reverse ? found.reverse() : found,
-    swarm.ledger.list(prefix, revision).filter(([key]) => !hasExpired(key)),
+    swarm.ledger.list(prefix, revision).filter(([key]) => isPast || !mayHaveExpired(key, found, expiriesMs)),
   );
+}
+
+/** Continues a page of the past, either at its revision or with the current keys. */
+async function listPage(
+  context: ActorContext,
+  _keys: readonly string[],
+  past: number,
+  expiriesMs: ReadonlyMap<string, number>,
+): Promise<void> {
+  const { kv, random, prefix, swarm } = context;
+  const fetchPage = (options: ListPageOptions) =>
+    context.call('listPage', (limits) => kv.listPage({ ...limits, ...options }), { readsHistory: true });
+  const { value: first } = await fetchPage({ pageSize: 1, revision: String(past) });
+  if (first === undefined || first.cursor === null) return;
+  const latest = random.chance(0.7);
+  const since = swarm.ledger.revision;
+  const { value: page } = await fetchPage({
+    cursor: first.cursor,
+    pageSize: 2,
+    latest,
+    revision: latest ? undefined : String(past),
+  });
+  if (page === undefined) return;
+  const revision = Number(page.revision);
+  invariant(latest ? revision >= since : revision === past, `a read is stale: a page is at ${revision}`);
+  const lastKey = first.entries[0]?.key ?? '';
+  const rest = swarm.ledger.list(prefix, revision).filter(([key]) => key > lastKey);
+  const found = page.entries.map(({ key, value }) => [key, value]);
+  const present = rest.filter(([key]) => !(latest && mayHaveExpired(key, found, expiriesMs)));
+  compare(`the page at ${revision}`, found, page.cursor === null ? present : present.slice(0, found.length));
+}
+
+/** A listing of the present leaves out a key that has expired since its revision. */
+function mayHaveExpired(
+  key: string,
+  found: readonly string[][],
+  expiriesMs: ReadonlyMap<string, number>,
+): boolean {
+  return (expiriesMs.get(key) ?? Infinity) <= performance.now() && !found.some(([one]) => one === key);
 }
 
 async function count(context: ActorContext, _keys: readonly string[], past: number): Promise<void> {

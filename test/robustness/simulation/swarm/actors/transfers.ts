@@ -4,6 +4,7 @@
  */
 
 import type { KVClient } from '../../../../../client/client.js';
+import { codecs } from '../../../../../client/codec.js';
 import type { CallOptions } from '../../../../../client/options.js';
 import { invariant } from '../../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
@@ -26,6 +27,8 @@ const FORMS: Record<string, (kv: KVClient, transfer: Transfer, options: CallOpti
   transact: (kv, { from, to, receipt }, options) =>
     kv.transact(async (tx) => {
       const [source, target] = await tx.getMany([from, to]);
+      const exists = await tx.has?.(from);
+      invariant(exists === (source !== undefined), `a transaction is not isolated: has differs for ${from}`);
       tx.set(from, add(source, -1)).set(to, add(target, 1)).set('receipt', receipt);
       return true;
     }, options),
@@ -54,7 +57,7 @@ export const transfers: Actor = {
       const sum = ACCOUNTS.reduce((total, key) => total + Number(swarm.ledger.get(prefix + key) ?? 0), 0);
       invariant(sum === 0, () => `a transaction is not atomic: the accounts have ${sum} at ${index}`);
     });
-    const tellers = [context.kv, tenant.client(2).namespace(prefix)];
+    const tellers = [context.kv, tenant.client(2).namespace(prefix).namespace('', { codec: codecs.string })];
     await Promise.all(
       tellers.flatMap((kv) => [
         context.repeat(10, () => transfer(context, kv)),

@@ -98,8 +98,15 @@ const ListOptions = {
   offset: sometimes(0.3, within(0, LIST_OFFSET_MAX, 1, 2)),
   reverse: flag,
   cursor: 'Each listing of several pages passes it.',
+  latest: 'The actor `lister` fetches single pages with and without it.',
   onDecodeError: UNDECODABLE,
 } satisfies Table<Sdk.ListOptions>;
+
+const PageOptions = {
+  ...ListOptions,
+  delimiter: 'The workload `history` checks folders; the SDK only passes it on.',
+  pageSize: sometimes(0.6, within(1, LIST_LIMIT_MAX, 1, 2)),
+} satisfies Table<Sdk.PageOptions>;
 
 const EXPIRY = {
   ttlMs: sometimes(0.5, within(1, TTL_MS_MAX, 20, 300)),
@@ -200,11 +207,8 @@ export const OPTIONS = {
     ...ListOptions,
     keysOnly: 'The actor `keys` lists with and without values.',
   } satisfies Table<Sdk.KeysOnlyOptions>,
-  PageOptions: {
-    ...ListOptions,
-    delimiter: 'The workload `history` checks folders; the SDK only passes it on.',
-    pageSize: sometimes(0.6, within(1, LIST_LIMIT_MAX, 1, 2)),
-  } satisfies Table<Sdk.PageOptions>,
+  PageOptions,
+  ListPageOptions: PageOptions satisfies Table<Sdk.ListPageOptions>,
   KeepHistoryOptions: {
     ...CallOptions,
     changesMax: 'The actor `editors` draws it.',

@@ -1,0 +1,53 @@
+import test, { type ExecutionContext } from 'ava';
+import { codecs, KVClient, type ListPage } from 'quorumkv-client';
+import { clientOf, errorOf } from './helpers.js';
+import { startProxiedNode } from './proxied-node.js';
+
+async function setUp(t: ExecutionContext) {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const kv = clientOf(t, address, { autoPipeline: true }).namespace('n/', { codec: codecs.json<number>() });
+  await kv.atomic().set('a', 1).set('b', 2).set('c', 3).commit();
+  return { kv, address };
+}
+
+test('listPage continues at the revision of its cursor, or with latest at the current one', async (t) => {
+  const { kv } = await setUp(t);
+  const { entries, cursor } = await kv.listPage({ pageSize: 2, cursor: null });
+  const values: number[] = entries.map(({ value }) => value);
+  t.deepEqual(values, [1, 2]);
+  // The page has to wait for the writes that were called before it.
+  const [, , current] = await Promise.all([
+    kv.delete('c'),
+    kv.set('d', 4),
+    kv.listPage({ cursor, latest: true }),
+  ]);
+  t.like(current, { entries: [{ key: 'd' }], cursor: null });
+  t.like(await kv.listPage({ cursor }), { entries: [{ key: 'c' }], cursor: null });
+  t.like(await errorOf(t, kv.listPage({ latest: true, revision: '1' })), { field: 'latest' });
+});
+
+test('listPage has typed options and results', async (t) => {
+  const { kv } = await setUp(t);
+  t.deepEqual((await kv.listPage({ prefix: 'none' })).entries, []);
+  // @ts-expect-error the entries have no values
+  t.is((await kv.listPage({ keysOnly: true })).entries[0]?.value, undefined);
+  // @ts-expect-error the values are numbers
+  const page: ListPage = await kv.listPage();
+  t.is(page.entries.length, 3);
+  // @ts-expect-error there is no such option
+  await t.throwsAsync(kv.listPage({ prefix: 'a', size: 2 }), { message: /no option size/ });
+});
+
+test('a subclass can keep a different listPage', async (t) => {
+  class Catalog extends KVClient {
+    override async listPage(prefix: string, limit: number): Promise<string[]> {
+      const keys = [];
+      for await (const { key } of this.list({ prefix, limit })) keys.push(key);
+      return keys;
+    }
+  }
+  const catalog = new Catalog((await setUp(t)).address);
+  await using kv: KVClient = catalog;
+  t.deepEqual(await catalog.listPage('n/', 2), ['n/a', 'n/b']);
+  t.is(await kv.count({ prefix: 'n/' }), 3);
+});
