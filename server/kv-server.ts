@@ -263,8 +263,11 @@ export async function main(): Promise<void> {
     else if (admin !== undefined) await createAdmin(config, admin);
     else {
       const load = createReloader(inputs, process.env, process.cwd());
-      await waitForAddresses(listAllAddresses(config).keys(), process.env, (message) =>
-        process.stderr.write(`kv-server: ${message}\n`),
+      await waitForAddresses(
+        listAllAddresses(config).keys(),
+        process.env,
+        (message) => process.stderr.write(`kv-server: ${message}\n`),
+        ': change httpAddr, rpcAddr and raft.bindAddr, and keep the public address in nodes',
       );
       await runInProcess(config, load).start(rejoin, skipFailedEntry);
     }

@@ -99,6 +99,10 @@ export function withRemedy(message: string): string {
   return hideSecretsInUsage(message)
     .replace(/^(error: too many arguments for 'set'\.) .*/, '$1 A value with spaces goes in quotes.')
     .replace(
+      /^error: too many arguments for '(?:init|renew)'\..*/,
+      '$& Separate hosts by commas without spaces, as in a,b,c, and quote a path with spaces.',
+    )
+    .replace(
       /^error: unknown option '(?!--\w)[^]*'/,
       '$&; long options have two dashes, and a value that begins with a dash goes after --',
     );

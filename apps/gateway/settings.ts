@@ -3,6 +3,7 @@
 import { hostname } from 'node:os';
 import { formatAddress, isWildcardHost, readAddress, type Address } from '../../configs/address.js';
 import { readCaCertificates, readPem } from '../../configs/system/certificates.js';
+import { findKeyPairProblem } from '../../configs/system/key-pair.js';
 import { findDotEnv, withEnvFile } from '../../configs/sources/env-file.js';
 import { findVariable } from '../../configs/sources/environment.js';
 import { loadConfig } from '../../configs/load.js';
@@ -108,6 +109,8 @@ export function gatewaySettings(
   const key = readPemOption(options.key, '--key');
   if ((cert === undefined) !== (key === undefined))
     throw new ConfigError(['--cert and --key need each other; give both, or none']);
+  const problem = cert && key && findKeyPairProblem({ cert, key }, { cert: '--cert', key: '--key' });
+  if (problem !== undefined) throw new ConfigError([problem.text]);
   return {
     listen,
     client,

@@ -77,6 +77,17 @@ export function certificatesIn(pem: Buffer): X509Certificate[] {
   return (pem.toString('latin1').match(CERTIFICATE) ?? []).map((block) => new X509Certificate(block));
 }
 
+/** Puts `next` in place of each matching certificate, and keeps the rest of the file. */
+export function replaceCertificates(
+  pem: Buffer,
+  matches: (certificate: X509Certificate) => boolean,
+  next: string,
+): string {
+  return pem
+    .toString()
+    .replace(CERTIFICATE, (block) => (matches(new X509Certificate(block)) ? next.trim() : block));
+}
+
 /** Whether a certificate begins but does not end, as in a file that is being written. */
 export function isCutOff(pem: Buffer): boolean {
   const text = pem.toString('latin1');

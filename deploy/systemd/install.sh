@@ -64,11 +64,39 @@ copy_once() {
   mv "$target.partial" "$target"
 }
 
+# copy_tree PATH DIRECTORY. The subshell keeps the variables of each level apart.
+copy_tree() (
+  if [ -f "$1" ]; then
+    copy_once "$1" "$2" quorumkv 640
+  elif [ -d "$1" ]; then
+    folder=$2/${1##*/}
+    if [ ! -d "$folder" ]; then
+      mkdir "$folder"
+      set_access "$folder" quorumkv 750
+    fi
+    for child in "$1"/* "$1"/.[!.]*; do copy_tree "$child" "$folder"; done
+  fi
+)
+
+# The service must not get the administrator's secrets, or .ssh if the folder is a home directory.
+is_ordinary_file() {
+  case ${1##*/} in
+    .* | ca.key | admin.token | admin.env) return 1 ;;
+  esac
+  [ -f "$1" ]
+}
+
 copy_files() {
   mkdir -p "$etc" "$units"
   [ -e "$etc/node.key" ] || set_access "$etc" quorumkv 750
-  for file in $required storage.key; do
-    [ ! -f "$1/$file" ] || copy_once "$1/$file" "$etc" quorumkv 640
+  for path in "$1"/* "$1"/.[!.]*; do
+    [ -e "$path" ] || continue
+    if is_ordinary_file "$path" ||
+      grep -qF "etc/quorumkv/${path##*/}" "$1/node.yaml" "$1/node.env"; then
+      copy_tree "$path" "$etc"
+    else
+      warn "skipped $path, since neither node.yaml nor node.env names it"
+    fi
   done
   copy_once "$(dirname "$0")/quorumkv.service" "$units" root 644
 }

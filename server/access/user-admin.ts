@@ -55,6 +55,8 @@ interface UserAdminOptions {
   readonly acceptsPasswords?: boolean;
   /** Whether a client certificate stands for the user of its name. */
   readonly acceptsCertificates?: () => boolean;
+  /** The entries of this node's `auth.clients`. */
+  readonly configuredClients?: () => readonly { readonly name: string; readonly sha256: string }[];
 }
 
 export class UserAdmin {
@@ -150,9 +152,19 @@ export class UserAdmin {
     await this.#changeUser(requester, name, { revokedToken: id }, (before) => {
       const tokens = before?.tokens.filter((token) => token.id !== id) ?? [];
       if (before === undefined || tokens.length === before.tokens.length)
-        throw conflict(`${name} has no token ${id}; GET /auth lists them`);
+        throw conflict(this.#explainMissingToken(name, id));
       return { ...before, tokens };
     });
+  }
+
+  #explainMissingToken(name: string, id: string): string {
+    const { users, configuredClients } = this.#options;
+    const clients = configuredClients?.() ?? [];
+    const client =
+      clients.find(({ sha256 }) => tokenId(sha256) === id) ??
+      clients.find((one) => one.name === name && !users.users.has(name));
+    if (client === undefined) return `${name} has no token ${id}; GET /auth lists them`;
+    return `the token ${tokenId(client.sha256)} of ${client.name} comes from auth.clients, and is still valid; replace that entry in every node's configuration and in the folder from kv init, and reload the nodes`;
   }
 
   /** Creates the role if it doesn't exist. */

@@ -24,7 +24,7 @@ export function findCallerFaults({ cert, ca }: NodeTls): CertificateFault[] {
   const faults: CertificateFault[] = [];
   if (!allows(own, 'clientAuth'))
     faults.push({
-      text: `${SUBJECT} lacks the extended key usage clientAuth, which a node needs to call the others; issue it with serverAuth and clientAuth`,
+      text: `${SUBJECT} lacks the extended key usage clientAuth, which nodes need with tls.caFile; issue it with serverAuth and clientAuth. If your CA can't, like Let's Encrypt, set auth.peerSecret and remove tls.caFile on every node, and name a private CA in NODE_EXTRA_CA_CERTS`,
       isCertain: true,
     });
   if (!isVouchedFor(own, chain, certificatesIn(ca)))

@@ -1,7 +1,6 @@
 /** Certificates and secrets that nodes use among each other, which can change while they run. */
 
-import { createHmac, createPrivateKey, X509Certificate } from 'node:crypto';
-import { createSecureContext } from 'node:tls';
+import { createHmac, type X509Certificate } from 'node:crypto';
 import type { Config } from '../../configs/config.js';
 import {
   certificatesIn,
@@ -9,6 +8,7 @@ import {
   readCaCertificates,
   readPem,
 } from '../../configs/system/certificates.js';
+import { findKeyPairProblem } from '../../configs/system/key-pair.js';
 import { ConfigError, messageOf } from '../../configs/problem.js';
 import { calculateLifetimeMs, calculateWarningMs, findExpiring } from './certificate-expiry.js';
 
@@ -132,15 +132,8 @@ export function readCredentials({ auth, tls, source }: Pick<Config, 'auth' | 'tl
   const key = read('keyFile');
   const ca = tls.caFile === '' ? undefined : read('caFile');
   const clientCa = tls.clientCaFile === '' ? undefined : read('clientCaFile');
-  try {
-    createSecureContext({ cert, key });
-    // OpenSSL compares them only if both are of one type, such as RSA.
-    if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))
-      throw new Error('key type mismatch');
-  } catch (error) {
-    const why = `${tls.certFile} is no certificate for the key in ${tls.keyFile}: ${messageOf(error)}; give PEM files that belong together`;
-    throw refusal(source, 'certFile', why);
-  }
+  const problem = findKeyPairProblem({ cert, key }, { cert: tls.certFile, key: tls.keyFile });
+  if (problem !== undefined) throw refusal(source, `${problem.part}File`, problem.text);
   return { tls: { cert, key, ca, clientCa }, peerSecret };
 }
 

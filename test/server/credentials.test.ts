@@ -1,4 +1,4 @@
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -34,6 +34,31 @@ test('invalid or missing certificates and keys are reported with their setting',
     t.is(error.problems.length, 1);
     t.true(error.problems[0]?.startsWith(`F: tls.${key}: `), error.message);
   }
+});
+
+test('an unusable certificate or key is reported with its cause', async (t) => {
+  const { ca, certFile, keyFile, issue } = await certificates(t);
+  const { cert, key } = await issue('node');
+  const encrypt = (type: 'pkcs8' | 'sec1') =>
+    createPrivateKey(key).export({ type, format: 'pem', cipher: 'aes-256-cbc', passphrase: 'secret' });
+  const read = (certText: string, keyText: string | Buffer) => {
+    writeFileSync(certFile, certText);
+    writeFileSync(keyFile, keyText);
+    return readCredentials({ source: 'F', auth: NO_AUTH, tls: { ...NO_TLS, certFile, keyFile } });
+  };
+  for (const [certText, keyText, message] of [
+    [cert, encrypt('pkcs8'), /tls\.keyFile: .* is encrypted with a passphrase/],
+    [cert, encrypt('sec1'), /tls\.keyFile: .* is encrypted with a passphrase/],
+    [`${ca}\n${cert}`, key, /tls\.certFile: .* wrong order: .* is number 2; put it first/],
+    [ca, key, /issued for another key/],
+    [key, cert, /holds no private key.*swapped/],
+    [key, key, /holds no certificate/],
+    [cert.slice(0, 200), key, /ends within a certificate/],
+    [cert, key.slice(0, 100), /damaged or unsupported key/],
+  ] as const)
+    t.throws(() => read(certText, keyText), { instanceOf: ConfigError, message });
+  const combined = [key, cert, ca].join('\n');
+  t.notThrows(() => read(combined, combined));
 });
 
 test('certificates and keys in UTF-16, and certificates in DER, are read as PEM', async (t) => {

@@ -8,8 +8,8 @@ import { printLine } from '../output.js';
 /** Longer than a mistyped id, and shorter than the tokens that nodes create. */
 const TOKEN_LENGTH_MIN = 16;
 
-/** A token as nodes create it: 32 bytes in base64url. */
-const TOKEN = /^[\w-]{43}$/;
+/** A token as nodes create it: 32 bytes in base64url. `kv init` writes them in hex. */
+const TOKEN = /^(?:[\w-]{43}|[\da-f]{64})$/;
 
 /** The id of a token. An id stays as it is. */
 export function toTokenId(idOrToken: string): string {

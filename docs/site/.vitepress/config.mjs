@@ -51,6 +51,7 @@ const SECTIONS = {
       'helm',
       'deploy',
       'security',
+      'credentials',
       'sharing',
       'regions',
       'clocks',

@@ -6,7 +6,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { failureOf } from '../../../apps/cli/context.js';
+import { failureOf, readTlsOptions } from '../../../apps/cli/context.js';
 import { type CertificateOptions, certificates } from '../../support/certificates.js';
 import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
@@ -61,4 +61,11 @@ test('a file without a certificate is not accepted as an authority', async (t) =
   const { code, stderr } = await kv(t, 'https://127.0.0.1:1', ['get', 'k', '--ca', keyFile]);
   t.is(code, 1);
   t.is(stderr, `kv: --ca: ${keyFile} holds no certificate in PEM\n`);
+});
+
+test('a certificate and a key that are swapped are named by their option', async (t) => {
+  const { certFile, keyFile } = await certificates(t);
+  t.throws(() => readTlsOptions('--etcd-', { ca: undefined, cert: keyFile, key: certFile }), {
+    message: /^--etcd-key holds no private key/,
+  });
 });

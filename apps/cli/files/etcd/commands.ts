@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { hideSecrets } from '../../../../api/secrets.js';
 import { numericId } from '../../../../api/etcd/numeric-id.js';
 import { PATHS } from '../../../../api/paths.js';
-import { pemOf, type Context } from '../../context.js';
+import { readTlsOptions, type Context } from '../../context.js';
 import { getFrom, tryEndpoints, urlOf } from '../../http.js';
 import { printable, printLine, warn } from '../../output.js';
 import { checkSource } from './check-source.js';
@@ -192,11 +192,7 @@ function connectToEtcd({ timeoutMs, signal }: Context, address: string, flags: M
     throw new Error('give both --etcd-cert and --etcd-key');
   if (url.protocol === 'http:' && (etcdCa ?? etcdCert) !== undefined)
     throw new Error('certificates need an etcd URL with https://');
-  const tls = {
-    ...(etcdCa !== undefined && { ca: pemOf('--etcd-ca', etcdCa) }),
-    ...(etcdCert !== undefined && { cert: pemOf('--etcd-cert', etcdCert) }),
-    ...(etcdKey !== undefined && { key: pemOf('--etcd-key', etcdKey) }),
-  };
+  const tls = readTlsOptions('--etcd-', { ca: etcdCa, cert: etcdCert, key: etcdKey });
   const remedy =
     url.protocol === 'http:'
       ? 'give the client URL of an etcd member, with https:// if it uses TLS'

@@ -17,7 +17,8 @@ import { createEntry, hostOf } from '../../../../apps/cli/setup/node-entry.js';
 import { renewCertificates } from '../../../../apps/cli/setup/renew-certificates.js';
 import { isWildcardHost } from '../../../../configs/address.js';
 import { loadConfig } from '../../../../configs/load.js';
-import { directory } from '../kv.js';
+import { longTest } from '../../../support/size.js';
+import { directory, kv } from '../kv.js';
 
 const FLAGS = {
   name: '007',
@@ -91,6 +92,9 @@ test('bad input, or a failed write, leaves no folder behind', async (t) => {
     "a'",
   ])
     await refuse({ nodes: [node] }, /is not the address of a node/);
+  for (const host of ['10.0.O.3', '1O.0.0.3:8080', '10.0.0.l', '10.0.0.1O', '10.0.0.1-3'])
+    await refuse({ nodes: [host] }, /mistyped IP address/);
+  await refuse({ extraNames: ['10.0.O.3'] }, /mistyped IP address/);
   await refuse({ nodes: ['a', 'A:8081'] }, /node1 has a:8081 already/);
   await refuse({ extraNames: ['a:443'] }, /without a port/);
   await refuse({ name: "it's" }, /^--name/);
@@ -167,4 +171,48 @@ test('a renewal that meets a file of another CA changes nothing', async (t) => {
     await t.throwsAsync(renewCertificates(folder), { message });
     t.deepEqual(readAll(), before);
   }
+});
+
+test('an added node gets the other CAs, and the files that its settings name', async (t) => {
+  const { folder, read, readAll } = await init(t);
+  const bundle = (await init(t)).read('ca.pem') + read('ca.pem');
+  for (const name of ['ca.pem', 'node3/ca.pem', 'node3/bucket-ca.pem', 'node3/notes.txt'])
+    writeFileSync(join(folder, name), bundle);
+  writeFileSync(join(folder, 'node3/node.env'), 'NODE_EXTRA_CA_CERTS=/etc/quorumkv/bucket-ca.pem\n');
+  await addNode(folder, '10.0.0.4');
+  t.like(readAll(), { 'node4/ca.pem': bundle, 'node4/bucket-ca.pem': bundle, 'node4/notes.txt': undefined });
+  t.not(read('node4/node.key'), read('node3/node.key'));
+});
+
+test('a node behind NAT listens on every interface, and advertises its entry in nodes', async (t) => {
+  const { folder, read, load } = await init(t);
+  writeFileSync(
+    join(folder, 'node3/node.yaml'),
+    read('node3/node.yaml').replace(/^( *\w+Addr: ')[\d.]+/gm, '$1'),
+  );
+  await addNode(folder, '10.0.0.4');
+  for (const number of [3, 4])
+    t.like(load(`node${number}`), {
+      httpAddr: ':8080',
+      rpcAddr: ':8081',
+      advertisedHttpAddr: `10.0.0.${number}:8080`,
+      advertisedRpcAddr: `10.0.0.${number}:8081`,
+      raft: { bindAddr: ':8081', advertisedAddr: `10.0.0.${number}:8081` },
+    });
+});
+
+test('a lost ca.key leads to the guide that replaces the CA', async (t) => {
+  const { folder } = await init(t);
+  rmSync(join(folder, 'ca.key'));
+  await t.throwsAsync(renewCertificates(folder), { message: /if it is lost, see "Replace the CA"/ });
+});
+
+longTest('kv init names a loopback address among others, and spaces in its list', async (t) => {
+  const folder = await directory(t);
+  const run = async (...args: string[]) => (await kv(t, '127.0.0.1:1', ['init', folder, ...args])).stderr;
+  t.regex(await run('--nodes', 'a,', 'b,', 'c'), /commas without spaces/);
+  t.regex(
+    await run('--nodes', 'localhost,10.0.0.2,10.0.0.3'),
+    /localhost is a loopback address, which 10\.0\.0\.2/,
+  );
 });

@@ -10,7 +10,7 @@ import { parse, parseDocument } from 'yaml';
 import { parseAddress } from '../../../../configs/address.js';
 import { loadNodeConfig } from '../../../../configs/load.js';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
-import { freeAddresses, freeAddressPair } from '../../../../scripts/launcher/loopback.js';
+import { freeAddresses, freeAddressPair, LOOPBACK_HOST } from '../../../../scripts/launcher/loopback.js';
 import { ServerProcess } from '../../../support/server-process.js';
 import { type Scope, shared } from '../../../support/shared-fixture.js';
 import { rest, waitFor, WAIT_MS } from '../../../support/wait-for.js';
@@ -176,7 +176,11 @@ for (const key of firstOrAll(['ec -pkeyopt ec_paramgen_curve:P-256', 'rsa:2048']
     mkdirSync(join(folder, 'node1'));
     // As the guide of 0.12.0 has it: the CA has no keyUsage, and all nodes share one file.
     const request = `req -x509 -newkey ${key} -noenc`;
-    await openssl(request, '-days 3650 -subj /CN=CA -keyout ca.key -out ca.pem');
+    await run(folder, [
+      'sh',
+      '-c',
+      `openssl ${request} -days 3650 -subj '/CN=quorumkv CA' -keyout ca.key -out ca.pem`,
+    ]);
     await openssl(
       request,
       '-CA ca.pem -CAkey ca.key -subj /CN=node1 -keyout node1/node.key -out node1/node.pem',
@@ -195,10 +199,56 @@ for (const key of firstOrAll(['ec -pkeyopt ec_paramgen_curve:P-256', 'rsa:2048']
     copyFileSync(join(folder, 'node1/node.pem'), join(folder, 'old.pem'));
     await t.throwsAsync(openssl('verify -x509_strict -CAfile ca.pem old.pem'), { message: /key usage/ });
 
+    const read = (name: string): string => readFileSync(join(folder, name), 'utf8');
+    const second = `# A second CA\n${await openssl(request, '-subj /CN=second -keyout second.key')}\n`;
+    writeFileSync(join(folder, 'node1/ca.pem'), second + read('ca.pem'));
+
     await runKv(folder, 'certs', 'renew', '.');
+    t.is(read('node1/ca.pem'), second + read('ca.pem'));
     await runKv(folder, 'init', '.', '--add', '127.0.0.2');
     for (const trust of ['-x509_strict -CAfile ca.pem', '-CAfile old-ca.pem'])
       await t.notThrowsAsync(openssl('verify', trust, 'old.pem node1/node.pem node2/node.pem'));
     const inputs = { config: join(folder, 'node2/node.yaml'), envFile: join(folder, 'node2/node.env') };
     t.like(loadNodeConfig(inputs, {}, folder), { raft: { nodeID: 'node2' }, auth: { peerSecret } });
   });
+
+needs(program('openssl'), program('curl'), program('etcdctl'), program('python3')).serial(
+  'your own CA is not reissued, and its certificates without clientAuth work without tls.caFile',
+  async (t) => {
+    const folder = temporaryFolder(t);
+    const shell = (command: string) => run(folder, ['sh', '-c', command], NO_PROXY);
+    const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trim();
+    const ids = IDS.slice(0, 2);
+    const addresses = await Promise.all(ids.map(async () => (await freeAddressPair())[0]));
+    const [etcdAddress = ''] = await freeAddresses(1);
+    await runKv(folder, 'init', '.', '--nodes', addresses.join(), '--local');
+    const request = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -noenc';
+    await shell(`${request} -days 200 -utf8 -subj /C=DE/O=Bücher/CN=Root/emailAddress=ca@example.com \
+      -addext keyUsage=critical,keyCertSign -keyout ca.key -out ca.pem`);
+    for (const id of ids) {
+      await shell(`cp ca.pem ${id} && ${request} -CA ca.pem -CAkey ca.key -subj /CN=${id} \
+        -keyout ${id}/node.key -out ${id}/node.pem -addext basicConstraints=CA:FALSE \
+        -addext subjectAltName=IP:${LOOPBACK_HOST},DNS:${BALANCER} -addext extendedKeyUsage=serverAuth`);
+      writeFileSync(join(folder, id, 'node.yaml'), read(`${id}/node.yaml`).replace(/ *caFile.*\n/, ''));
+    }
+    appendFileSync(join(folder, 'node1/node.yaml'), `\netcd:\n  addr: ${etcdAddress}\n`);
+    const ca = read('ca.pem');
+    t.regex(await shell(`'${process.execPath}' '${KV}' certs renew . 2>&1`), /your own CA expires on/);
+    t.deepEqual([read('ca.pem'), read('node1/ca.pem')], [ca, ca]);
+
+    for (const id of ids) {
+      const env = { NODE_EXTRA_CA_CERTS: join(folder, 'ca.pem') };
+      const node = new ServerProcess(join(folder, id, 'node.yaml'), [], env);
+      t.teardown(() => node.end());
+    }
+    for (const address of addresses) {
+      const curl = `curl -fsS --cacert ca.pem --oauth2-bearer ${read('admin.token')} https://${address}/set`;
+      await waitFor(`a write at ${address}`, async () =>
+        (await shell(`${curl} -d '{"key": "a", "value": "b"}'`)).includes('revision'),
+      );
+    }
+    t.is(await run(folder, ['python3', '-c', STRICT_PYTHON, addresses[0]!]), 'TLSv1.3\nTLSv1.3');
+    const etcdctl = `etcdctl --endpoints=https://${etcdAddress} --cacert=ca.pem --dial-timeout=1m --command-timeout=1m`;
+    t.true((await shell(`${etcdctl} endpoint status`)).includes(etcdAddress));
+  },
+);

@@ -90,6 +90,20 @@ onLinux('it creates the user, hides the files from others, and starts the servic
   t.regex(machine.read('calls'), /^useradd --system --uid 850 [^]*enable --now quorumkv\n$/);
 });
 
+onLinux('extra files are installed, and whatever is skipped is named', (t) => {
+  const machine = new Machine(t);
+  const installed = ['bucket-ca.pem', 'two words', '.aws/profiles/config'];
+  const skipped = ['ca.key', 'admin.token', '.ssh/id'];
+  for (const name of [...installed, ...skipped]) machine.write(`node1/${name}`, name);
+  machine.write('node1/node.env', 'AWS_CONFIG_FILE=/etc/quorumkv/.aws/profiles/config');
+  t.deepEqual(machine.install(0).match(/(?<=skipped node1\/)[^,]+/g), ['admin.token', 'ca.key', '.ssh']);
+  for (const name of installed) {
+    t.is(machine.read(`etc/quorumkv/${name}`), name);
+    t.is(statSync(join(machine.root, 'etc/quorumkv', name)).mode & 0o777, 0o640);
+  }
+  for (const name of skipped) t.false(machine.has(`etc/quorumkv/${name}`));
+});
+
 onLinux('a second run replaces no file, and restarts no node', (t) => {
   const machine = new Machine(t);
   machine.useBackups(`${machine.root}/backups`, '/mnt/quorumkv/backups');

@@ -50,6 +50,7 @@ for (const { unit, name, options, started } of PROGRAMS) {
     await logs(program, 'waiting to listen on late.test:8080: its name does not resolve');
     appendFileSync(hosts, '192.0.2.1 late.test\n');
     await logs(program, 'this machine has no such address');
+    await logs(program, "listen on ':8080' or the private address, and advertise the public one");
     const enter = [`--target=${program.pid}`, '--user', '--net', '--preserve-credentials'];
     execFileSync('nsenter', [...enter, '/sbin/ip', 'address', 'add', '192.0.2.1/32', 'dev', 'lo']);
     await logs(program, started);

@@ -97,7 +97,8 @@ test('a certificate without clientAuth is named as the cause, and a new one ends
   const [first] = await startWith(t, faulty, faulty);
   const reason = await first!.waitForLog(/does not take the credentials/);
   t.regex(reason, /the certificate in tls\.certFile lacks the extended key usage clientAuth/);
-  t.notRegex(reason, /peerSecret/);
+  t.regex(reason, /If your CA can't.*set auth\.peerSecret and remove tls\.caFile/);
+  t.notRegex(reason.replace(/If your CA can't.*/, ''), /peerSecret/);
   t.regex(await first!.waitForLog(/a call between nodes was refused/), /clientAuth/);
 
   for (const key of ['certFile', 'keyFile', 'caFile'] as const)
