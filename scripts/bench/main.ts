@@ -14,6 +14,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   bullmq: 'queues/bullmq.js',
   cost: 'cost/main.js',
   etcd: 'etcd/main.js',
+  failover: 'failover/main.js',
   growth: 'sizes/growth.js',
   node: 'probes/node-clients.js',
   queues: 'queues/main.js',

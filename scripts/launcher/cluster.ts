@@ -58,19 +58,20 @@ export interface Product {
 }
 
 /**
- * Starts `size` nodes of a product with default settings, and resolves when all are ready.
+ * Starts the nodes of a product with default settings, and resolves when all are ready.
+ * @param members the nodes' addresses, or how many nodes to start on loopback
  * @param parent where the directory is created: on a real disk, otherwise fsync costs nothing
  * @param signal cancels the start with an error, and removes everything
  */
 export async function startProduct(
   product: Product,
-  size: number,
+  members: number | readonly NodeAddresses[],
   parent: string,
   signal?: AbortSignal,
 ): Promise<Cluster> {
   mkdirSync(parent, { recursive: true });
   const directory = mkdtempSync(path.join(parent, 'bench-'));
-  const peers = await allocateAddresses(size);
+  const peers = typeof members === 'number' ? await allocateAddresses(members) : members;
   const start = (peer: NodeAddresses): Subprocess =>
     startNode(directory, peer.id, product.command(peer, peers, directory));
   const nodes = peers.map((peer): ClusterNode => ({ ...peer, process: start(peer) }));

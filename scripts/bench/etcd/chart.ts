@@ -45,7 +45,7 @@ export function drawChart(rows: readonly Row[]): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${bottom + 28}" font-family="sans-serif" font-size="12">`,
     '<rect width="100%" height="100%" fill="white"/>',
-    text(16, 22, 'The rate of quorumkv as a multiple of that of etcd', 'font-size="15" font-weight="bold"'),
+    text(16, 22, 'Throughput of quorumkv relative to etcd', 'font-size="15" font-weight="bold"'),
     text(
       16,
       40,

@@ -10,7 +10,8 @@ import { ROOT, type Cluster } from '../../launcher/cluster.js';
 
 /** Where Debian's packages put the source of Go libraries. */
 const GOPATH = '/usr/share/gocode';
-const PROGRAM = path.join(ROOT, 'node_modules/.cache/bench/etcd-load');
+export const BINARIES = path.join(ROOT, 'node_modules/.cache/bench');
+const PROGRAM = path.join(BINARIES, 'etcd-load');
 const INSTALL = 'on Debian 12: apt-get install golang-go golang-etcd-server-dev';
 
 /** The flags of `load.go`. */
@@ -43,15 +44,19 @@ export const sampleSchema = z.object({
 export type Sample = z.infer<typeof sampleSchema>;
 
 export function buildLoad(): void {
+  buildGoProgram('scripts/bench/etcd/load.go', PROGRAM);
+}
+
+export function buildGoProgram(source: string, output: string): void {
   if (!existsSync(path.join(GOPATH, 'src/go.etcd.io/etcd/clientv3')))
     throw new Error(`etcd's Go client is not in ${GOPATH}; ${INSTALL}`);
-  const { error, status, stderr } = spawnSync('go', ['build', '-o', PROGRAM, 'load.go'], {
-    cwd: path.join(ROOT, 'scripts/bench/etcd'),
+  const { error, status, stderr } = spawnSync('go', ['build', '-o', output, source], {
+    cwd: ROOT,
     env: { ...process.env, GO111MODULE: 'off', GOPATH },
     encoding: 'utf8',
   });
   if (error !== undefined) throw new Error(`go is not installed; ${INSTALL}`);
-  if (status !== 0) throw new Error(`scripts/bench/etcd/load.go does not compile:\n${stderr}`);
+  if (status !== 0) throw new Error(`${source} does not compile:\n${stderr}`);
 }
 
 /** The callers are spread over all nodes, beginning with the leader. */

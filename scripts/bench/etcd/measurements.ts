@@ -25,19 +25,6 @@ export function readMeasurements(): Measurement[] {
   return JSON.parse(readFileSync(path.join(RESULTS, 'etcd.json'), 'utf8')) as Measurement[];
 }
 
-const omitRelease = ({ machine }: Origin): string => machine.replace(/; quorumkv [^;]+/, '');
-
-/**
- * Replaces that of the same work. A table has one machine, so those of others are dropped. Those of
- * other releases stay, since the table names the release of each run.
- */
-export function withMeasurement(saved: readonly Measurement[], added: Measurement): Measurement[] {
-  const kept = saved.filter(
-    ({ work, origin }) => work !== added.work && omitRelease(origin) === omitRelease(added.origin),
-  );
-  return [...kept, added];
-}
-
 export const perSecond = ({ count, seconds }: Sample): number => count / seconds;
 
 /** In the order of the works. */

@@ -35,7 +35,7 @@ function startTable(row: Row): string[] {
   const seconds = Array.from({ length: START_SECONDS }, (_, at) => at);
   const columns = seconds.map((at) => both(row, ({ bySecond }) => bySecond?.[at] ?? 0, integer));
   return [
-    ...tableHead(['puts in second', ...seconds.map((at) => String(at + 1))]),
+    ...tableHead(['puts in each second after startup', ...seconds.map((at) => String(at + 1))]),
     ...['quorumkv', 'etcd'].map((name, at) => tableRow([name, ...columns.map((column) => column[at] ?? '')])),
     '',
   ];
@@ -46,13 +46,13 @@ export function fullTables(measurements: readonly Measurement[]): string {
   return [
     '',
     ...tableHead([
-      'work',
+      'workload',
       'quorumkv/s',
       'etcd/s',
       'ratio',
       'p99, ms',
-      'CPU of the nodes, µs',
-      'CPU of the client, µs',
+      'server CPU, µs',
+      'client CPU, µs',
       'memory, MiB',
     ]),
     ...rows.map(fullRow),

@@ -49,15 +49,15 @@ function http(name: string, title: string, load: Load): WarmWork {
 function list(thousands: number, valueBytes: number, size: string): WarmWork {
   const name = `list-${thousands}k`;
   const load = { operation: 'list', callers: 1, keys: thousands * 1000, valueBytes, prefix: `/${name}/` };
-  return warm(name, `keys listed, of ${thousands},000 with ${size}`, load, { needsKeys: true });
+  return warm(name, `keys listed, ${thousands},000 × ${size}`, load, { needsKeys: true });
 }
 
 export const WORKS: readonly Work[] = [
-  http('http-get-64', 'get by HTTP, 64 callers', GETS),
-  http('http-put-64', 'put by HTTP, 64 callers', PUTS),
-  http('http-get-1', 'get by HTTP, one caller', { ...GETS, callers: 1 }),
-  http('http-put-1', 'put by HTTP, one caller', { ...PUTS, callers: 1 }),
-  http('http-get-64k', 'get of 64 KiB by HTTP, 16 callers', {
+  http('http-get-64', 'get over HTTP, 64 callers', GETS),
+  http('http-put-64', 'put over HTTP, 64 callers', PUTS),
+  http('http-get-1', 'get over HTTP, one caller', { ...GETS, callers: 1 }),
+  http('http-put-1', 'put over HTTP, one caller', { ...PUTS, callers: 1 }),
+  http('http-get-64k', 'get of 64 KiB over HTTP, 16 callers', {
     operation: 'get',
     callers: 16,
     keys: 100,
@@ -74,9 +74,9 @@ export const WORKS: readonly Work[] = [
     valueBytes: 4096,
     prefix: '/txn/',
   }),
-  warm('keep-alive', 'keep-alive of leases, 64 callers', { operation: 'keep-alive', callers: 64 }),
-  warm('idle-900', 'put beside 900 idle watches', { ...PUTS, operation: 'idle-watches', watches: 900 }),
-  warm('idle-9000', 'put beside 9,000 idle watches', { ...PUTS, operation: 'idle-watches', watches: 9000 }),
+  warm('keep-alive', 'lease keep-alive, 64 callers', { operation: 'keep-alive', callers: 64 }),
+  warm('idle-900', 'put with 900 idle watches', { ...PUTS, operation: 'idle-watches', watches: 900 }),
+  warm('idle-9000', 'put with 9,000 idle watches', { ...PUTS, operation: 'idle-watches', watches: 9000 }),
   warm('fanout-100', 'events to 100 watches', { ...PUTS, operation: 'fan-out', callers: 8, watches: 100 }),
   list(10, 1024, '1 KiB'),
   list(90, 1024, '1 KiB'),
@@ -89,6 +89,11 @@ export const WORKS: readonly Work[] = [
   {
     kind: 'kubernetes',
     name: 'kubernetes',
-    title: 'pods that Kubernetes places, of 2,000',
+    title: 'Kubernetes pods scheduled, 2,000 in total',
   },
 ];
+
+/** These take minutes, or add little to a similar workload, so they run only if `--works` asks. */
+const OPTIONAL = new Set(['http-get-1', 'idle-9000', 'list-90k', 'list-300k', 'kubernetes']);
+
+export const DEFAULT_WORKS = WORKS.map(({ name }) => name).filter((name) => !OPTIONAL.has(name));

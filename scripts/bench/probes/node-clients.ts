@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- node`: what a Node.js program gets from quorumkv through its SDK, and from etcd
- * through npm's `etcd3`. Three nodes of each take turns: first with default settings, where both
- * are also measured idle, and then with TLS and users.
+ * through npm's `etcd3`. Each system has one cluster with TLS and users and one without. All four
+ * take turns within each round, so their rates can be compared.
  */
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -12,12 +12,12 @@ import { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError, type IOptions } 
 import { KVClient, KVError, type KVClientOptions } from 'quorumkv-client';
 import { quorumkv, startProduct, type Cluster, type Product } from '../../launcher/cluster.js';
 import { originOf, runBenchmark } from '../command.js';
-import { benchCommand, listOf, oneOf, positive, type ReportOptions } from '../load/options.js';
+import { benchCommand, positive, type ReportOptions } from '../load/options.js';
 import { waitUntilIdle } from '../load/runs.js';
 import { integer, mebibytes, tableHead, tableRow } from '../report/format.js';
 import { publishSection, SECTIONS } from '../report/pages.js';
 import { medianOf, ratioOf, ratioText } from '../report/spread.js';
-import { etcd } from '../systems/etcd.js';
+import { checkEtcdVersion, etcd } from '../systems/etcd.js';
 import { Authority, secureEtcd, secureQuorumkv } from '../systems/secured.js';
 import { machine } from './machine.js';
 import { clusterUse } from './processes.js';
@@ -26,11 +26,13 @@ const NODES = 3;
 const KEYS = 10_000;
 /** All that the user may write. */
 const PREFIX = 'a/';
-const SETUPS = ['plain', 'secured'] as const;
+const FILL_CALLERS = 100;
 const VALUE = 'v'.repeat(256);
 
 interface Client {
   readonly cluster: Cluster;
+  /** Its share of `--warm-up`. With etcd, only the client has code for V8 to optimize. */
+  readonly warmUpShare: number;
   readonly set: (key: string) => Promise<unknown>;
   readonly get: (key: string) => Promise<unknown>;
   /** Takes the lock, and releases it. */
@@ -41,7 +43,7 @@ interface Client {
 interface Work {
   readonly title: string;
   readonly callers: number;
-  readonly call: (client: Client, caller: number) => Promise<unknown>;
+  readonly call: (client: Client) => Promise<unknown>;
 }
 
 const anyKey = (): string => `${PREFIX}${Math.floor(Math.random() * KEYS)}`;
@@ -56,12 +58,7 @@ const WORKS: readonly Work[] = [
   { title: 'get, 64 callers', callers: 64, call: get },
   LONE_GET,
   {
-    title: 'lock and release, 16 locks',
-    callers: 16,
-    call: (client, caller) => client.lock(`${PREFIX}l/${caller}`),
-  },
-  {
-    title: 'lock and release, 8 callers on one',
+    title: 'lock and release, 8 callers on one lock',
     callers: 8,
     call: (client) => client.lock(`${PREFIX}l/one`),
   },
@@ -71,6 +68,7 @@ function sdkClient(cluster: Cluster, user?: KVClientOptions): Client {
   const kv = new KVClient(user ?? { endpoints: cluster.nodes.map(({ http }) => http) });
   return {
     cluster,
+    warmUpShare: 1,
     set: (key) => kv.set(key, VALUE),
     get: (key) => kv.get(key),
     lock: async (name) => (await kv.lock(name, { waitMs: 60_000 })).release(),
@@ -92,6 +90,7 @@ async function etcd3Client(cluster: Cluster, user?: IOptions): Promise<Client> {
       });
   return {
     cluster,
+    warmUpShare: 1 / 3,
     set: (key) => client.put(key).value(VALUE).exec(),
     get: (key) => client.get(key).string(),
     lock,
@@ -102,9 +101,9 @@ async function etcd3Client(cluster: Cluster, user?: IOptions): Promise<Client> {
 async function measure(client: Client, work: Work, seconds: number, signal: AbortSignal): Promise<number> {
   const startMs = performance.now();
   let calls = 0;
-  const loop = async (_: unknown, caller: number): Promise<void> => {
+  const loop = async (): Promise<void> => {
     for (; performance.now() - startMs < seconds * 1000 && !signal.aborted; calls += 1)
-      await work.call(client, caller);
+      await work.call(client);
   };
   await Promise.all(Array.from({ length: work.callers }, loop));
   const rate = (1000 * calls) / (performance.now() - startMs);
@@ -127,23 +126,14 @@ async function measureIdle({ cluster, set: write }: Client, signal: AbortSignal)
 }
 
 const options = benchCommand('bench -- node', "The SDK on quorumkv, beside npm's etcd3 on etcd.")
-  .option('--setups <names>', 'without TLS and users, or with them', listOf(oneOf(SETUPS)), [...SETUPS])
   .option('--rounds <n>', 'rounds of each work', positive, 5)
   .option('--seconds <n>', 'how long a round takes on each system', positive, 2)
-  .option(
-    '--warm-up <n>',
-    'seconds of each period of the warm-up, which lasts until the rate is level',
-    positive,
-    8,
-  )
+  .option('--warm-up <n>', 'seconds of warm-up for each workload; etcd gets a third', positive, 18)
   .option('--fresh-rounds <n>', 'rounds of the first seconds, each on new clusters', positive, 3)
   .option('--no-save', 'does not change the documents')
   .option('--limit <minutes>', 'time limit', positive, 60)
   .parse()
-  .opts<
-    ReportOptions &
-      Readonly<Record<'rounds' | 'freshRounds' | 'seconds' | 'warmUp', number>> & { setups: string[] }
-  >();
+  .opts<ReportOptions & Readonly<Record<'rounds' | 'freshRounds' | 'seconds' | 'warmUp', number>>>();
 
 const { version } = createRequire(import.meta.url)('etcd3/package.json') as { version: string };
 const origin = originOf('bench -- node', machine(`the SDK and etcd3 ${version}`, true));
@@ -156,52 +146,49 @@ function report(section: 'idle' | 'plain' | 'secured', lines: readonly string[])
 async function compareIdle(clients: readonly Client[], signal: AbortSignal): Promise<string[]> {
   const [own = [], peer = []] = await Promise.all(clients.map((client) => measureIdle(client, signal)));
   return [
-    ...tableHead(['an idle node', 'CPU time, of one core', 'memory']),
+    ...tableHead(['an idle node', 'CPU, share of one core', 'memory']),
     tableRow(['quorumkv', ...own]),
     tableRow(['etcd', ...peer]),
   ];
 }
 
-/** A rate is level once two periods in a row have not passed the best one by this factor. */
-const LEVEL_FACTOR = 1.05;
-
-/** Resolves with the seconds of load that it took. */
-async function warmUp(client: Client, work: Work, signal: AbortSignal): Promise<number> {
-  let seconds = 0;
-  for (let best = 0, levelPeriods = 0; levelPeriods < 2; seconds += options.warmUp) {
-    const rate = await measure(client, work, options.warmUp, signal);
-    levelPeriods = rate > LEVEL_FACTOR * best ? 0 : levelPeriods + 1;
-    best = Math.max(best, rate);
-  }
-  return seconds;
+interface Row {
+  readonly title: string;
+  /** For each client, the rate in each round. */
+  readonly rates: readonly number[][];
 }
 
-function formatRates(
-  title: string,
-  [ours = [], theirs = []]: readonly number[][],
-  warmUps: readonly number[],
-): string {
-  return tableRow([
-    title,
-    integer(medianOf(ours)),
-    integer(medianOf(theirs)),
-    ratioText(ratioOf(ours, theirs)),
-    warmUps.map(integer).join(' / '),
-  ]);
+const HEAD = ['workload', 'quorumkv/s', 'etcd/s', 'ratio'];
+
+function formatRates([ours = [], theirs = []]: Row['rates']): string[] {
+  return [integer(medianOf(ours)), integer(medianOf(theirs)), ratioText(ratioOf(ours, theirs))];
 }
 
-async function compareRates(clients: readonly Client[], signal: AbortSignal): Promise<string[]> {
-  const lines = tableHead(['work', 'quorumkv/s', 'etcd/s', 'ratio', 'warm-up, s']);
-  for (const work of WORKS) {
-    const rates = clients.map((): number[] => []);
-    const warmUps = [];
-    for (const client of clients) warmUps.push(await warmUp(client, work, signal));
-    for (let round = 0; round < options.rounds; round += 1)
-      for (const [at, client] of clients.entries())
-        rates[at]?.push(await measure(client, work, options.seconds, signal));
-    lines.push(formatRates(work.title, rates, warmUps));
-  }
-  return lines;
+function formatPlainRow({ title, rates }: Row): string {
+  const [secured = [], , plain = []] = rates;
+  return tableRow([title, ...formatRates(rates.slice(2)), ratioText(ratioOf(secured, plain))]);
+}
+
+async function fill(client: Client): Promise<void> {
+  for (let from = 0; from < KEYS; from += FILL_CALLERS)
+    await Promise.all(Array.from({ length: FILL_CALLERS }, (_, at) => client.set(`${PREFIX}${from + at}`)));
+}
+
+/**
+ * The clusters also take turns warming up, so that none is idle for long before its first round.
+ */
+const WARM_UP_ROUNDS = 2;
+
+async function compareRates(clients: readonly Client[], work: Work, signal: AbortSignal): Promise<Row> {
+  console.log(`${work.title} ...`);
+  for (let round = 0; round < WARM_UP_ROUNDS; round += 1)
+    for (const client of clients)
+      await measure(client, work, (client.warmUpShare * options.warmUp) / WARM_UP_ROUNDS, signal);
+  const rates = clients.map((): number[] => []);
+  for (let round = 0; round < options.rounds; round += 1)
+    for (const [at, client] of clients.entries())
+      rates[at]?.push(await measure(client, work, options.seconds, signal));
+  return { title: work.title, rates };
 }
 
 /** Throws unless the cluster holds the client to its prefix. */
@@ -239,57 +226,55 @@ async function withClients(
   }
 }
 
-const FIRST_SECONDS = 5;
-
-/** A lone caller on new clusters, whose code V8 has not optimized yet. */
-async function compareFirstSeconds(
-  systems: readonly System[],
-  work: Work,
-  signal: AbortSignal,
-): Promise<string> {
-  const rates = systems.map((): number[] => []);
+/** Sequential calls on new clusters, whose code V8 has not optimized yet. */
+async function compareNewClusters(systems: readonly System[], signal: AbortSignal): Promise<Row[]> {
+  const rows = [LONE_SET, LONE_GET].map((work) => ({
+    work,
+    title: `${work.title}, right after startup`,
+    rates: systems.map((): number[] => []),
+  }));
   for (let round = 0; round < options.freshRounds; round += 1)
     await withClients(systems, signal, async (clients) => {
       for (const [at, client] of clients.entries())
-        rates[at]?.push(await measure(client, work, FIRST_SECONDS, signal));
+        for (const { work, rates } of rows)
+          rates[at]?.push(await measure(client, work, options.seconds, signal));
     });
-  return formatRates(`${work.title}, in the first ${FIRST_SECONDS} s`, rates, [0, 0]);
+  return rows;
 }
 
-function comparePlain(signal: AbortSignal): Promise<void> {
-  const systems: System[] = [
-    [quorumkv(), sdkClient],
-    [etcd, etcd3Client],
-  ];
-  return withClients(systems, signal, async (clients) => {
-    report('idle', await compareIdle(clients, signal));
-    report('plain', await compareRates(clients, signal));
-  });
-}
+const PLAIN_SYSTEMS: readonly System[] = [
+  [quorumkv(), sdkClient],
+  [etcd, etcd3Client],
+];
 
-async function compareSecured(signal: AbortSignal): Promise<void> {
+function createSecuredSystems(): System[] {
   mkdirSync(options.dir, { recursive: true });
   const folder = mkdtempSync(path.join(options.dir, 'certificates-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   const authority = new Authority(folder);
   const [ours, theirs] = [secureQuorumkv(authority), secureEtcd(authority)];
-  const systems: System[] = [
+  return [
     [ours.product, async (cluster) => sdkClient(cluster, await ours.createUser(cluster, PREFIX))],
     [theirs.product, async (cluster) => etcd3Client(cluster, await theirs.createUser(cluster, PREFIX))],
   ];
-  const firstSeconds = [
-    await compareFirstSeconds(systems, LONE_SET, signal),
-    await compareFirstSeconds(systems, LONE_GET, signal),
-  ];
-  await withClients(systems, signal, async (clients) => {
-    for (const client of clients) await checkRights(client);
-    report('secured', [...(await compareRates(clients, signal)), ...firstSeconds]);
-  });
 }
 
 await runBenchmark(options.limit, async (signal) => {
+  checkEtcdVersion();
   console.log(origin.machine);
-  if (options.setups.includes('plain')) await comparePlain(signal);
-  if (options.setups.includes('secured')) await compareSecured(signal);
+  const secured = createSecuredSystems();
+  const newRows = await compareNewClusters(secured, signal);
+  await withClients([...secured, ...PLAIN_SYSTEMS], signal, async (clients) => {
+    for (const client of clients.slice(0, secured.length)) await checkRights(client);
+    report('idle', await compareIdle(clients.slice(secured.length), signal));
+    for (const client of clients) await fill(client);
+    const rows: Row[] = [];
+    for (const work of WORKS) rows.push(await compareRates(clients, work, signal));
+    report('secured', [
+      ...tableHead(HEAD),
+      ...[...rows, ...newRows].map(({ title, rates }) => tableRow([title, ...formatRates(rates)])),
+    ]);
+    report('plain', [...tableHead([...HEAD, 'quorumkv with TLS ÷ without']), ...rows.map(formatPlainRow)]);
+  });
   return 0;
 });

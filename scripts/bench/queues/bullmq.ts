@@ -141,7 +141,7 @@ await runBenchmark(30, async (signal) => {
       return integer(medianOf(rates)) + rangeText(spreadOf(rates), integer);
     });
   const table = [
-    ...tableHead(['jobs in a second', ...SYSTEMS.map(([{ name }]) => name)]),
+    ...tableHead(['jobs per second', ...SYSTEMS.map(([{ name }]) => name)]),
     ...WORKS.map((work, at) => tableRow([work, ...describe(at)])),
   ];
   console.log(table.join('\n'));

@@ -132,8 +132,10 @@ const JOBS_WITH_DATA: Works = {
   'enqueue with data': repeat((one) => one.system.enqueueWithData(nextPayload(one))),
   'complete with data and a counter': (contender, jobs) => complete(contender, jobs, { withData: true }),
 };
+/** Without prefetch, each job waits for its own commit, so fewer jobs fill a round. */
+const SEQUENTIAL_JOBS = Math.ceil(options.jobs / 8);
 const ONE_BY_ONE: Works = {
-  'complete one by one': (contender, jobs) => complete(contender, jobs, { concurrency: 1 }),
+  'complete one by one': (contender) => complete(contender, SEQUENTIAL_JOBS, { concurrency: 1 }),
   [`complete one by one, \`prefetch: ${PREFETCH}\``]: (contender, jobs) =>
     complete(contender, jobs, { concurrency: 1, prefetch: PREFETCH }),
 };
@@ -240,19 +242,19 @@ async function compareSystems(signal: AbortSignal): Promise<void> {
       for (const work of Object.values({ ...JOBS, ...JOBS_WITH_DATA, ...TWO_SETS }))
         await measure(contender, work);
     const rates = systems.map(({ name }) => `${name}/s`);
-    print(...tableHead(['work', ...rates, 'ratio', 'CPU of the servers, µs', 'CPU of the client, µs']));
+    print(...tableHead(['workload', ...rates, 'ratio', 'server CPU, µs', 'client CPU, µs']));
     const [atomic, separate] = await compare(contenders, TWO_SETS, '', signal);
     await compare(contenders, { ...JOBS, ...JOBS_WITH_DATA }, '', signal);
-    await fill(contenders, Object.keys(ONE_BY_ONE).length * options.rounds * options.jobs, signal);
+    await fill(contenders, options.rounds * (SEQUENTIAL_JOBS + options.jobs), signal);
     await compare(contenders, ONE_BY_ONE, '', signal);
     if (options.backlog !== undefined) await compareWithBacklog(contenders, options.backlog, signal);
     const cost = Number(atomic?.cpuUs) / Number(separate?.cpuUs);
-    print('', `- A transaction of quorumkv takes ${cost.toFixed(2)} times the CPU time of its parts.`);
+    print('', `- A quorumkv transaction takes ${cost.toFixed(2)} times the CPU time of two separate sets.`);
     for (const contender of contenders) {
       const times = await measureStarts(contender);
       const [median, slowest] = [medianOf(times), times.at(-1) ?? 0].map((ms) => ms.toFixed(1));
       print(
-        `- An idle worker of ${contender.system.name} starts a job after ${median} ms, and ${slowest} ms at most.`,
+        `- An idle ${contender.system.name} worker starts a job after a median of ${median} ms, and ${slowest} ms at most.`,
       );
     }
     if (bullmq !== undefined && options.save)

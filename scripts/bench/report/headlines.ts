@@ -4,21 +4,25 @@ import { tableHead, tableRow } from './format.js';
 
 /** A section of docs/performance.md, the first cell of a row there, and its title in the README. */
 export const HEADLINES = [
-  ['etcd', 'get by HTTP, 64 callers', 'get by HTTP, 64 callers'],
-  ['etcd', 'put by HTTP, 64 callers', 'set by HTTP, 64 callers'],
-  ['etcd', 'get of 64 KiB by HTTP, 16 callers', 'get of 64 KiB by HTTP, 16 callers'],
-  ['etcd', 'put by HTTP, one caller', 'set by HTTP, one at a time'],
-  ['etcd', 'get, 64 callers', 'get by gRPC, 64 callers'],
-  ['etcd', 'put, 64 callers', 'put by gRPC, 64 callers'],
+  ['etcd', 'get over HTTP, 64 callers', 'get over HTTP, 64 callers'],
+  ['etcd', 'put over HTTP, 64 callers', 'set over HTTP, 64 callers'],
+  ['etcd', 'get of 64 KiB over HTTP, 16 callers', 'get of 64 KiB over HTTP, 16 callers'],
+  ['etcd', 'put over HTTP, one caller', 'set over HTTP, one at a time'],
+  ['etcd', 'get, 64 callers', 'get over gRPC, 64 callers'],
+  ['etcd', 'put, 64 callers', 'put over gRPC, 64 callers'],
   ['secured', 'set, 64 callers', 'set from Node.js, 64 callers'],
+  ['secured', 'set, one at a time', 'set from Node.js, one at a time'],
 ] as const;
+
+/** The rows of the failover table whose gaps the README shows. */
+const QUOTED_FAULTS = ['the leader is killed', 'the leader loses power', 'the leader freezes'];
 
 /** Its last cell is the memory of both systems. */
 const MEMORY_ROW = 'put, 64 callers';
 
-type QuotedSection = (typeof HEADLINES)[number][0];
+type QuotedSection = (typeof HEADLINES)[number][0] | 'failover';
 
-/** A work that was not measured is left out. */
+/** A row that was not measured is left out. */
 export function quoteHeadlines(readSection: (section: QuotedSection) => string): string {
   const findRow = (section: QuotedSection, work: string) =>
     readSection(section)
@@ -32,7 +36,12 @@ export function quoteHeadlines(readSection: (section: QuotedSection) => string):
   });
   const memory = findRow('etcd', MEMORY_ROW)?.at(-1)?.split(' / ');
   if (memory !== undefined)
-    lines.push(tableRow(['memory of a node under puts', `${memory[0]} MiB`, `${memory[1]} MiB`, '']));
+    lines.push(tableRow(['memory per node under write load', `${memory[0]} MiB`, `${memory[1]} MiB`, '']));
+  for (const fault of QUOTED_FAULTS) {
+    const gaps = findRow('failover', fault)?.slice(1, 3);
+    if (gaps !== undefined)
+      lines.push(tableRow([`failover when ${fault}`, ...gaps.map((gap) => gap.replace(/ \(.*/, '')), '']));
+  }
   return ['', ...tableHead(['3 nodes each, fsync on', 'quorumkv', 'etcd', 'ratio']), ...lines, '', ''].join(
     '\n',
   );

@@ -11,6 +11,7 @@ export const MARKERS = ['<!-- prettier-ignore-start -->\n', '<!-- prettier-ignor
 
 /** The headings of the sections that have figures. */
 export const SECTIONS = {
+  failover: 'Failover',
   secured: 'What a Node.js program gets',
   plain: 'Without TLS and users',
   queues: 'Queues',
@@ -30,19 +31,13 @@ export function withBlock(document: string, block: string): string {
   return [before, begin, block, end, ...after].join('');
 }
 
-/** Removes the machine from a table if the page's introduction has the same. */
-function omitKnownMachine(block: string, introduction: string): string {
-  const known = /^The machine: [^]*?(?=\.\n\n)/m.exec(introduction)?.[0].replaceAll('\n', ' ');
-  return known === undefined ? block : block.replaceAll(`${known}; `, 'The setup: ');
-}
-
 /** The contents of both pages, by their paths in the project. */
 export function renderPages(section: Section, block: string): Record<string, string> {
   const read = (file: string): string => readFileSync(path.join(ROOT, file), 'utf8');
   const parts = read('docs/performance.md').split(/^(?=## )/m);
   const indexOf = (name: Section) => parts.findIndex((part) => part.startsWith(`## ${SECTIONS[name]}\n`));
   const at = indexOf(section);
-  const updated = parts.with(at, withBlock(parts[at] ?? '', omitKnownMachine(block, parts[0] ?? '')));
+  const updated = parts.with(at, withBlock(parts[at] ?? '', block));
   const headlines = quoteHeadlines((name) => updated[indexOf(name)] ?? '');
   return { 'README.md': withBlock(read('README.md'), headlines), 'docs/performance.md': updated.join('') };
 }

@@ -29,7 +29,7 @@ export function ratioOf(ours: readonly number[], theirs: readonly number[]): Spr
 
 /** The range in parentheses, unless it is a single value. */
 export function rangeText(spread: Spread | undefined, format: (value: number) => string): string {
-  return spread === undefined || spread.min === spread.max
+  return spread === undefined || format(spread.min) === format(spread.max)
     ? ''
     : ` (${format(spread.min)} to ${format(spread.max)})`;
 }

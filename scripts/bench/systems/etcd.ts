@@ -16,6 +16,14 @@ export function etcdVersion(): string | undefined {
   return /etcd Version: (\S+)/.exec(stdout)?.[1];
 }
 
+export function checkEtcdVersion(): void {
+  const version = etcdVersion();
+  if (version === undefined || /^3\.[0-4]\./.test(version)) {
+    const found = version === undefined ? 'no etcd' : `etcd ${version}`;
+    throw new Error(`the PATH has ${found}, and 3.5 or later is needed; .ci/install-etcd DIR installs it`);
+  }
+}
+
 const status = z.object({ leader: z.string().optional(), header: z.object({ member_id: z.string() }) });
 
 /** Uses two of the three addresses of each node. */

@@ -6,12 +6,7 @@ import test from 'ava';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { drawChart } from '../../../scripts/bench/etcd/chart.js';
 import { renderFiles } from '../../../scripts/bench/etcd/documents.js';
-import {
-  readMeasurements,
-  toRows,
-  withMeasurement,
-  type Measurement,
-} from '../../../scripts/bench/etcd/measurements.js';
+import { readMeasurements, toRows, type Measurement } from '../../../scripts/bench/etcd/measurements.js';
 import { fullTables } from '../../../scripts/bench/etcd/tables.js';
 import { HEADLINES, quoteHeadlines } from '../../../scripts/bench/report/headlines.js';
 import { MARKERS, SECTIONS, renderPages, withBlock } from '../../../scripts/bench/report/pages.js';
@@ -57,29 +52,11 @@ test('a ratio to etcd divides the rates that are shown, and its range is that of
   t.regex(drawChart(toRows(measured)), /put, 64 callers<.*\n.*>1\.00</);
 });
 
-test('a new measurement replaces that of its work, and those of other machines', (t) => {
-  const [put, get] = [measurement('put-64', [1], [1]), measurement('get-64', [2], [2])];
-  const again = measurement('put-64', [3], [3]);
-  const elsewhere = measurement('put-64', [4], [4], 'eight cores');
-  t.deepEqual(withMeasurement([put, get], again), [get, again]);
-  t.deepEqual(withMeasurement([put, get], elsewhere), [elsewhere]);
-  const newer = measurement('put-64', [5], [5], 'two cores; quorumkv 2.0.0');
-  t.deepEqual(withMeasurement([put, get], newer), [get, newer]);
-});
-
 test('each benchmark has a place for its figures in its own section', (t) => {
   for (const name of Object.keys(SECTIONS) as (keyof typeof SECTIONS)[]) {
     const [before] = renderPages(name, 'FIGURES')['docs/performance.md']!.split('FIGURES');
     t.is(before!.match(/^## .*/gm)!.at(-1), `## ${SECTIONS[name]}`);
   }
-});
-
-test('a table names its machine only if it differs from that of the page', (t) => {
-  const render = (machine: string): string =>
-    renderPages('queues', `The machine: ${machine}; load by a test.\n`)['docs/performance.md']!;
-  const known = readMeasurements()[0]!.origin.machine.split('; quorumkv ')[0]!;
-  t.true(render(known).includes('\nThe setup: load by a test.'));
-  t.true(render('eight cores').includes('\nThe machine: eight cores; load by a test.'));
 });
 
 test('a document without markers is not changed', (t) => {

@@ -1,0 +1,68 @@
+/**
+ * A trial's network: each node has a namespace, and the client uses the trial's own. All packets
+ * pass through a router, which can drop them without telling the sender.
+ */
+
+import { execFileSync } from 'node:child_process';
+import type { NodeAddresses } from '../../launcher/cluster.js';
+
+const ROUTER = 'router';
+
+/** From the range that RFC 2544 reserves for benchmarks. */
+const subnet = (index: number): string => `198.18.${index}`;
+
+export const CLIENT_IP = `${subnet(0)}.2`;
+export const ANY_IP = 'all';
+
+export const getIp = ({ http }: NodeAddresses): string => new URL(`http://${http}`).hostname;
+
+function runIp(commands: readonly string[], namespace?: string): void {
+  const args = [...(namespace === undefined ? [] : ['-netns', namespace]), '-batch', '-'];
+  execFileSync('ip', args, { input: commands.join('\n'), stdio: 'pipe' });
+}
+
+function connectToRouter(index: number, namespace?: string): void {
+  const port = `port${index}`;
+  runIp(
+    [
+      'link set lo up',
+      `link add eth0 up type veth peer name ${port} netns ${ROUTER}`,
+      `address add ${subnet(index)}.2/24 dev eth0`,
+      `route add default via ${subnet(index)}.1`,
+    ],
+    namespace,
+  );
+  runIp([`address add ${subnet(index)}.1/24 dev ${port}`, `link set ${port} up`], ROUTER);
+}
+
+/** Each node's namespace is named after its id. */
+export function createNetwork(): NodeAddresses[] {
+  runIp([`netns add ${ROUTER}`]);
+  execFileSync('ip', ['netns', 'exec', ROUTER, 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward']);
+  connectToRouter(0);
+  return [1, 2, 3].map((index) => {
+    const id = `node${index}`;
+    const ip = `${subnet(index)}.2`;
+    runIp([`netns add ${id}`]);
+    connectToRouter(index, id);
+    return { id, http: `${ip}:8080`, rpc: `${ip}:8081`, raft: `${ip}:8082` };
+  });
+}
+
+function dropPackets(selectors: readonly string[]): void {
+  runIp(
+    selectors.map((selector) => `rule add ${selector} blackhole`),
+    ROUTER,
+  );
+}
+
+export function cutLink(ip: string, otherIp: string): void {
+  dropPackets([`from ${ip} to ${otherIp}`, `from ${otherIp} to ${ip}`]);
+}
+
+/** Acts like a NAT that has lost its table: open connections go silent, and new ones work. */
+export function dropClientConnections(): void {
+  const sockets = execFileSync('ss', ['-Htn', 'state', 'established'], { encoding: 'utf8' });
+  const ports = Array.from(sockets.matchAll(new RegExp(`${CLIENT_IP}:(\\d+)`, 'g')), ([, port]) => port);
+  dropPackets(ports.flatMap((port) => [`from ${CLIENT_IP} sport ${port}`, `to ${CLIENT_IP} dport ${port}`]));
+}
