@@ -139,6 +139,7 @@ export interface Alarm {
     | 'clock-differs'
     | 'schedules-blocked'
     | 'peer-secret-missing'
+    | 'peer-secret-differs'
     | 'versions-differ'
     | 'upgrade-pending'
     | 'node-unreachable'

@@ -38,11 +38,21 @@ function withUnit(name: string, value: unknown): unknown {
 }
 
 /** YAML with every setting, and secrets masked. `PEER_URLS` has no key, and becomes a comment. */
-export function describeConfig(config: Config): string {
+export function describeConfig(config: Config, mask = maskSecret): string {
   const { peerUrls } = config.cluster;
   const comments = [...(peerUrls.length === 0 ? [] : [`PEER_URLS: ${peerUrls.join(', ')}`]), ...config.notes];
   return (
     comments.map((comment) => `# ${comment}\n`).join('') +
-    stringify(sectionOf('', { ...config }), maskSecret, { lineWidth: 0 })
+    stringify(sectionOf('', { ...config }), mask, { lineWidth: 0 })
+  );
+}
+
+/** A command can hold a secret in any form, and a digest lets its reader guess a weak token. */
+const SENSITIVE = new Set(['keyCommand', 'sha256', 'accessKeyId']);
+
+/** Masks more than `describeConfig`, for text that leaves the machine, as in a bug report. */
+export function describeConfigForSharing(config: Config): string {
+  return describeConfig(config, (name, value) =>
+    SENSITIVE.has(name) && value !== '' ? HIDDEN : maskSecret(name, value),
   );
 }

@@ -114,6 +114,13 @@ export const CLUSTER_OPERATIONS = {
     rights: 'admin',
   },
   metrics: { ...REPORT, path: '/metrics', summary: 'Metrics in the text format of Prometheus', node: 'any' },
+  settings: {
+    ...REPORT,
+    path: '/settings',
+    summary: 'The settings that this node uses, as YAML with secrets masked',
+    rights: 'admin',
+    node: 'any',
+  },
   events: {
     ...EVENTS,
     path: '/events',

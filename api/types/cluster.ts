@@ -138,6 +138,8 @@ export interface StatusResponse {
   readonly stateFormat?: number;
   /** The time since it started. */
   readonly uptimeMs: number;
+  /** How long its latest synced writes to the log took. Absent before the first one. */
+  readonly sync?: { readonly medianMs: number; readonly maxMs: number };
   /** A snapshot that is being created, received or restored. */
   readonly snapshot: SnapshotProgress | null;
   /** The snapshots on its disk, oldest first. */

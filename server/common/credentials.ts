@@ -62,6 +62,11 @@ export class CurrentCredentials implements Credentials {
     return performance.now() < this.#previousUntilMs ? this.#previous : undefined;
   }
 
+  /** How much longer the previous secret is accepted; 0 if it is not. */
+  get graceLeftMs(): number {
+    return Math.max(0, this.#previousUntilMs - performance.now());
+  }
+
   replace({ tls, peerSecret }: Credentials): void {
     if (peerSecret !== this.peerSecret) {
       this.#previous = { peerSecret: this.peerSecret };

@@ -3,6 +3,7 @@
 import { Counter, Histogram, type Registry } from 'prom-client';
 import type { LogStore } from '../../persistence/log-store.js';
 import { bytesOfEntries } from '../../raft/entry.js';
+import { RecentSyncs } from './recent-syncs.js';
 
 const BUCKETS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 
@@ -30,14 +31,18 @@ export function storeMetrics(registry: Registry) {
     buckets: BUCKETS,
     registers,
   });
+  const recentSyncs = new RecentSyncs();
   let writeStartMs = 0;
   return {
+    syncTime: () => recentSyncs.summarize(),
     log: (store: LogStore): LogStore => ({
       ...store,
       append(batch, done) {
         const startMs = performance.now();
         store.append(batch, () => {
-          syncs.observe((performance.now() - startMs) / 1000);
+          const endMs = performance.now();
+          syncs.observe((endMs - startMs) / 1000);
+          recentSyncs.record(startMs, endMs);
           entries.inc(batch.entries.length);
           bytes.inc(bytesOfEntries(batch.entries));
           done();

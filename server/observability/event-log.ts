@@ -5,7 +5,8 @@
  *
  * Even an idle leader records thousands of calls an hour, and a small store with few writes makes
  * two snapshots a minute. So that these routine events don't displace rare ones, such as a change
- * of rights, they have files of their own, and only a part of the memory.
+ * of rights, they have files of their own, and only a part of the memory. The same goes for deletes
+ * of prefixes, which are rare in one application and constant in another.
  */
 
 import { mkdir } from 'node:fs/promises';
@@ -14,15 +15,24 @@ import type { ClusterEvent } from '../../api/observability.js';
 import { ifExists } from '../../persistence/files.js';
 import { EventFiles } from './event-files.js';
 
-/** What a trim leaves. Up to `EVENTS_LIMIT_MAX` gather until the next, so one request gets all. */
+/**
+ * The most that a trim leaves. Up to `EVENTS_LIMIT_MAX` gather until the next, so one request gets
+ * all.
+ */
 const KEPT_EVENTS = 9_000;
-/** This many of the latest events that are not routine are among those kept, however old. */
+/** This many of the latest in the series `events` are among those kept, however old. */
 const RESERVED_EVENTS = 4_000;
-const EVENT_FILES_MAX = 4;
-const ROUTINE_FILES_MAX = 3;
+/** A trim keeps exactly the latest deletes, however old or frequent they are. */
+const KEPT_DELETES = 1_000;
+/** The number of files of each series. Up to 0.12.0, `events` has the routine events as well. */
+const EVENT_FILES_MAX = { events: 4, routine: 3, deletes: 2 };
 /** Longer details are omitted. */
 const DETAILS_CHARS_MAX = 4_096;
 const FLUSH_MS = 1_000;
+
+export const DELETE_EVENT = 'prefix-deleted';
+
+type Series = keyof typeof EVENT_FILES_MAX;
 
 export type NewEvent = Omit<ClusterEvent, 'id' | 'time' | 'node'>;
 
@@ -51,8 +61,10 @@ function isCall(event: ClusterEvent): boolean {
   return event.from !== undefined;
 }
 
-function isRoutine(event: ClusterEvent): boolean {
-  return isCall(event) || event.type === 'snapshot-made' || event.type === 'log-compacted';
+function chooseSeries(event: ClusterEvent): Series {
+  if (event.type === DELETE_EVENT) return 'deletes';
+  const isRoutine = isCall(event) || event.type === 'snapshot-made' || event.type === 'log-compacted';
+  return isRoutine ? 'routine' : 'events';
 }
 
 export interface EventLogOptions {
@@ -77,9 +89,9 @@ export class EventLog {
   #lastNumber = 0;
   #isLoaded = false;
   /** Undefined: in memory only. */
-  #files: { readonly routine: EventFiles; readonly others: EventFiles } | undefined;
+  #files: ReadonlyMap<string, EventFiles> | undefined;
   #encryption: LineEncryption | undefined;
-  #lines: { readonly routine: string[]; readonly others: string[] } = { routine: [], others: [] };
+  #lines: Record<Series, string[]> = { events: [], routine: [], deletes: [] };
   #timer: NodeJS.Timeout | undefined;
   #lastWrite: Promise<void> = Promise.resolve();
 
@@ -95,14 +107,17 @@ export class EventLog {
     this.#isLoaded = true;
     try {
       await mkdir(directory, { recursive: true });
-      const routine = new EventFiles(directory, 'routine', ROUTINE_FILES_MAX);
-      // Up to 0.12.0, these files have the routine events as well.
-      const others = new EventFiles(directory, 'events', EVENT_FILES_MAX);
-      const stored = await loadEvents([others, routine], encryption);
+      const files = new Map(
+        Object.entries(EVENT_FILES_MAX).map(([series, max]) => [
+          series,
+          new EventFiles(directory, series, max),
+        ]),
+      );
+      const stored = await loadEvents([...files.values()], encryption);
       const recent = this.#events;
       this.#events = trimEvents([...stored, ...recent]);
       this.#lastNumber = Math.max(this.#lastNumber, eventNumberOf(stored.at(-1)?.id ?? '') ?? 0);
-      this.#files = { routine, others };
+      this.#files = files;
       for (const event of recent) this.#enqueue(event);
     } catch (error) {
       this.#options.onError(error);
@@ -158,20 +173,19 @@ export class EventLog {
   #enqueue(event: ClusterEvent): void {
     if (this.#files === undefined) return;
     const line = JSON.stringify(event);
-    this.#lines[isRoutine(event) ? 'routine' : 'others'].push(this.#encryption?.sealLine(line) ?? line);
+    this.#lines[chooseSeries(event)].push(this.#encryption?.sealLine(line) ?? line);
     this.#timer ??= setTimeout(() => this.#writePending(), FLUSH_MS).unref();
   }
 
   #writePending(): void {
     this.#timer = undefined;
-    const { routine, others } = this.#lines;
-    this.#lines = { routine: [], others: [] };
+    const lines: Readonly<Record<string, string[]>> = this.#lines;
+    this.#lines = { events: [], routine: [], deletes: [] };
     this.#lastWrite = this.#lastWrite.then(async () => {
       if (this.#files === undefined) return;
       try {
         // A missing data directory is reported elsewhere, and may come back.
-        await ifExists(this.#files.others.append(others));
-        await ifExists(this.#files.routine.append(routine));
+        for (const [series, files] of this.#files) await ifExists(files.append(lines[series] ?? []));
       } catch (error) {
         this.#files = undefined;
         this.#options.onError(error);
@@ -180,9 +194,15 @@ export class EventLog {
   }
 }
 
-/** Drops the oldest events that are not reserved, until `KEPT_EVENTS` are left. */
-function trimEvents(events: readonly ClusterEvent[]): ClusterEvent[] {
-  const reserved = new Set(events.filter((event) => !isRoutine(event)).slice(-RESERVED_EVENTS));
+/** Drops surplus deletes, and then the oldest unreserved events until `KEPT_EVENTS` are left. */
+function trimEvents(all: readonly ClusterEvent[]): ClusterEvent[] {
+  const findLatest = (series: Series, count: number) =>
+    all.filter((event) => chooseSeries(event) === series).slice(-count);
+  const reserved = new Set([
+    ...findLatest('events', RESERVED_EVENTS),
+    ...findLatest('deletes', KEPT_DELETES),
+  ]);
+  const events = all.filter((event) => event.type !== DELETE_EVENT || reserved.has(event));
   const kept: ClusterEvent[] = [];
   let excess = events.length - KEPT_EVENTS;
   for (const event of events) {

@@ -46,6 +46,7 @@ export interface StatusOptions {
   /** The space for more data; absent: not limited. */
   readonly space?: () => SpaceStatus;
   readonly history?: () => HistoryStatus | undefined;
+  readonly syncTime?: (() => StatusResponse['sync']) | undefined;
   readonly members: Pick<Members, 'pendingChange'>;
   /** Why there may be no leader, such as which peer refuses this node. */
   readonly refusal?: () => string | undefined;
@@ -84,6 +85,7 @@ export class StatusReport {
     const { role } = state.current;
     const leader = this.leader();
     const history = this.#options.history?.();
+    const sync = this.#options.syncTime?.();
     return {
       id: state.id,
       ...consensusOf(role, state.term, leader ?? null),
@@ -104,6 +106,7 @@ export class StatusReport {
       ...(this.#options.snapshots && { log: this.#options.snapshots.logStatus() }),
       space: this.space(),
       ...(history !== undefined && { history }),
+      ...(sync !== undefined && { sync }),
     };
   }
 

@@ -152,7 +152,7 @@ test('every alarm and every alert rule has its section in the guide to alarms', 
   t.true(alarms.includes('no-leader') && rules.includes('QuorumkvNoLeader'));
   const headings = [...readPage('docs/operations/alarms.md').matchAll(/^### (.*)$/gm)];
   const explained = headings.flatMap(([, title = '']) => title.replaceAll('`', '').split(', '));
-  t.deepEqual(explained.toSorted(), [...alarms, ...rules].toSorted());
+  t.deepEqual(explained.toSorted(), [...alarms, ...new Set(rules)].toSorted());
 });
 
 test('the messages that the page for trouble quotes are in the source', (t) => {

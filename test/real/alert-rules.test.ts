@@ -1,7 +1,7 @@
 /** The Prometheus alert rules fire when they should. */
 
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { type ExecutionContext } from 'ava';
@@ -17,14 +17,17 @@ function assertAlert(
   series: readonly { readonly series: string; readonly values: string }[],
   { at, ...alert }: { readonly at: string; readonly exp_labels: object; readonly exp_annotations: object },
 ): void {
-  const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-alerts-'));
-  t.teardown(() => rmSync(folder, { recursive: true }));
-  const file = path.join(folder, 'test.yaml');
   const checks = [
     { eval_time: '10s', alertname, exp_alerts: [] },
     { eval_time: at, alertname, exp_alerts: [alert] },
   ];
-  const tests = [{ interval: '10s', input_series: series, alert_rule_test: checks }];
+  runPromtool(t, [{ interval: '10s', input_series: series, alert_rule_test: checks }]);
+}
+
+function runPromtool(t: ExecutionContext, tests: readonly object[]): void {
+  const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-alerts-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const file = path.join(folder, 'test.yaml');
   writeFileSync(file, stringify({ rule_files: [RULES], tests }));
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
   t.is(status, 0, `${stdout}${stderr}`);
@@ -168,3 +171,135 @@ for (const [alertname, queue, summary, description] of [
       exp_annotations: { summary, description },
     });
   });
+
+/** Values by series, one per minute. */
+type Input = Readonly<Record<string, string>>;
+
+/** A test that exactly these alerts fire at these minutes, each given as `Name severity`. */
+function expectFiring(input: Input, firing: Readonly<Record<number, readonly string[]>>): object {
+  return {
+    name: Object.keys(input).join(' '),
+    interval: '1m',
+    input_series: Object.entries(input).map(([series, values]) => ({ series, values })),
+    promql_expr_test: Object.entries(firing).map(([minute, alerts]) => ({
+      expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})',
+      eval_time: `${minute}m`,
+      exp_samples: [...new Set(alerts)].map((alert) => ({
+        labels: alert.replace(/(.*) (.*)/, '{alertname="Quorumkv$1",severity="$2"}'),
+        value: alerts.filter((other) => other === alert).length,
+      })),
+    })),
+  };
+}
+
+const metric = (name: string, instance: string, values: string, labels = ''): Input => ({
+  [`${name}{job="quorumkv",instance="${instance}",${labels}}`]: values,
+});
+
+/** Two nodes report the alarm. */
+function alarm(type: string, level: string, values = '1x60', node = 'n3'): Input {
+  const labels = `type="${type}",level="${level}",node="${node}"`;
+  return { ...metric('kv_alarm', 'a', values, labels), ...metric('kv_alarm', 'b', values, labels) };
+}
+
+const UNREACHABLE = alarm('node-unreachable', 'warning');
+const LAG = metric('kv_raft_follower_lag_entries', 'a', '20000x60', 'peer="n3"');
+const BOTH_LEVELS = ['warning', 'critical'];
+
+/** The alarms with an alert of their own, their levels, and what nodes report along with them. */
+const OWN_ALERTS: Readonly<Record<string, readonly [string, readonly string[], Input?]>> = {
+  'no-leader': ['NoLeader', ['critical'], metric('kv_raft_has_leader', 'a', '0x60')],
+  'node-unreachable': ['NodeDown', ['warning']],
+  'no-quorum-margin': ['NodeDown', ['critical'], UNREACHABLE],
+  'follower-lags': ['FollowerLags', ['warning'], LAG],
+  'quota-full': ['QuotaFull', ['warning']],
+  'disk-slow': ['SlowDisk', ['critical']],
+  'backup-failing': ['BackupLags', BOTH_LEVELS],
+  'certificate-expires': ['CertificateExpires', BOTH_LEVELS],
+};
+
+needs(program('promtool'))('every alarm, even a future one, raises one alert with its severity', (t) => {
+  const types = readFileSync('api/observability.ts', 'utf8').match(/(?<=^ +\| ')[a-z-]+(?=')/gm)!;
+  t.true(types.includes('disk-low'));
+  const tests = [...types, 'future-alarm'].flatMap((type) => {
+    const [name, levels, others] = OWN_ALERTS[type] ?? ['Alarm', BOTH_LEVELS];
+    return levels.map((level) =>
+      expectFiring({ ...alarm(type, level), ...others }, { 0: [], 6: [`${name} ${level}`] }),
+    );
+  });
+  runPromtool(t, tests);
+});
+
+needs(program('promtool'))('an alarm that changes its level keeps exactly one alert', (t) => {
+  const tests = ['clock-differs', 'backup-failing', 'certificate-expires'].flatMap((type) => {
+    const name = OWN_ALERTS[type]?.[0] ?? 'Alarm';
+    const warning = [`${name} warning`];
+    const rising = { ...alarm(type, 'warning', '1x7 stale'), ...alarm(type, 'critical', '_x8 1x3 stale') };
+    const flapping = {
+      ...alarm(type, 'warning', `${'1 stale '.repeat(4)}1`),
+      ...alarm(type, 'critical', `_${' 1 stale'.repeat(4)}`),
+    };
+    return [
+      expectFiring(rising, { 7: warning, 8: warning, 9: [`${name} critical`], 12: [] }),
+      expectFiring(flapping, { 6: warning, 7: warning }),
+    ];
+  });
+  runPromtool(t, tests);
+});
+
+needs(program('promtool'))('a total outage is critical', (t) => {
+  const critical = ['NoLeader critical'];
+  const down = [...critical, 'NodeDown warning'];
+  const lastNodeDies = {
+    ...metric('kv_raft_has_leader', 'a', '0x3 stale'),
+    ...metric('up', 'a', '1x3 0x20'),
+  };
+  const targetsVanish = metric('kv_raft_has_leader', 'a', '1 stale _x18 1');
+  runPromtool(t, [
+    expectFiring(lastNodeDies, { 3: critical, 4: critical, 15: down }),
+    expectFiring(targetsVanish, { 0: [], 2: critical, 19: critical, 20: [] }),
+    expectFiring(metric('up', 'a', '0x5'), { 2: down }),
+    expectFiring({ 'up{job="quorumkv-manager"}': '0x5' }, { 2: ['NodeDown warning'] }),
+  ]);
+});
+
+needs(program('promtool'))('one cause raises one alert, and hides no other cause', (t) => {
+  const led = { ...metric('up', 'a', '1x60'), ...metric('kv_raft_has_leader', 'a', '1x60') };
+  const dead = { ...metric('up', 'c', '0x60'), ...UNREACHABLE, ...LAG };
+  const cutOff = {
+    ...metric('kv_raft_has_leader', 'c', '0x60'),
+    ...metric('kv_alarm', 'c', '1x60', 'type="no-leader",level="critical"'),
+    ...metric('kv_alarm', 'c', '1x60', 'type="backup-failing",level="critical"'),
+  };
+  const fullDisk = {
+    ...metric('kv_space_short', 'c', '1x60', 'of="disk"'),
+    ...alarm('disk-low', 'critical'),
+  };
+  const fullStore = metric('kv_space_short', 'a', '1x60', 'of="quota"');
+  const noBackups = {
+    ...metric('kv_backup_lag_seconds', 'a', '900x60'),
+    ...metric('kv_backup_age_seconds', 'a', '900x60'),
+    ...metric('kv_backup_interval_seconds', 'a', '60x60'),
+  };
+  const slowSyncs = {
+    ...metric('kv_log_sync_duration_seconds_bucket', 'c', '0x60', 'le="1"'),
+    ...metric('kv_log_sync_duration_seconds_bucket', 'c', '0+9x60', 'le="+Inf"'),
+  };
+  const cases: readonly (readonly [Input, ...string[]])[] = [
+    [{}],
+    [dead, 'NodeDown warning'],
+    [{ ...dead, ...alarm('no-quorum-margin', 'critical') }, 'NodeDown critical'],
+    [{ ...cutOff, ...UNREACHABLE }, 'NodeDown warning'],
+    [fullDisk, 'SpaceShort critical'],
+    [{ ...fullDisk, ...alarm('disk-low', 'warning', '1x60', 'n1') }, 'SpaceShort critical', 'Alarm warning'],
+    [{ ...fullStore, ...alarm('quota-near', 'critical') }, 'SpaceShort critical'],
+    [{ ...noBackups, ...alarm('backup-failing', 'critical') }, 'BackupLags critical'],
+    [{ ...noBackups, ...alarm('backup-conflict', 'critical') }, 'Alarm critical'],
+    [slowSyncs, 'SlowDisk warning'],
+    [{ ...slowSyncs, ...alarm('disk-slow', 'critical') }, 'SlowDisk critical'],
+  ];
+  runPromtool(
+    t,
+    cases.map(([input, ...alerts]) => expectFiring({ ...led, ...input }, { 32: alerts })),
+  );
+});

@@ -41,13 +41,14 @@ export function addClusterCommands(program: KVCommand): void {
     .description('Collect information for troubleshooting.')
     .add(
       'bundle',
-      'Write the status, events and metrics of all nodes to one gzipped JSON file.',
+      'Write the status, events, metrics and settings of all nodes to one gzipped JSON file.',
       async (...args: Parameters<typeof debugBundle>) =>
         (await import('./debug-bundle.js')).debugBundle(...args),
     )
     .argument('<file>', 'the file; - writes to standard output', parsePath)
-    .option('--profile <list>', 'the pprofAddr of nodes; adds the settings and a 5 s CPU profile of each')
-    .examples('\n  kv debug bundle fault.json.gz --profile 10.0.0.1:6061');
+    .option('--profile <list>', 'the pprofAddr of nodes; adds a 5 s CPU profile of each')
+    .addHelpText('after', '\nOnly an administrator gets the settings. Their secrets are masked.')
+    .examples('\n  kv debug bundle fault.json.gz\n  kv debug bundle fault.json.gz --profile 10.0.0.1:6061');
   program
     .add('snapshot', 'Take a snapshot now, on the one node that answers.', members.snapshot)
     .addHelpText(

@@ -10,6 +10,7 @@ import type { Context } from '../context.js';
 import { writeOutput } from '../files/output-file.js';
 import { describeAnswer, getFrom, stringIn } from '../http.js';
 import { warn, write } from '../output.js';
+import { rankEndpoints, surveyEndpoints } from './endpoints.js';
 
 /** What is collected from each node. */
 const NODE_PARTS = {
@@ -17,6 +18,7 @@ const NODE_PARTS = {
   readyz: `${PATHS.readyz}?verbose`,
   events: `${PATHS.events}?limit=10000`,
   metrics: PATHS.metrics,
+  settings: PATHS.settings,
 };
 const PROFILE_PARTS = { profile: DEBUG_PATHS.profile, settings: DEBUG_PATHS.settings };
 
@@ -40,9 +42,10 @@ export async function debugBundle(
     ]);
     return Object.fromEntries(await Promise.all(parts)) as object;
   };
+  const [best] = rankEndpoints(await surveyEndpoints(context));
   const bundle = {
     time: new Date().toISOString(),
-    cluster: await fetchParts(context, context.endpoints[0] ?? '', {
+    cluster: await fetchParts(context, best?.http ?? '', {
       vitals: PATHS.vitals,
       alarms: PATHS.alarms,
     }),

@@ -86,9 +86,8 @@ async function tryToRead({ signal }: Context, answer: Promise<readonly Alarm[]>)
 }
 
 /**
- * Probes a member, and asks it for the alarms about itself. Other nodes don't learn those alarms if
- * the member is cut off from them, or runs a release before 0.3.0. A member that is cut off
- * does not learn from the leader that it is, so those alarms are taken from any member.
+ * Probes a member, and asks it for its alarms. Members can disagree: each one judges by its own
+ * settings, and by the nodes that it reaches.
  */
 async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http'>) {
   const node = await probeNode(context, member);
@@ -99,9 +98,19 @@ async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http
     : { alarms: [] };
   const unknown =
     node.ready && failure !== undefined ? `the alarms of ${node.id} are unknown: ${failure}` : undefined;
-  const isTaken = (alarm: Alarm): boolean =>
-    alarm.node === member.id || alarm.type === 'node-unreachable' || alarm.type === 'rpc-unreachable';
-  return { node, alarms: alarms.filter(isTaken), unknown };
+  // A member without a leader is listed as not ready, while the cluster may well have a leader.
+  return { node, alarms: alarms.filter(({ type }) => type !== 'no-leader'), unknown };
+}
+
+/** Keeps each alarm once, at the highest level that any node reports. */
+function mergeAlarms(reported: readonly Alarm[]): readonly Alarm[] {
+  const merged = new Map<string, Alarm>();
+  for (const alarm of reported) {
+    const level = merged.get(alarm.id)?.level;
+    if (level === undefined || (level === 'warning' && alarm.level === 'critical'))
+      merged.set(alarm.id, alarm);
+  }
+  return [...merged.values()];
 }
 
 /** Exits with 1 unless all nodes are ready and agree, and no alarm is critical or unknown. */
@@ -124,8 +133,7 @@ export async function checkHealth(context: Context): Promise<number> {
       tryEndpoints(own, 'the alarms of the cluster are unknown', (http, ms) => readAlarms(own, http, ms)),
     ),
   ]);
-  const reported = [...shared.alarms, ...examined.flatMap((one) => one.alarms)];
-  const alarms = reported.filter(({ id }, at) => reported.findIndex((one) => one.id === id) === at);
+  const alarms = mergeAlarms([...shared.alarms, ...examined.flatMap((one) => one.alarms)]);
   const unknown = [shared.failure, ...examined.map((one) => one.unknown)].flatMap((text) => text ?? []);
   const nodes = [...examined.map(({ node }) => node), ...strangers];
   const unready = examined.map(({ node }) => node).filter(({ ready }) => !ready);

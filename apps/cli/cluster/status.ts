@@ -118,6 +118,8 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
     ['last log index', own.lastLogIndex],
     ['uptime', own.uptimeMs === undefined ? undefined : `${Math.round(own.uptimeMs / 1000)}s`],
     ...LOG_HEAD.map((name, index) => [name, ownCells[index]]),
+    ['sync time', own.sync && `${own.sync.medianMs}ms`],
+    ['slowest sync', own.sync && `${own.sync.maxMs}ms`],
   ];
   // The table's header already shows the id.
   await print(

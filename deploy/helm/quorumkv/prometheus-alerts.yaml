@@ -1,23 +1,53 @@
 # Alert rules for Prometheus, on the metrics of quorumkv's nodes. `job` is that of the scrape configuration.
+#
+# An alert with two severities has two rules. The warning follows the critical rule and ends when
+# that one fires (`unless ALERTS`), so a problem that gets worse has exactly one alert throughout.
 groups:
   - name: quorumkv
     rules:
       - alert: QuorumkvNoLeader
-        expr: max by (job) (kv_raft_has_leader) == 0
+        # Dead nodes report nothing, and service discovery may even drop their targets.
+        expr: >-
+          (
+          max by (job) (last_over_time(kv_raft_has_leader[1d]))
+          or max by (job) (up{job=~".*quorumkv.*",job!~".*quorumkv.(gateway|manager)"}) == 0
+          ) unless on (job) kv_raft_has_leader == 1
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} has no leader: nothing can be written'
           description: 'Bring back nodes until a majority is up.'
       - alert: QuorumkvNodeDown
-        expr: up{job=~".*quorumkv.*"} == 0
+        # The leader's alarms count only if it misses more nodes than Prometheus does.
+        expr: >-
+          (
+          up{job=~".*quorumkv.*"} == 0
+          or max by (job, node) (kv_alarm{type="node-unreachable"})
+          unless on (job) count by (job) (up{job=~".*quorumkv.*"} == 0)
+          >= count by (job) (max by (job, node) (kv_alarm{type="node-unreachable"}))
+          ) and on (job) kv_alarm{type="no-quorum-margin"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ or $labels.instance $labels.node }} does not answer, and one more failure stops all writes'
+          description: 'Bring it back or replace it, and restart no other node until then.'
+      - alert: QuorumkvNodeDown
+        expr: >-
+          (
+          up{job=~".*quorumkv.*"} == 0
+          or max by (job, node) (kv_alarm{type="node-unreachable"})
+          unless on (job) count by (job) (up{job=~".*quorumkv.*"} == 0)
+          >= count by (job) (max by (job, node) (kv_alarm{type="node-unreachable"}))
+          ) unless on (job, instance, node) ALERTS{alertname="QuorumkvNodeDown",severity="critical",alertstate="firing"}
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not answer'
+          summary: '{{ or $labels.instance $labels.node }} does not answer'
           description: 'If it is gone for good, remove it: kv members remove ID.'
       - alert: QuorumkvFollowerLags
-        expr: kv_raft_follower_lag_entries > 10000
+        expr: >-
+          kv_raft_follower_lag_entries > 10000
+          unless on (job, peer) label_replace(kv_alarm{type="node-unreachable"}, "peer", "$1", "node", "(.*)")
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -45,33 +75,99 @@ groups:
           summary: 'the quota of a prefix in {{ $labels.job }} is full'
           description: 'kv auth quotas shows which. Have its keys deleted, or raise its quota.'
       - alert: QuorumkvSlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(kv_log_sync_duration_seconds_bucket[5m]))) > 0.1
+        expr: max by (job, node) (kv_alarm{type="disk-slow"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'the disk of {{ $labels.node }} does not respond'
+          description: 'See what else uses that disk, and check the kernel log.'
+      - alert: QuorumkvSlowDisk
+        expr: >-
+          histogram_quantile(0.99, sum by (instance, le) (
+          rate(kv_log_sync_duration_seconds_bucket[5m])
+          unless on (job) ALERTS{alertname="QuorumkvSlowDisk",severity="critical",alertstate="firing"}
+          )) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'synced writes of {{ $labels.instance }} take {{ $value | humanizeDuration }}'
           description: 'See what else uses that disk.'
+      # A node without a leader can't know how far the backups are, and has an alert already.
       - alert: QuorumkvBackupLags
-        expr: max by (job) (kv_backup_lag_seconds) > 60
+        expr: >-
+          max by (job) (
+          kv_alarm{type="backup-failing",level="critical"} unless on (job, instance) kv_raft_has_leader == 0
+          )
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'the backups of {{ $labels.job }} lack more than five minutes of changes'
+          description: 'GET /backups names the cause. The cluster catches up when the target works again.'
+      - alert: QuorumkvBackupLags
+        expr: >-
+          max by (job) (
+          (kv_backup_lag_seconds > 60 or kv_alarm{type="backup-failing"})
+          unless on (job, instance) kv_raft_has_leader == 0
+          )
+          unless on (job) kv_alarm{type="backup-conflict"}
+          unless on (job) ALERTS{alertname="QuorumkvBackupLags",severity="critical",alertstate="firing"}
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'the backups of {{ $labels.job }} lack the changes of {{ $value | humanizeDuration }}'
+          summary: 'the backups of {{ $labels.job }} fail, or lack more than a minute of changes'
           description: 'GET /backups names the cause. The cluster catches up when the target works again.'
       - alert: QuorumkvBackupOld
-        expr: max by (job) (kv_backup_age_seconds > 2 * kv_backup_interval_seconds)
+        expr: >-
+          max by (job) (kv_backup_age_seconds > 2 * kv_backup_interval_seconds)
+          unless on (job) kv_alarm{type="backup-conflict"}
+          unless on (job) ALERTS{alertname="QuorumkvBackupLags",alertstate="firing"}
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: 'the newest full backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old'
           description: 'GET /backups names the cause, or shows the upload that is in progress.'
       - alert: QuorumkvCertificateExpires
-        expr: max by (job, node) (kv_alarm{type="certificate-expires"}) == 1
+        expr: max by (job, node) (kv_alarm{type="certificate-expires",level="critical"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'the certificate of {{ $labels.node }}, or a CA that it trusts, has expired'
+          description: 'kv health says which. Get new files from kv certs renew or from your own CA.'
+      - alert: QuorumkvCertificateExpires
+        expr: >-
+          max by (job, node) (kv_alarm{type="certificate-expires"})
+          unless on (job, node) ALERTS{alertname="QuorumkvCertificateExpires",severity="critical",alertstate="firing"}
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'the certificate of {{ $labels.node }}, or a CA that it trusts, expires soon or has expired'
           description: 'kv health says which. Get new files from kv certs renew or from your own CA.'
+      # Every alarm that the rules above don't report, including those of later releases.
+      - alert: QuorumkvAlarm
+        expr: >-
+          max by (job, type, node) (
+          kv_alarm{level="critical",type!~"no-leader|node-unreachable|no-quorum-margin|follower-lags|quota-full|disk-slow|backup-failing|certificate-expires"}
+          unless (kv_alarm{type="disk-low"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="disk"})
+          unless (kv_alarm{type="quota-near"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="quota"})
+          )
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.job }} has the alarm {{ $labels.type }}{{ with $labels.node }} on {{ . }}{{ end }}'
+          description: 'kv health check says what is wrong, and what to do.'
+      - alert: QuorumkvAlarm
+        expr: >-
+          max by (job, type, node) (
+          kv_alarm{type!~"no-leader|node-unreachable|no-quorum-margin|follower-lags|quota-full|disk-slow|backup-failing|certificate-expires"}
+          unless (kv_alarm{type="disk-low",level="critical"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="disk",alertstate="firing"})
+          unless (kv_alarm{type="quota-near"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="quota",alertstate="firing"})
+          )
+          unless on (job, type, node) ALERTS{alertname="QuorumkvAlarm",severity="critical",alertstate="firing"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.job }} has the alarm {{ $labels.type }}{{ with $labels.node }} on {{ . }}{{ end }}'
+          description: 'kv health check says what is wrong, and what to do.'
       - alert: QuorumkvErrors
         # 507 means a full disk or quota, which have their own rules.
         expr: sum by (job) (rate(kv_http_requests_total{status=~"5..",status!="507"}[5m])) > 1

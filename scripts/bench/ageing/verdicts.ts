@@ -29,7 +29,7 @@ export const BOUNDS: Partial<Record<Measure, string>> = {
   log: '`raft.trailingLog`',
   state: '`watch.historyRevisions`, `writeBufferBytes`',
   snapshots: '`raft.maxSnapshots`',
-  events: '`EVENT_FILES_MAX`, `ROUTINE_FILES_MAX`',
+  events: '`EVENT_FILES_MAX`',
   backups: '`backups.keep`',
 };
 

@@ -2,6 +2,7 @@
 
 import { LOG_LIMIT } from '../../../api/limits.js';
 import type { ReadyzResponse } from '../../../api/observability.js';
+import { describeConfigForSharing } from '../../../configs/describe.js';
 import { ANSWERED, answerBody, answerJson } from '../answer.js';
 import { params } from '../schema/requests.js';
 import { STALL_MS, refuseBody } from './request.js';
@@ -81,6 +82,11 @@ export const statusRoutes = [
     details: 'Any node answers with what the leader reports. Without backups.to, the state is "off".',
     answers: 'BackupsAnswer',
     answer: (_, __, { observer }) => observer.backups(),
+  }),
+  route('settings', {
+    answers: 'text',
+    answer: (ctx, _, { config }) =>
+      answerBody(ctx, 200, describeConfigForSharing(config), 'text/plain; charset=utf-8'),
   }),
   route('metrics', {
     answers: 'text',

@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
 import { classifyEndpoints } from '../../../apps/cli/cluster/health.js';
 import { DEFAULT_ENDPOINTS } from '../../../apps/cli/options.js';
-import { refusing, scripted } from '../../client/scripted-server.js';
+import { ok, refusing, scripted } from '../../client/scripted-server.js';
 import { waitFor } from '../../support/wait-for.js';
 import { peersOf, testNodes } from '../../server/startup/nodes.js';
 import { longTest } from '../../support/size.js';
@@ -98,4 +98,24 @@ longTest.serial('health check warns that a second restore of one backup has rest
   await rm(second!.dataDir, { recursive: true });
   await kv(t, first!.address, [], restore(second!.dataDir));
   t.regex(await joinAndCheck(), /warning: n3: Nothing was restored on n3.* stop all nodes/);
+});
+
+longTest.serial('health check fails for an alarm that only a follower finds critical', async (t) => {
+  const nodes = [await scripted(t), await scripted(t)];
+  const members = nodes.map(({ address }, at) => ({ id: `n${at + 1}`, http: address }));
+  for (const [at, level] of ['warning', 'critical'].entries()) {
+    const status = { id: `n${at + 1}`, cluster: 'demo', isLeader: at === 0, leader: members[0], members };
+    const alarms = [
+      { id: 'backup-failing', type: 'backup-failing', level, message: 'Late.', remedy: 'Look.' },
+    ];
+    nodes[at]!.script((response, seen, socket) =>
+      ok(seen.path === '/cluster/alarms' ? { alarms } : status)(response, seen, socket),
+    );
+  }
+  const [leader, follower] = members.map(({ http }) => http);
+  for (const endpoints of [`${leader},${follower}`, `${follower},${leader}`, leader!])
+    t.like(await checkUntil(t, endpoints, ''), {
+      code: 1,
+      stderr: 'kv: critical: Late. Look.\nkv: unhealthy: see above\n',
+    });
 });

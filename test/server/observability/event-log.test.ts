@@ -114,6 +114,25 @@ test('calls displace no other event, in memory or in the files', async (t) => {
   t.is(readdirSync(given.directory).length, 4);
 });
 
+test('deletes displace no other event, and calls displace no delete', async (t) => {
+  const given = options(t);
+  const log = await openLog(given);
+  log.record(event('access-changed'));
+  log.record(event('snapshot-made'));
+  for (let at = 0; at < EVENTS_LIMIT_MAX; at += 1) log.record(event('prefix-deleted'));
+  await log.flush();
+  for (const one of [log, await openLog(given)])
+    t.like(one.find(ALL), [
+      { type: 'access-changed' },
+      { type: 'snapshot-made' },
+      { type: 'prefix-deleted' },
+    ]);
+  t.true(statSync(path.join(given.directory, 'events-00000001.jsonl')).size < 1_000);
+  for (let at = 0; at < EVENTS_LIMIT_MAX; at += 1) log.record(HEARTBEAT);
+  await log.flush();
+  t.is(log.find({ ...ALL, type: 'prefix-deleted' }).length, 1_000);
+});
+
 test('snapshots and compactions do not displace a change of rights', async (t) => {
   const given = options(t);
   const log = await openLog(given);

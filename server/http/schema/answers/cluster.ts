@@ -90,6 +90,13 @@ export const status = z.looseObject({
     .describe('The format of its stored state, which increases once every member supports the next one')
     .optional(),
   uptimeMs: uint.describe('The milliseconds since it started'),
+  sync: z
+    .strictObject({
+      medianMs: z.number().describe('Their median duration in milliseconds'),
+      maxMs: z.number().describe('The longest duration'),
+    })
+    .describe('Its latest synced writes to the log: up to 100, within a minute of the last one')
+    .optional(),
   snapshot: progress.describe('The snapshot that it is creating, receiving or restoring, or null'),
   snapshots: z.array(snapshot).describe('The snapshots on its disk, the oldest first'),
   log: log.describe('How much of its log it keeps, and why; absent while it is starting').optional(),

@@ -282,9 +282,9 @@ test('a bundle for troubleshooting reports what it lacks', async (t) => {
   t.is(code, 0, stderr);
   t.regex(
     stderr,
-    /^kv: skipped status, readyz, events, metrics of 127\.0\.0\.1:\d+: .*(hang up|ECONNRESET)/m,
+    /^kv: skipped status, readyz, events, metrics, settings of 127\.0\.0\.1:\d+: .*(hang up|ECONNRESET)/m,
   );
   const forbidden = await pair(t, 'n1', problem('forbidden'));
   const refused = await kv(t, forbidden.address, ['debug', 'bundle', file]);
-  t.regex(refused.stderr, /^kv: skipped status, readyz, events, metrics of 127\.0\.0\.1:\d+: .+$/m);
+  t.regex(refused.stderr, /^kv: skipped status, readyz, events, metrics, settings of 127\.0\.0\.1:\d+: .+$/m);
 });
