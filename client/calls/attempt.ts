@@ -121,6 +121,6 @@ export function recordOutcome(
   const { leader = failure?.code === 'no-leader' ? null : undefined, membersIndex } = hints;
   // It tells of a cluster that the client has left, whose nodes the pool has forgotten.
   if (failure?.code === 'wrong-cluster' && failure.nodeFailed !== true) return;
-  if (failure?.nodeFailed === true) nodes.recordFailure(origin, { leader, membersIndex });
+  if (failure?.nodeFailed === true) nodes.recordFailure(origin, { leader, membersIndex }, failure);
   else nodes.recordResponse(origin, { leader, membersIndex }, failure === undefined);
 }

@@ -6,6 +6,7 @@ import type { Channel } from './attempt.js';
 import type { NodeRequest } from '../transport/nodes.js';
 import { type Failure, isThrottle } from '../transport/failure.js';
 import { isFailedCondition } from '../transport/response.js';
+import { describeOutage } from './describe-outage.js';
 import type { FailedAttempt, Operation } from './operation.js';
 import { calculatePauseMs } from './throttle.js';
 
@@ -203,13 +204,19 @@ export class RetryState {
     const miss = failure.retryable === true || failure.nodeFailed === true ? this.#lastMiss : undefined;
     const telling =
       miss ?? (failure.code === 'unavailable' && lacksLeader(lastRefusal) ? lastRefusal : undefined);
-    const reported = telling ?? failure;
+    const main = telling ?? failure;
+    const needsMajority = this.#operation.route === 'leader';
+    const reported = describeOutage(
+      { ...main, message: withKey(main, key) },
+      this.#channel.nodes,
+      needsMajority,
+    );
     const other = telling === undefined ? lastRefusal : failure;
     const link = telling === undefined ? '; before that: ' : '; then: ';
     const message =
-      withKey(reported, key) +
+      reported.message +
       tries +
-      (other === undefined ? '' : link + other.message) +
+      (other === undefined || reported.message.includes(other.message) ? '' : link + other.message) +
       this.#explainSilence(reported, other) +
       outcomeNote(outcome);
     return createError({ ...reported, outcome, message, key, cause: reported.cause ?? lastRefusal?.cause });

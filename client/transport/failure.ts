@@ -1,6 +1,7 @@
 /** Why an attempt has failed, with all that decides on its retry. */
 
 import type { ErrorDetails } from '../errors.js';
+import { isRecord } from '../json.js';
 
 /** A failed attempt; `outcome` is what it may have done to the store if it was a write. */
 export interface Failure extends ErrorDetails {
@@ -24,6 +25,14 @@ export interface Failure extends ErrorDetails {
  */
 export function isThrottle({ code, field, message }: Failure): boolean {
   return code === 'rate-limited' && (field ?? message).includes('limits.');
+}
+
+/**
+ * Whether either side has rejected the other's certificate, by the codes of Node.js and OpenSSL.
+ */
+export function isCertificateFailure(failure: Failure | undefined): boolean {
+  const cause = failure?.cause;
+  return isRecord(cause) && /CERT|UNABLE_TO_VERIFY|(UNKNOWN|INVALID)_CA/.test(String(cause['code']));
 }
 
 /**

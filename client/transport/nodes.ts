@@ -1,6 +1,7 @@
 /** The nodes that a client knows: its endpoints, and members that it has discovered. */
 
 import type { Clock } from '../clock.js';
+import type { Failure } from './failure.js';
 import { originOf, schemeOf } from './origin.js';
 
 /** `leader`: the node that needs no forwarding. `any`: the endpoints in turn. */
@@ -59,8 +60,16 @@ export interface NodeIdentity {
   isOwn?: boolean | undefined;
 }
 
-interface Node extends NodeIdentity {
+/** What an error message can say about a node. */
+export interface NodeReport {
   readonly origin: string;
+  readonly isEndpoint: boolean;
+  hasResponded: boolean;
+  /** Why the node has failed, unless it has responded since. */
+  failure: Failure | undefined;
+}
+
+interface Node extends NodeIdentity, NodeReport {
   /** Whether it has responded since its last failure. Endpoints count as reachable at first. */
   isReachable: boolean;
   /** The pause after the last failure; 0 after a response. */
@@ -121,6 +130,10 @@ export class NodePool {
     return this.#all.filter((node) => node.origin !== origin && isUsable(node)).map((node) => node.origin);
   }
 
+  report(): readonly Readonly<NodeReport>[] {
+    return this.#all;
+  }
+
   identityOf(origin: string): NodeIdentity {
     return this.#find(origin) ?? createNode(origin, false, 0);
   }
@@ -174,6 +187,8 @@ export class NodePool {
   recordResponse(origin: string, hints: ClusterHints, isServed: boolean): void {
     const node = this.#add(origin);
     node.isReachable = true;
+    node.hasResponded = true;
+    node.failure = undefined;
     node.pauseMs = 0;
     node.pausedUntilMs = 0;
     this.#applyHints(hints);
@@ -183,8 +198,15 @@ export class NodePool {
   }
 
   /** Records that `origin` has not responded, or is shutting down. */
-  recordFailure(origin: string, hints: ClusterHints = {}): void {
+  recordFailure(origin: string, hints: ClusterHints = {}, failure?: Failure): void {
     const node = this.#add(origin);
+    // A call's deadline may have cut the attempt short, which explains less than an earlier error.
+    if (failure?.cause !== undefined || failure?.silentOrigin !== undefined) node.failure = failure;
+    node.failure ??= failure ?? {
+      code: 'timeout',
+      message: `no response from ${origin}`,
+      silentOrigin: origin,
+    };
     if (this.#leader === origin) this.#leader = undefined;
     const maxMs = node.isEndpoint && !this.#hasLeft(origin) ? ENDPOINT_PAUSE_MS_MAX : OTHER_PAUSE_MS_MAX;
     node.isReachable = false;
@@ -275,7 +297,8 @@ function createNode(origin: string, isEndpoint: boolean, random: number): Node {
   // Short-lived clients must not all read from the first endpoint.
   const lastPick = { leader: 0, any: random };
   const identity = { isEndpoint, isDoubtful: false, confirmedUntilMs: 0 };
-  return { origin, ...identity, isReachable: isEndpoint, pauseMs: 0, pausedUntilMs: 0, lastPick };
+  const report = { hasResponded: false, failure: undefined };
+  return { origin, ...identity, ...report, isReachable: isEndpoint, pauseMs: 0, pausedUntilMs: 0, lastPick };
 }
 
 function isBefore(a: readonly number[], b: readonly number[]): boolean {

@@ -3,6 +3,7 @@
 import type { EventSourceMessage } from 'eventsource-parser';
 import { OPERATIONS } from '../../../api/operations/table.js';
 import { ATTEMPT_MIN_MS } from '../../calls/call.js';
+import { describeOutage } from '../../calls/describe-outage.js';
 import { stopError } from '../../calls/stop-error.js';
 import { RetryState } from '../../calls/retry-state.js';
 import { createError } from '../../errors.js';
@@ -95,7 +96,10 @@ export class EventStream {
       // An attempt that the deadline has cut short explains less than the one before it.
       const isCutShort = failure.code === 'timeout' && clock.nowMs() + ATTEMPT_MIN_MS > this.#deadlineMs;
       reported = (isCutShort ? reported : undefined) ?? failure;
-      const error = createError({ ...reported, outcome: 'not-applied' });
+      const error = createError({
+        ...describeOutage(reported, context.nodes, false),
+        outcome: 'not-applied',
+      });
       if (nextMs === undefined) throw error;
       // As for a single call, the client's time limit starts anew after a refusal by a limit.
       if (isThrottle(failure) && !this.#hasOwnLimit)

@@ -1,0 +1,45 @@
+/**
+ * Explains a failed call by what the client knows about every node, not only the last one tried.
+ */
+
+import { type Failure, isCertificateFailure } from '../transport/failure.js';
+import type { NodePool, NodeReport } from '../transport/nodes.js';
+
+const OUTAGE_CODES: ReadonlySet<string> = new Set(['timeout', 'unavailable', 'no-leader', 'no-quorum']);
+
+/**
+ * Returns the failure with a fuller message. Its code and outcome stay the same.
+ *
+ * @param needsMajority whether a node that is up could have failed the call for lack of a majority
+ */
+export function describeOutage(failure: Failure, pool: NodePool, needsMajority: boolean): Failure {
+  const nodes = pool.report();
+  if (
+    !OUTAGE_CODES.has(failure.code) ||
+    nodes.length < 2 ||
+    nodes.every((node) => node.failure === undefined)
+  )
+    return failure;
+  // A bad certificate needs a person, whereas a node that is down may come back.
+  const certificate = nodes.find((node) => node.isEndpoint && isCertificateFailure(node.failure))?.failure;
+  const isFromNode = failure.requestId !== undefined;
+  const first = isFromNode ? failure : (certificate ?? failure);
+  const messages = new Set([first.message, failure.message, ...nodes.map(describeNode)]);
+  const summary =
+    needsMajority && certificate === undefined && suggestsLostMajority(nodes)
+      ? 'a majority of the nodes is unreachable: '
+      : '';
+  return { ...failure, message: summary + [...messages].join('; '), cause: first.cause };
+}
+
+function describeNode({ origin, failure, hasResponded }: NodeReport): string {
+  return failure?.message ?? `${origin} ${hasResponded ? 'answered its last request' : 'was not tried'}`;
+}
+
+/** If no node can be reached at all, a wrong address or the client's network is as likely. */
+function suggestsLostMajority(nodes: readonly NodeReport[]): boolean {
+  // Discovered addresses may be aliases of the endpoints, or unreachable from here by design.
+  const counted = nodes.filter(({ isEndpoint, hasResponded }) => isEndpoint || hasResponded);
+  const down = counted.filter(({ failure }) => failure !== undefined && failure.silentOrigin === undefined);
+  return down.length > counted.length / 2 && down.length < counted.length;
+}
