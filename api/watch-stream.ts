@@ -50,3 +50,15 @@ export function progressComment(next: number): string {
 export function progressOf(comment: string): string | undefined {
   return /^ ?all before revision (\d{1,19}) was told$/.exec(comment)?.[1];
 }
+
+/**
+ * With this `Accept`, a stream also has keep-alive comments. Older nodes would refuse an unknown
+ * query parameter, and a browser may send a new header only if every proxy allows it.
+ */
+export const ACCEPT_WITH_KEEPALIVES = '*/*;q=1;kv-keepalive=1';
+
+/** Keep-alives come at the start, at this interval, and when the node loses or finds its leader. */
+export const KEEPALIVE_INTERVAL_MS = 2000;
+
+/** The text of a keep-alive. `noLeader` means that the node may be missing changes. */
+export const KEEPALIVE_COMMENTS = { leader: 'keepalive leader', noLeader: 'keepalive no-leader' } as const;

@@ -20,6 +20,7 @@ import { deadlineAfter } from '../common/deadline.js';
 import type { FormatOf } from '../node/maintenance/state-upgrade.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
+import { hasLostLeader } from '../members/announce-address.js';
 import type { Members } from '../members/members.js';
 import type { Clock } from '../../configs/system/clock.js';
 import type { Snapshots } from '../../snapshot/lifecycle/snapshots.js';
@@ -73,6 +74,11 @@ export class StatusReport {
     const { leader } = this.#node.raftStatus;
     const member = leader === undefined ? undefined : memberOf(this.#node.configuration, leader);
     return member === undefined ? undefined : { id: member.id, http: member.http };
+  }
+
+  isCutOff(): boolean {
+    const { stalled, current } = this.#node.state;
+    return hasLostLeader(this.#node) || (stalled && current.role !== 'leader');
   }
 
   membersIndex(): Index | undefined {

@@ -100,6 +100,7 @@ function delegateStatus(
     membersIndex: () => stage.serving?.membersIndex(),
     stateFormat: () => stage.serving?.stateFormat(),
     isLeader: () => stage.serving?.isLeader() ?? false,
+    isCutOff: () => stage.serving?.isCutOff() ?? true,
     hasClusterState: () => stage.running?.hasClusterState() ?? false,
     sessionTtlMsMin: () => stage.running?.sessionTtlMsMin() ?? 0,
     catchUp: async (timeoutMs) => stage.serving?.catchUp(timeoutMs) ?? 'cut-off',

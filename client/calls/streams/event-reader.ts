@@ -1,7 +1,7 @@
 /** Parses a stream of server-sent events, and sorts them by their watch. */
 
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { progressOf, SWITCH_EVENT } from '../../../api/watch-stream.js';
+import { KEEPALIVE_COMMENTS, progressOf, SWITCH_EVENT } from '../../../api/watch-stream.js';
 import type { Failure } from '../../transport/failure.js';
 import { badResponse } from '../../transport/response.js';
 
@@ -14,6 +14,8 @@ const EVENT_CHARS_MAX = 400 << 20;
 export class EventReader {
   /** Once it is set, the rest of the stream can't be read. */
   failure: Failure | undefined;
+  /** What the last keep-alive has said; undefined without one, as from nodes before 0.14.0. */
+  hasLeader: boolean | undefined;
   #watchId = 0;
   #messages = new Map<number, EventSourceMessage[]>();
   readonly #decoder = new TextDecoder();
@@ -26,6 +28,8 @@ export class EventReader {
     onComment: (comment) => {
       const next = progressOf(comment);
       if (next !== undefined) this.#add({ event: 'progress', id: `${next}.0`, data: '' });
+      else if (comment.trim() === KEEPALIVE_COMMENTS.leader) this.hasLeader = true;
+      else if (comment.trim() === KEEPALIVE_COMMENTS.noLeader) this.hasLeader = false;
     },
     onError: ({ type, message }) => {
       if (type === 'max-buffer-size-exceeded') this.failure = badResponse(message);

@@ -1,12 +1,26 @@
-/** Notices a stream whose connection or node is dead. */
+/**
+ * Notices a stream whose connection or node is dead, by its missing keep-alives. A stream that has
+ * none, such as an older node's, can be quiet for long, so its node is probed instead.
+ */
 
+import { KEEPALIVE_INTERVAL_MS } from '../../../api/watch-stream.js';
 import type { Clock } from '../../clock.js';
+import type { RetryPolicy } from '../../settings.js';
+import { afterRunning } from '../../transport/signals.js';
 
 /** A connection without data for this long is dead: the server sends a comment every 15 s. */
 const KEEPALIVE_MS_MAX = 45_000;
 
 /** While no data arrives, the node's liveness is probed at this interval. */
 const PROBE_INTERVAL_MS = 10_000;
+
+/** How late a keep-alive may be, unless the user allows nodes a longer silence. */
+const LATE_MS_MAX = 2000;
+
+/** A client that lets nodes stay silent for longer than the probe interval needs no keep-alives. */
+export function wantsKeepalives({ attemptTimeoutMs }: RetryPolicy): boolean {
+  return attemptTimeoutMs <= PROBE_INTERVAL_MS;
+}
 
 /** Aborts a connection that receives nothing for too long, or while its node hangs. */
 export class KeepaliveTimer {
@@ -15,6 +29,8 @@ export class KeepaliveTimer {
   readonly #clock: Clock;
   #cancelExpiry: (() => void) | undefined;
   #cancelProbe: (() => void) | undefined;
+  /** The longest silence; undefined until the node has sent a keep-alive. */
+  #silenceMsMax: number | undefined;
   /** The time that ran out, if that ended the connection. */
   expiredMs: number | undefined;
 
@@ -33,9 +49,20 @@ export class KeepaliveTimer {
     this.#cancelProbe = undefined;
   }
 
-  /** Restarts both timers. */
+  /** Takes effect at the next `resume`. */
+  expectKeepalives({ leavesSilentNodes, attemptTimeoutMs }: RetryPolicy): void {
+    this.#silenceMsMax =
+      KEEPALIVE_INTERVAL_MS + Math.max(LATE_MS_MAX, leavesSilentNodes ? 0 : attemptTimeoutMs);
+  }
+
+  /** Restarts the timers. */
   resume(): void {
     this.pause();
+    const ms = this.#silenceMsMax;
+    if (ms !== undefined) {
+      this.#cancelExpiry = afterRunning(this.#clock, ms, () => this.#expire(ms));
+      return;
+    }
     this.#cancelExpiry = this.#clock.after(KEEPALIVE_MS_MAX, () => this.#expire(KEEPALIVE_MS_MAX));
     this.#scheduleProbe();
   }

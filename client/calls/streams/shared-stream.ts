@@ -5,7 +5,12 @@
  */
 
 import { HEADERS } from '../../../api/types.js';
-import { type ChangeStreamResponse, STREAM_CHANGES_MAX } from '../../../api/watch-stream.js';
+import {
+  ACCEPT_WITH_KEEPALIVES,
+  type ChangeStreamResponse,
+  KEEPALIVE_INTERVAL_MS,
+  STREAM_CHANGES_MAX,
+} from '../../../api/watch-stream.js';
 import { OPERATIONS } from '../../../api/operations/table.js';
 import { createOperation, encodeQuery } from '../operation.js';
 import { attempt, type Channel, recordOutcome } from '../attempt.js';
@@ -14,11 +19,14 @@ import { badResponse, bodyWith, failureOfResponse, hintsOf, interpret } from '..
 import { sleep } from '../../transport/signals.js';
 import type { Exchange, ResponseHeaders } from '../../transport/transport.js';
 import { EventReader } from './event-reader.js';
-import { KeepaliveTimer } from './keepalive-timer.js';
+import { KeepaliveTimer, wantsKeepalives } from './keepalive-timer.js';
 import type { Subscription } from './subscription.js';
 
 /** The pause after a change that the node has not made. */
 const CHANGE_PAUSE_MS = 1_000;
+
+/** An election may take this long. Watches move if the next keep-alive has no leader either. */
+const LEADERLESS_MS_MAX = 0.75 * KEEPALIVE_INTERVAL_MS;
 
 export interface StreamOwner {
   isHanging(): Promise<boolean>;
@@ -66,7 +74,10 @@ export class SharedStream {
       origin: this.#origin,
       url: this.#origin + OPERATIONS.watch.path + encodeQuery({ ...query, previous: previous?.toString() }),
       // Takes precedence over `fromRevision`.
-      headers: { 'last-event-id': lastEventId },
+      headers: {
+        'last-event-id': lastEventId,
+        ...(wantsKeepalives(retry) && { accept: ACCEPT_WITH_KEEPALIVES }),
+      },
       signal: this.#keepalive.signal,
       phaseMs: retry.attemptTimeoutMs,
     });
@@ -133,9 +144,14 @@ export class SharedStream {
       retryable: true,
     };
     const reader = new EventReader();
+    const { clock, retry } = this.#channel;
+    // Only time spent waiting for the node counts: keep-alives that lay unread may be outdated.
+    let leaderlessMs = 0;
+    let waitStartMs = 0;
     this.#keepalive.resume();
     try {
       for await (const chunk of chunks) {
+        leaderlessMs = reader.hasLeader === false ? leaderlessMs + clock.nowMs() - waitStartMs : 0;
         for (const [id, messages] of reader.read(chunk)) {
           const subscription = this.#subscriptions.get(id);
           this.#demand.delete(id);
@@ -143,8 +159,12 @@ export class SharedStream {
           if (messages.at(-1)?.event === 'cut-off') subscription?.end(ended);
         }
         if (reader.failure !== undefined || this.#isClosed) return reader.failure;
+        if (reader.hasLeader === false && leaderlessMs > LEADERLESS_MS_MAX)
+          return { ...ended, message: `${this.#origin} gets no changes from a leader` };
+        if (reader.hasLeader !== undefined) this.#keepalive.expectKeepalives(retry);
         if (this.#demand.size === 0) await this.#waitForDemand();
         else this.#keepalive.resume();
+        waitStartMs = clock.nowMs();
       }
       return ended;
     } catch (cause) {

@@ -58,6 +58,11 @@ export class WatchStream {
     this.#watches.get(id)?.abort();
   }
 
+  /** Skipped while the buffer is full, so that nothing piles up for a client that does not read. */
+  sendKeepalive(comment: Buffer): void {
+    if (!this.#isEnded && this.#room === undefined) this.#push(comment);
+  }
+
   /** The client is gone. */
   close(): void {
     this.#isEnded = true;

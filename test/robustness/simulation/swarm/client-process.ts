@@ -10,6 +10,7 @@ import type { KVClientOptions } from '../../../../client/options.js';
 import { type Outages, PROBE_MS } from './checks/outages.js';
 import { drawNear } from './draws/ranges.js';
 import { Draws, type Plan } from './plan.js';
+import { withSilentNodes } from './servers/silent-nodes.js';
 
 /** The longest time for which a node holds a call that is over a limit. */
 const NODE_HOLD_MS = 1000;
@@ -37,6 +38,8 @@ export class ClientProcess {
   /** It is paused or cut off, or gives up so soon that it may lose whatever it holds. */
   isUnreliable = false;
   isAlive = true;
+  /** Nothing that these nodes send reaches the process. */
+  readonly silentOrigins = new Set<string>();
   /** Called when it is killed. */
   readonly onKill: (() => void)[] = [];
   readonly #parts: ProcessParts;
@@ -45,7 +48,8 @@ export class ClientProcess {
     this.name = name;
     this.#parts = parts;
     const random = new Draws(parts.seed, name);
-    this.namespace = createNamespace(name, parts.cluster, random, options, this.#withLateMessages(findPeer));
+    const route = withSilentNodes(this.#withLateMessages(findPeer), this.silentOrigins);
+    this.namespace = createNamespace(name, parts.cluster, random, options, route);
     this.kv = new KVClient(this.namespace);
   }
 

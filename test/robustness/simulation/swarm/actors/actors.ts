@@ -27,6 +27,7 @@ import { quota } from './quota.js';
 import { refusedConnections } from './refused-connections.js';
 import { results } from './results.js';
 import { schedules } from './schedules.js';
+import { silentNode } from './silent-node.js';
 import { socketIo } from './socket-io.js';
 import { tickets } from './tickets.js';
 import { transfers } from './transfers.js';
@@ -55,6 +56,7 @@ export const ACTORS: readonly Actor[] = [
   keyv,
   socketIo,
   partitioned,
+  silentNode,
   etcd,
   etcdWatcher,
   poller,
