@@ -46,7 +46,7 @@ const defaults = {
     trailingLogBytes: 64 * MIB,
     electionTimeoutMs: [150, 300] as [min: number, max: number],
     heartbeatIntervalMs: 50,
-    slowNodeTimeoutMs: 2000,
+    slowNodeTimeoutMs: 'auto' as number | 'auto',
     thrifty: true,
     diskStallTimeoutMs: 2000,
     loopStallTimeoutMs: 2000,
@@ -161,6 +161,11 @@ export interface Config extends Defaults {
     /** HTTP addresses (`http://host:port`) of peers whose ids are still unknown. */
     readonly peerUrls: readonly string[];
   };
+}
+
+/** How long the others wait for a silent node whose machine is not known to be down. */
+export function resolveSlowNodeTimeoutMs({ slowNodeTimeoutMs }: Defaults['raft']): number {
+  return slowNodeTimeoutMs === 'auto' ? 2000 : slowNodeTimeoutMs;
 }
 
 /** The name of the cluster in its data directories, and in the calls between its nodes. */

@@ -49,7 +49,7 @@ export const FILE_SCHEMA = strict('', {
       error: 'takes two durations, the shortest and the longest; write ["150ms", "300ms"]',
     }),
     heartbeatInterval: field.durationMs(),
-    slowNodeTimeout: field.durationMs('ms', 10),
+    slowNodeTimeout: field.durationMsOrAuto(10),
     thrifty: field.boolean(),
     diskStallTimeout: field.durationMs('ms', 10),
     loopStallTimeout: field.durationMs('ms', 10),

@@ -1,14 +1,20 @@
 /**
  * Elections: pre-votes (thesis §9.6), votes (§5.2, §5.4.1), and when they are ignored (thesis
  * §4.2.3).
+ *
+ * An election takes several syncs on the candidate and then on the voters, which may be much longer
+ * than the election timeout. New terms therefore back off until those writes are done: a node that
+ * is writing a vote neither asks for pre-votes nor grants any, and nor does a candidate whose
+ * voters may still be writing. A candidate keeps counting votes until it has won the pre-vote for
+ * another term.
  */
 
 import { electorate, electors, isElector, type NodeId } from '../membership/configuration.js';
-import { jointVoteResult } from '../membership/quorum.js';
+import { jointVoteResult, type VoteResult } from '../membership/quorum.js';
 import { committedConfiguration } from './log/configurations.js';
 import type { HardState } from './entry.js';
 import type { PreVote, PreVoteResponse, RequestVote, RequestVoteResponse, TimeoutNow } from './messages.js';
-import { replyTo } from './messages.js';
+import { replyTo, RESPONSES_WAITING_MAX } from './messages.js';
 import { isMerelySlow } from './reads.js';
 import type { RaftState } from './state.js';
 import {
@@ -24,14 +30,33 @@ import {
 } from './state.js';
 import { ownVote, traceReceived, traceSent } from './trace.js';
 
+/**
+ * The limit of a candidate's backoff, in longest election timeouts, in case its disk had stalled.
+ */
+const BACKOFF_TIMEOUTS_MAX = 25;
+
 /** No leader was heard from within the election timeout. */
 export function onElectionTimeout(state: RaftState): void {
   resetElectionTimer(state);
   const leader = leaderOf(state);
   if (leader !== undefined && isMerelySlow(state, leader, state.leaderTick)) return;
-  if (!mayCampaign(state)) return;
-  becomePreCandidate(state);
-  requestVotes(state, false);
+  if (!mayCampaign(state) || isWritingVote(state)) return;
+  state.leaderTick = undefined;
+  // A candidate asks again, since a call may have been lost, or have timed out on a slow disk.
+  if (state.current.role === 'candidate') requestVotes(state, false);
+  else becomePreCandidate(state);
+  if (!isBackingOff(state)) requestPreVotes(state);
+}
+
+/** Whether a new term would cut off an election that is still waiting for disks. */
+function isBackingOff(state: RaftState): boolean {
+  const { current, now } = state;
+  return isWritingVote(state) || (current.role === 'candidate' && now < current.backoffTick);
+}
+
+/** Whether the current term or vote is not durable yet. */
+export function isWritingVote({ term, vote, hardStateDurable }: Readonly<RaftState>): boolean {
+  return term !== hardStateDurable.term || vote !== hardStateDurable.vote;
 }
 
 function mayCampaign(state: RaftState): boolean {
@@ -44,51 +69,66 @@ function mayCampaign(state: RaftState): boolean {
   return [state.configuration, committedConfiguration(state)].some((one) => hasOwnVote(one, state.options));
 }
 
+function requestPreVotes(state: RaftState): void {
+  const { id: from, log } = state;
+  const last = { lastIndex: log.lastIndex, lastTerm: log.lastTerm };
+  state.preVotes.clear();
+  for (const to of electors(state.configuration))
+    if (to !== from) state.outbox.push({ type: 'preVote', from, to, term: nextCampaignTerm(state), ...last });
+  countPreVote(state, from, true);
+}
+
 function campaign(state: RaftState, transfer: boolean): void {
   becomeCandidate(state);
   requestVotes(state, transfer);
+  traceSent(state, ownVote(state));
 }
 
-/** Sends the requests of a (pre-)candidate, and counts its own vote. */
+/** Asks the voters that have not answered this candidate yet. */
 function requestVotes(state: RaftState, transfer: boolean): void {
-  const { log } = state;
+  const { id: from, term, log, current } = state;
+  if (current.role !== 'candidate') return;
   const last = { lastIndex: log.lastIndex, lastTerm: log.lastTerm };
-  const preVote = state.current.role === 'pre-candidate';
+  // The candidate's vote and term must be durable before they count.
+  const queue = isWritingVote(state) ? state.messagesAfterAppend : state.outbox;
   for (const to of electors(state.configuration)) {
-    if (to === state.id) continue;
-    if (preVote)
-      state.outbox.push({ type: 'preVote', from: state.id, to, term: nextCampaignTerm(state), ...last });
-    // The candidate's vote and term must be durable before they count.
-    else {
-      const { id: from, term } = state;
-      const request = { type: 'requestVote', from, to, term, ...last, transfer } as const;
-      state.messagesAfterAppend.push(request);
-      traceSent(state, request);
-    }
+    if (to === from || current.votes.has(to)) continue;
+    const request = { type: 'requestVote', from, to, term, ...last, transfer } as const;
+    queue.push(request);
+    traceSent(state, request);
   }
-  if (preVote) countVote(state, state.id, true);
-  else traceSent(state, ownVote(state));
 }
 
 /** The node's own vote counts when it is durable. */
 export function onOwnVoteDurable(state: RaftState, hardState: HardState): void {
   if (state.current.role !== 'candidate') return;
   if (hardState.term !== state.term || hardState.vote !== state.id) return;
+  // A voter may have to finish another write first, so it gets twice the time of this one.
+  const ticksMax = BACKOFF_TIMEOUTS_MAX * state.options.electionTicks[1];
+  state.current.backoffTick = state.now + Math.min(2 * (state.now - state.current.sinceTick), ticksMax);
   traceReceived(state, ownVote(state));
   countVote(state, state.id, true);
 }
 
-function countVote(state: RaftState, from: NodeId, granted: boolean): void {
-  const { current } = state;
-  if (current.role !== 'candidate' && current.role !== 'pre-candidate') return;
-  if (!isElector(state.configuration, from)) return;
+function tally(state: RaftState, votes: Map<NodeId, boolean>, from: NodeId, granted: boolean): VoteResult {
+  if (!isElector(state.configuration, from)) return 'pending';
   // Only the first response of each voter counts, since messages may be duplicated.
-  if (!current.votes.has(from)) current.votes.set(from, granted);
-  const result = jointVoteResult(electorate(state.configuration), (id) => current.votes.get(id));
-  if (result === 'pending') return;
-  if (result === 'lost') becomeFollower(state, state.term, undefined);
-  else if (current.role === 'pre-candidate') campaign(state, false);
-  else becomeLeader(state);
+  if (!votes.has(from)) votes.set(from, granted);
+  return jointVoteResult(electorate(state.configuration), (id) => votes.get(id));
+}
+
+function countPreVote(state: RaftState, from: NodeId, granted: boolean): void {
+  const result = tally(state, state.preVotes, from, granted);
+  if (result === 'won') campaign(state, false);
+  else if (result === 'lost' && state.current.role === 'pre-candidate')
+    becomeFollower(state, state.term, undefined);
+}
+
+function countVote(state: RaftState, from: NodeId, granted: boolean): void {
+  if (state.current.role !== 'candidate') return;
+  const result = tally(state, state.current.votes, from, granted);
+  if (result === 'won') becomeLeader(state);
+  else if (result === 'lost') becomeFollower(state, state.term, undefined);
 }
 
 /**
@@ -114,7 +154,8 @@ function isUpToDate({ log, lostEnd }: RaftState, { lastIndex, lastTerm }: PreVot
 
 /** Handles a request with any term; changes nothing. */
 export function onPreVote(state: RaftState, message: PreVote): void {
-  const granted = message.term > state.term && !inLease(state) && isUpToDate(state, message);
+  const granted =
+    message.term > state.term && !inLease(state) && !isBackingOff(state) && isUpToDate(state, message);
   state.outbox.push({
     type: 'preVoteResponse',
     ...replyTo(message, granted ? message.term : state.term),
@@ -123,7 +164,7 @@ export function onPreVote(state: RaftState, message: PreVote): void {
 }
 
 export function onPreVoteResponse(state: RaftState, message: PreVoteResponse): void {
-  if (state.current.role !== 'pre-candidate') return;
+  if (state.current.role !== 'pre-candidate' && state.current.role !== 'candidate') return;
   const requested = nextCampaignTerm(state);
   // A granted pre-vote carries the requested term; one from another attempt does not count.
   if (message.granted ? message.term !== requested : message.term < state.term) return;
@@ -133,7 +174,7 @@ export function onPreVoteResponse(state: RaftState, message: PreVoteResponse): v
     becomeFollower(state, state.term, undefined);
     return;
   }
-  countVote(state, message.from, message.granted);
+  countPreVote(state, message.from, message.granted);
 }
 
 /** Whether the request is ignored completely, including its term. */
@@ -148,7 +189,8 @@ export function ignoresVoteRequest(state: RaftState, message: RequestVote): bool
 /** The message's term is the current one now (see `Raft.step`). */
 export function onRequestVote(state: RaftState, message: RequestVote): void {
   const granted = (state.vote === undefined || state.vote === message.from) && isUpToDate(state, message);
-  if (granted) {
+  // A candidate that repeats its request must not keep this node from campaigning.
+  if (granted && state.vote === undefined) {
     grantVote(state, message.from);
     resetElectionTimer(state);
   }
@@ -157,6 +199,7 @@ export function onRequestVote(state: RaftState, message: RequestVote): void {
 
 /** The response is sent after the append: a vote must be durable first. */
 export function respondToVote(state: RaftState, message: RequestVote, granted: boolean): void {
+  if (state.messagesAfterAppend.length >= RESPONSES_WAITING_MAX) return;
   state.messagesAfterAppend.push({
     type: 'requestVoteResponse',
     ...replyTo(message, state.term),
@@ -165,7 +208,7 @@ export function respondToVote(state: RaftState, message: RequestVote, granted: b
 }
 
 export function onRequestVoteResponse(state: RaftState, message: RequestVoteResponse): void {
-  if (state.current.role === 'candidate') countVote(state, message.from, message.granted);
+  countVote(state, message.from, message.granted);
 }
 
 /** The leader asks this node to take over immediately, without a pre-vote (thesis §3.10). */

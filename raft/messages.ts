@@ -160,6 +160,12 @@ export type Response =
 
 export type Message = Request | Response;
 
+/**
+ * The limit of responses that wait for the disk. While the disk hangs, leaders and candidates keep
+ * repeating their requests, so further responses can be omitted.
+ */
+export const RESPONSES_WAITING_MAX = 1000;
+
 export function isResponse(message: Message): message is Response {
   return message.type.endsWith('Response');
 }

@@ -159,6 +159,8 @@ export function isConfirmedBySender(state: RaftState, lead: LeaderState, sender:
  * anything, and should not keep clients waiting.
  */
 export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
+  // `isMerelySlow` may start a probe, which is needless while a majority answers.
+  if (isMajority(state, (id) => !isInactive(state, lead, id))) return true;
   return isMajority(
     state,
     (id) => !isInactive(state, lead, id) || isMerelySlow(state, id, lead.progress.get(id)?.contactTick),
@@ -184,5 +186,7 @@ export function isInactive(state: Readonly<RaftState>, lead: LeaderState, id: No
  */
 export function isMerelySlow({ now, options }: RaftState, peer: NodeId, heardTick = -Infinity): boolean {
   const { slowNodes } = options;
-  return slowNodes !== undefined && now - heardTick < slowNodes.ticks && slowNodes.isConnected(peer);
+  return (
+    slowNodes !== undefined && now - heardTick < slowNodes.ticks && slowNodes.isConnected(peer, heardTick)
+  );
 }

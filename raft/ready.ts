@@ -13,7 +13,7 @@
  * 7. send a snapshot to each of `snapshotTransfers`, driven by `chunkResponses`, then
  *    `Raft.snapshotTransferEnded()`;
  * 8. restore the state machine from `install`, then `Raft.installed()`, or
- *    `Raft.onInstallFailed()`.
+ *    `Raft.installFailed()`.
  *
  * At most one append and one apply are in progress at a time; work that arrives meanwhile forms the
  * next one.

@@ -22,7 +22,10 @@ export interface RaftOptions {
    * A silent peer whose connection is open counts as slow, not as dead, for this many ticks; see
    * `isMerelySlow`. Absent: the election timeout alone decides.
    */
-  readonly slowNodes?: { readonly ticks: number; readonly isConnected: (peer: NodeId) => boolean };
+  readonly slowNodes?: {
+    readonly ticks: number;
+    readonly isConnected: (peer: NodeId, heardTick: number) => boolean;
+  };
   /** Whether a leader sends at once only to a majority; see `replication/thrifty.ts`. */
   readonly thrifty?: boolean;
   /** Size of the entries in one AppendEntries, unless there is only one. */
@@ -94,8 +97,14 @@ export interface LeaderState {
 
 export type RoleState =
   | { readonly role: 'follower'; leader: NodeId | undefined }
-  | { readonly role: 'pre-candidate'; readonly votes: Map<NodeId, boolean> }
-  | { readonly role: 'candidate'; readonly votes: Map<NodeId, boolean> }
+  | { readonly role: 'pre-candidate' }
+  | {
+      readonly role: 'candidate';
+      readonly votes: Map<NodeId, boolean>;
+      readonly sinceTick: number;
+      /** Until this tick, the voters may still be writing their votes. */
+      backoffTick: number;
+    }
   | LeaderState;
 
 export type Role = RoleState['role'];
@@ -121,6 +130,8 @@ export interface RaftState {
    * adopt it, since pre-votes change no terms (thesis §9.6).
    */
   heardTerm: Term;
+  /** The answers to this node's latest pre-vote, until it campaigns or finds a leader. */
+  readonly preVotes: Map<NodeId, boolean>;
   /** The last hard state that was passed to the disk, durable or not. */
   hardStateInProgress: HardState;
   hardStateDurable: HardState;
@@ -222,6 +233,7 @@ export function newState(options: RaftOptions, initial: RaftInitialState): RaftS
     term: initial.hardState.term,
     vote: initial.hardState.vote,
     heardTerm: initial.hardState.term,
+    preVotes: new Map(),
     hardStateInProgress: initial.hardState,
     hardStateDurable: initial.hardState,
     current: { role: 'follower', leader: undefined },
@@ -320,6 +332,7 @@ export function becomeFollower(state: RaftState, term: Term, leader: NodeId | un
   const { role } = state.current;
   const isTracedStep = term > state.term || role === 'candidate' || role === 'leader';
   adoptTerm(state, term);
+  if (leader !== undefined || role === 'leader') state.preVotes.clear();
   if (state.current.role === 'follower') state.current.leader = leader;
   else changeRole(state, { role: 'follower', leader });
   if (isTracedStep) traceStep(state, 'BecomeFollower');
@@ -327,10 +340,7 @@ export function becomeFollower(state: RaftState, term: Term, leader: NodeId | un
 
 /** Thesis §9.6: asks whether an election could be won, without changing the term. */
 export function becomePreCandidate(state: RaftState): void {
-  const wasCandidate = state.current.role === 'candidate';
-  changeRole(state, { role: 'pre-candidate', votes: new Map() });
-  state.leaderTick = undefined;
-  if (wasCandidate) traceStep(state, 'BecomeFollower');
+  changeRole(state, { role: 'pre-candidate' });
 }
 
 /** §5.2: starts a new term, and votes for itself. */
@@ -338,7 +348,8 @@ export function becomeCandidate(state: RaftState): void {
   const next = nextCampaignTerm(state);
   traceSkipped(state, next);
   adoptTerm(state, next);
-  changeRole(state, { role: 'candidate', votes: new Map() });
+  changeRole(state, { role: 'candidate', votes: new Map(), sinceTick: state.now, backoffTick: 0 });
+  state.preVotes.clear();
   grantVote(state, state.id);
   traceStep(state, 'BecomeCandidate');
 }

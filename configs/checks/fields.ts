@@ -64,6 +64,14 @@ export function durationMs(unit: DurationUnit = 'ms', min = 1, max = DURATION_MS
   return field((value) => readAmount(value, (given) => readDurationMs(given, unit, { min, max })));
 }
 
+export function durationMsOrAuto(min: number) {
+  return field((value): ParseResult<number | 'auto'> =>
+    normalizeWord(value) === 'auto'
+      ? good('auto')
+      : readAmount(value, (given) => readDurationMs(given, 'ms', { min, max: DURATION_MS_MAX })),
+  );
+}
+
 export function sizeBytes(min = 1, max = SIZE_BYTES_MAX) {
   return field((value) => readSize(value, min, max));
 }

@@ -5,7 +5,7 @@ import { jointQuorumValue } from '../../membership/quorum.js';
 import { appendToLog, truncateLog } from '../log/configurations.js';
 import { bytesOfEntries, type Entry, type Index } from '../entry.js';
 import type { AppendEntries, AppendEntriesResponse, Heartbeat, HeartbeatResponse } from '../messages.js';
-import { replyTo } from '../messages.js';
+import { replyTo, RESPONSES_WAITING_MAX } from '../messages.js';
 import { advanceMembership } from '../membership.js';
 import type { Progress } from './progress.js';
 import { hasSpares, isSpare, noteClients } from './thrifty.js';
@@ -213,12 +213,6 @@ function validateAppend(state: RaftState, message: AppendEntries): string | unde
   }
   return undefined;
 }
-
-/**
- * The limit of responses that wait for the disk; while it hangs, each heartbeat interval adds one.
- * The leader retries if a response is omitted.
- */
-const RESPONSES_WAITING_MAX = 1000;
 
 function respondToAppend(state: RaftState, message: AppendEntries, success: boolean, index: Index): void {
   const { log } = state;

@@ -7,6 +7,9 @@
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import type { Store } from '../../store/store.js';
 import type { Backups } from '../backups/backups.js';
+import type { RaftOptions } from '../../raft/state.js';
+import { createLeaderLink } from '../rpc/leader-link.js';
+import { HostProbes } from '../node/host-probes.js';
 import { Reclaimer } from '../node/maintenance/reclaimer.js';
 import { Node } from '../node/node.js';
 import type { NodeEvents } from '../node/options.js';
@@ -78,24 +81,45 @@ function createReclaimer(
   });
 }
 
+/** Ends the wait for a silent node once its machine is down, unless the user has set that wait. */
+function withHostProbes({ settings, raft, clock, peers }: NodeParts): RaftOptions {
+  const { slowNodes, electionTicks } = raft;
+  const { dialer } = peers.transport;
+  if (slowNodes === undefined || dialer === undefined || settings.config.raft.slowNodeTimeoutMs !== 'auto')
+    return raft;
+  // The shortest election timeout is above the longest round trip, so this allows for two.
+  const probes = new HostProbes(dialer, clock, 2 * electionTicks[0] * TICK_MS);
+  return {
+    ...raft,
+    slowNodes: {
+      ticks: slowNodes.ticks,
+      isConnected: (peer, heardTick) =>
+        slowNodes.isConnected(peer, heardTick) && !probes.isDown(peer, heardTick),
+    },
+  };
+}
+
 function createNode(
-  { settings: { config }, raft, clock, disk, peers, events, tuning }: NodeParts,
+  parts: NodeParts,
   store: Store,
   { seed }: Recovered,
   applied: NonNullable<NodeEvents['applied']>,
 ): { readonly node: Node; readonly snapshots: Snapshots } {
+  const { clock, disk, peers, events, tuning, logger } = parts;
+  const { config } = parts.settings;
   // The constructor of the node creates them.
   const created: { snapshots?: Snapshots } = {};
   const node = new Node(
     {
       clock,
       transport: peers.transport,
+      link: createLeaderLink(peers.control, clock),
       logStore: disk.logStore,
       store,
       snapshots: (host) => (created.snapshots = disk.createSnapshots(host)),
     },
     {
-      raft,
+      raft: withHostProbes(parts),
       tickMs: TICK_MS,
       pendingMax: config.limits.pendingRequests,
       watchdog: config.raft,
@@ -103,7 +127,15 @@ function createNode(
       oldestServedFormat: tuning?.oldestServedFormat ?? OLDEST_SERVED_FORMAT,
     },
     seed,
-    { ...events, applied },
+    {
+      ...events,
+      applied,
+      slowDiskTransfer: (to, writingMs) =>
+        logger.warn(
+          { event: 'slow-disk-transfer', to, writingMs: Math.round(writingMs) },
+          `this node's disk is much slower than its followers' disks; transferring the leadership to ${to}`,
+        ),
+    },
   );
   if (created.snapshots === undefined) throw new Error('the node has not created its snapshots');
   return { node, snapshots: created.snapshots };

@@ -15,7 +15,7 @@ import type { Node } from '../node/node.js';
 import type { ChangeOutcome } from '../node/options.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';
-import { successors } from '../node/watchdog.js';
+import { successors } from '../node/watchdog/watchdog.js';
 import { explainMissingFormat, type Introduction } from './address-book.js';
 import {
   isAt,

@@ -28,11 +28,13 @@ import { raftStatusOf, type RaftStatus } from './raft-status.js';
 import { ReadIndexWaiters, type ProposalOutcome, type ReadIndexOutcome } from './proposals/waiters.js';
 import { NEXT_INTERVAL, Scheduler, type Task } from './scheduler.js';
 import { Ticker } from './ticker.js';
-import { Watchdog } from './watchdog.js';
+import { SlowDiskHandover } from './watchdog/slow-disk-handover.js';
+import { Watchdog } from './watchdog/watchdog.js';
 import { AwaitableValue, type Watch } from './awaitable-value.js';
 
 export class Node implements Inbox {
   readonly store: Store;
+  readonly handover: SlowDiskHandover;
   readonly #ports: NodePorts;
   readonly #options: NodeOptions;
   readonly #events: NodeEvents;
@@ -89,10 +91,16 @@ export class Node implements Inbox {
       drive: (action) => this.#drive(() => action(this.#core)),
       compact: (index, done) => this.#compact(index, done),
     });
+    this.handover = new SlowDiskHandover({
+      node: this,
+      clock: ports.clock,
+      link: ports.link,
+      onTransfer: (to, writingMs) => events.slowDiskTransfer?.(to, writingMs),
+    });
     this.#ticker = new Ticker(options, {
       core: this.#core,
       clock: ports.clock,
-      watchdog: new Watchdog(options.watchdog, this.#core, events),
+      watchdog: new Watchdog(options.watchdog, this.#core, this.handover, events),
       logWriter: this.#logWriter,
       logClock: this.#logClock,
       snapshots: this.#snapshots,

@@ -1,6 +1,6 @@
 /** Converts a node's configuration to the units of the core. */
 
-import type { Config } from '../../configs/config.js';
+import { resolveSlowNodeTimeoutMs, type Config } from '../../configs/config.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { RaftOptions } from '../../raft/state.js';
 
@@ -36,7 +36,7 @@ export function raftOptions(
     incarnation,
     electionTicks: [minTicks, Math.max(minTicks, ticks(maxMs))],
     heartbeatTicks,
-    slowNodes: { ticks: ticks(raft.slowNodeTimeoutMs), isConnected },
+    slowNodes: { ticks: ticks(resolveSlowNodeTimeoutMs(raft)), isConnected },
     thrifty: raft.thrifty,
     appendBytesMax: raft.appendBytesMax,
     window: { appendsMax: raft.inflightAppendsMax, bytesMax: raft.inflightBytesMax },

@@ -21,7 +21,7 @@ import type { LogWriter } from './log-writer.js';
 import type { NodeOptions } from './options.js';
 import { CATCH_UP_TICKS_MAX } from './raft-options.js';
 import { SLEEP_MS_MAX } from './scheduler.js';
-import type { Watchdog } from './watchdog.js';
+import type { Watchdog } from './watchdog/watchdog.js';
 
 export interface TickerParts {
   readonly core: Pick<Raft, 'state' | 'clock' | 'tick'>;

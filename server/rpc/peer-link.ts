@@ -1,7 +1,7 @@
 /** The connection to one peer, opened when there is something to send, and again after it broke. */
 
 import type { CallType } from '../../api/observability.js';
-import type { Config } from '../../configs/config.js';
+import { resolveSlowNodeTimeoutMs, type Config } from '../../configs/config.js';
 import { messageOf } from '../../configs/problem.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Request } from '../../raft/messages.js';
@@ -41,7 +41,7 @@ const CONNECT_TIMEOUT_MS = 1000;
 
 /** A slow node must not be disconnected sooner than the others would replace it. */
 export function keepaliveTimeoutMs({ raft }: Config): number {
-  return Math.max(3000, 3 * raft.electionTimeoutMs[1], 2 * raft.slowNodeTimeoutMs);
+  return Math.max(3000, 3 * raft.electionTimeoutMs[1], 2 * resolveSlowNodeTimeoutMs(raft));
 }
 
 /**

@@ -4,6 +4,7 @@ import type { NodeId } from '../../membership/configuration.js';
 import { isResponse, type Message } from '../../raft/messages.js';
 import { NO_CREDENTIALS } from '../common/credentials.js';
 import type { Transport } from '../common/ports.js';
+import { prepareDial } from './connection/dial-host.js';
 import type { Methods } from './connection/rpc-server.js';
 import { InboundCalls, raftMethods } from './methods/raft-methods.js';
 import { PeerLink, type PeerLinkOptions } from './peer-link.js';
@@ -76,6 +77,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
       for (const link of links.values()) link.flush();
     },
     isConnected: (peer) => links.get(peer)?.isOpen === true || calls.hasChannelOf(peer),
+    dialer: (peer) => prepareDial(closed ? [] : addressesOf(peer)),
     refusal() {
       for (const [id, { refusal }] of links)
         if (refusal !== undefined) return `${id} refuses this node: "${refusal}"`;

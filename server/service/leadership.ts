@@ -41,6 +41,12 @@ export class Leadership {
     throw noLeader('no leader was elected in time; a majority of the voters may be down or unreachable');
   }
 
+  /** On a follower: whether its leader has been silent for the shortest election timeout. */
+  get isLeaderOverdue(): boolean {
+    const { now, leaderTick = -Infinity, options } = this.#node.state;
+    return now - leaderTick > options.electionTicks[0];
+  }
+
   /** Why this node can't forward requests to the leader that it follows; undefined if it can. */
   explainUnreachable(): string | undefined {
     const leader = this.known;

@@ -18,6 +18,7 @@ import type { Role } from '../../raft/state.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { deadlineAfter } from '../common/deadline.js';
 import type { FormatOf } from '../node/maintenance/state-upgrade.js';
+import { explainElection } from '../node/explain-election.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import { hasLostLeader } from '../members/announce-address.js';
@@ -185,7 +186,10 @@ export class StatusReport {
     if (gap !== undefined) return gap;
     if (this.#node.raftStatus.leader === undefined) {
       const refusal = this.#options.refusal?.();
-      return refusal === undefined ? 'no leader is known' : `no leader is known: ${refusal}`;
+      // `kv status` recognizes a refusal by the colon.
+      if (refusal !== undefined) return `no leader is known: ${refusal}`;
+      const reason = explainElection(this.#node.state);
+      return reason === undefined ? 'no leader is known' : `no leader is known; ${reason}`;
     }
     const unreachable = this.#options.explainUnreachable?.();
     if (unreachable !== undefined) return unreachable;

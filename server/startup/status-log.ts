@@ -4,11 +4,12 @@ import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import type { Configuration } from '../../membership/configuration.js';
 import type { Credentials } from '../common/credentials.js';
+import { explainElection } from '../node/explain-election.js';
 import type { Node } from '../node/node.js';
 import { configuredPeers, peersWarning, secretWarning } from './cluster/configured-peers.js';
 import type { RaftStatus } from '../node/raft-status.js';
 import type { NodeEvents } from '../node/options.js';
-import { UNTIL_CHANGE } from '../node/scheduler.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE } from '../node/scheduler.js';
 import type { StartOptions } from './options.js';
 
 export interface LogOptions {
@@ -74,6 +75,32 @@ export function logMissingSecret(logger: LogOptions['logger'], credentials: Cred
   };
   check();
   node.schedule(SECRET_CHECK_INTERVAL_MS, check);
+}
+
+const ELECTION_CHECK_INTERVAL_MS = 1000;
+/** The first warning comes after this many checks without a leader. */
+const ELECTION_CHECKS_MIN = 3;
+/** The pauses between warnings double, up to this many checks. */
+const ELECTION_CHECKS_MAX = 60;
+
+/** Logs why no leader is elected, for as long as there is none. */
+export function logFailingElections(logger: Pick<Logger, 'warn'>, node: Node): void {
+  let checks = 0;
+  let warningCheck = ELECTION_CHECKS_MIN;
+  node.schedule(ELECTION_CHECK_INTERVAL_MS, () => {
+    if (node.raftStatus.leader !== undefined) {
+      checks = 0;
+      warningCheck = ELECTION_CHECKS_MIN;
+      return UNTIL_CHANGE;
+    }
+    checks += 1;
+    const reason = explainElection(node.state);
+    if (reason !== undefined && checks >= warningCheck) {
+      warningCheck = checks + Math.min(checks, ELECTION_CHECKS_MAX);
+      logger.warn({ term: node.state.term }, `no leader has been elected yet: ${reason}`);
+    }
+    return NEXT_INTERVAL;
+  });
 }
 
 function hasOthers({ config }: LogOptions, { members }: Configuration): boolean {

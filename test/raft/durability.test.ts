@@ -125,8 +125,9 @@ test("a node's own vote of an earlier term does not count when its write ends", 
   campaign(1);
   raft.ready();
   raft.tick();
-  while (role() === 'candidate') raft.tick();
-  campaign(2);
+  // No timeout starts a term during that write, but a leader's request does.
+  raft.step({ type: 'heartbeat', from: 'c', to: 'a', term: 1, commit: 0, round: 1 });
+  raft.step({ type: 'timeoutNow', from: 'c', to: 'a', term: 1 });
   raft.step({ type: 'requestVoteResponse', from: 'b', to: 'a', term: 2, granted: true });
   raft.durable();
   t.is(role(), 'candidate', 'the write that ended was that of term 1');

@@ -26,7 +26,7 @@ function snapshot(cluster: Cluster, id: string): unknown {
         ])
       : [];
   const reads = current.role === 'leader' ? [...current.reads.acks] : [];
-  const votes = 'votes' in current ? [...current.votes] : [];
+  const votes = [...('votes' in current ? current.votes : []), ...cluster.state(id).preVotes];
   const where = [lastIndex, lastTerm, durable, commit, applied, termRuns];
   return structuredClone({
     of: [term, vote, electionTick, leaderTick, offsetInProgress, current.role, cluster.node(id).raft.leader],

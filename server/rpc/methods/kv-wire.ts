@@ -17,6 +17,7 @@ export const KV_METHODS = Object.freeze({
   space: 'kv.space',
   floor: 'kv.floor',
   time: 'kv.time',
+  handover: 'kv.handover',
   workers: 'kv.workers',
 });
 

@@ -114,7 +114,7 @@ test('a write through an isolated leader ends in time as unknown, or as not star
     });
   }
   t.is(await read(cluster, leader, 'k', 'stale'), '1');
-  t.is(leader.service.notReady(), 'no leader is known');
+  t.regex(leader.service.notReady()!, /^no leader is known; the election gets no answer from n\d, n\d$/);
   cluster.heal();
   await cluster.leader();
   for (const node of cluster.nodes) t.true(['1', '2'].includes((await read(cluster, node, 'k'))!));

@@ -23,16 +23,16 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'elected-in-one-half',
     breaks: 'in a joint configuration a leader needs both majorities (§6)',
-    original: 'const result = jointVoteResult(electorate(state.configuration),',
-    replacement: 'const result = jointVoteResult(electorate(state.configuration).slice(0, 1),',
+    original: 'return jointVoteResult(electorate(state.configuration),',
+    replacement: 'return jointVoteResult(electorate(state.configuration).slice(0, 1),',
     faults: ['joint-isolate'],
     nodes: 4,
   },
   {
     name: 'learners-elect',
     breaks: "votes of learners don't count (thesis §4.2.1)",
-    original: 'const result = jointVoteResult(electorate(state.configuration),',
-    replacement: 'const result = jointVoteResult([state.configuration.members.map(({ id }) => id)],',
+    original: 'return jointVoteResult(electorate(state.configuration),',
+    replacement: 'return jointVoteResult([state.configuration.members.map(({ id }) => id)],',
     faults: ['member-join', 'crash-leader'],
   },
   {

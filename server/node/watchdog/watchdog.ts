@@ -1,13 +1,23 @@
 /**
- * Detects leaders that should not lead although they send heartbeats: a stalled disk
+ * Detects leaders that should not lead although they send heartbeats: a slow or stalled disk
  * (hashicorp/raft 503), or a process or event loop that was blocked (etcd 13527). Such a leader
  * transfers leadership, or steps down.
  */
 
-import { voters, type NodeId } from '../../membership/configuration.js';
-import type { Raft } from '../../raft/raft.js';
-import { isInactive } from '../../raft/reads.js';
-import type { RaftState } from '../../raft/state.js';
+import { voters, type NodeId } from '../../../membership/configuration.js';
+import type { Raft } from '../../../raft/raft.js';
+import { isInactive, isMajority } from '../../../raft/reads.js';
+import type { RaftState } from '../../../raft/state.js';
+import { TICK_MS } from '../raft-options.js';
+import { DiskTimes } from './disk-times.js';
+import type { SlowDiskHandover } from './slow-disk-handover.js';
+
+/**
+ * The time of one slow write, and of consecutive ones, after which a leader hands over. Both are
+ * multiples of `diskStallTimeout`, so that raising that setting tolerates slow disks too.
+ */
+const SLOW_WRITE_TIMEOUTS = 0.4;
+const SLOW_STREAK_TIMEOUTS = 1.5;
 
 export interface WatchdogOptions {
   /** A disk write that takes longer makes the node unfit to lead. */
@@ -23,14 +33,23 @@ export class Watchdog {
   readonly #options: WatchdogOptions;
   readonly #core: Raft;
   readonly #unfit: OnUnfit;
+  readonly #handover: SlowDiskHandover;
+  readonly #times: DiskTimes;
   #isStalled = false;
   /** A transfer was requested since the disk stalled. */
   #handedOver = false;
 
-  constructor(options: WatchdogOptions, core: Raft, { unfit }: { readonly unfit: OnUnfit }) {
+  constructor(
+    options: WatchdogOptions,
+    core: Raft,
+    handover: SlowDiskHandover,
+    { unfit }: { readonly unfit: OnUnfit },
+  ) {
     this.#options = options;
     this.#core = core;
     this.#unfit = unfit;
+    this.#handover = handover;
+    this.#times = new DiskTimes(core.state);
   }
 
   /**
@@ -41,6 +60,7 @@ export class Watchdog {
     const { diskStallTimeoutMs, loopStallTimeoutMs } = this.#options;
     const { state } = this.#core;
     const { current } = state;
+    this.#times.sample();
     if (current.role === 'leader' && sinceLastMs >= loopStallTimeoutMs) {
       this.#stepDown(`the event loop stood still for ${Math.round(sinceLastMs)} ms`);
       return;
@@ -53,7 +73,23 @@ export class Watchdog {
       this.#unfit(isStalled ? 'the disk does not answer' : undefined);
       return;
     }
-    if (!isStalled || current.role !== 'leader' || current.transfer !== undefined) return;
+    if (current.role !== 'leader' || current.transfer !== undefined) return;
+    if (isStalled) this.#leaveStalledDisk(writingMs);
+    else this.#checkSlowDisk(writingMs);
+  }
+
+  #checkSlowDisk(writingMs: number): void {
+    const ticks = this.#options.diskStallTimeoutMs / TICK_MS;
+    if (this.#times.isSlowerThanFollowers(SLOW_WRITE_TIMEOUTS * ticks, SLOW_STREAK_TIMEOUTS * ticks))
+      void this.#handover.request(this.#times.listFasterVoters(), writingMs);
+  }
+
+  #leaveStalledDisk(writingMs: number): void {
+    const { state } = this.#core;
+    // A single voter has no successor, and can still serve reads.
+    if (isMajority(state, (id) => id === state.id)) return;
+    // If all disks are this slow, each new leader would give up during its first write.
+    if (this.#times.isWriteUsual()) return;
     const to = this.#handedOver ? undefined : successors(state)[0];
     // Only one transfer is attempted, even if it times out.
     this.#handedOver = true;

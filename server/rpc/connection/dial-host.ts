@@ -1,0 +1,34 @@
+/** Opens bare TCP connections, to see whether a machine is up (`server/node/host-probes.ts`). */
+
+import { connect, type NetConnectOpts } from 'node:net';
+import { readAddress } from '../../../configs/address.js';
+import type { Dial } from '../../common/ports.js';
+import { resolveHost } from './resolve-host.js';
+
+/** Other errors come from the peer's kernel or from this process, so the machine may be up. */
+const UNREACHABLE_CODES = new Set(['EHOSTUNREACH', 'EHOSTDOWN', 'ENETUNREACH', 'ETIMEDOUT']);
+
+/** Resolves with undefined if there is no address, or a name can't be resolved. */
+export async function prepareDial(addresses: readonly string[]): Promise<Dial | undefined> {
+  const targets: NetConnectOpts[] = [];
+  for (const address of new Set(addresses)) {
+    const target = readAddress(address);
+    if (!target.ok) return undefined;
+    const resolved = await resolveHost(target.value.host).catch(() => undefined);
+    if (resolved === undefined) return undefined;
+    targets.push({ ...target.value, ...resolved });
+  }
+  if (targets.length === 0) return undefined;
+  return (onAnswer) => {
+    const sockets = targets.map((target) =>
+      connect(target, onAnswer)
+        .on('error', ({ code = '' }: NodeJS.ErrnoException) => {
+          if (!UNREACHABLE_CODES.has(code)) onAnswer();
+        })
+        .unref(),
+    );
+    return () => {
+      for (const socket of sockets) socket.destroy();
+    };
+  };
+}
