@@ -74,7 +74,7 @@ export const EXCUSES = {
   },
   backlog: {
     page: SHARING,
-    sentence: 'No call can pass the writes that are already in the log',
+    sentence: 'No call can overtake writes that are already in the log',
     applies: ({ outages }: Swarm, sinceMs: number, limitMs: number) =>
       limitMs < BACKLOG_LIMIT_MS && outages.hadBacklog(sinceMs),
   },
@@ -110,7 +110,7 @@ export const EXCUSES = {
   },
   changedRights: {
     page: 'docs/applications/etcd.md',
-    sentence: 'A `Range` that is under way may fail with the same code, and can be repeated.',
+    sentence: 'An in-flight `Range` may fail with the same code and can be retried.',
     applies: (tenant: Tenant, sinceMs: number) => tenant.rightsChangedMs > sinceMs,
   },
 
@@ -119,7 +119,7 @@ export const EXCUSES = {
   /** For an ordinary call of a program without the SDK. */
   refusedCall: {
     page: 'docs/applications/etcd.md',
-    sentence: 'The client has to repeat that call.',
+    sentence: 'The client must retry it.',
     applies: (tenant: Tenant) => tenant.isLimited,
   },
   heldProbe: {
@@ -129,7 +129,7 @@ export const EXCUSES = {
   },
   unusedLock: {
     page: SHARING,
-    sentence: "So a waiter that is over its limit may lose its place in the lock's queue.",
+    sentence: "a waiter that is over its limit may lose its place in the lock's queue.",
     applies: (tenant: Tenant, ttlMs: number) => tenant.isLimited && ttlMs < HELD_BACK_MS,
   },
   /** For a close with a time limit. `bytes` is the size of the results of all jobs. */
