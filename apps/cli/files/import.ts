@@ -13,6 +13,7 @@ import { LineError, type Entry, type EntryWithLine, type OnIgnored } from './ent
 import { readEntries, type ReadOptions } from './formats.js';
 import { openTemporaryFile } from './input.js';
 import { printable, printLine, warn } from '../output.js';
+import { EncodedValues } from './other-stores.js';
 import { createProgress } from './progress.js';
 import { RepeatedKeys } from './repeated-keys.js';
 import { WriteWindow } from './write-window.js';
@@ -50,6 +51,7 @@ export async function importFile(
   const started = performance.now();
   const tally = new Tally();
   const repeatedKeys = new RepeatedKeys();
+  const encodedValues = new EncodedValues();
   const progress = createProgress(stats?.size ?? 0);
   const options = { ...flags, onIgnored: createIgnoredWarning(name) };
   let source: Source = (signal) =>
@@ -69,6 +71,7 @@ export async function importFile(
     await load(context, source, { ...options, isRereadable }, ({ entry, line }, bytesRead) => {
       tally.add(entry);
       repeatedKeys.add(entry.key, line);
+      encodedValues.add(entry.value, line);
       progress.update(bytesRead, tally.entries);
     });
   } catch (error) {
@@ -81,8 +84,8 @@ export async function importFile(
     progress.stop();
     await copy?.close();
   }
-  const repeats = repeatedKeys.describe(name);
-  if (repeats !== undefined) warn(repeats);
+  for (const warning of [repeatedKeys.describe(name), encodedValues.describe(name)])
+    if (warning !== undefined) warn(warning);
   const { entries, bytes, expired } = tally;
   if (expired > 0) warn(`${expired} entries had expired already, so their keys don't exist`);
   const elapsedMs = Math.round(performance.now() - started);

@@ -41,6 +41,27 @@ function looksEncoded(text: unknown): boolean {
   return isUtf8(bytes) && !/[^\P{Cc}\s]/u.test(bytes.toString());
 }
 
+/** Finds text values that look like base64, for one warning at the end of an import. */
+export class EncodedValues {
+  #count = 0;
+  #firstLine = Infinity;
+
+  add(value: unknown, line: number): void {
+    if (typeof value !== 'string' || !looksEncoded(value)) return;
+    // Some words of four letters decode to printable text, but few decode to another word.
+    if (value.length === 4 && !value.endsWith('=') && !/^\w+$/.test(atob(value))) return;
+    this.#count += 1;
+    this.#firstLine = Math.min(this.#firstLine, line);
+  }
+
+  /** The warning quotes no value, since it may be a secret. */
+  describe(file: string): string | undefined {
+    if (this.#count === 0) return undefined;
+    const others = this.#count > 1 ? ` (and ${this.#count - 1} more)` : '';
+    return `${file}:${this.#firstLine}: this value${others} looks like base64, but was stored as text; to decode it, rename "value" to "valueBase64" and import the file again`;
+  }
+}
+
 /** The store that has written an entry, if it is a known one. Throws for another encoded value. */
 export function findOrigin(fields: Fields, unknown: readonly UnknownField[]): Origin | undefined {
   let origin: Origin | undefined;
