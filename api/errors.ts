@@ -95,6 +95,8 @@ export interface Problem {
   readonly leader?: LeaderHint;
   /** `bad-request`: the invalid field. */
   readonly field?: string;
+  /** `key-not-found`: the key that a read looked up, as decoded from its URL. */
+  readonly key?: string;
   /** `revision-mismatch`: the current revision of the key; null if it does not exist. */
   readonly currentRevision?: string | null;
   /** `check-failed`: always false, with the keys whose checks failed. */

@@ -27,6 +27,8 @@ export interface ErrorDetails {
   readonly askAnotherNode?: true;
   /** The parameter, header or field at fault. */
   readonly field?: string;
+  /** `key-not-found`: the key that a read looked up, as decoded from its URL. */
+  readonly key?: string;
   /** `revision-mismatch`: the current revision of the key; null: there is no such key. */
   readonly currentRevision?: string | null;
   /** `check-failed`: the keys whose checks failed. */

@@ -350,3 +350,29 @@ test('consistency is passed to the service', async (t) => {
 function keyPath(key: string): string {
   return `${PATHS.list}/${key.split('/').map(encodeURIComponent).join('/')}`;
 }
+
+test('the 404 of a read shows the decoded key, but not in its message or headers', async (t) => {
+  const { url } = await startNode(t);
+  for (const [path, expected] of [
+    ['/get?key=s3cret+b', 's3cret b'],
+    ['/kv/s3cret+b', 's3cret+b'],
+  ]) {
+    const response = await fetch(`${url}${path}`);
+    const { key, ...rest } = await assertProblem(t, response, 404, 'key-not-found');
+    t.is(key, expected);
+    t.notRegex(JSON.stringify([rest, ...response.headers]), /s3cret/);
+  }
+});
+
+test('a bare value in a PUT is answered with both ways to send it', async (t) => {
+  const { url } = await startNode(t);
+  for (const body of ['hello', '42', '', Buffer.of(0xff)]) {
+    const { detail } = await assertProblem(
+      t,
+      await fetch(`${url}/kv/a`, { method: 'PUT', body }),
+      400,
+      'bad-json',
+    );
+    t.regex(detail, /\{"value": .*application\/octet-stream/);
+  }
+});

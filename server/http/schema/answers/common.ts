@@ -39,6 +39,10 @@ export const problem = z.strictObject({
   field: text
     .describe('The field, parameter or header that caused the error, such as `ops.3.key`')
     .optional(),
+  key: z
+    .string()
+    .describe('With `key-not-found`: the key that a read looked up, as decoded from its URL')
+    .optional(),
   currentRevision: anyRevision
     .nullable()
     .describe('With `revision-mismatch`: the revision that the key has; null if it does not exist')
