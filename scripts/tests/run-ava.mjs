@@ -18,6 +18,14 @@ function calculateStallMs(args) {
   return 960_000 + 30 * (Number(process.env.JOBS) || 0) + 100 * (Number(process.env.ORDERS) || 0);
 }
 
+/**
+ * Ava warns at every start that `sendEvents` uses an experiment, and has no option to stop that.
+ */
+function printWithoutNotice(chunk) {
+  const notice = /^.*Experiments are enabled\..*\n/m;
+  process.stdout.write(notice.test(chunk) ? String(chunk).replace(notice, '') : chunk);
+}
+
 function describeStall(child, pending, stallMs) {
   const { stdout } = spawnSync('ps', ['-A', '-o', 'pgid=,args='], { encoding: 'utf8' });
   const processes = (stdout ?? '').split('\n').filter((line) => Number.parseInt(line, 10) === child.pid);
@@ -77,7 +85,7 @@ export async function runAva(args, env, { onPass, showsOutput = false } = {}) {
         killGroup(child, 'SIGKILL');
       }, stallMs);
       child.once('exit', () => clearTimeout(watchdog));
-      if (showsOutput) child.stdout.pipe(process.stdout);
+      if (showsOutput) child.stdout.on('data', printWithoutNotice);
       if (showsOutput) child.stderr.pipe(process.stderr);
       child.on('message', (event) => {
         record(event);
