@@ -40,6 +40,7 @@ const defaults = {
   raft: {
     bindAddr: '127.0.0.1:8082',
     logLevel: 'info' as NonNullable<FileConfig['raft']['logLevel']>,
+    logFormat: 'json' as NonNullable<FileConfig['raft']['logFormat']>,
     snapshotIntervalMs: 30_000,
     snapshotThresholdBytes: 1024,
     maxSnapshots: 'auto' as number | 'auto',

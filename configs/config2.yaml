@@ -5,6 +5,7 @@ raft:
   nodeID: 'node2'
   bindAddr: '127.0.0.1:8092' # consensus traffic
   dataDir: 'data/node2' # relative to the working directory
+  logFormat: auto # readable lines in a terminal, JSON otherwise
 cluster:
   name: demo
   peers: # the same in every file

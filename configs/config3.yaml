@@ -5,6 +5,7 @@ raft:
   nodeID: 'node3'
   bindAddr: '127.0.0.1:8102' # consensus traffic
   dataDir: 'data/node3' # relative to the working directory
+  logFormat: auto # readable lines in a terminal, JSON otherwise
 cluster:
   name: demo
   peers: # the same in every file

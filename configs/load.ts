@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { basename, resolve as resolvePath } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { hideSecrets } from '../api/secrets.js';
 import type { Config } from './config.js';
 import { readDocument, type ConfigDocument } from './sources/document.js';
@@ -24,7 +25,11 @@ import { findAddressWarnings } from './checks/warnings.js';
 function remedyFor(path: string): string {
   const sample = `configs/${basename(path)}`;
   if (!existsSync(path) && existsSync(sample)) return `did you mean --config ${sample}?`;
-  return 'give --config the path of a YAML or JSON file';
+  const remedy = 'give --config the path of a YAML or JSON file';
+  if (existsSync(path) || !/^config[123]\.yaml$/.test(basename(path))) return remedy;
+  // This file, like each bundle that contains it, is two folders below the root of the package.
+  const installed = fileURLToPath(new URL(`../../${sample}`, import.meta.url));
+  return existsSync(installed) ? `${remedy}; the sample with this name is ${installed}` : remedy;
 }
 
 interface Source {

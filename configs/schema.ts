@@ -41,6 +41,7 @@ export const FILE_SCHEMA = strict('', {
     advertisedAddr: field.advertisedAddress(),
     dataDir: field.directory(),
     logLevel: field.oneOf(['trace', 'debug', 'info', 'warn', 'error', 'silent']),
+    logFormat: field.oneOf(['json', 'auto']),
     snapshotInterval: field.durationMs('s'),
     snapshotThreshold: field.sizeBytes(),
     maxSnapshots: field.countOrAuto(1, 1000),

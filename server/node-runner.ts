@@ -165,6 +165,7 @@ export class NodeRunner {
 }
 
 export function createLogger(config: Config, output: LogOutput): Logger {
+  output.setFormat(config.raft.logFormat);
   const logger = pino({ base: { node: config.raft.nodeID } }, output);
   setLogLevel(logger, output, config);
   return logger;

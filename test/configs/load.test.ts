@@ -167,6 +167,7 @@ storage: { engine: classic-level }
     advertisedAddr: 'kv:13',
     dataDir: '/var/kv',
     logLevel: 'silent',
+    logFormat: 'json',
     snapshotIntervalMs: 1500,
     snapshotThresholdBytes: 10_000,
     maxSnapshots: 2,

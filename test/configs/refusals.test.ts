@@ -139,6 +139,17 @@ test('a sample file that is named without its folder is pointed out', (t) => {
   });
 });
 
+test('outside of a clone, the error says where the sample file is installed', (t) => {
+  const root = process.cwd();
+  process.chdir('test');
+  try {
+    const { message } = t.throws(() => loadConfig('config1.yaml', {}));
+    t.true(message.includes(`the sample with this name is ${root}/configs/config1.yaml`), message);
+  } finally {
+    process.chdir(root);
+  }
+});
+
 test('a file that cannot be read', (t) => {
   const remedy = 'give --config the path of a YAML or JSON file';
   t.deepEqual(problemsOf(t, join(tmpdir(), 'no-such-quorumkv.yaml'), {}), [
