@@ -14,7 +14,7 @@ import { replacedFailure } from '../../client/transport/known-cluster.js';
 import { calculateResponseMs, type Exchange, isLargeUpload } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
 import { createSequenceNumbers } from './sequence-numbers.js';
-import { requestBackup } from './request-backup.js';
+import { isFrozen, requestBackup } from './request-backup.js';
 import type { RequestKind } from './request-kind.js';
 import type { Streaming, Upstream, UpstreamRequest } from './upstream.js';
 
@@ -58,8 +58,28 @@ export function createForwarder(
   onRetry: (origin: string, code: string) => void,
 ): Forward {
   const nextNumber = createSequenceNumbers(channel);
-  const forwarder = { channel, upstream, onRetry, nextNumber, streamNodes: new Map<string, string>() };
-  return (request) => forward(forwarder, request);
+  const forwarder = {
+    channel,
+    upstream,
+    onRetry,
+    nextNumber,
+    send: sendGuarded,
+    streamNodes: new Map<string, string>(),
+  };
+  return (request) => (request.kind.isBackup === true ? forwardBackup : forward)(forwarder, request);
+}
+
+/** Detecting a frozen node outlasts the request's timeout, so the other nodes get a new one. */
+async function forwardBackup(forwarder: Forwarder, request: ForwardRequest): Promise<Reply> {
+  let last: Exchange | Streaming | undefined;
+  const send: Forwarder['send'] = async (channel, upstream, sent) => {
+    last = await requestBackup(upstream, channel, sent);
+    return last;
+  };
+  const forBackups = { ...forwarder, send };
+  const reply = await forward(forBackups, request);
+  const isRepeated = last?.kind === 'failed' && isFrozen(last) && forwarder.channel.nodes.origins.length > 1;
+  return isRepeated ? forward(forBackups, request) : reply;
 }
 
 interface Forwarder {
@@ -67,6 +87,7 @@ interface Forwarder {
   readonly upstream: Upstream;
   readonly onRetry: (origin: string, code: string) => void;
   readonly nextNumber: ReturnType<typeof createSequenceNumbers>;
+  readonly send: typeof sendGuarded;
   /** The node of each open stream of watches, by the path that changes the stream. */
   readonly streamNodes: Map<string, string>;
 }
@@ -81,7 +102,7 @@ function recordExchange({ nodes }: Channel, origin: string, exchange: Exchange):
 }
 
 async function forward(
-  { channel, upstream, onRetry, nextNumber, streamNodes }: Forwarder,
+  { channel, upstream, onRetry, nextNumber, send, streamNodes }: Forwarder,
   { kind, signal, timeoutMs, callerTimeoutMs, headers, ...request }: ForwardRequest,
 ): Promise<Reply> {
   const { nodes, identity, clock } = channel;
@@ -150,14 +171,13 @@ async function forward(
   }
 }
 
-function send(
+function sendGuarded(
   channel: Channel,
   upstream: Upstream,
   request: UpstreamRequest & Pick<ForwardRequest, 'signal'>,
   kind: RequestKind,
   policy: RequestKind['retry'],
 ): Promise<Exchange | Streaming> {
-  if (kind.isBackup === true) return requestBackup(upstream, channel, request);
   // A watch gets its headers at once, unlike a long poll.
   const isPrompt = !kind.isStream || request.path.startsWith(`${PATHS.watch}?`);
   const isRepeatable = policy !== 'at-most-once' && isPrompt && !isLargeUpload(request.body?.length);

@@ -30,6 +30,11 @@ export interface UpstreamRequest extends Omit<OutgoingRequest, 'url'>, RequestLi
   readonly path: string;
   /** The response may be endless, so a successful one is streamed as soon as its headers arrive. */
   readonly isStream: boolean;
+  /**
+   * The request checks on a node that is serving a backup. It gets its own connection, and does not
+   * wait for the node's identity to be confirmed again.
+   */
+  readonly isCheck?: boolean;
 }
 
 /** A response that has not ended yet. */
@@ -54,8 +59,11 @@ export function createUpstream(ca: Buffer | undefined, identity: ClusterIdentity
     return pool;
   };
   const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
+  // Each backup has only a few checks open, so the limit on streams bounds these connections too.
+  const checkAgents = createAgents({}, tls);
   return {
     async send(request: UpstreamRequest): Promise<Exchange | Streaming> {
+      if (request.isCheck === true) return attempt(request, checkAgents);
       let answer: Exchange | Streaming | undefined;
       const result = await identity.guard(request, async ({ headers: own, remainingMs }) => {
         // The cluster that a client names is that of its session, so its header comes last.
@@ -65,7 +73,7 @@ export function createUpstream(ca: Buffer | undefined, identity: ClusterIdentity
       if (answer !== result && answer?.kind === 'streaming') answer.response.destroy();
       return result;
     },
-    destroy: () => destroyAgents(...pools.values(), streamAgents),
+    destroy: () => destroyAgents(...pools.values(), streamAgents, checkAgents),
   };
 }
 
