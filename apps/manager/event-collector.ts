@@ -136,7 +136,12 @@ export class EventCollector {
   async #poll(): Promise<void> {
     const results = await Promise.allSettled([...this.#hosts].map((host) => this.#collect(host)));
     await this.#findMembers();
+    // Old events are removed even if storing has failed, since that frees space in a full file.
+    await this.#removeExpired();
     for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  async #removeExpired(): Promise<void> {
     const now = Date.now();
     if (now - this.#lastRemovalMs < REMOVE_EVERY_MS) return;
     this.#lastRemovalMs = now;

@@ -16,9 +16,11 @@ export class EventDatabaseError extends Error {
 export class EventDatabase {
   readonly #file: string;
   readonly #connection: DatabaseSyncInstance;
+  /** Set if the disk had no room for the indexes. */
+  readonly indexError: EventDatabaseError | undefined;
 
   /** Creates the file, or rolls back what a killed process has left unfinished in it. */
-  constructor(file: string, schema: string) {
+  constructor(file: string, tables: string, indexes: string) {
     this.#file = file;
     try {
       this.#connection = new DatabaseSync(file, { timeout: BUSY_TIMEOUT_MS });
@@ -26,10 +28,15 @@ export class EventDatabase {
       throw explain(error, file);
     }
     try {
+      this.use((connection) => connection.exec(`PRAGMA synchronous = FULL; BEGIN; ${tables} COMMIT`));
+      // With a write-ahead log, which a killed manager leaves, the indexes need their space twice.
+      this.#leaveWalMode();
+      this.indexError = this.#runIfRoom(`BEGIN; ${indexes} COMMIT`);
+      // If another program has kept the log in use, the failed attempt has filled the disk with it.
+      if (this.indexError !== undefined) this.#runIfRoom('PRAGMA wal_checkpoint(TRUNCATE)');
       // With a write-ahead log, other programs read without blocking the manager or waiting for it.
-      this.use((connection) => connection.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL'));
-      this.use((connection) => connection.exec(schema));
-      // Otherwise the log would stay as large as the largest index that was just built.
+      this.#runIfRoom('PRAGMA journal_mode = WAL');
+      // Otherwise the log would stay as large as the largest transaction.
       this.use((connection) => connection.exec(`PRAGMA journal_size_limit = ${IDLE_LOG_BYTES_MAX}`));
     } catch (error) {
       this.#connection.close();
@@ -37,6 +44,19 @@ export class EventDatabase {
     }
     // The lock directory that a killed manager of an earlier release leaves behind.
     rmSync(`${file}.lock`, { recursive: true, force: true });
+  }
+
+  /** Returns the error if the disk is full. SQLite reports an exceeded quota as an I/O error. */
+  #runIfRoom(sql: string): EventDatabaseError | undefined {
+    try {
+      this.use((connection) => connection.exec(sql));
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof EventDatabaseError) || !/disk is full|disk I\/O error/.test(error.message))
+        throw error;
+      if (this.#connection.isTransaction) this.use((connection) => connection.exec('ROLLBACK'));
+      return error;
+    }
   }
 
   /** Runs statements; a failure of SQLite becomes an {@link EventDatabaseError}. */
@@ -65,12 +85,17 @@ export class EventDatabase {
   /** Leaves one plain file, which can be read on read-only media and by every release. */
   close(): void {
     if (!this.#connection.isOpen) return;
+    this.#leaveWalMode();
+    this.#connection.close();
+  }
+
+  #leaveWalMode(): void {
     try {
       this.#connection.exec('PRAGMA busy_timeout = 0; PRAGMA journal_mode = DELETE');
     } catch {
       // Another program has the file open, or it is damaged. It stays valid with its log.
     }
-    this.#connection.close();
+    this.#connection.exec(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}`);
   }
 }
 

@@ -3,7 +3,7 @@
  * read rows that it does not return.
  */
 
-const TABLES = `
+export const TABLES = `
   CREATE TABLE IF NOT EXISTS rpc_events (
     EventId TEXT PRIMARY KEY,
     Timestamp TEXT NOT NULL,
@@ -32,8 +32,10 @@ const PARTIAL_INDEXES = `
 export function chooseIndex(
   type: string | undefined,
   filter: { heartbeats: boolean; calls: boolean },
+  hasPartialIndexes: boolean,
 ): string {
   const index = type === undefined ? 'rpc_events_by_time' : 'rpc_events_by_type';
+  if (!hasPartialIndexes) return index;
   if (!filter.calls) return `${index}_no_calls`;
   return filter.heartbeats ? index : `${index}_no_heartbeats`;
 }
@@ -50,19 +52,22 @@ const SUBTRACT_OLD = `
       Timed = Timed - (old.Duration > 0), Errors = Errors - (old.Error <> '')
     WHERE Type = old.Type AND old.IsHeartbeat = 0;`;
 
+export const COUNT_TOTALS = `
+  SELECT Type, count(*) AS Total, total(Duration) AS Durations, sum(Duration > 0) AS Timed,
+    sum(Error <> '') AS Errors
+  FROM rpc_events WHERE IsHeartbeat = 0 GROUP BY Type`;
+
 /**
  * Sums without heartbeats. They are counted once, in a file that lacks them. Then triggers keep
  * them, also while an earlier release or another program changes the events.
  */
 const TOTALS = `
-  CREATE TABLE IF NOT EXISTS event_totals AS
-    SELECT Type, count(*) AS Total, total(Duration) AS Durations, sum(Duration > 0) AS Timed,
-      sum(Error <> '') AS Errors
-    FROM rpc_events WHERE IsHeartbeat = 0 GROUP BY Type;
+  CREATE TABLE IF NOT EXISTS event_totals AS ${COUNT_TOTALS};
   CREATE UNIQUE INDEX IF NOT EXISTS event_totals_by_type ON event_totals (Type);
   CREATE TRIGGER IF NOT EXISTS event_totals_insert AFTER INSERT ON rpc_events BEGIN ${ADD_NEW} END;
   CREATE TRIGGER IF NOT EXISTS event_totals_delete AFTER DELETE ON rpc_events BEGIN ${SUBTRACT_OLD} END;
   CREATE TRIGGER IF NOT EXISTS event_totals_update AFTER UPDATE ON rpc_events
     BEGIN ${SUBTRACT_OLD} ${ADD_NEW} END;`;
 
-export const SCHEMA = `${TABLES} ${PARTIAL_INDEXES} BEGIN; ${TOTALS} COMMIT;`;
+/** These only make queries fast, so the manager can serve a file that has no room for them. */
+export const INDEXES = `${PARTIAL_INDEXES} ${TOTALS}`;

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { ClusterEvent } from '../../api/observability.js';
 import { EventDatabase } from './event-database.js';
-import { chooseIndex, SCHEMA } from './event-schema.js';
+import { chooseIndex, COUNT_TOTALS, INDEXES, TABLES } from './event-schema.js';
 
 /** Requests are served between two steps of a removal. */
 const REMOVAL_STEP_ROWS = 1_000;
@@ -62,7 +62,7 @@ export class EventStore {
   readonly #directory: string;
 
   private constructor(file: string, directory: string) {
-    this.#database = new EventDatabase(file, SCHEMA);
+    this.#database = new EventDatabase(file, TABLES, INDEXES);
     this.#directory = directory;
   }
 
@@ -71,6 +71,11 @@ export class EventStore {
     for (const folder of [path.dirname(path.resolve(file)), directory])
       await mkdir(folder, { recursive: true });
     return new EventStore(file, directory);
+  }
+
+  /** Set if the indexes could not be built. Queries then give the same results more slowly. */
+  get indexError(): Error | undefined {
+    return this.#database.indexError;
   }
 
   /** The id of the last event that was stored for a node, if any. */
@@ -117,7 +122,7 @@ export class EventStore {
       ...(calls ? [] : [`"To" = ''`]),
     ];
     const rows = this.#select(
-      `SELECT Event FROM rpc_events INDEXED BY ${chooseIndex(type, { heartbeats, calls })}
+      `SELECT Event FROM rpc_events INDEXED BY ${chooseIndex(type, { heartbeats, calls }, this.indexError === undefined)}
        WHERE ${conditions.join(' AND ')} ORDER BY Timestamp DESC, EventId DESC LIMIT ?`,
       since,
       ...(type === undefined ? [] : [type]),
@@ -128,7 +133,8 @@ export class EventStore {
 
   /** Statistics without heartbeats. */
   stats(): object {
-    const rows = this.#select('SELECT * FROM event_totals WHERE Total > 0 ORDER BY Type');
+    const totals = this.indexError === undefined ? 'event_totals' : `(${COUNT_TOTALS})`;
+    const rows = this.#select(`SELECT * FROM ${totals} WHERE Total > 0 ORDER BY Type`);
     const sum = (column: string): number => rows.reduce((total, row) => total + Number(row[column]), 0);
     return {
       total_events: sum('Total'),

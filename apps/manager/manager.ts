@@ -25,6 +25,11 @@ export async function startManager(
 ): Promise<Manager> {
   const { gateway, dbPath, outputDir } = settings;
   const store = await EventStore.open(dbPath, outputDir);
+  if (store.indexError !== undefined)
+    logger.warn(
+      { why: store.indexError.message },
+      'the indexes could not be built, so lists and statistics are slower; free some disk space, and restart kv-manager',
+    );
   try {
     const collector = new EventCollector(settings, store, logger);
     const server = await startGateway(gateway, logger, managerRoutes({ collector, store, log }));

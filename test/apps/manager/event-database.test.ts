@@ -8,6 +8,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -222,4 +223,57 @@ test('many old events are removed in steps, between which the manager can stop',
   t.like(store.stats(), { total_events: 1_101 });
   await store.removeBefore(new Date(NOW_MS + 2_100));
   t.deepEqual(store.find(ALL), createEvents(2_100, 1));
+});
+
+longTest('kv-manager serves a file without room for its indexes, and builds them later', async (t) => {
+  const { folder, file } = createFolder(t);
+  const events = [
+    ...createEvents(0, 3000),
+    ...createCalls(3000, 2),
+    ...createCalls(3002, 2, { isHeartbeat: true }),
+  ];
+  await writeEvents(file, events);
+  const listAdditions = (): { type: string; name: string }[] => {
+    const reader = new DatabaseSync(file, { readOnly: true });
+    const sql = `SELECT type, name FROM sqlite_schema WHERE name GLOB '*_no_*' OR name GLOB 'event_totals*' ORDER BY name`;
+    const rows = reader.prepare(sql).all() as { type: string; name: string }[];
+    reader.close();
+    return rows;
+  };
+  const additions = listAdditions();
+  const older = new DatabaseSync(file);
+  for (const { type, name } of additions) older.exec(`DROP ${type} IF EXISTS ${name}`);
+  older.exec('VACUUM');
+  older.close();
+  const { size } = statSync(file);
+
+  const added = createEvents(4000, 1);
+  const node = await fakeNode(t, (_, response) =>
+    response.end(JSON.stringify({ events: added, members: [] })),
+  );
+  const args = ['--endpoints', node.address, '--listen', '127.0.0.1:0', '--db', file, '--output-dir', folder];
+  // No file can grow beyond 128 KiB, which is enough for new events but not for an index.
+  const limited = ['-c', 'ulimit -f 256 && exec "$@"', 'sh', process.execPath, 'bin/kv-manager.js', ...args];
+  const manager = spawn('sh', limited);
+  const exited = once(manager, 'close');
+  t.teardown(() => void manager.kill());
+  let output = '';
+  for (const stream of [manager.stdout, manager.stderr])
+    stream.on('data', (chunk) => (output += String(chunk)));
+  await waitFor('the start', () => output.includes('listening') || manager.exitCode !== null);
+  t.regex(output, /indexes could not be built[^]*listening/);
+  const get = async (route: string): Promise<string> =>
+    (await fetch(`http://${/"http":"(.*?)"/.exec(output)![1]!}${route}`)).text();
+  await waitFor('the new event', async () => (await get('/cluster/events?limit=1')).includes('n1:4000'));
+  t.deepEqual((await get('/cluster/events?type=AppendEntries')).match(/n1:\d+/g), ['n1:3000', 'n1:3001']);
+  const stats: unknown = JSON.parse(await get('/events/stats'));
+  t.is(statSync(file).size, size);
+  manager.kill();
+  await exited;
+
+  const store = await EventStore.open(file, folder);
+  t.teardown(() => store.close());
+  t.deepEqual(listAdditions(), additions);
+  t.deepEqual(stats, store.stats());
+  t.deepEqual(store.find(ALL), [...events, ...added]);
 });
