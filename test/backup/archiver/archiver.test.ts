@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { readCatalog } from '../../../backup/catalog.js';
@@ -12,6 +13,8 @@ import { ArchiveError } from '../../../backup/errors.js';
 import { fullBackupName } from '../../../backup/names.js';
 import { DirectoryTarget } from '../../../backup/targets/directory-target.js';
 import type { ListOptions, StreamedContent, TargetCall } from '../../../backup/targets/target.js';
+import { wrappingKey, type WrappingKey } from '../../../persistence/encryption/key-ring.js';
+import { encryptedBackup } from '../../../snapshot/encryption/encrypted-backup.js';
 import type { Entry } from '../../../raft/entry.js';
 import { systemClock } from '../../../configs/system/clock.js';
 import { Archiver } from '../../../backup/archiver/archiver.js';
@@ -490,3 +493,68 @@ test('a node that stops behind the archive accepts it only if it follows from it
   );
   t.is(target.puts, puts);
 });
+
+const OLD_KEY = wrappingKey(Buffer.alloc(32, 1));
+const NEW_KEY = wrappingKey(Buffer.alloc(32, 2));
+
+/** The parts of a leader that knows both keys, and the revisions that it announces for a key. */
+function encryptWith(log: MemoryLog, current: WrappingKey) {
+  const keys = { current, all: [OLD_KEY, NEW_KEY] };
+  const announced: string[] = [];
+  const write = (line: string): void =>
+    void announced.push(...(/(\w+) alone restores .*? revision (\d+)/.exec(line)?.slice(1) ?? []));
+  const parts: Partial<ArchiverParts> = {
+    keys: () => keys,
+    logger: pino({}, { write }),
+    async openSnapshot() {
+      const index = log.lastIndex;
+      const content = await buffer(encryptedBackup(Readable.from([Buffer.from('full')]), keys.current));
+      return { index, term: 1, bytes: content.length, data: Readable.from([content]) };
+    },
+  };
+  return { keys, parts, announced };
+}
+
+test('a key rotation is announced only after its full backup, even without writes', async (t) => {
+  const { target, log, start } = setUp(t);
+  const { keys, parts, announced } = encryptWith(log, OLD_KEY);
+  // The clock is set back at the rotation, which must not make the old backup sort last.
+  const archiver = start(log, { ...parts, wallMs: () => (keys.current === OLD_KEY ? 9000 : 5000) });
+  await whenArchived(archiver, log);
+  target.intercept = () => Promise.reject(new ArchiveError('unavailable', 'no space left'));
+  keys.current = NEW_KEY;
+  t.is(archiver.state, 'starting');
+  await whenState(archiver, 'failing');
+  t.deepEqual(announced, []);
+  target.intercept = (_, put) => put();
+  await whenArchived(archiver, log);
+  t.deepEqual(announced, [NEW_KEY.id, '2']);
+  archiver.stop();
+  await whenArchived(start(log, parts), log);
+  t.is((await readCatalog(target)).fullBackups.length, 2);
+});
+
+for (const [where, history] of [
+  ['the full backup', [OLD_KEY, NEW_KEY]],
+  ['the newest segment', [NEW_KEY, NEW_KEY, OLD_KEY]],
+  ['an earlier segment', [NEW_KEY, OLD_KEY, NEW_KEY]],
+] as const)
+  test(`a new leader completes a key rotation if ${where} has the old key`, async (t) => {
+    const { target, log, start } = setUp(t);
+    for (const [at, key] of history.entries()) {
+      log.append(2);
+      const earlier = start(log, encryptWith(log, key).parts);
+      if (at === 0) await whenArchived(earlier, log);
+      await waitFor('the segment', () => earlier.shippedIndex === log.lastIndex);
+      earlier.stop();
+      target.intercept = (name, put, signal) => (name.startsWith('full/') ? hang(signal) : put());
+    }
+    target.intercept = (_, put) => put();
+    const { parts, announced } = encryptWith(log, NEW_KEY);
+    const archiver = start(log, parts);
+    await whenArchived(archiver, log);
+    t.deepEqual(announced, [NEW_KEY.id, String(log.lastIndex)]);
+    log.append(1);
+    await whenArchived(archiver, log);
+    t.is((await readEntries(target, -1, { current: NEW_KEY, all: [NEW_KEY] })).length, 1);
+  });
