@@ -90,6 +90,21 @@ test.serial('a copied disk takes no seat if it first starts while only its origi
   t.regex(await whenHeld(copies[0]!, /does not take its seat/), /cluster.acceptCopy/);
 });
 
+for (const kind of ['files', 'disks'] as const)
+  test.serial(`copied ${kind} never join the original majority that only their data names`, async (t) => {
+    const { originals, copies } = await createCopies(t, kind, 3);
+    start(originals.slice(1), peersOf(originals));
+    await set(originals[1]!, 'b');
+    copies[0]!.start(peersOf(copies));
+    t.notRegex(
+      await whenHeld(copies[0]!, /n2 \(.*n3 \(.*update the list.*--force-new-cluster/),
+      /acceptCopy/,
+    );
+    originals[0]!.start(peersOf(originals));
+    t.deepEqual(await listKeys(originals[0]!), ['a', 'b']);
+    t.false((await originals[1]!.request('/cluster/members')).text.includes(copies[0]!.address));
+  });
+
 for (const count of [1, 2])
   test.serial(`${count} of 2 disks move to other addresses unasked`, async (t) => {
     const { originals, copies } = await createCopies(t, 'disks');
