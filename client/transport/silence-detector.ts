@@ -8,6 +8,9 @@
  * 3. One of them answers, so the client's own network works and a retry has somewhere to go.
  *
  * The waits grow with the node's response times, which spares an overloaded or distant node.
+ *
+ * Requests also end if the probe shows that the leader has changed. They are then probably stuck
+ * behind the former leader's disk, or were forwarded to a leader that is gone.
  */
 
 import { OPERATIONS } from '../../api/operations/table.js';
@@ -15,8 +18,9 @@ import type { Clock } from '../clock.js';
 import { type Platform, runInBackground } from '../platform.js';
 import type { RetryPolicy } from '../settings.js';
 import type { NodePool } from './nodes.js';
+import { hintsOf } from './response.js';
 import { afterRunning, RequestSignal } from './signals.js';
-import type { Exchange, Request, Transport } from './transport.js';
+import type { Exchange, Request, ResponseHeaders, Transport } from './transport.js';
 
 /** Each of the two waits lasts this long, plus twice the node's recent response time. */
 const WAIT_MS_MIN = 300;
@@ -37,6 +41,8 @@ interface NodeState {
   /** The number of all pending requests. */
   requests: number;
   responseMs?: number;
+  /** The leader that the node has named last. */
+  leader?: string;
   probe?: Promise<Exchange> | undefined;
   /** Cancels the current step. */
   cancel?: (() => void) | undefined;
@@ -72,7 +78,7 @@ export class SilenceDetector {
 
   /** Asks whether the node is alive. Concurrent callers share one request. */
   probe(origin: string): Promise<Exchange> {
-    return this.#probe(this.#getNode(origin), 0);
+    return this.#probe(this.#getNode(origin));
   }
 
   async #sendRepeatable<T extends Target, R extends Result>(
@@ -92,8 +98,10 @@ export class SilenceDetector {
     // The caller's signal must still be able to close a stream.
     if (result.kind !== 'streaming') request.signal.removeEventListener('abort', abort);
     const tookMs = this.#clock.nowMs() - startMs;
-    if (result.kind === 'response')
+    if (result.kind === 'response') {
       node.responseMs = Math.max(tookMs, DECAY * tookMs + (1 - DECAY) * (node.responseMs ?? 0));
+      recordLeader(node, result.headers);
+    }
     const wasSilent = result.kind === 'failed' && signal.aborted && !request.signal.aborted;
     return wasSilent ? { ...result, timedOutMs: tookMs } : result;
   }
@@ -113,7 +121,18 @@ export class SilenceDetector {
       this.#restart(node);
       return;
     }
-    void this.#probe(node, waitMs);
+    const { leader } = node;
+    const overdue = [...node.repeatable];
+    const startMs = this.#clock.nowMs();
+    void this.#probe(node).then((answer) => {
+      if (answer.kind !== 'response') return;
+      // A node that is slow to answer a probe gets its next one later.
+      node.responseMs = Math.max(node.responseMs ?? INITIAL_RESPONSE_MS, this.#clock.nowMs() - startMs);
+      this.#restart(node);
+      recordLeader(node, answer.headers);
+      if (leader === undefined || node.leader === leader) return;
+      for (const signal of overdue) if (node.repeatable.has(signal)) signal.abort();
+    });
     node.cancel = afterRunning(this.#clock, waitMs, () => this.#leaveIfOthersAnswer(node));
   }
 
@@ -127,11 +146,9 @@ export class SilenceDetector {
       });
   }
 
-  /** @param waitedMs for how long the node has been silent already */
-  #probe(node: NodeState, waitedMs: number): Promise<Exchange> {
+  #probe(node: NodeState): Promise<Exchange> {
     node.probe ??= runInBackground(async () => {
       const { origin } = node;
-      const sinceMs = this.#clock.nowMs() - waitedMs;
       const answer = await this.#transport.exchange({
         method: 'GET',
         origin,
@@ -143,9 +160,6 @@ export class SilenceDetector {
         phaseMs: this.#retry.attemptTimeoutMs,
       });
       node.probe = undefined;
-      // The node was only slow, so its next probe comes later.
-      if (waitedMs > 0 && !isUnanswered(answer))
-        node.responseMs = Math.max(node.responseMs ?? 0, this.#clock.nowMs() - sinceMs);
       this.#restart(node);
       return answer;
     });
@@ -161,6 +175,11 @@ export class SilenceDetector {
     this.#nodes.set(origin, node);
     return node;
   }
+}
+
+function recordLeader(node: NodeState, headers: ResponseHeaders): void {
+  const { leader } = hintsOf(headers);
+  if (typeof leader === 'string') node.leader = leader;
 }
 
 /**

@@ -18,6 +18,15 @@ test('writes leave a silent leader within a second, after one probe, and are app
   }
 });
 
+test('a write leaves a leader that has handed over because of its disk, and is applied once', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const { cluster } = network;
+  cluster.leader()!.disk.stall(cluster.world.nowMs + 60_000, false);
+  const { ms, value } = await network.run(kv.increment('n'));
+  t.true(ms < 1000, `${ms} ms`);
+  t.is(value, 1);
+});
+
 test('the gateway leaves a silent leader within a second', async (t) => {
   const { network } = await startFaultyNetwork();
   const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
@@ -39,9 +48,12 @@ test('the gateway leaves a silent leader within a second', async (t) => {
 test('a slow node that answers probes gets no call twice, and then no more probes', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   network.delayMs = ({ url }) => (url.endsWith(PATHS.livez) ? 0 : 2500);
-  for (let writes = 0; writes < 3; writes += 1) await network.run(kv.set('k', 'v'));
+  await network.run(kv.set('k', 'v'));
+  const probed = network.receivers(PATHS.livez);
+  t.deepEqual(probed, Array(8).fill(network.leader), 'one probe in 300 ms');
+  for (let writes = 0; writes < 2; writes += 1) await network.run(kv.set('k', 'v'));
   t.is(network.requests.filter(({ method }) => method !== 'GET').length, 3);
-  t.deepEqual(network.receivers(PATHS.livez), [network.leader, network.leader]);
+  t.deepEqual(network.receivers(PATHS.livez), probed);
 });
 
 test('a node that slows down under load gets no probes', async (t) => {
