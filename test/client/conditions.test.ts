@@ -213,11 +213,11 @@ test('tx.has sees the writes of its transaction, decodes nothing, and is checked
   const other = clientOf(t, node.address);
   const seen: unknown[] = [];
   await kv.namespace('n/', { codec: codecs.json<number>() }).transact(async (tx) => {
-    seen.push(await tx.has?.('a'));
+    seen.push(await tx.has('a'));
     if (seen.length === 1) await other.set('n/a', 'not JSON');
-    t.true(await tx.set('b', 1).has?.('b'));
-    t.false(await tx.delete('b').has?.('b'));
-    t.true(await tx.increment('b').has?.('b'));
+    t.true(await tx.set('b', 1).has('b'));
+    t.false(await tx.delete('b').has('b'));
+    t.true(await tx.increment('b').has('b'));
   });
   t.deepEqual(seen, [false, true]);
 });

@@ -15,11 +15,8 @@ export interface Tx<V = string, I = never> {
   get(key: string): Promise<V | undefined>;
   /** Reads several keys together, and returns their values in the same order. */
   getMany(keys: readonly string[]): Promise<(V | undefined)[]>;
-  /**
-   * Resolves with true if the key exists. It counts as a read, but doesn't decode the value. The
-   * SDK always provides it. It is optional so that your own implementations of `Tx` don't need it.
-   */
-  has?(key: string): Promise<boolean>;
+  /** Resolves with true if the key exists. It counts as a read, but doesn't decode the value. */
+  has(key: string): Promise<boolean>;
   /** Sets a key, like `Atomic.set`. In place of a condition, read the key. */
   set(key: string, value: V | I, options?: Omit<SetOptions, keyof CallOptions | `if${string}`>): this;
   /** Deletes a key, if it exists. */

@@ -27,7 +27,7 @@ const FORMS: Record<string, (kv: KVClient, transfer: Transfer, options: CallOpti
   transact: (kv, { from, to, receipt }, options) =>
     kv.transact(async (tx) => {
       const [source, target] = await tx.getMany([from, to]);
-      const exists = await tx.has?.(from);
+      const exists = await tx.has(from);
       invariant(exists === (source !== undefined), `a transaction is not isolated: has differs for ${from}`);
       tx.set(from, add(source, -1)).set(to, add(target, 1)).set('receipt', receipt);
       return true;
