@@ -89,6 +89,7 @@ const SECTIONS = {
       'etcd',
       'events',
       'recovery',
+      'failover',
       'faults',
       'upgrade-notes',
       'older-upgrade-notes',
