@@ -125,7 +125,9 @@ test('the first page for contributors is short, and the files on their way exist
   t.true(files.includes('server/node/proposals/quota-guard.ts'));
   // The recipe creates this one.
   t.deepEqual(
-    files.filter((file) => !existsSync(path.join(ROOT, file)) && file !== 'kv/operations/append.ts'),
+    files.filter(
+      (file) => !existsSync(path.join(ROOT, file)) && file !== 'state-machine/kv/operations/append.ts',
+    ),
     [],
   );
 });
