@@ -252,3 +252,17 @@ needs(program('openssl'), program('curl'), program('etcdctl'), program('python3'
     t.true((await shell(`${etcdctl} endpoint status`)).includes(etcdAddress));
   },
 );
+
+needs(program('openssl'), program('faketime'))('your own CA is renewed once it has expired', async (t) => {
+  const folder = temporaryFolder(t);
+  const shell = (command: string) => run(folder, ['sh', '-c', command]);
+  const request =
+    'faketime -f -9d openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 1';
+  await shell(`mkdir node1 && ${request} -subj /CN=Root -keyout ca.key -out ca.pem`);
+  await shell(`${request} -CA ca.pem -CAkey ca.key -subj /CN=node1 -keyout node1/node.key \
+    -out node1/node.pem -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:node1`);
+  const verify = () => shell('openssl verify -CAfile ca.pem node1/node.pem');
+  await t.throwsAsync(verify(), { message: /expired/ });
+  t.regex(await runKv(folder, 'certs', 'renew', '.'), /Renewed ca\.pem too/);
+  await t.notThrowsAsync(verify());
+});
