@@ -24,6 +24,7 @@ const KEPT_EVENTS = 9_000;
 const RESERVED_EVENTS = 4_000;
 /** A trim keeps exactly the latest deletes, however old or frequent they are. */
 const KEPT_DELETES = 1_000;
+const OVERVIEW_DELETES_SHARE = 1 / 4;
 /** The number of files of each series. Up to 0.12.0, `events` has the routine events as well. */
 const EVENT_FILES_MAX = { events: 4, routine: 3, deletes: 2 };
 /** Longer details are omitted. */
@@ -55,6 +56,25 @@ export function matchesFilter(
   const { type, heartbeats = false, calls = true } = query;
   if (type !== undefined && event.type !== type) return false;
   return (heartbeats || event.isHeartbeat !== true) && (calls || !isCall(event));
+}
+
+/**
+ * Creates a filter for the events of one answer, which must be passed newest first. In an overview,
+ * it limits the share of deletes, since frequent ones would hide an election.
+ */
+export function createOverviewFilter({
+  limit,
+  type,
+  since,
+  calls,
+}: EventQuery): (event: ClusterEvent) => boolean {
+  const isOverview = calls === false && type === undefined && since === undefined;
+  let deletes = 0;
+  return (event) => {
+    if (!isOverview || event.type !== DELETE_EVENT) return true;
+    deletes += 1;
+    return deletes <= Math.ceil(limit * OVERVIEW_DELETES_SHARE);
+  };
 }
 
 function isCall(event: ClusterEvent): boolean {
@@ -149,10 +169,11 @@ export class EventLog {
   find(query: EventQuery): readonly ClusterEvent[] {
     const { limit, since } = query;
     const found: ClusterEvent[] = [];
+    const admit = createOverviewFilter(query);
     for (let at = this.#events.length - 1; at >= 0 && found.length < limit; at -= 1) {
       const event = this.#events[at];
       if (event === undefined || (since !== undefined && !isAfter(event, since))) break;
-      if (matchesFilter(event, query)) found.push(event);
+      if (matchesFilter(event, query) && admit(event)) found.push(event);
     }
     return found.reverse();
   }

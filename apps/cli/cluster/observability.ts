@@ -52,8 +52,10 @@ export async function listEvents(context: Context, filter: EventFilter): Promise
     fetchEvents(context, { limit, calls: false }),
     requestEvents(context, { limit: Math.max(limit, CALL_EVENTS) }),
   ]);
-  const ids = new Set(latest.events.map(({ id }) => id));
-  const events = [...others.filter(({ id }) => !ids.has(id)), ...latest.events];
+  // Only the first answer limits the share of deletes.
+  const recent = latest.events.filter(({ type }) => type !== 'prefix-deleted');
+  const ids = new Set(recent.map(({ id }) => id));
+  const events = [...others.filter(({ id }) => !ids.has(id)), ...recent];
   events.sort((a, b) => a.time.localeCompare(b.time, 'en'));
   return print('table', [], EVENTS_HEAD, groupCalls(events).slice(-limit).map(formatRun));
 }

@@ -133,6 +133,19 @@ test('deletes displace no other event, and calls displace no delete', async (t) 
   t.is(log.find({ ...ALL, type: 'prefix-deleted' }).length, 1_000);
 });
 
+test('frequent deletes fill only a quarter of an overview, and other queries get all', (t) => {
+  const log = new EventLog(options(t));
+  log.record(event('election-won'));
+  for (let at = 0; at < 20; at += 1) log.record({ ...event('prefix-deleted'), message: String(at) });
+  const overview = { limit: 8, calls: false };
+  t.deepEqual(
+    log.find(overview).map(({ message }) => message),
+    ['election-won happened', '18', '19'],
+  );
+  for (const other of [{ type: 'prefix-deleted' }, { since: { number: 0 } }, { calls: true }])
+    t.is(log.find({ ...overview, ...other }).length, 8);
+});
+
 test('snapshots and compactions do not displace a change of rights', async (t) => {
   const given = options(t);
   const log = await openLog(given);

@@ -79,6 +79,12 @@ test.serial('every API that deletes a range leaves one event, also through a fol
     message: `deleted 1 key with the prefix "${long.slice(0, 256)}…" at revision ${revision}`,
     details: { revision },
   });
+
+  // The share of deletes in an overview holds for all nodes together.
+  await post('/set', { key: 'b/1', value: 'v' });
+  await call(leader!.address, 'DELETE', '/kv?prefix=b/');
+  const { events } = await call<EventsResponse>(address, 'GET', '/cluster/events?calls=false&limit=20');
+  t.is(events.filter(({ type }) => type === 'prefix-deleted').length, 5);
 });
 
 test.serial('every node reports the one that missed a new peer secret, until its reload', async (t) => {
