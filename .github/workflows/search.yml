@@ -33,6 +33,7 @@ jobs:
           - npm run simulate -- --minutes 10 --workload jobs
           - npm run simulate -- --minutes 10 --workload clocks
           - npm run simulate -- --minutes 10 --workload lifecycle
+          - npm run simulate -- --minutes 10 --workload liveness
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5

@@ -54,7 +54,12 @@ export const SUITES = {
  */
 export const WHOLE = [
   ...['server/http/access-table', 'server/http/contract', 'server/http/key-operations', 'apps/cli/secrets'],
-  ...['state-machine/generator', 'robustness/simulation/first-seeds', 'apps/testing/docs'],
+  ...[
+    'state-machine/generator',
+    'robustness/simulation/first-seeds',
+    'robustness/simulation/liveness/liveness',
+    'apps/testing/docs',
+  ],
   ...['client/readme', 'client/order'],
 ];
 

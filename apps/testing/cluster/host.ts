@@ -25,6 +25,10 @@ import type { ControlPlane } from './control-plane.js';
 import { controlPlane, rosterOf } from './control-plane.js';
 import { Disk } from './disk.js';
 import { clockOf } from './host-clock.js';
+import { createHostDialer, looksConnected } from './host-dialer.js';
+import { resolveSlowNodeTimeoutMs } from '../../../configs/config.js';
+import { TICK_MS } from '../../../server/node/raft-options.js';
+import type { HandoverLimit } from '../invariants/handover-limit.js';
 import { join } from './join.js';
 import type { Journal } from './journal.js';
 import { describeMembers, incarnationOf, isAccepted } from './membership-view.js';
@@ -35,7 +39,7 @@ import { checkKnown, watchProposals } from '../invariants/oracle.js';
 import type { Process } from './process.js';
 import { SILENT_LOGGER, peersWithoutHello, serveMethods } from './process.js';
 import type { Random } from '../random.js';
-import type { RaftSettings, RequestSettings, SessionSettings, ValueSettings } from './settings.js';
+import type { RaftSettings, RequestSettings, SessionSettings, Timeouts, ValueSettings } from './settings.js';
 import type { World } from '../world.js';
 import { assembleNode } from '../../../server/assembly/assemble-node.js';
 import type { NodeParts } from '../../../server/assembly/parts.js';
@@ -55,7 +59,9 @@ export interface HostEnvironment {
   readonly values: ValueSettings;
   readonly requests: RequestSettings;
   readonly cacheBytes: number | undefined;
+  readonly timeouts: Timeouts;
   readonly oracle: Oracle;
+  readonly handovers: HandoverLimit;
   readonly hosts: ReadonlyMap<NodeId, Host>;
   /** Called when a host becomes the leader. */
   readonly elected: (host: Host) => void;
@@ -93,6 +99,8 @@ export class Host {
   clockRate = 1;
   /** How far its wall clock is ahead of the true time. */
   wallSkewMs = 0;
+  /** Until then, or until the next start, its kernel answers nothing, as after a power loss. */
+  silentUntilMs = 0;
   readonly #environment: HostEnvironment;
   readonly #random: Random;
   #running: RunningProcess | undefined;
@@ -136,6 +144,10 @@ export class Host {
 
   get isUp(): boolean {
     return this.#running !== undefined;
+  }
+
+  get isSilent(): boolean {
+    return this.#environment.world.nowMs < this.silentUntilMs;
   }
 
   /** It is running, and waiting to be admitted to the cluster. */
@@ -252,6 +264,7 @@ export class Host {
   async start(): Promise<void> {
     this.#generation += 1;
     this.#isStarting = true;
+    this.silentUntilMs = 0;
     const generation = this.#generation;
     const { id, disk } = this;
     const self = { id, incarnation: disk.incarnation };
@@ -287,14 +300,20 @@ export class Host {
     control: ControlPlane,
     opened: OpenStores,
   ): Promise<void> {
-    const { journal, fail, trace, sessions, values, requests } = this.#environment;
+    const { journal, fail, trace, sessions, values, requests, timeouts, handovers } = this.#environment;
+    const config = createConfig(sessions, values, requests, timeouts);
+    const slowNodes = {
+      ticks: resolveSlowNodeTimeoutMs(config.raft) / TICK_MS,
+      isConnected: (peer: NodeId) => looksConnected(this.#environment, this.id, peer),
+    };
     const callers = new Map<NodeId, string>();
     const transport = this.#transport(generation, callers);
     const formatOf: FormatOf = (member) => this.#environment.hosts.get(member)?.knownFormat;
     const parts: NodeParts = {
-      settings: { config: createConfig(sessions, values, requests) },
+      settings: { config },
       raft: {
         ...this.#environment.settings,
+        ...(timeouts.slowNodeTimeoutMs !== undefined && { slowNodes }),
         ...roster.self(),
         random: () => this.#random.next(),
         ...(trace && { trace }),
@@ -302,7 +321,7 @@ export class Host {
       clock,
       wallMs: () => this.#environment.world.wallMs + this.wallSkewMs,
       randomInt: (min, max) => this.#random.integer(min, max - 1),
-      logger: SILENT_LOGGER,
+      logger: { ...SILENT_LOGGER, warn: (fields: unknown) => this.#onWarning(fields) },
       disk: opened,
       peers: peersWithoutHello({ roster, transport, control }, formatOf),
       events: this.#events(generation),
@@ -311,6 +330,7 @@ export class Host {
     const assembled = assembleNode(parts, opened.recovered);
     const { node } = assembled;
     watchProposals(node, fail);
+    handovers.watchPermits(node, clock);
     this.lastNode = node;
     this.observed = { state: node.state, incarnation: this.disk.incarnation, disk: this.disk };
     await assembled.start(this.olderFormat === undefined ? [] : ['upgrade']);
@@ -329,6 +349,15 @@ export class Host {
     journal.note(
       `${this.id} is up, term ${hardState.term}, log ${log.base.index + 1} to ${log.lastIndex}, applied ${log.applied}`,
     );
+  }
+
+  #onWarning(fields: unknown): void {
+    const { journal, handovers, world } = this.#environment;
+    const { lastNode } = this;
+    const event = fields instanceof Object && 'event' in fields ? fields.event : undefined;
+    if (event !== 'slow-disk-transfer' || lastNode === undefined) return;
+    journal.note(`${this.id} hands over because of its slow disk`);
+    this.#checked(() => handovers.checkTransfer(lastNode, world.nowMs));
   }
 
   #events(generation: number): NodeParts['events'] {
@@ -351,6 +380,7 @@ export class Host {
 
   #transport(generation: number, callers: Map<NodeId, string>): Transport {
     return {
+      dialer: createHostDialer(this.#environment, this.id, (task) => this.#run(generation, task)),
       send: (messages) => {
         for (const message of messages) {
           this.#send(message, callers);

@@ -58,15 +58,22 @@ export const TUNING: Tuning = {
   watches: { backlogBytesMax: 4096 },
 };
 
+/** Without `slowNodeTimeoutMs`, nodes neither wait for a silent peer nor probe its machine. */
+export type Timeouts = Partial<
+  Pick<NodeConfig['raft'], 'slowNodeTimeoutMs' | 'diskStallTimeoutMs' | 'loopStallTimeoutMs'> &
+    Pick<NodeConfig['http'], 'requestTimeoutMs'>
+>;
+
 export function createConfig(
   sessions: SessionSettings,
   values: ValueSettings,
   requests: RequestSettings,
+  { requestTimeoutMs = 2000, ...raft }: Timeouts,
 ): NodeConfig {
   const { historyRevisions = Infinity, historyBytes } = values;
   return configWith({
-    raft: { diskStallTimeoutMs: 1000, loopStallTimeoutMs: 1000 },
-    http: { requestTimeoutMs: 2000 },
+    raft: { diskStallTimeoutMs: 1000, loopStallTimeoutMs: 1000, ...raft },
+    http: { requestTimeoutMs },
     limits: { pendingRequests: requests.pendingMax, valueBytes: requests.valueBytesMax },
     watch: { historyTimeMs: 0, historyRevisions, historyBytes },
     sessions,

@@ -9,6 +9,8 @@ import { search } from '../../robustness/simulation/mutants/search.js';
 const QUICK = [
   'own-disk-counted-early',
   'read-ahead-of-applied',
+  'candidate-forgets-votes',
+  'slow-leader-always-leaves',
   ...LIFECYCLE_MUTANTS.map(({ name }) => name),
 ];
 

@@ -7,6 +7,7 @@
  * - `history/`: the clients and the model of the workload `history`
  * - `lifecycle/`: starts, stops and the archive, with machines of their own
  * - `clocks/`: sleeps, boots and corrections of clocks
+ * - `liveness/`: faults that last, during which a majority must make progress
  * - `search/`: runs many seeds, in parallel
  * - `mutants/`: known bugs that the simulator must find
  * - `regions/`: five nodes in three regions, for the figures of `docs/operations/regions.md`

@@ -16,6 +16,7 @@ import { isActiveVoter, isMemberFault, isSettled } from '../../../apps/testing/f
 import { simulateClocks } from './clocks/run.js';
 import { HistoryWorkload, OLDER_FORMAT, CONTINUATIONS_FORMAT, drawProfile } from './history/workload.js';
 import { JobsWorkload } from './jobs/workload.js';
+import { simulateLiveness } from './liveness/run.js';
 import { QueuesWorkload, chooseOlderFormat, drawQuickSnapshots } from './queues/workload.js';
 import { QuotasWorkload } from './quotas/workload.js';
 import { Random } from '../../../apps/testing/random.js';
@@ -43,6 +44,7 @@ export const WORKLOADS = [
   'lifecycle',
   'clocks',
   'thrifty',
+  'liveness',
 ] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
@@ -178,6 +180,7 @@ export async function simulate(options: RunOptions): Promise<RunReport> {
   // On demand, since no other workload needs the gateway, etcd's handlers or the adapters.
   if (options.workload === 'swarm') return (await import('./swarm/run.js')).simulateSwarm(options, toFailure);
   if (options.workload === 'thrifty') return simulateThrifty(options.seed, LIMITS, toFailure);
+  if (options.workload === 'liveness') return simulateLiveness(options.seed, LIMITS, toFailure);
   if (options.workload === 'clocks') return simulateClocks(options.seed, LIMITS, toFailure);
   if (options.workload !== 'lifecycle') return simulateClients(options);
   // On demand, since no other workload needs the code of a start.

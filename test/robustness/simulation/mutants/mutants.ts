@@ -11,6 +11,7 @@ import { HISTORY_MUTANTS } from './history.js';
 import { KEPT_MUTANTS } from './kept-changes.js';
 import { LIFECYCLE_MUTANTS } from './lifecycle.js';
 import { LIMIT_MUTANTS } from './limits.js';
+import { LIVENESS_MUTANTS } from './liveness.js';
 import { LOCK_MUTANTS } from './locks.js';
 import { MEMBER_MUTANTS } from './members.js';
 import { PLAN_MUTANTS } from './plans.js';
@@ -42,6 +43,7 @@ export interface Mutant {
 export const MUTANTS: readonly Mutant[] = [
   ...CORE_MUTANTS,
   ...THRIFTY_MUTANTS,
+  ...LIVENESS_MUTANTS,
   ...SERVER_MUTANTS,
   ...SNAPSHOT_AND_KEY_MUTANTS,
   ...MEMBER_MUTANTS,

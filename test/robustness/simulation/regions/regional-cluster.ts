@@ -33,17 +33,17 @@ export class RegionalCluster {
   readonly #cluster: SimulatedCluster;
   /** Of nodes by their id, and of clients, which are named after their region. */
   readonly #regions = new Map<string, Region>();
-  readonly #killed = new Set<string>();
-  readonly #silentUntilMs = new Map<Region, number>();
   #requests = 0;
 
   constructor({ voters, learners = [] }: Layout, seed: number, raft: RaftKeys = {}) {
     const config = loadEmbeddedConfig({ raft: { nodeID: 'n1', dataDir: 'unused', ...raft } }, {}, '/');
-    const settings = raftOptions(config, '', (peer) => !this.#killed.has(peer));
+    // Each host replaces `isConnected` with its own view.
+    const settings = raftOptions(config, '', () => true);
     const regions = [...voters, ...learners];
     this.random = new Random(seed);
     this.#cluster = new SimulatedCluster(regions.length, this.random.fork(), {
       settings,
+      timeouts: { slowNodeTimeoutMs: config.raft.slowNodeTimeoutMs },
       learners: learners.length,
     });
     const { network, hostList } = this.#cluster;
@@ -132,14 +132,19 @@ export class RegionalCluster {
     } while (!(await this.request(region, 'write')) || this.#cluster.leader() !== target);
   }
 
+  /** The region's processes are paused, but their machines still accept connections. */
+  pause(region: Region, ms: number): void {
+    for (const host of this.#hostsIn(region)) host.pause(ms);
+  }
+
   /** Nothing in the region answers for this time; what was sent to it arrives afterwards. */
   silence(region: Region, ms: number): void {
-    for (const host of this.#hostsIn(region)) host.pause(ms);
-    this.#silentUntilMs.set(region, this.nowMs + ms);
+    this.pause(region, ms);
+    for (const host of this.#hostsIn(region)) host.silentUntilMs = this.nowMs + ms;
   }
 
   isSilent(region: Region): boolean {
-    return this.nowMs < (this.#silentUntilMs.get(region) ?? 0);
+    return this.#nodeOf(region).isSilent;
   }
 
   setSyncTime(region: Region, delayMs: readonly [min: number, max: number]): void {
@@ -148,10 +153,6 @@ export class RegionalCluster {
 
   lose(region: Region, loss: Loss): void {
     if (loss === 'silent') this.silence(region, 2 * WAIT_MS_MAX);
-    else
-      for (const host of this.#hostsIn(region)) {
-        this.#killed.add(host.id);
-        this.#cluster.crash(host);
-      }
+    else for (const host of this.#hostsIn(region)) this.#cluster.crash(host);
   }
 }

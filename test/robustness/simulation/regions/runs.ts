@@ -61,10 +61,17 @@ export async function measureOutage(
   return Math.min(...acknowledgedMs) - startMs;
 }
 
-/** Whether the others begin a new term while the leader's region is silent for this time. */
-export async function causesElection(cluster: RegionalCluster, region: Region, ms: number): Promise<boolean> {
+/**
+ * Whether the others begin a new term while the leader's region is paused or silent for this time.
+ */
+export async function causesElection(
+  cluster: RegionalCluster,
+  region: Region,
+  fault: 'pause' | 'silence',
+  ms: number,
+): Promise<boolean> {
   const { term } = cluster;
-  cluster.silence(region, ms);
+  cluster[fault](region, ms);
   await cluster.sleep(ms + 500);
   return cluster.term > term;
 }

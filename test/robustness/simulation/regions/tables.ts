@@ -84,7 +84,7 @@ async function otherRegionTable(): Promise<Table> {
 
 const SETTINGS: readonly (readonly [name: string, layout: Layout, raft: RaftKeys])[] = [
   ['defaults', CONTINENT, {}],
-  ['`slowNodeTimeout: 500ms`', CONTINENT, { slowNodeTimeout: '500ms' }],
+  ['`slowNodeTimeout: 2s`', CONTINENT, { slowNodeTimeout: '2s' }],
   ['defaults', WORLD, {}],
   ['`electionTimeout: [300ms, 1500ms]`', WORLD, LONG_DISTANCE],
   ['`electionTimeout: [1s, 2s]`', WORLD, { electionTimeout: ['1s', '2s'] }],
@@ -97,14 +97,18 @@ async function leaderRegionTable(runs: number): Promise<Table> {
     const outages = await mapInTurn(['killed', 'silent'] as const, (loss) =>
       describeOutages(placement, loss, client, runs),
     );
-    const whileHealthy = await inCluster(placement, 1, async (cluster) => [
+    const leaseRead = await inCluster(placement, 1, async (cluster) =>
       milliseconds(await measureLatency(cluster, leader, 'lease')),
-      (await causesElection(cluster, leader, HICCUP_MS)) ? 'yes' : 'no',
-    ]);
-    return [layout.name, name, ...outages, ...whileHealthy];
+    );
+    const elections = await mapInTurn(['pause', 'silence'] as const, (fault) =>
+      inCluster(placement, 1, async (cluster) =>
+        (await causesElection(cluster, leader, fault, HICCUP_MS)) ? 'yes' : 'no',
+      ),
+    );
+    return [layout.name, name, ...outages, leaseRead, ...elections];
   });
-  const hiccup = `election after ${seconds(HICCUP_MS)} s of silence`;
-  return [['layout', 'settings under `raft`', 'killed', 'silent', 'lease read', hiccup], ...rows];
+  const hiccups = ['pause', 'silence'].map((fault) => `election after a ${seconds(HICCUP_MS)} s ${fault}`);
+  return [['layout', 'settings under `raft`', 'killed', 'silent', 'lease read', ...hiccups], ...rows];
 }
 
 export const TABLES: Readonly<Record<string, (runs: number) => Promise<Table>>> = {

@@ -33,3 +33,20 @@ async function checkSeeds(t: ExecutionContext, from: number, to: number): Promis
   // A search in which nothing was ever served would find nothing.
   t.true(acknowledged > (to - from + 1) * 30, `${acknowledged} operations were acknowledged`);
 }
+
+/** Like `testSeeds`, for the workload `liveness`. */
+export function testLivenessSeeds(from: number, to: number): void {
+  for (let first = from; first <= to; first += SEEDS_A_TEST) {
+    const last = Math.min(to, first + SEEDS_A_TEST - 1);
+    test.serial(`seeds ${first} to ${last} make progress while their faults last`, async (t) => {
+      for (let seed = first; seed <= last; seed += 1) {
+        try {
+          t.true((await simulate({ seed, workload: 'liveness' })).acknowledged > 0);
+        } catch (error) {
+          if (!(error instanceof SimulationFailure)) throw error;
+          t.fail(describeFailure(error, 200));
+        }
+      }
+    });
+  }
+}

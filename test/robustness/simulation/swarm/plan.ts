@@ -28,6 +28,7 @@ const SETTINGS = {
   'short-sessions': 0.5,
   snapshots: 0.6,
   'lasting-outage': 0.6,
+  'host-probes': 1.5,
 } as const;
 
 export type Setting = keyof typeof SETTINGS;

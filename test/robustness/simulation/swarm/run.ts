@@ -105,6 +105,7 @@ function createCluster(plan: Plan, faults: readonly Fault[], seed: number): Simu
     }),
     ...(sessions && { sessions: { ...REAL_LIMITS.sessions, ttlMs: sessions.choose('ttlMs', [2000, 5000]) } }),
     ...(snapshots && { snapshots: drawQuickSnapshots(snapshots) }),
+    ...(plan.has('host-probes') && { timeouts: { slowNodeTimeoutMs: 'auto' } }),
     spares: faults.some(({ kind }) => isMemberFault(kind)) ? 2 : 0,
     limits: LIMITS,
   });
@@ -185,7 +186,7 @@ function startActors(swarm: Swarm): ReadonlyMap<string, ActorContext> {
 }
 
 /** Heals the cluster whenever no fault is left. Returns the time of the last healing. */
-function scheduleFaults({ cluster, outages }: Swarm, faults: readonly Fault[]): number {
+function scheduleFaults({ plan, cluster, outages }: Swarm, faults: readonly Fault[]): number {
   const { world } = cluster;
   let active = 0;
   for (const fault of faults) {
@@ -193,6 +194,7 @@ function scheduleFaults({ cluster, outages }: Swarm, faults: readonly Fault[]): 
       active += 1;
       outages.add(fault.durationMs);
       inject(cluster, fault, new Random(fault.roll));
+      cutPower(plan, cluster);
       world.after(fault.durationMs, () => {
         active -= 1;
         if (active === 0) cluster.heal();
@@ -200,6 +202,12 @@ function scheduleFaults({ cluster, outages }: Swarm, faults: readonly Fault[]): 
     });
   }
   return world.nowMs + Math.max(0, ...faults.map(({ atMs, durationMs }) => atMs + durationMs + 1));
+}
+
+/** Turns half of the crashes into power losses, which leave the peers' connections open. */
+function cutPower(plan: Plan, { hostList }: SimulatedCluster): void {
+  if (plan.find('host-probes')?.chance(0.5) !== true) return;
+  for (const host of hostList) if (!host.isUp && !host.isStarting) host.silentUntilMs = Infinity;
 }
 
 /** A fault that ends may hide that nothing works while it lasts. So this one never ends. */
@@ -213,6 +221,7 @@ function abandonNode({ plan, cluster, outages }: Swarm): void {
   outages.abandoned = host;
   outages.add(0);
   cluster.crash(host);
+  cutPower(plan, cluster);
   // So that no earlier fault restarts it.
   host.membership = 'outside';
 }

@@ -1,0 +1,57 @@
+import test from 'ava';
+import { Random } from '../../../../apps/testing/random.js';
+import { bySize, longTest, thinOut } from '../../../support/size.js';
+import { leaderOf, pass, until } from '../scripted-run.js';
+import { testLivenessSeeds } from '../search/test-seeds.js';
+import { Scene, setSyncTime } from './scene.js';
+
+// `test/real/sweeps/` has further seeds.
+testLivenessSeeds(4, bySize({ short: 5, long: 25 }));
+
+async function startScene(nodes: number, syncMs: number, syncMsMax = syncMs): Promise<Scene> {
+  const scene = new Scene(new Random(1), { nodes, syncMsMax });
+  await scene.start();
+  for (const host of scene.cluster.hostList) setSyncTime(host, syncMs);
+  await scene.requireProgress(scene.cluster.hostList);
+  return scene;
+}
+
+const SLOW_CLUSTERS = [1000, 3000].flatMap((syncMs) => [3, 1, 5].map((nodes) => ({ nodes, syncMs })));
+
+for (const { nodes, syncMs } of thinOut(SLOW_CLUSTERS, 6))
+  test(`a simulated cluster of ${nodes} starts and fails over with syncs of ${syncMs} ms`, async (t) => {
+    const scene = await startScene(nodes, syncMs);
+    const { cluster } = scene;
+    const leader = leaderOf(cluster);
+    const killedMs = cluster.world.nowMs;
+    cluster.crash(leader);
+    if (nodes === 1) cluster.restart(leader);
+    await until(cluster, 'a new leader', 60 * syncMs, () => cluster.leader() !== undefined);
+    t.true(cluster.world.nowMs - killedMs >= (nodes === 1 ? 3 : 6) * syncMs, 'a vote takes three syncs');
+    await scene.requireProgress(cluster.hostList.filter(({ isUp }) => isUp));
+  });
+
+test('simulated nodes wait for a paused leader, but not for one without power', async (t) => {
+  const { cluster } = await startScene(3, 1);
+  const leader = leaderOf(cluster);
+  leader.pause(1500);
+  await pass(cluster, 1600);
+  t.is(cluster.leader()?.id, leader.id);
+  cluster.crash(leader);
+  leader.silentUntilMs = Infinity;
+  const outageMs = await until(cluster, 'a new leader', 1000, () => cluster.leader() !== undefined);
+  t.true(outageMs > 400, 'the followers probe the machine first');
+});
+
+longTest('a slow disk that moves to each new leader causes only one transfer', async (t) => {
+  const scene = await startScene(3, 1, 900);
+  const { cluster } = scene;
+  for (let round = 0; round < 3; round += 1) {
+    for (const host of cluster.hostList) setSyncTime(host, host === cluster.leader() ? 900 : 1);
+    await scene.requireProgress(cluster.hostList);
+    for (const host of cluster.hostList) setSyncTime(host, 1);
+    // The new leader must forget that its follower was slow.
+    await pass(cluster, 65_000);
+  }
+  t.is(cluster.handovers.transfers, 1);
+});

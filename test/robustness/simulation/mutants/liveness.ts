@@ -1,0 +1,29 @@
+/** Mutants of elections and handovers on slow disks. */
+
+import type { Mutant } from './mutants.js';
+
+const FAULTS: readonly Omit<Mutant, 'workload'>[] = [
+  {
+    name: 'candidate-forgets-votes',
+    breaks: 'a candidate counts the votes that arrive after its election timeout',
+    original: "if (state.current.role === 'candidate')\n        requestVotes(state, false);",
+    replacement: 'if (false)\n        requestVotes(state, false);',
+  },
+  {
+    name: 'slow-leader-always-leaves',
+    breaks: 'a leader stays if all disks are as slow as its own',
+    original: 'if (this.#times.isWriteUsual())',
+    replacement: 'if (false)',
+  },
+  {
+    name: 'handovers-unlimited',
+    breaks: 'a cluster makes at most one slow-disk transfer in ten minutes',
+    original: 'export const HANDOVER_INTERVAL_MS = 10 *',
+    replacement: 'export const HANDOVER_INTERVAL_MS = 0 *',
+  },
+];
+
+export const LIVENESS_MUTANTS: readonly Mutant[] = FAULTS.map((fault) => ({
+  ...fault,
+  workload: 'liveness',
+}));
