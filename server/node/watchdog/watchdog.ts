@@ -9,6 +9,7 @@ import type { Raft } from '../../../raft/raft.js';
 import { isInactive, isMajority } from '../../../raft/reads.js';
 import type { RaftState } from '../../../raft/state.js';
 import { TICK_MS } from '../raft-options.js';
+import { BlockedCommits } from './blocked-commits.js';
 import { DiskTimes } from './disk-times.js';
 import type { SlowDiskHandover } from './slow-disk-handover.js';
 
@@ -18,6 +19,8 @@ import type { SlowDiskHandover } from './slow-disk-handover.js';
  */
 const SLOW_WRITE_TIMEOUTS = 0.4;
 const SLOW_STREAK_TIMEOUTS = 1.5;
+/** How long a leader waits for a follower's disk before it lets another majority try. */
+const BLOCKED_COMMIT_TIMEOUTS = 5;
 
 export interface WatchdogOptions {
   /** A disk write that takes longer makes the node unfit to lead. */
@@ -35,6 +38,7 @@ export class Watchdog {
   readonly #unfit: OnUnfit;
   readonly #handover: SlowDiskHandover;
   readonly #times: DiskTimes;
+  readonly #blockedCommits: BlockedCommits;
   #isStalled = false;
   /** A transfer was requested since the disk stalled. */
   #handedOver = false;
@@ -50,6 +54,8 @@ export class Watchdog {
     this.#unfit = unfit;
     this.#handover = handover;
     this.#times = new DiskTimes(core.state);
+    const blockedTicks = (BLOCKED_COMMIT_TIMEOUTS * options.diskStallTimeoutMs) / TICK_MS;
+    this.#blockedCommits = new BlockedCommits(core.state, blockedTicks);
   }
 
   /**
@@ -63,6 +69,10 @@ export class Watchdog {
     this.#times.sample();
     if (current.role === 'leader' && sinceLastMs >= loopStallTimeoutMs) {
       this.#stepDown(`the event loop stood still for ${Math.round(sinceLastMs)} ms`);
+      return;
+    }
+    if (this.#blockedCommits.check()) {
+      this.#stepDown('a follower has stopped writing, and too few other voters are reachable');
       return;
     }
     const isStalled = writingMs >= diskStallTimeoutMs;

@@ -55,3 +55,36 @@ longTest('a slow disk that moves to each new leader causes only one transfer', a
   }
   t.is(cluster.handovers.transfers, 1);
 });
+
+/** Leaves the leader a bare majority, which includes the follower `needed`. */
+async function startBareMajority(nodes: number, syncMsMax = 1) {
+  const scene = await startScene(nodes, 1, syncMsMax);
+  const { cluster } = scene;
+  const leader = leaderOf(cluster);
+  const [needed, ...others] = cluster.hostList.filter((host) => host !== leader);
+  if (needed === undefined) throw new Error('the cluster has no follower');
+  const unreachable = others.slice(0, nodes >> 1);
+  for (const { id } of unreachable) cluster.network.cut(leader.id, id);
+  return { scene, cluster, leader, needed, others, unreachable };
+}
+
+test('a leader whose majority needs a stalled disk makes way for another majority', async (t) => {
+  const { scene, cluster, needed, others } = await startBareMajority(5);
+  needed.disk.stall(Infinity, false);
+  await scene.requireProgress(others);
+  t.true(others.includes(leaderOf(cluster)));
+});
+
+longTest('a leader whose majority needs a stalled disk stays if every majority would', async (t) => {
+  const { scene, cluster, leader, needed } = await startBareMajority(3);
+  needed.disk.stall(Infinity, false);
+  await t.throwsAsync(scene.requireProgress([leader]), { message: /^no progress: write 1/ });
+  t.is(cluster.leader()?.id, leader.id);
+});
+
+longTest('the last three of five voters commit although one takes 12 s for a sync', async (t) => {
+  const { scene, cluster, needed, unreachable } = await startBareMajority(5, 12_000);
+  for (const host of unreachable) cluster.crash(host);
+  setSyncTime(needed, 12_000);
+  await t.notThrowsAsync(scene.requireProgress(cluster.hostList.filter(({ isUp }) => isUp)));
+});
