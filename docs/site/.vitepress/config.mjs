@@ -115,6 +115,7 @@ const SECTIONS = {
       'archive',
       'bullmq',
       'testing',
+      'simulator',
       'benchmarks',
       'toolchain',
       'manual',
