@@ -5,28 +5,28 @@ export const BACKUP_LAG_WARNING_MS = 60_000;
 
 /** A point in the history of the cluster. */
 export interface BackupMoment {
-  /** The revision of that moment. */
+  /** The revision at that point in time. */
   readonly revision: number;
   /** RFC 3339 in UTC. */
   readonly time: string;
 }
 
 export interface FullBackupInfo extends BackupMoment {
-  /** The name of its object in the target. */
+  /** The object's name in the backup target. */
   readonly name: string;
   /** Its size. */
   readonly bytes: number;
 }
 
-/** What the target holds. All lists start with the oldest. */
+/** The contents of the backup target. All lists are sorted oldest first. */
 export interface ArchiveInfo {
-  /** Each holds the whole state at its moment. */
+  /** Each full backup contains the whole state at one point in time. */
   readonly fullBackups: readonly FullBackupInfo[];
-  /** Every moment of a span can be restored. */
+  /** Periods in which any point in time can be restored. */
   readonly spans: readonly { readonly from: BackupMoment; readonly to: BackupMoment }[];
-  /** No moment within a gap can be restored. `before` is null until a full backup has ended it. */
+  /** Periods that can't be restored. `before` is null until a full backup ends the gap. */
   readonly gaps: readonly { readonly after: BackupMoment; readonly before: BackupMoment | null }[];
-  /** The number of objects with changes. */
+  /** The number of objects that hold incremental changes. */
   readonly segments: number;
   /** The size of full backups and segments together. */
   readonly bytes: number;
@@ -34,14 +34,14 @@ export interface ArchiveInfo {
 
 /**
  * - `off`: `backups.to` is not set.
- * - `starting`: the leader is reading the target, or writing a full backup for changes to follow.
+ * - `starting`: the leader is reading the target, or writing the base backup.
  * - `ok`: changes are archived as they happen.
- * - `failing`: the last attempt has failed, and is repeated.
+ * - `failing`: the last attempt failed, and is being retried.
  * - `conflict`: the target holds the archive of another cluster, so nothing is written to it.
  */
 export type BackupState = 'off' | 'starting' | 'ok' | 'failing' | 'conflict';
 
-/** Answer of `GET /backups`. */
+/** The response to `GET /backups`. */
 export interface BackupsResponse {
   /** Whether backups work. */
   readonly state: BackupState;
@@ -61,9 +61,9 @@ export interface BackupsResponse {
   readonly archivedRevision: number | null;
   /** The age of the oldest change that can't be restored yet; 0 if there is none. */
   readonly lagMs: number;
-  /** The size of the log that waits for the target. */
+  /** The size of the log entries waiting to be archived. */
   readonly backlogBytes: number;
-  /** The limit of that size: `backups.backlog`. */
+  /** The maximum backlog size (`backups.backlog`). */
   readonly backlogBytesMax: number;
   /** The full backup that is being written. */
   readonly upload: { readonly bytes: number; readonly totalBytes: number } | null;

@@ -30,12 +30,12 @@ export const RUN_OPTIONS = {
   group: {
     kind: 'label',
     feature: 'jobRecords',
-    description: 'Jobs of one group run one at a time, and in order',
+    description: 'Jobs in the same group run one at a time, in order',
   },
   priority: {
     kind: 'priority',
     feature: 'jobRecords',
-    description: 'Higher ones are claimed first; 0 by default',
+    description: 'Jobs with a higher priority are claimed first; 0 by default',
   },
   runTimeoutMs: {
     kind: 'timeout',
@@ -45,7 +45,7 @@ export const RUN_OPTIONS = {
   keepResultMs: {
     kind: 'delay',
     feature: 'jobRecords',
-    description: 'For how long the job and its result can be read after its end; 0 by default',
+    description: 'How long a finished job and its result stay readable; 0 by default',
   },
   keepDeadMs: {
     kind: 'ttl',

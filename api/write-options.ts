@@ -35,7 +35,7 @@ const expiresAt = {
   kind: 'date',
   feature: 'dates',
   description:
-    'In place of ttlMs: the date at which the key expires, in milliseconds since 1970. Outages count',
+    'The expiry date in milliseconds since 1970, instead of ttlMs. Cluster downtime counts towards it',
 } as const;
 
 /** The latest time that a `Date` can hold. */
@@ -57,7 +57,7 @@ export const WRITE_OPTIONS = {
     lease: {
       kind: 'lease',
       feature: 'leases',
-      description: 'The id of a lease, with which the key is deleted',
+      description: 'The id of a lease. The key is deleted when the lease ends',
     },
     keepTtl: {
       kind: 'flag',
@@ -85,7 +85,7 @@ export const WRITE_OPTIONS = {
     ttlMs: {
       kind: 'ttl',
       feature: 'expire',
-      description: 'The milliseconds from now after which the key expires; with null, it no longer does',
+      description: 'Milliseconds until the key expires, or null to remove the expiry',
     },
     expiresAt,
   },

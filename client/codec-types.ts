@@ -16,13 +16,13 @@ export interface Codec<V, I = never> {
    */
   decode(bytes: Uint8Array): V;
   /**
-   * Returns the codec for one `update` or one run of `transact`, which write back what they have
-   * read. Only a codec that would change such a value needs it, in order to refuse.
+   * Returns the codec for one `update` or one run of `transact`, which write back values that they
+   * read. Implement this only to reject values that a round trip through the codec would alter.
    */
   forUpdate?(): Codec<V, I>;
   /**
-   * Returns the codec with which `update` or `transact` overwrites these bytes, after reading them.
-   * Only a codec whose `decode` leaves something out needs it, in order to keep that.
+   * Returns the codec that `update` or `transact` uses to overwrite these bytes after reading them.
+   * Implement this only to preserve data that `decode` omits.
    */
   replacing?(stored: Uint8Array): Codec<V, I>;
 }

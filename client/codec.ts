@@ -58,16 +58,16 @@ interface Codecs {
   /** Raw bytes. Also accepts a `Buffer`, but always returns a plain `Uint8Array`. */
   readonly bytes: Codec<Uint8Array>;
   /**
-   * Any JSON value, stored as JSON text. A `Set` or a `Map` is refused, and whatever else JSON
-   * can't hold, such as a promise, gives a warning. Decoded values are not checked against the type
-   * `V`. `update` and `transact` keep the digits of stored numbers that JavaScript rounds.
+   * Any JSON value, stored as JSON text. A `Set` or `Map` is rejected, and other values that JSON
+   * can't represent, such as promises, cause a warning. Decoded values are not checked against `V`.
+   * `update` and `transact` preserve stored numbers that JavaScript would round.
    */
   readonly json: <V = unknown>() => Codec<V>;
   /**
-   * JSON that a Standard Schema (zod, valibot, …) validates, when it is written and when it is
-   * read. Writes take the schema's input or output, and store only what it has validated. Reads
-   * return its output. The schema must be synchronous. `update` and `transact` keep the stored
-   * fields that the schema does not know.
+   * JSON validated by a Standard Schema (zod, valibot, …) on every write and read. Writes accept
+   * the schema's input or output type, and store only validated data. Reads return the output type.
+   * The schema must be synchronous. `update` and `transact` preserve stored fields that aren't in
+   * the schema.
    */
   readonly schema: <V, I = never>(schema: StandardSchema<V> & SchemaInput<I>) => Codec<V, I>;
 }

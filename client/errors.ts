@@ -3,10 +3,10 @@
 import type { ErrorCode, Outcome } from '../api/errors.js';
 
 /**
- * Codes of errors in the client itself: `invalid-argument` (nothing was sent), `unavailable` (no
+ * Error codes produced by the client: `invalid-argument` (nothing was sent), `unavailable` (no
  * connection, or it broke), `bad-response` (not a valid quorumkv response), `aborted` (by your
- * signal), `closed` (after `close()`), and `job-dead` and `job-cancelled` (the job whose result was
- * awaited has none).
+ * signal), `closed` (after `close()`), and `job-dead` and `job-cancelled` (the awaited job ended
+ * without a result).
  */
 export type ClientErrorCode =
   | 'invalid-argument'
@@ -73,7 +73,7 @@ export class KVError extends Error {
 /**
  * The call conflicts with the state of the cluster, and has changed nothing. For example,
  * `ifAbsent` or `ifRevision` does not hold, a counter would leave its bounds, a lock is held, a
- * lease has ended, or another change of the members is in progress.
+ * lease has ended, or another membership change is in progress.
  */
 export class ConflictError extends KVError {
   override readonly name = 'ConflictError';
@@ -94,7 +94,7 @@ export class TimeoutError extends KVError {
   override readonly name = 'TimeoutError';
 }
 
-/** The cluster has no leader that reaches a majority. */
+/** The cluster has no leader that can reach a majority. */
 export class NoLeaderError extends KVError {
   override readonly name = 'NoLeaderError';
 }
@@ -119,8 +119,8 @@ export class ForbiddenError extends KVError {
 }
 
 /**
- * The server is overloaded, or the client sends too many requests. Its `outcome` tells whether a
- * write may have been applied all the same.
+ * The server is overloaded, or the client is sending too many requests. Check `outcome` to see
+ * whether a write may still have been applied.
  */
 export class RateLimitedError extends KVError {
   override readonly name = 'RateLimitedError';

@@ -4,11 +4,11 @@ import type { OlderVersions } from '../api/types/history.js';
 import type { CallOptions, ReadOptions } from './options.js';
 import type { ChangeOrigin, KVVersion } from './types.js';
 
-/** Options of `keepHistory`. A limit that is left out stays as it is in an existing rule. */
+/** Options for `keepHistory`. When you update a rule, omitted limits stay unchanged. */
 export interface KeepHistoryOptions extends CallOptions {
-  /** The most changes to keep for each key, up to 100. Default: 20. */
+  /** The maximum number of changes to keep per key, up to 100. Default: 20. */
   changesMax?: number | undefined;
-  /** The most to keep for all keys together: bytes, or a size such as `'1GiB'`. Default: 64 MiB. */
+  /** The maximum total size, in bytes or as a string such as `'1GiB'`. Default: 64 MiB. */
   bytesMax?: number | string | undefined;
 }
 
@@ -25,10 +25,10 @@ export interface RevertOptions extends CallOptions {
 }
 
 /**
- * What `revert` did. `revision` is that of its write, and `restored` that of the old version. With
- * `isExpiryLost`, that version had an expiry or a lease, but the key now has neither. With
- * `isExpiryKept`, the key keeps its present expiry or lease in place of that version's. With
- * `isUnchanged`, the key has the same value and expiry as before the call, or is still missing.
+ * The result of `revert`. `revision` identifies the new write, and `restored` the old version.
+ * `isExpiryLost` means that the old version had an expiry or lease, but the key now has neither.
+ * `isExpiryKept` means that the key kept its current expiry or lease instead of the old version's.
+ * `isUnchanged` means that the key has the same value and expiry as before, or is still missing.
  */
 export type RevertResult =
   | {
@@ -41,7 +41,7 @@ export type RevertResult =
     }
   | { readonly type: 'delete'; readonly isUnchanged?: true };
 
-/** A change that a rule keeps. `history` has its value. */
+/** A change kept by a history rule. Use `history` to read its value. */
 export interface KeptChange extends ChangeOrigin {
   /** Whether the key was written or deleted. */
   readonly type: 'put' | 'delete';
@@ -55,7 +55,7 @@ export interface KeptChange extends ChangeOrigin {
 
 /** A write whose value `eraseHistory` has erased. */
 export interface ErasedVersion extends Omit<KeptChange, 'type' | 'reason'> {
-  /** Tells it from a `KVVersion`. */
+  /** Distinguishes this from a `KVVersion`. */
   readonly type: 'erased';
   /** Who erased the value, and when. */
   readonly erased: ChangeOrigin;
@@ -65,8 +65,8 @@ export interface ErasedVersion extends Omit<KeptChange, 'type' | 'reason'> {
 export interface HistoryPage<V = string> {
   /** The newest first. */
   readonly versions: readonly (KVVersion<V> | ErasedVersion)[];
-  /** Whether a rule keeps the changes of the key. */
+  /** Whether a history rule covers the key. */
   readonly isKept: boolean;
-  /** On the page with the oldest version: whether the key had any before it. */
+  /** Whether the key had even older versions. Set on the page with the oldest version. */
   readonly older?: OlderVersions;
 }

@@ -6,48 +6,48 @@ import type { Duration } from './options.js';
 export interface AttemptOptions {
   /** A job is dead once this many attempts have failed. Default: 10. */
   maxAttempts?: number | undefined;
-  /** The pause after the first failed attempt. It doubles with each further one. Default: 1 s. */
+  /** The delay after the first failed attempt. It doubles after each failure. Default: 1 s. */
   backoffMs?: Duration | undefined;
-  /** The longest pause between two attempts. Default: one hour, or `backoffMs` if longer. */
+  /** The maximum delay between attempts. Default: one hour, or `backoffMs` if longer. */
   backoffMaxMs?: Duration | undefined;
 }
 
-/** When and for how long a job runs, and what is left of it. */
+/** Controls when a job runs, how long it may take, and what is retained afterwards. */
 export interface RunOptions extends AttemptOptions {
-  /** Jobs of one group run one at a time and in order, also through their retries. */
+  /** Jobs in the same group run one at a time and in order, even across retries. */
   group?: string | undefined;
   /** Jobs with a higher number are claimed first. It may be negative. Default: 0. */
   priority?: number | undefined;
-  /** A handler that runs longer fails its attempt, and frees its slot. Default: no limit. */
+  /** If a handler runs longer, the attempt fails and its slot is freed. Default: no limit. */
   runTimeoutMs?: Duration | undefined;
-  /** How long `get` and `result` find the job and its result after its end. Default: 0. */
+  /** How long a finished job and its result stay available to `get` and `result`. Default: 0. */
   keepResultMs?: Duration | undefined;
-  /** How long a dead job stays. Default: until it is retried or removed. */
+  /** How long a dead job is retained. Default: until it is retried or removed. */
   keepDeadMs?: Duration | undefined;
 }
 
 export interface JobOptions extends RunOptions {
   /**
-   * Prevents doubles: no job is added while one with this id exists, even a dead one, or for
-   * `keepIdMs` after its completion. It has 1 to 200 characters. Default: a new id.
+   * Prevents duplicates: no job is added while one with this id exists, even a dead one, or for
+   * `keepIdMs` after its completion. Must be 1 to 200 characters. Default: a new id.
    */
   id?: string | undefined;
   /**
-   * The job takes the place of one with its `id`, unless that is active or between its steps. Use
-   * it to debounce, or to move a reminder. Default: false.
+   * Replaces the job with the same `id`, unless that job is active or between steps. Use it to
+   * debounce, or to move a reminder. Default: false.
    */
   replace?: boolean | undefined;
   /**
-   * In place of `id`: no job is added while the latest one with this `key` is waiting, delayed or
-   * active. With `keepLast`, that job gets the new value, or if it is under way, one more job
-   * follows it. The key is also the default of `group`.
+   * An alternative to `id`: no job is added while the latest job with this `key` is waiting,
+   * delayed or active. With `keepLast`, that job gets the new value or, if it has already started,
+   * one more job runs after it. The key is also the default `group`.
    */
   dedupe?: { key: string; keepLast?: boolean | undefined } | undefined;
-  /** How long the job is held back before it joins the end of the queue. Default: 0. */
+  /** How long the job is delayed before it joins the end of the queue. Default: 0. */
   delayMs?: Duration | undefined;
-  /** In place of `delayMs`: the date until which it is held back. A past date means now. */
+  /** Delays the job until this date. An alternative to `delayMs`. A past date means now. */
   runAt?: Date | number | undefined;
-  /** How long `id` still prevents doubles after the job's completion. Default: one day. */
+  /** How long `id` prevents duplicates after the job completes. Default: one day. */
   keepIdMs?: Duration | undefined;
 }
 
@@ -55,17 +55,17 @@ export interface EnqueuedJob {
   readonly id: string;
   /** True if the id was taken, so that no job was added. */
   readonly duplicate: boolean;
-  /** True if it has taken the place of a job that was waiting, delayed or dead. */
+  /** True if the job replaced a waiting, delayed or dead job. */
   readonly replaced?: boolean;
 }
 
 /**
- * `duplicate`: the job has a message of that name already, which it keeps. `missing`: there is no
+ * `duplicate`: the job already has a message with that name, which it keeps. `missing`: there is no
  * such job, or it has ended.
  */
 export type SendResult = 'sent' | 'duplicate' | 'missing';
 
-/** A result of `kv.queue` that takes jobs with values of type `J`, from whichever namespace. */
+/** A queue from `kv.queue`, in any namespace, that accepts job values of type `J`. */
 export interface QueueFor<J> {
   readonly enqueue: (value: J) => Promise<EnqueuedJob>;
 }

@@ -9,10 +9,10 @@ export interface Semaphore {
   readonly name: string;
   readonly permits: number;
   /**
-   * Acquires one permit, and waits in order while others hold them all. A permit is a lock whose
-   * key is `<name>/permit-<number>`.
+   * Acquires one permit, waiting in line if none is free. A permit is a lock whose key is
+   * `<name>/permit-<number>`.
    *
-   * @throws {ConflictError} others held every permit for all of `waitMs`.
+   * @throws {ConflictError} others held every permit until `waitMs` elapsed.
    */
   acquire(options?: LockOptions): Promise<Lock>;
 }

@@ -1,14 +1,17 @@
 /** Publishes calls on a tracing channel of `node:diagnostics_channel`, where there is one. */
 
-/** What the subscribers of the channel `quorumkv.call` get: one object for all its events. */
+/**
+ * The object passed to subscribers of the `quorumkv.call` channel. All events for a call share one
+ * object.
+ */
 export interface CallTrace {
   /** The name of the request, such as `get`, `set` or `txn`. */
   readonly operation: string;
   /** Present if the call concerns one key. It includes the prefix of the namespace. */
   readonly key: string | undefined;
-  /** A subscriber may set it in `start`. It is sent as the header of W3C Trace Context. */
+  /** A subscriber can set this in `start`. It is sent as the W3C Trace Context header. */
   traceparent?: string | undefined;
-  /** What the call has rejected with. */
+  /** The error that the call rejected with. */
   readonly error?: unknown;
 }
 

@@ -113,7 +113,7 @@ export const CLUSTER_OPERATIONS = {
     output: json<BackupsResponse>(),
     rights: 'admin',
   },
-  metrics: { ...REPORT, path: '/metrics', summary: 'Metrics in the text format of Prometheus', node: 'any' },
+  metrics: { ...REPORT, path: '/metrics', summary: 'Metrics in Prometheus text format', node: 'any' },
   settings: {
     ...REPORT,
     path: '/settings',
@@ -188,11 +188,11 @@ export const CLUSTER_OPERATIONS = {
     ...ADMIN_WRITE,
     ...RECLAIM,
     method: 'POST',
-    summary: 'Let a member give disk space back, in the background',
+    summary: 'Reclaim disk space on a member, in the background',
     body: json<ReclaimRequest>(),
     retry: 'idempotent',
   },
-  reclaimStatus: { ...READ, ...RECLAIM, summary: 'How far a member is with giving disk space back' },
+  reclaimStatus: { ...READ, ...RECLAIM, summary: 'The progress of reclaiming disk space on a member' },
   transfer: {
     ...CHANGE,
     method: 'POST',

@@ -71,7 +71,7 @@ export const KEY_OPERATIONS = {
   oldGet: {
     ...GET,
     path: '/kv/get',
-    summary: 'Older form of GET /get; without the parameter it is the key "get"',
+    summary: 'Legacy form of GET /get; without the key parameter, reads the key "get"',
     caseOf: 'getByPath',
   },
   oldSet: {

@@ -1,52 +1,54 @@
 /** Users, roles, tokens and quotas in the HTTP API. */
 
-/** The right to the keys that begin with `prefix`; `write` includes `read`. */
+/** Controls access to the keys that begin with `prefix`. `write` includes `read`. */
 export interface AccessRule {
-  /** An empty one matches every key. The longest prefix of a key decides. */
+  /** An empty prefix matches every key. The longest matching prefix wins. */
   readonly prefix: string;
   /** `deny` allows neither reading nor writing. */
   readonly right: 'read' | 'write' | 'deny';
 }
 
-/** A single key, or those from `start` on and before `end`; without an `end`, all that follow. */
+/** A single key, or the range from `start` to `end` (exclusive). Omit `end` for no upper bound. */
 export type RuleKeys =
   | { readonly key: string }
   | { readonly start: string; readonly end?: string | undefined };
 
-/** A permission granted through the etcd API. It adds to other rights, but not to a `deny`. */
+/**
+ * A permission granted through the etcd API. It adds to other rights, but can't override a `deny`.
+ */
 export type RangeRule = RuleKeys & { readonly right: 'read' | 'write' };
 
-/** A change of a user; omitted fields stay unchanged. */
+/** Changes to a user. Omitted fields stay unchanged. */
 export interface UserChange {
   /** Replaces all roles. `admin` may do everything. */
   readonly roles?: readonly string[];
   /** Roles to add. */
   readonly grant?: readonly string[];
-  /** Roles to take away. */
+  /** Roles to remove. */
   readonly revoke?: readonly string[];
   /** For clients of the etcd API; null removes it. */
   readonly password?: string | null;
   /** Null restores the limit from the servers' configuration. */
   readonly requestsPerSecond?: number | null;
-  /** Keys and jobs that it may read or write on each node; null as above. */
+  /** Keys and jobs read or written per second on each node. Null restores the configured limit. */
   readonly operationsPerSecond?: number | null;
-  /** The same for the size of those keys and values. */
+  /** Bytes read or written per second on each node. Null restores the configured limit. */
   readonly bytesPerSecond?: number | null;
 }
 
-/** A change of a role; omitted fields stay unchanged. */
+/** Changes to a role. Omitted fields stay unchanged. */
 export interface RoleChange {
-  /** Replaces all rules, also those for ranges. */
+  /** Replaces all rules, including range rules. */
   readonly rules?: readonly AccessRule[];
-  /** Replaces the rules for single keys and ranges, which add up like etcd's permissions. */
+  /** Replaces the rules for single keys and ranges, which are additive, like etcd's permissions. */
   readonly ranges?: readonly RangeRule[];
-  /** Each replaces the rule with the same prefix. */
+  /** Rules to add. Each replaces any rule with the same prefix. */
   readonly grant?: readonly AccessRule[];
   /** Prefixes whose rules are removed. */
   readonly revoke?: readonly string[];
 }
 
-/** The answer to `GET /auth`. */
+/** The response to `GET /auth`. */
 export interface AuthResponse {
   /** Whether all nodes require credentials, whatever their configuration says. */
   readonly required: boolean;
@@ -76,9 +78,9 @@ export interface QuotaRequest {
   readonly bytesMax?: number | undefined;
 }
 
-/** The answer to `GET /auth/quotas`. */
+/** The response to `GET /auth/quotas`. */
 export interface QuotasResponse {
-  /** The limits of each prefix, and what its keys use now. */
+  /** The limits and current usage of each prefix. */
   readonly quotas: readonly {
     readonly prefix: string;
     /** The limits; absent: none. Bytes count keys and values together. */
@@ -90,10 +92,10 @@ export interface QuotasResponse {
   }[];
 }
 
-/** The answer to `POST /auth/users/<name>/tokens`, the only one that contains the token. */
+/** The response to `POST /auth/users/<name>/tokens`. The token is returned only once. */
 export interface TokenResponse {
-  /** The id by which the token is revoked. */
+  /** The id used to revoke the token. */
   readonly id: string;
-  /** The secret, for the option `auth.token` or the header `Authorization`. */
+  /** The secret, for the `auth.token` option or the `Authorization` header. */
   readonly token: string;
 }

@@ -27,9 +27,9 @@ export type Role = 'leader' | 'follower' | 'candidate' | 'pre-candidate';
 
 /** The progress of a snapshot that is being created, sent, received or restored. */
 export interface SnapshotProgress {
-  /** What is being done with it. */
+  /** The operation in progress. */
   readonly phase: 'making' | 'sending' | 'receiving' | 'restoring';
-  /** Bytes that are done. */
+  /** Bytes processed so far. */
   readonly bytes: number;
   /** Null while the snapshot is being created. */
   readonly totalBytes: number | null;
@@ -48,8 +48,8 @@ export interface SnapshotInfo {
 }
 
 /**
- * The answer of `POST /snapshot`. With status 202 it has only `waitingFor`: the snapshot takes
- * longer than the request may.
+ * The response to `POST /snapshot`. If the snapshot outlasts the request timeout, the status is 202
+ * and the body contains only `waitingFor`.
  */
 export interface SnapshotResponse extends SnapshotInfo {
   /** The node that created it. */
@@ -64,9 +64,9 @@ export type Shortage = 'disk' | 'quota';
 
 /** The space that a node has for more data. */
 export interface SpaceStatus {
-  /** Why it refuses to store more; null: it does not. */
+  /** Why the node is rejecting new data, or null if it isn't. */
   readonly shortOf: Shortage | null;
-  /** On the disk of the data directory; null if unknown, or without `limits.freeBytes`. */
+  /** Free space on the data disk. Null if unknown, or if `limits.freeBytes` is off. */
   readonly freeBytes: number | null;
   /** Size of all keys, values and kept changes; null without `limits.dataBytes`. */
   readonly dataBytes: number | null;
@@ -76,23 +76,23 @@ export interface SpaceStatus {
 
 /** The history of one node. */
 export interface HistoryStatus {
-  /** The first revision whose changes it has. */
+  /** The oldest revision in the history. */
   readonly oldestRevision: number;
   /** The number of revisions with changes that are on its disk. */
   readonly revisions: number;
   /** Their size. */
   readonly bytes: number;
-  /** The size beyond which the oldest ones are dropped (`watch.historyBytes`). */
+  /** The size above which the oldest revisions are discarded (`watch.historyBytes`). */
   readonly bytesMax: number;
 }
 
 /** How much of its log a node keeps, and why. */
 export interface LogStatus {
-  /** The approximate size of the entries. Their files are larger, since they go as a whole. */
+  /** The approximate size of the entries. Disk usage is higher, as only whole files are deleted. */
   readonly bytes: number;
   /** What keeps the oldest entry from being removed. */
   readonly keptFor: 'next-snapshot' | 'trailing-log' | 'follower' | 'backups' | 'next-compaction';
-  /** The same for people, such as `raft.trailingLog keeps 64 MiB`. */
+  /** A human-readable reason, such as `raft.trailingLog keeps 64 MiB`. */
   readonly reason: string;
 }
 
@@ -114,17 +114,17 @@ export interface StatusResponse {
   readonly leaderId: string | null;
   /** Whether this node is the leader. */
   readonly isLeader: boolean;
-  /** The last entry of the log that it knows to be committed. */
+  /** The index of the last log entry known to be committed. */
   readonly commitIndex: number;
-  /** The last entry that it has applied to its keys. */
+  /** The index of the last applied entry. */
   readonly lastApplied: number;
-  /** The last entry of its log. */
+  /** The index of the last log entry. */
   readonly lastLogIndex: number;
   /** The term of the entry at `lastLogIndex`. Logs are compared by this term first (§5.4.1). */
   readonly lastLogTerm: number;
-  /** The first entry of its log; a snapshot has replaced earlier ones. */
+  /** The index of the first log entry. Earlier entries were replaced by a snapshot. */
   readonly firstLogIndex: number;
-  /** `host:port` each, as others reach this node. */
+  /** The node's advertised addresses, as `host:port`. */
   readonly addresses: { readonly raft: string; readonly rpc: string; readonly http: string };
   /** The name of the cluster (`cluster.name`). */
   readonly cluster: string;
@@ -155,8 +155,8 @@ export interface StatusResponse {
 }
 
 /**
- * A member as seen by the node that answers. Only the leader knows more than ids and addresses of
- * the others.
+ * A member as seen by the responding node. Followers know only the other members' ids and
+ * addresses.
  */
 export interface MemberStatus {
   /** Its `raft.nodeID`. */
@@ -167,7 +167,7 @@ export interface MemberStatus {
   readonly rpc: string;
   /** `host:port` for clients. */
   readonly http: string;
-  /** False: it replicates the data without a vote. */
+  /** False for a learner, which replicates the data but doesn't vote. */
   readonly voter: boolean;
   /** Its role, as far as it is known. */
   readonly role: Role | 'unknown';
@@ -183,8 +183,8 @@ export interface MemberStatus {
   /** Whether the leader received a message from it within an election timeout. */
   readonly reachable: boolean | null;
   /**
-   * The snapshot that the leader is sending to this member; for the node that answers, the one that
-   * it creates, receives or restores.
+   * The snapshot that the leader is sending to this member. For the responding node, the snapshot
+   * that it is creating, receiving or restoring.
    */
   readonly snapshot: SnapshotProgress | null;
   /** The approximate size of the entries in `lagEntries`. */
@@ -206,13 +206,13 @@ export interface MembersReport {
   /** Voters and learners. */
   readonly members: readonly MemberStatus[];
   /**
-   * What a pending change of the members is waiting for, with the nodes that are missing; null
-   * without a pending change.
+   * What a pending membership change is waiting for, including any missing nodes. Null if no change
+   * is pending.
    */
   readonly waitingFor: string | null;
 }
 
-/** The answer of `GET /cluster/status`: the node that answers, and the members as it sees them. */
+/** The response to `GET /cluster/status`: the node's status, and its view of the members. */
 export interface ClusterStatusResponse extends StatusResponse, MembersReport {}
 
 /** The answer to a membership change. With status 202, `waitingFor` says why it is incomplete. */

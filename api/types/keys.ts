@@ -20,15 +20,18 @@ export interface KeyMetadata {
   /** In the SDK: without the prefix of the namespace. */
   readonly key: string;
   /**
-   * The revision of the write that set this value: a decimal string, larger for every later write.
-   * For `ifRevision`.
+   * The revision of the write that set this value, as a decimal string that increases with every
+   * write. Pass it as `ifRevision` for a conditional write.
    */
   readonly revision: string;
   /** Milliseconds until it expires; absent if it does not. */
   readonly ttlMs?: number;
-  /** The date at which it expires, in ms since 1970, if it was given one. Not in transactions. */
+  /** The expiry date in milliseconds since 1970, if one was set. Omitted in transactions. */
   readonly expiresAt?: number;
-  /** The revision that created the key. This and the next two: in transactions, or if `verbose`. */
+  /**
+   * The revision that created the key. Like `version` and `lease`, it is returned only in
+   * transactions or with `verbose`.
+   */
   readonly createRevision?: string;
   /** The number of writes since the key was created; 1 for a new key. */
   readonly version?: number;
@@ -177,13 +180,13 @@ export interface PipelineResponse {
   readonly results: readonly PipelineOpResponse[];
 }
 
-/** A lease in the answers of `/leases`. */
+/** A lease, as returned by `/leases`. */
 export interface LeaseResponse {
-  /** A signed integer of 64 bits, in decimal. */
+  /** A signed 64-bit integer, in decimal. */
   readonly id: string;
   /** The time to live with which it was created. */
   readonly ttlMs: number;
-  /** The remaining time; 0: its keys are about to be deleted. */
+  /** The remaining time. 0 means that the lease's keys are about to be deleted. */
   readonly ttlLeftMs: number;
   /** The number of keys that are attached to it. */
   readonly keyCount: number;

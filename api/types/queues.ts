@@ -18,7 +18,7 @@ export interface RetryOptions {
   readonly backoffMaxMs?: number;
 }
 
-/** When and for how long a job runs, and what is left of it. */
+/** Controls when a job runs, how long it may take, and what is retained afterwards. */
 export type RunOptions = WireRunOptions;
 
 /** No job is added while the latest one with this key is waiting, delayed or active. */
@@ -92,7 +92,7 @@ export interface EnqueuedJob {
   readonly id: string;
   /** The id was taken, so no job was added. */
   readonly duplicate: boolean;
-  /** It has taken the place of a job that was waiting, delayed or dead. */
+  /** Whether the job replaced a waiting, delayed or dead job. */
   readonly replaced?: boolean;
 }
 
@@ -129,7 +129,7 @@ export interface NewChild extends Omit<NewJob, 'id' | 'keepIdMs' | 'replace' | '
 
 interface JobFacts extends RunOptions {
   readonly id: string;
-  /** The job that has called it, with the name of that call. */
+  /** The parent job, and the name of the call that created this job. */
   readonly parent?: JobRef & { readonly name: string };
   /** The number of the children that it has called, if any. */
   readonly children?: number;
@@ -151,13 +151,13 @@ interface JobFacts extends RunOptions {
   readonly progress?: string;
   /** The number of its steps and messages, if it has any. */
   readonly steps?: number;
-  /** Its last claim ran out. */
+  /** Whether the job's last claim expired. */
   readonly wasLost?: boolean;
   /** Two of its claims ran out, so it may crash its workers. It is claimed alone. */
   readonly suspect?: boolean;
   /**
-   * It is active, and waits for room in the store or in a quota, to store a step. It is also set
-   * while a limit holds the result of a run for longer than `runTimeoutMs`.
+   * Set while an active job waits for store or quota space to save a step. Also set while rate
+   * limiting delays its result beyond `runTimeoutMs`.
    */
   readonly needsRoom?: boolean;
 }
@@ -319,7 +319,7 @@ export interface StoredStep {
 
 export type TxnJobResponse = (EnqueuedJob | SettledJob | SentMessage | StoredStep) & { readonly key: string };
 
-/** At most `max` jobs start in any span of `perMs`. */
+/** At most `max` jobs start in any window of `perMs`. */
 export interface QueueRate {
   readonly max: number;
   readonly perMs: number;
@@ -327,7 +327,7 @@ export interface QueueRate {
 
 /** They hold for all workers together. */
 export interface QueueSettings {
-  /** The most jobs that are active at a time. */
+  /** The maximum number of jobs active at once. */
   readonly concurrency?: number;
   readonly rate?: QueueRate;
   /** No job is claimed. Absent if false. */
@@ -350,11 +350,11 @@ export interface QueueStats extends Readonly<Record<JobState, number>>, QueueSet
   /** Completed jobs and failed attempts, in the life of the queue. Absent before state format 7. */
   readonly completed?: number;
   readonly failed?: number;
-  /** The workers that have lately asked for jobs. Absent if that is not known. */
+  /** The number of workers that recently asked for jobs, if known. */
   readonly workers?: number;
-  /** The active jobs that have `needsRoom`; absent if none does. */
+  /** The number of active jobs with `needsRoom`. Absent if there are none. */
   readonly needRoom?: number;
-  /** Most of its latest attempts have failed, and it has jobs left to run. Absent if false. */
+  /** Set if most recent attempts failed and the queue still has jobs to run. */
   readonly failing?: boolean;
 }
 
@@ -529,7 +529,7 @@ export interface Schedule {
   readonly nextAt: number | null;
   /** The due time of its latest job. */
   readonly lastAt?: number;
-  /** Why it has no next time. */
+  /** Why the schedule has no next run. */
   readonly error?: string;
 }
 

@@ -43,19 +43,19 @@ export type SimulatedKV = Pick<
 >;
 
 export interface SimulationOptions {
-  /** A non-negative integer; the same one gives the same run. */
+  /** A non-negative integer. The same seed produces the same run. */
   readonly seed: number;
-  /** 1 to `NODES_MAX`; default: 3. Their ids are n1, n2, …. */
+  /** The number of nodes, from 1 to `NODES_MAX`. Their ids are n1, n2, …. Default: 3. */
   readonly nodes?: number;
-  /** Random faults until `heal()`; default: none. `FAULT_KINDS` has them all. */
+  /** Faults to inject at random until `heal()`. `FAULT_KINDS` lists them all. Default: none. */
   readonly faults?: readonly FaultKind[];
   /** Average simulated time between two faults; default: 300. */
   readonly faultsEveryMs?: number;
-  /** The time of day at the start, as `new Date` takes it; default: 0, which is in 1970. */
+  /** The initial date and time, in any form that `new Date` accepts. Default: 0 (1970). */
   readonly now?: Date | number | string;
 }
 
-/** The options of a client that have a meaning in a simulation. */
+/** The client options that apply in a simulation. */
 export type SimulatedClientOptions<V = string> = Pick<
   KVClientOptions<V>,
   'codec' | 'timeoutMs' | 'retry' | 'consistency' | 'autoPipeline'
@@ -147,8 +147,8 @@ class Simulation {
   }
 
   /**
-   * Creates a client of all nodes. It is the real `KVClient`, on the simulated clock and network.
-   * It needs no `close()`.
+   * Creates a real `KVClient` that connects to all nodes, using the simulated clock and network.
+   * You don't need to close it.
    *
    * @throws {InvalidArgumentError} an option is invalid; `field` names it.
    */
@@ -176,8 +176,8 @@ class Simulation {
   }
 
   /**
-   * Like `run`, but leaps from one deadline to the next, so that `skip('30d')` takes moments. Keys
-   * expire, and delayed jobs and schedules run, each at its time.
+   * Like `run`, but jumps from one deadline to the next, so `skip('30d')` finishes quickly. Keys
+   * still expire, and delayed jobs and schedules still run, at the right simulated times.
    */
   async skip(ms: number | string): Promise<void> {
     const skippedMs = toMs('skip', ms);
@@ -222,7 +222,7 @@ class Simulation {
     if (host.isStarting) host.crash();
   }
 
-  /** Starts a node again that has crashed. */
+  /** Restarts a crashed node. */
   restart(node: string): void {
     this.#cluster.restart(this.#host(node));
   }

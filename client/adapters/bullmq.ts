@@ -23,7 +23,8 @@ function checkRelease(): void {
 
 /**
  * Lets BullMQ 6 keep its queues in quorumkv. Pass the result to its `setDefaultBackendFactory`.
- * Closing a queue or a worker leaves the client open. It throws for another major release.
+ * Closing a queue or a worker leaves the client open. Throws with any other major version of
+ * BullMQ.
  */
 export function bullmqBackend(
   kv: AnyClient,

@@ -35,7 +35,7 @@ export interface KeyvQuorumEntry {
 }
 
 /**
- * Stores the data of Keyv in quorumkv, with namespaces and times to live; the cluster deletes
+ * A Keyv store backed by quorumkv, with support for namespaces and TTLs. The cluster deletes
  * expired entries. Errors reject with a `KVError`, which Keyv emits as its `error` event.
  */
 export class KeyvQuorum extends EventEmitter {
@@ -54,15 +54,15 @@ export class KeyvQuorum extends EventEmitter {
   readonly #entries: KVClient;
 
   /**
-   * @param kv a `KVClient` with any codec, such as that of an embedded node.
+   * @param kv a `KVClient` with any codec, such as an embedded node's client.
    * @throws {InvalidArgumentError} names the invalid option.
    */
   constructor(kv: AnyClient, options?: Pick<KeyvQuorumOptions, 'prefix'>);
   /**
-   * Creates a client of its own.
+   * Creates a store with its own client.
    *
-   * @param endpoints one or more nodes, or an object of options.
-   * @param options the other options, if the first argument is not an object of options.
+   * @param endpoints one or more nodes, or an options object.
+   * @param options the other options, if the first argument is not an options object.
    * @throws {InvalidArgumentError} names the invalid option.
    */
   constructor(
@@ -184,7 +184,7 @@ export class KeyvQuorum extends EventEmitter {
   }
 
   /**
-   * Deletes all entries of the namespace; without one, all with this prefix.
+   * Deletes all entries in the namespace or, without a namespace, under the store's prefix.
    *
    * @throws {InvalidArgumentError} Keyvs with other namespaces use this store, and Keyv 5 does not
    * say which one to clear.
@@ -216,7 +216,7 @@ export class KeyvQuorum extends EventEmitter {
     }
   }
 
-  /** Closes the store's own client. One that it was given stays open. */
+  /** Closes the client if the store created it. A client that you passed in stays open. */
   async disconnect(): Promise<void> {
     await this.#ownClient?.close();
   }

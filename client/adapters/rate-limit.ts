@@ -14,7 +14,7 @@ const HITS = 'hits/';
 const SKEW_MS_MAX = 1000;
 
 export interface RateLimitStoreOptions {
-  /** The prefix of all keys. Give each limiter one of its own. Default: `rate-limits/`. */
+  /** The prefix of all keys. Use a different prefix for each limiter. Default: `rate-limits/`. */
   prefix?: string | undefined;
 }
 
@@ -28,17 +28,19 @@ export interface RateLimitHits {
 /** The methods that `express-rate-limit` calls. */
 export interface RateLimitStore {
   readonly prefix: string;
-  /** Takes the limiter's options. With `passOnStoreError`, its calls have `failFast`. */
+  /**
+   * Receives the limiter's options. `passOnStoreError` enables `failFast` for the store's calls.
+   */
   init(options: { readonly windowMs: number; readonly passOnStoreError?: boolean }): void;
   /** Counts a request. The first one starts the window. */
   increment(key: string): Promise<RateLimitHits>;
-  /** Takes a request back. */
+  /** Subtracts a request from the count. */
   decrement(key: string): Promise<void>;
   /** Resolves with undefined if the client has no current window. */
   get(key: string): Promise<RateLimitHits | undefined>;
-  /** Ends the window of a client. */
+  /** Resets a client's window. */
   resetKey(key: string): Promise<void>;
-  /** Ends the windows of all clients. */
+  /** Resets every client's window. */
   resetAll(): Promise<void>;
 }
 

@@ -20,7 +20,7 @@ export interface SessionStoreOptions {
 
 export type { StoredSession };
 
-/** Gets the `KVError` of a failed call, or else null and the result. */
+/** Called with a `KVError` on failure, or with null and the result on success. */
 export type SessionCallback<T = void> = (error: unknown, result?: T) => void;
 
 /** The methods that `express-session` and `@fastify/session` call. */
@@ -29,11 +29,11 @@ export interface SessionStore {
   get<Session>(id: string, callback: SessionCallback<Session | null>): void;
   /** Stores a session until its cookie expires. Does nothing if the session has been destroyed. */
   set(id: string, session: StoredSession, callback?: SessionCallback): void;
-  /** Stores the cookie of a session, unless only its expiry has moved, and by very little. */
+  /** Updates a session's cookie. Skips the write if only the expiry changed, and only slightly. */
   touch(id: string, session: StoredSession, callback?: SessionCallback): void;
   /** Ends a session. Its id can't be used again for an hour. */
   destroy(id: string, callback?: SessionCallback): void;
-  /** Reads all sessions, by their ids. */
+  /** Reads all sessions, keyed by id. */
   all<Session>(callback: SessionCallback<Record<string, Session>>): void;
   /** Counts the sessions. */
   length(callback: SessionCallback<number>): void;
@@ -41,7 +41,7 @@ export interface SessionStore {
   clear(callback?: SessionCallback): void;
 }
 
-/** With the method that `@fastify/session` needs from 11.2 on. */
+/** A session store with the extra method that `@fastify/session` 11.2 and later require. */
 export interface FastifySessionStore extends SessionStore {
   /** Replaces a session that exists and has this generation. Otherwise fails with `ENOENT`. */
   compareAndSet(id: string, generation: string, session: StoredSession, callback: SessionCallback): void;
@@ -50,7 +50,7 @@ export interface FastifySessionStore extends SessionStore {
 /**
  * Creates a store for `express-session`: `session({ store: expressSessionStore(kv, session) })`.
  *
- * @param session the module `express-session`, whose class `Store` every store must extend.
+ * @param session the `express-session` module, whose `Store` class every store must extend.
  * @throws {InvalidArgumentError} names the invalid argument.
  */
 export function expressSessionStore<V, Store extends object>(

@@ -11,11 +11,13 @@ import { NamespaceAdapter, type SocketNamespace } from './socket.io/namespace-ad
 import { ServerLink } from './socket.io/server-link.js';
 
 export interface SocketIoAdapterOptions {
-  /** The prefix of its keys. Give each application one of its own. Default: `socket.io/`. */
+  /** The key prefix. Use a different prefix for each application. Default: `socket.io/`. */
   prefix?: string | undefined;
-  /** A server that has not renewed its lease for twice this time is gone. Default: 2 s. */
+  /**
+   * A server is considered down if it doesn't renew its lease for twice this long. Default: 2 s.
+   */
   heartbeatMs?: Duration | undefined;
-  /** Gets the errors by which messages may be lost. Default: a warning of the process. */
+  /** Called for errors that may cause lost messages. Default: emits a process warning. */
   onError?: ((error: unknown) => void) | undefined;
 }
 

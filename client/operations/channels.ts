@@ -15,11 +15,11 @@ import type { WatchSource, WatchTarget } from './watches/watch-source.js';
 
 const PREFIX = 'pubsub/';
 
-/** What a subscriber gets. */
+/** A message delivered to a subscriber. */
 export interface ChannelMessage<V = string> {
   readonly channel: string;
   readonly value: V;
-  /** That of the write that has published it. The messages of one transaction share it. */
+  /** The revision at which it was published. Messages from one transaction share a revision. */
   readonly revision: string;
 }
 

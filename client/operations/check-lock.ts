@@ -9,7 +9,7 @@ import { LOCK_RULE } from './checks.js';
  * transaction. If the lock is released or lost, the result of `commit` has the lock's key in
  * `failed`. The lock may belong to any namespace.
  *
- * @throws {InvalidArgumentError} another client has acquired the lock.
+ * @throws {InvalidArgumentError} the lock was acquired through a different client.
  */
 export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic<V> {
   if (!isRecord(atomic) || typeof atomic.check !== 'function')

@@ -85,9 +85,9 @@ export function httpPages({ paths, components }: OpenApiDocument): ReadonlyMap<s
     'Routes of the HTTP API',
     SOURCE,
     '[HTTP API](../applications/http-api.md) explains the API with examples. ' +
-      '[openapi.json](../openapi.json) has this reference for programs. ' +
-      `This page lists the routes, and then what they share, such as the ${link('Error codes')}. ` +
-      'A name that ends with `?` is optional.',
+      '[openapi.json](../openapi.json) is the machine-readable version. This page lists the routes, ' +
+      `followed by shared definitions, such as the ${link('Error codes')}. A name that ends with \`?\` ` +
+      'is optional.',
     ...TOPICS.flatMap((topic) => [
       `## Routes for ${topic}`,
       table(

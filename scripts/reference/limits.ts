@@ -83,7 +83,10 @@ const KEYS: readonly Limit[] = [
   },
   {
     ...SETS,
-    text: `A write that adds data fails with \`disk-full\` when the leader's disk has less than \`limits.freeBytes\` free (${size(limits.freeBytes)} by default). It also does when it would exceed \`limits.dataBytes\` or a quota, if you have set one. Deletes still work.`,
+    text:
+      "A write that adds data fails with `disk-full` when the leader's disk has less than " +
+      `\`limits.freeBytes\` free (${size(limits.freeBytes)} by default). It also fails if it would ` +
+      'exceed `limits.dataBytes` or a quota, if you have set one. Deletes still work.',
   },
   {
     calls: ['kv.increment'],
@@ -93,7 +96,9 @@ const KEYS: readonly Limit[] = [
   {
     calls: ['kv.listPages', 'kv.listPage'],
     routes: ['GET /kv'],
-    text: `A page of a listing has at most ${count(api.LIST_LIMIT_MAX)} entries, and ends early once it has ${size(PAGE_BYTES_MAX)}. Its cursor leads to the rest.`,
+    text:
+      `A page of a listing has at most ${count(api.LIST_LIMIT_MAX)} entries, and ends early once it ` +
+      `has ${size(PAGE_BYTES_MAX)}. Use its cursor to fetch the rest.`,
   },
   {
     calls: ['kv.deletePrefix'],
@@ -134,7 +139,12 @@ const BATCHES: readonly Limit[] = [
   },
   {
     routes: ['POST /txn', 'POST /pipeline'],
-    text: `A write waits for its turn while a busy node has ${count(SHARED_WRITES_MIN)} writes in progress. A node that is not busy, or on which only one tenant has work, takes more. A write fails with \`overloaded\` if ${size(admission.WAITING_BYTES_MAX)} are waiting, and its tenant has more than an equal share of them. The same holds after half of its time limit if more than \`limits.pendingRequests\` writes are waiting.`,
+    text:
+      `A write waits for its turn while a busy node has ${count(SHARED_WRITES_MIN)} writes in ` +
+      'progress. A node that is not busy, or on which only one tenant has work, allows more. A write ' +
+      `fails with \`overloaded\` if ${size(admission.WAITING_BYTES_MAX)} are waiting, and its tenant has ` +
+      'more than an equal share of them. The same applies after half of its timeout if more than ' +
+      '`limits.pendingRequests` writes are waiting.',
   },
 ];
 
@@ -151,7 +161,9 @@ const HISTORY: readonly Limit[] = [
   },
   {
     routes: ['GET /history'],
-    text: `A page of versions has at most ${count(api.LIST_LIMIT_MAX)} of them, and ends early once it has ${size(HISTORY_PAGE_BYTES)}. Its cursor leads to the rest.`,
+    text:
+      `A page has at most ${count(api.LIST_LIMIT_MAX)} versions, and ends early once it has ` +
+      `${size(HISTORY_PAGE_BYTES)}. Use its cursor to fetch the rest.`,
   },
   {
     ...WATCHES,
@@ -167,7 +179,11 @@ const QUEUES: readonly Limit[] = [
   {
     calls: ['Queue.enqueue', 'Queue.schedule'],
     routes: ['POST /queue/enqueue', 'POST /queue/schedules'],
-    text: `The key of a queue has at most ${count(queues.QUEUE_KEY_BYTES_MAX)} bytes. The id of a job has at most ${queues.JOB_ID_LENGTH_MAX} characters, and the name of a schedule ${queues.SCHEDULE_NAME_LENGTH_MAX}. The value of a job is limited like any other.`,
+    text:
+      `The key of a queue has at most ${count(queues.QUEUE_KEY_BYTES_MAX)} bytes. The id of a job has ` +
+      `at most ${queues.JOB_ID_LENGTH_MAX} characters, and the name of a schedule ` +
+      `${queues.SCHEDULE_NAME_LENGTH_MAX}. The value of a job has the same size limit as any other ` +
+      'value.',
   },
   {
     routes: ['POST /queue/enqueue', 'POST /queue/claim', 'POST /queue/settle'],
@@ -183,15 +199,23 @@ const QUEUES: readonly Limit[] = [
   },
   {
     routes: ['POST /queue/poll', 'GET /queue/wait', 'GET /queue/result'],
-    text: `A request waits for jobs for at most ${seconds(queues.WAIT_MS_MAX)}. A poll names at most ${count(queues.POLL_ITEMS_MAX)} queues, claims and results. All requests on one node may name ${count(JOB_WAITERS_MAX)}, and those of one user as many as stay free. A further request fails with \`overloaded\`.`,
+    text:
+      `A request waits for jobs for at most ${seconds(queues.WAIT_MS_MAX)}. A poll names at most ` +
+      `${count(queues.POLL_ITEMS_MAX)} queues, claims and results. The total across all requests on a ` +
+      `node is limited to ${count(JOB_WAITERS_MAX)}, and one user can use only as many as remain free. ` +
+      'A further request fails with `overloaded`.',
   },
   {
     routes: ['GET /queue/activity'],
-    text: `A node remembers ${count(LISTED_WORKERS_MAX)} workers, and lists ${count(queues.JOBS_MAX)} of one queue. Further ones get jobs all the same.`,
+    text:
+      `A node remembers ${count(LISTED_WORKERS_MAX)} workers, and lists ${count(queues.JOBS_MAX)} per ` +
+      'queue. Additional workers still receive jobs.',
   },
   {
     routes: ['GET /metrics'],
-    text: `The metrics have series for ${QUEUE_SERIES_MAX} queues. They are chosen among the first ${count(QUEUES_CHECKED_MAX)} in the order of their keys, and troubled ones come first.`,
+    text:
+      `The metrics have series for ${QUEUE_SERIES_MAX} queues. They are chosen among the first ` +
+      `${count(QUEUES_CHECKED_MAX)} in key order, with priority for queues that have problems.`,
   },
 ];
 
@@ -218,7 +242,10 @@ const LEASES: readonly Limit[] = [
   {
     routes: ['POST /lock'],
     calls: ['kv.lock', 'kv.semaphore'],
-    text: `The queue of a lock has ${count(WAITERS_MAX)} places. Further clients wait in no order until one is free. A waiter keeps its place for ${PLACE_MS_MAX / 1000} s, or for \`ttlMs\` if that is shorter, and the SDK asks again in time.`,
+    text:
+      `The queue of a lock has ${count(WAITERS_MAX)} places. Additional clients wait, unordered, for a ` +
+      `free place. A waiter keeps its place for ${PLACE_MS_MAX / 1000} s, or for \`ttlMs\` if that is ` +
+      'shorter, and the SDK renews it automatically.',
   },
   {
     routes: ['GET /locks'],
@@ -234,7 +261,9 @@ const LEASES: readonly Limit[] = [
   },
   {
     routes: ['POST /sessions'],
-    text: `The number of a write must be less than ${count(api.SESSION_WINDOW)} above the lowest pending number of its session. The SDK holds further writes back.`,
+    text:
+      `A write's sequence number must be less than ${count(api.SESSION_WINDOW)} above the lowest ` +
+      'pending number of its session. The SDK delays additional writes.',
   },
 ];
 

@@ -16,7 +16,9 @@ import { calculateLifetimeMs, calculateWarningMs, findExpiring } from './certifi
 export interface NodeTls {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Undefined: the CAs of the system; then nodes need no certificate. */
+  /**
+   * If undefined, the CAs that Node.js trusts are used, and nodes are not asked for a certificate.
+   */
   readonly ca: Buffer | undefined;
   /** The CA of client certificates; undefined: they are not asked for a certificate. */
   readonly clientCa?: Buffer | undefined;

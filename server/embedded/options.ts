@@ -4,7 +4,7 @@
 import type { AbortSignalLike, KVClientOptions } from 'quorumkv';
 import type { FileConfig } from '../../configs/schema.js';
 
-/** A setting as it is written: durations and sizes may have a unit, as `"5s"` and `"64MiB"`. */
+/** A setting in its input form: durations and sizes can have units, as in `"5s"` or `"64MiB"`. */
 type Written<T> = T extends number
   ? number | string
   : T extends readonly unknown[]
@@ -16,22 +16,22 @@ type Written<T> = T extends number
 /** The keys of the configuration file, which `configs/default.yaml` explains. */
 export type NodeSettings = Written<FileConfig> & { readonly raft: { readonly nodeID: string } };
 
-/** A logger in the manner of pino. `console` is one, too. */
+/** A pino-style logger. `console` also works. */
 export type NodeLogger = Readonly<
   Record<'debug' | 'info' | 'warn' | 'error', (fields: Record<string, unknown>, message: string) => void>
 >;
 
 export interface NodeOptions<V = string> {
-  /** Receives the lines of `raft.logLevel` and above. Default: none, and nothing is printed. */
+  /** Receives log lines at `raft.logLevel` and above. Default: none, and nothing is printed. */
   readonly logger?: NodeLogger | undefined;
   /** Options of `node.kv`, such as its `codec`. */
   readonly client?: Omit<KVClientOptions<V>, 'endpoints' | 'tls' | 'connect'> | undefined;
-  /** Sets the data aside and rejoins the cluster, as `kv-server --rejoin`. Default: false. */
+  /** Sets the data aside and rejoins the cluster, like `kv-server --rejoin`. Default: false. */
   readonly rejoin?: boolean | undefined;
   /**
-   * If an earlier call with this option and the same settings has started a node that still runs,
-   * returns that node, with its `logger` and `client`. For modules that are loaded again, as by a
-   * hot reload. All callers share the node, so one `stop()` ends it for all. Default: false.
+   * Reuses a running node that was started with this option and the same settings, including its
+   * `logger` and `client`. Use this with hot reloading. All callers share the node, so one `stop()`
+   * stops it for everyone. Default: false.
    */
   readonly reuse?: boolean | undefined;
   /**
@@ -43,6 +43,6 @@ export interface NodeOptions<V = string> {
 
 /** Options of `ready`. */
 export interface ReadyOptions {
-  /** Ends the wait, which rejects with the reason of the signal. The node keeps running. */
+  /** Aborts the wait, which rejects with the signal's reason. The node keeps running. */
   readonly signal?: AbortSignalLike | undefined;
 }

@@ -22,8 +22,8 @@ import { closeWindow, type Meta, reserveWindow, resetWindow } from './worker/rat
 
 export interface BullmqBackendOptions {
   /**
-   * An upsert of a job scheduler adds a job for its next time, even if the job of that time has
-   * been promoted. Redis does so too. Default: false.
+   * Makes upserting a job scheduler add a job for its next run even if that run's job was already
+   * promoted, as on Redis. Default: false.
    */
   repeatPromotedJobs?: boolean | undefined;
 }

@@ -7,24 +7,27 @@ import type { Watch } from '../../types.js';
 import type { JobHandler, Worker, WorkOptions } from './worker/types.js';
 import type { RunOptions, JobOptions, EnqueuedJob, SendResult } from '../../job-types.js';
 
-/** All but the codecs are defaults for the jobs that this object enqueues or schedules. */
+/**
+ * Queue options. Except for the codecs, these are defaults for the jobs that this object enqueues
+ * or schedules.
+ */
 export interface QueueOptions<J, I = never, R = unknown> extends RunOptions {
-  /** The codec of the jobs' values. Default: that of the client. */
+  /** The codec for job values. Default: the client's codec. */
   codec?: Codec<J, I> | undefined;
   /**
-   * The codec of what the handlers return. Default: JSON, of the type `unknown`; a result that is
-   * not JSON is then read as a string, or as bytes if it is not UTF-8.
+   * The codec for handler results. Default: JSON, typed as `unknown`. With the default, a non-JSON
+   * result is read as a string, or as bytes if it isn't UTF-8.
    */
   resultCodec?: Codec<R> | undefined;
-  /** How long the `id` of a completed job still prevents doubles; may be 0. Default: one day. */
+  /** How long a completed job's `id` prevents duplicates. Can be 0. Default: one day. */
   keepIdMs?: Duration | undefined;
 }
 
 export interface EnqueueOptions extends JobOptions, CallOptions {}
 
 /**
- * `waiting`: it is due. `delayed`: it is not due yet, pauses after a failure, sleeps, or waits for
- * a message. `active`: a worker has claimed it. `dead`: its last attempt has failed.
+ * `waiting`: ready to run. `delayed`: not due yet, backing off after a failure, sleeping, or
+ * waiting for a message. `active`: claimed by a worker. `dead`: its final attempt failed.
  */
 export type JobState = 'waiting' | 'delayed' | 'active' | 'dead';
 
@@ -42,9 +45,9 @@ export interface StoredJob<J = string> {
   /** Why its last attempt failed. */
   readonly error?: string;
   readonly failedAt?: Date;
-  /** The name of the schedule that has made the job. */
+  /** The name of the schedule that created the job. */
   readonly schedule?: string;
-  /** The time for which that schedule has made it. */
+  /** The scheduled time that the job was created for. */
   readonly dueAt?: Date;
   readonly group?: string;
   readonly priority?: number;
@@ -57,26 +60,29 @@ export interface StoredJob<J = string> {
   readonly wakeOn?: readonly string[];
   /** When it was last claimed. */
   readonly startedAt?: Date;
-  /** The name of the worker that has last claimed it. */
+  /** The name of the worker that last claimed it. */
   readonly worker?: string;
-  /** What its handler has last passed to `job.progress`. */
+  /** The last value that the handler passed to `job.progress`. */
   readonly progress?: unknown;
   /** The number of its steps and messages, if it has any. */
   readonly steps?: number;
-  /** The job that has called it, with the name of that call. */
+  /** The parent job, and the name of the call that created this job. */
   readonly parent?: JobRef & { readonly name: string };
   /** The number of its children, if it has any. `steps` lists them. */
   readonly children?: number;
-  /** Its last claim ran out. */
+  /** Whether the job's last claim expired. */
   readonly wasLost?: boolean;
-  /** Two of its claims ran out, so it may crash its workers. It runs beside no other suspect. */
+  /**
+   * Set if two of the job's claims expired, which suggests that it crashes workers. It never runs
+   * alongside another suspect job.
+   */
   readonly suspect?: boolean;
   /**
-   * It is active, and waits for room in the store or in a quota, to store a step. It is also set
-   * while a limit holds the result of a run for longer than `runTimeoutMs`.
+   * Set while an active job waits for store or quota space to save a step. Also set while rate
+   * limiting delays its result beyond `runTimeoutMs`.
    */
   readonly needsRoom?: boolean;
-  /** The trace of the call that has enqueued it. */
+  /** The trace context of the call that enqueued the job. */
   readonly traceparent?: string;
 }
 
@@ -87,50 +93,50 @@ export interface JobRef {
   readonly id: string;
 }
 
-/** A job in a listing of those that have ended. `get` also has its result. */
+/** A finished job in a listing. Use `get` to read its result. */
 export interface EndedJob<J = string> extends Omit<StoredJob<J>, 'state'> {
   readonly state: 'completed' | 'cancelled';
   readonly finishedAt: Date;
 }
 
-/** The end of a job. A dead job has another one if it is retried, cancelled or removed. */
+/** Emitted when a job ends. A dead job emits again if it is retried, cancelled or removed. */
 export interface JobEvent {
   readonly id: string;
   readonly state: 'completed' | 'cancelled' | 'dead' | 'removed';
   /** Why it is dead. */
   readonly error?: string;
-  /** Pass it as `after`, to go on with the next event. */
+  /** Pass this as `after` to resume from the next event. */
   readonly cursor: string;
 }
 
-/** `timeoutMs` limits only the start. */
+/** Options for `events`. `timeoutMs` applies only to starting the stream. */
 export interface JobEventOptions extends CallOptions {
   /** The `cursor` of the last event that was handled. Default: the events begin now. */
   after?: string | undefined;
 }
 
 export interface RetryJobOptions extends CallOptions {
-  /** Up to 16 failed steps that run again, even if the job has reacted to their errors. */
+  /** Up to 16 failed steps to run again, even if the job already handled their errors. */
   resetSteps?: readonly string[] | undefined;
 }
 
 export interface DrainOptions extends CallOptions {
-  /** Also delete the delayed jobs, among them those that sleep between steps. Default: false. */
+  /** Also delete the delayed jobs, including those sleeping between steps. Default: false. */
   delayed?: boolean | undefined;
 }
 
 /** A job as `get` returns it. */
 export interface JobDetails<J = string, R = unknown> extends Omit<StoredJob<J>, 'state' | 'value'> {
   readonly state: JobState | 'completed' | 'cancelled';
-  /** After the job's end, it is kept only with `keepResultMs`. */
+  /** The job's value. Retained after the job ends only with `keepResultMs`. */
   readonly value?: J;
-  /** What its handler has returned, if the job has `keepResultMs`. */
+  /** The handler's return value, if the job has `keepResultMs`. */
   readonly result?: R;
-  /** The store or a quota had no room for its result. */
+  /** Set if the result was discarded because the store or a quota was full. */
   readonly resultDropped?: boolean;
   /** When it was completed or cancelled. */
   readonly finishedAt?: Date;
-  /** Its latest failed attempts, the oldest first. */
+  /** The most recent failed attempts, oldest first. */
   readonly failures: readonly JobFailure[];
 }
 
@@ -142,7 +148,7 @@ export interface JobFailure {
   readonly failedAt: Date;
   /** The messages of the error and of its causes. */
   readonly error?: string;
-  /** Their names, codes and stacks. */
+  /** The names, codes and stack traces of the error and its causes. */
   readonly stack?: string;
 }
 
@@ -150,49 +156,49 @@ export interface JobFailure {
 export interface JobStep {
   readonly name: string;
   readonly kind: 'step' | 'sleep' | 'receive' | 'message';
-  /** Its result. An unfinished step has the error that its handler has caught. */
+  /** The step's result or, for an unfinished step, the error that the handler caught. */
   readonly value: unknown;
   readonly attempt?: number;
   readonly startedAt: Date;
   /** Absent while it waits, or if it has failed. */
   readonly finishedAt?: Date;
-  /** The place of its outcome in the order in which the handler gets them, from 0. */
+  /** The zero-based order in which the handler receives this outcome. */
   readonly position?: number;
-  /** While it pauses between attempts of its own: how many have failed, and why the last did. */
+  /** While the step waits for a retry: the number of failed attempts, and the last error. */
   readonly failedAttempts?: number;
   readonly error?: string;
-  /** This `receive` is the `job.call` of that child. */
+  /** The child job, if this `receive` step represents a `job.call`. */
   readonly child?: JobRef;
-  /** How the child has ended. `dropped`: there was no room for its result. */
+  /** How the child ended. `dropped` means that there was no space for its result. */
   readonly end?: 'completed' | 'dead' | 'cancelled' | 'removed' | 'dropped';
   /** When its wait ends. */
   readonly until?: Date;
 }
 
-/** Limits for all workers together. One that is left out stays as it is, and null removes it. */
+/** Limits shared by all workers. Omit a limit to leave it unchanged, or pass null to remove it. */
 export interface QueueLimits {
-  /** The most jobs that are active at a time. */
+  /** The maximum number of jobs active at once. */
   concurrency?: number | null | undefined;
-  /** At most `max` jobs start in any span of `perMs`. */
+  /** At most `max` jobs start in any window of `perMs`. */
   rate?: { max: number; perMs: Duration } | null | undefined;
 }
 
-/** What `configure` and `pause` have set. */
+/** The settings made by `configure` and `pause`. */
 export interface QueueSettings {
   readonly concurrency?: number;
   readonly rate?: { readonly max: number; readonly perMs: number };
   readonly paused?: boolean;
 }
 
-/** Who works on a queue, and how much gets done. */
+/** A queue's workers and recent throughput. */
 export interface QueueActivity {
-  /** Those that have lately asked for jobs. `slots` is how many more each would take. */
+  /** Workers that recently asked for jobs. `slots` is how many more jobs each can take. */
   readonly workers: readonly {
     readonly name: string;
     readonly concurrency?: number;
     readonly slots?: number;
   }[];
-  /** The completed jobs and failed attempts of each minute of the last hour. */
+  /** Completed jobs and failed attempts per minute, for the last hour. */
   readonly minutes: readonly { readonly at: Date; readonly completed: number; readonly failed: number }[];
 }
 
@@ -200,13 +206,13 @@ export type QueueReadOptions = Omit<ReadOptions, 'revision'>;
 
 export interface JobListOptions extends Omit<ReadOptions, 'revision'> {
   /**
-   * Called for a value that the codec can't decode; the listing leaves it out, and goes on.
-   * Default: the listing rejects with the error.
+   * Called for a value that the codec can't decode; the listing skips it and continues. Default:
+   * the listing rejects with the error.
    */
   onDecodeError?: ((error: KVError, id: string) => void) | undefined;
 }
 
-/** The numbers of a queue's jobs in each state, and of its schedules. */
+/** A queue's job counts by state, and its number of schedules. */
 export interface QueueStats extends QueueSettings {
   readonly waiting: number;
   readonly delayed: number;
@@ -215,15 +221,15 @@ export interface QueueStats extends QueueSettings {
   readonly schedules: number;
   /** How long the first waiting job has been waiting; null if none waits. */
   readonly oldestAgeMs: number | null;
-  /** The completed jobs in the life of the queue. */
+  /** The total number of jobs completed since the queue was created. */
   readonly completed?: number;
-  /** The failed attempts in the life of the queue. */
+  /** The total number of failed attempts since the queue was created. */
   readonly failed?: number;
-  /** The workers that have lately asked for jobs; absent if that is not known. */
+  /** The number of workers that recently asked for jobs, if known. */
   readonly workers?: number;
-  /** The active jobs that have `needsRoom`; absent if none does. */
+  /** The number of active jobs with `needsRoom`. Absent if there are none. */
   readonly needRoom?: number;
-  /** Most of its latest attempts have failed, and it has jobs left to run. Absent if false. */
+  /** Set if most recent attempts failed and the queue still has jobs to run. */
   readonly failing?: boolean;
 }
 
@@ -238,11 +244,11 @@ export interface ScheduleOptions extends RunOptions, CallOptions {
   /** The name of a time zone, such as `Europe/Berlin`. Default: `UTC`. */
   timeZone?: string | undefined;
   /**
-   * What becomes of due times that passed more than a minute ago without a job, because the cluster
-   * was down. `once`: the latest of them gets a job. `skip`: none does. Default: `once`.
+   * How to handle runs missed by more than a minute because the cluster was down. `once` adds a job
+   * for the latest missed run, and `skip` adds none. Default: `once`.
    */
   missed?: 'once' | 'skip' | undefined;
-  /** With `skip`, a time gets no job while the last one is not done. Default: `allow`. */
+  /** With `skip`, a run is skipped if the previous job hasn't finished. Default: `allow`. */
   overlap?: 'allow' | 'skip' | undefined;
 }
 
@@ -253,19 +259,19 @@ export interface Schedule {
   readonly missed: 'once' | 'skip';
   /** Absent for `allow`. */
   readonly overlap?: 'allow' | 'skip';
-  /** Null if no further time is due. */
+  /** The next scheduled time, or null if there is none. */
   readonly nextAt: Date | null;
-  /** The latest time that has got a job. */
+  /** The most recent scheduled time for which a job was added. */
   readonly lastAt?: Date;
-  /** Why it has no next time. */
+  /** Why the schedule has no next run. */
   readonly error?: string;
 }
 
 /**
- * A queue of jobs. It needs no creation, and its keys start with `queues/NAME/`.
+ * A job queue. You don't need to create it first. Its keys start with `queues/NAME/`.
  *
  * @typeParam J the type of the jobs' values.
- * @typeParam V the type of the values of the client that it came from.
+ * @typeParam V the value type of the queue's client.
  * @typeParam I what `enqueue` accepts besides `J`, such as the input of a schema.
  * @typeParam R the type of the jobs' results.
  */
@@ -277,7 +283,7 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
    */
   enqueue(value: J | I, options?: EnqueueOptions): Promise<EnqueuedJob>;
   /**
-   * Starts a worker, which claims jobs in their order and calls the handler for each.
+   * Starts a worker, which claims jobs in order and calls the handler for each.
    *
    * @throws {InvalidArgumentError} names the invalid option.
    */
@@ -285,8 +291,8 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
   /** Reads a job. Resolves with undefined if there is none, or if it has ended and is not kept. */
   get(id: string, options?: QueueReadOptions): Promise<JobDetails<J, R> | undefined>;
   /**
-   * Waits until a job with `keepResultMs` is completed, and resolves with what its handler has
-   * returned. Only a `timeoutMs` of this call limits the wait.
+   * Waits for a job with `keepResultMs` to complete, and resolves with the handler's return value.
+   * Waits indefinitely unless you pass `timeoutMs` to this call.
    *
    * @throws {KVError} with the code `job-dead`, `job-cancelled` or `job-not-found`.
    */
@@ -294,61 +300,64 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
   /** Reads the steps and messages of a job, in the order in which they were stored. */
   steps(id: string, options?: QueueReadOptions): Promise<JobStep[]>;
   /**
-   * Sends a job a message for `job.receive`, as JSON. The job keeps the first one of each name,
-   * even if it does not wait for it yet. Without a value, it receives null.
+   * Sends a JSON message to a job, for `job.receive`. The job keeps the first message with each
+   * name, even if it isn't waiting for it yet. If you omit the value, the job receives null.
    */
   send(id: string, name: string, value?: unknown, options?: CallOptions): Promise<SendResult>;
   /**
-   * Ends a job in any state. If it runs, its `signal` is aborted, and it can commit nothing more.
-   * Resolves with false if there is no such job, or if it has ended.
+   * Cancels a job in any state. If it is running, its `signal` is aborted, and it can commit
+   * nothing more. Resolves with false if there is no such job, or if it has ended.
    */
   cancel(id: string, options?: CallOptions): Promise<boolean>;
-  /** Sets limits that the cluster keeps for all workers together. */
+  /** Sets limits that the cluster enforces across all workers. */
   configure(limits: QueueLimits, options?: CallOptions): Promise<QueueSettings>;
-  /** Lets no worker claim a job until `resume`. Running jobs go on, and new ones are accepted. */
+  /**
+   * Stops workers from claiming jobs until `resume`. Running jobs continue, and new jobs are still
+   * accepted.
+   */
   pause(options?: CallOptions): Promise<void>;
   /** Ends a pause. */
   resume(options?: CallOptions): Promise<void>;
-  /** Lists the workers, and counts the completed and failed jobs by the minute. */
+  /** Lists the workers, and counts the completed and failed jobs per minute. */
   activity(options?: QueueReadOptions): Promise<QueueActivity>;
   /** Counts the jobs. */
   stats(options?: QueueReadOptions): Promise<QueueStats>;
-  /** Lists the jobs that have ended within their `keepResultMs`, the latest first. */
+  /** Lists finished jobs that are still within their `keepResultMs`, newest first. */
   jobs(state: EndedJob['state'], options?: JobListOptions): AsyncIterableIterator<EndedJob<J>>;
   /** Lists the jobs in a state, page by page: waiting ones in order, delayed ones by time. */
   jobs(state: JobState, options?: JobListOptions): AsyncIterableIterator<StoredJob<J>>;
   /**
-   * Yields the ends of jobs in their order, without a gap through a failover. Without `after`, it
-   * begins now, as a watch does.
+   * Yields an event whenever a job ends, in order and without gaps across a failover. Without
+   * `after`, it starts from now, like a watch.
    *
    * @throws {KVError} with the code `revision-compacted`, if the history no longer reaches `after`.
    */
   events(options?: JobEventOptions): Watch<JobEvent>;
-  /** Deletes the waiting jobs, page by page, and resolves with their number. All else stays. */
+  /** Deletes only the waiting jobs, page by page, and resolves with the number deleted. */
   drain(options?: DrainOptions): Promise<number>;
   /**
-   * Moves a dead or delayed job to the end of the queue. A dead one starts at its first attempt
-   * again. Resolves with false if there is no such job.
+   * Moves a dead or delayed job to the end of the queue. A dead job's attempt count is reset.
+   * Resolves with false if there is no such job.
    */
   retry(id: string, options?: RetryJobOptions): Promise<boolean>;
   /** Deletes a job that is not active, and frees its id. Resolves with false if there is none. */
   remove(id: string, options?: CallOptions): Promise<boolean>;
-  /** Retries all dead jobs, in the order of their enqueues, and resolves with their number. */
+  /** Retries all dead jobs in enqueue order, and resolves with the number retried. */
   retryDead(options?: CallOptions): Promise<number>;
-  /** Deletes all dead jobs, page by page, and resolves with their number. */
+  /** Deletes all dead jobs, page by page, and resolves with the number deleted. */
   removeDead(options?: CallOptions): Promise<number>;
   /**
-   * Creates or replaces a schedule, which adds one job with this value for each due time. Every
-   * instance of an application may call it at its start.
+   * Creates or replaces a schedule, which adds one job with this value at each scheduled time.
+   * Every instance of an application can safely call this at startup.
    *
    * @param cron five fields, from the minute to the day of the week; or six, with seconds first.
    * An interval is written as `@every 90s`.
    */
   schedule(name: string, cron: string, value: J | I, options?: ScheduleOptions): Promise<Schedule>;
-  /** Deletes a schedule, but not the jobs that it has made. Resolves with true if it existed. */
+  /** Deletes a schedule, but not the jobs that it created. Resolves with true if it existed. */
   unschedule(name: string, options?: CallOptions): Promise<boolean>;
-  /** Lists the schedules by their names. */
+  /** Lists the schedules, sorted by name. */
   schedules(options?: QueueReadOptions): AsyncIterableIterator<Schedule>;
-  /** Deletes the queue with all its jobs and schedules. Workers lose the jobs that they run. */
+  /** Deletes the queue with all its jobs and schedules. Workers lose their running jobs. */
   delete(options?: CallOptions): Promise<void>;
 }

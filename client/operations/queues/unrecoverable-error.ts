@@ -1,7 +1,7 @@
 /** Shared by all copies of this package. */
 const BRAND = Symbol.for('quorumkv.unrecoverable');
 
-/** Thrown by a handler, it makes the job dead at once, since no further attempt can succeed. */
+/** Throw this from a handler when retrying can't help. The job becomes dead immediately. */
 export class UnrecoverableError extends Error {
   override readonly name: string = 'UnrecoverableError';
 

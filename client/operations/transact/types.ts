@@ -5,23 +5,23 @@ import type { NamespaceFor } from '../../types.js';
 import type { JobOptions, QueueFor } from '../../job-types.js';
 
 /**
- * What the function of `KVClient.transact` reads and writes with. Reads see the store at one
- * revision, together with the function's own writes. Writes are sent when the function returns.
+ * The transaction passed to the `KVClient.transact` callback. Reads see the store at one revision,
+ * together with the function's own writes. Writes are sent when the function returns.
  */
 export interface Tx<V = string, I = never> {
   /** The same transaction, with the prefix and the codec of another namespace of the client. */
   in<W, J>(namespace: NamespaceFor<W, J>): Tx<W, J>;
-  /** Reads a key. Resolves with undefined if there is none; the commit checks that, too. */
+  /** Reads a key. Resolves with undefined if it is missing, which the commit also verifies. */
   get(key: string): Promise<V | undefined>;
   /** Reads several keys together, and returns their values in the same order. */
   getMany(keys: readonly string[]): Promise<(V | undefined)[]>;
   /** Resolves with true if the key exists. It counts as a read, but doesn't decode the value. */
   has(key: string): Promise<boolean>;
-  /** Sets a key, like `Atomic.set`. In place of a condition, read the key. */
+  /** Sets a key, like `Atomic.set`. To make the write conditional, read the key first. */
   set(key: string, value: V | I, options?: Omit<SetOptions, keyof CallOptions | `if${string}`>): this;
   /** Deletes a key, if it exists. */
   delete(key: string): this;
-  /** Adds to a counter, like `Atomic.increment`. That is no read, so it causes no conflict. */
+  /** Adds to a counter, like `Atomic.increment`. This isn't a read, so it can't conflict. */
   increment(key: string, by?: number, options?: CounterOptions): this;
   /** Publishes a message, like `Atomic.publish`. */
   publish(channel: string, value: V | I): this;

@@ -5,24 +5,24 @@
 import type { KVError } from '../../errors.js';
 import type { CallOptions } from '../../options.js';
 
-/** A key of a mirror has got a value, or is gone. */
+/** A mirrored key was set or removed. */
 export type MirrorChange<V = string> =
   | { readonly type: 'put'; readonly key: string; readonly value: V }
   | { readonly type: 'delete'; readonly key: string };
 
 /**
  * A local copy of the keys with a prefix, in no particular order. It always shows them as they were
- * at one revision, shortly behind the cluster while it is connected.
+ * at one revision, slightly behind the cluster while it is connected.
  */
 export interface Mirror<V = string> extends ReadonlyMap<string, V>, AsyncDisposable {
   /** The revision of the store that it shows. It is `'0'` while the entries come from `cache`. */
   readonly revision: string;
   /**
-   * Whether a node sends it the changes. If not, it keeps its entries, and keeps trying. It is
-   * false while the entries come from `cache` or from a `stale` load.
+   * Whether the mirror is receiving changes. While disconnected, it keeps its entries and tries to
+   * reconnect. False while the entries come from `cache` or from a `stale` load.
    */
   readonly isConnected: boolean;
-  /** Why it is not connected; undefined while it is. */
+  /** Why the mirror is disconnected, or undefined while it is connected. */
   readonly error: KVError | undefined;
   /**
    * Calls the listener after each revision or reload that has changed the mirror, with one change
@@ -32,7 +32,7 @@ export interface Mirror<V = string> extends ReadonlyMap<string, V>, AsyncDisposa
   /** Calls the listener when `isConnected` has changed. Returns a function that removes it. */
   onConnectionChange(listener: (isConnected: boolean) => void): () => void;
   /**
-   * Resolves once the mirror reflects every write, of any client, that was acknowledged before this
+   * Resolves once the mirror reflects every write from any client that was acknowledged before this
    * call. It costs one or two linearizable reads, and a node may have to scan the mirror's keys.
    *
    * @throws {TimeoutError} it has not caught up within `timeoutMs`. The mirror keeps trying.

@@ -41,7 +41,7 @@ export const observabilityRoutes = [
     answer: (_, { since = '0' }, { observer }) => observer.vitals(Number(since)),
   }),
   route('alarms', {
-    details: 'Only an administrator is told the target of the backups, and why they fail.',
+    details: 'Only administrators see the backup target and the reason for backup failures.',
     answers: 'AlarmsAnswer',
     answer: ({ state: { principal } }, _, { observer }) =>
       observer.reportAlarms({ isForAdmin: principal?.isAdmin ?? true }),

@@ -127,7 +127,7 @@ export const dateParam = customField<string>((date) =>
   dateError(/^[0-9]+$/.test(String(date)) ? Number(date) : date),
 )
   .meta({
-    description: 'In place of ttlMs: the date at which the key expires, in milliseconds since 1970',
+    description: 'The expiry date in milliseconds since 1970, instead of ttlMs',
     type: 'string',
     pattern: '^[0-9]+$',
   })
@@ -181,7 +181,9 @@ export const consistencyField = z
   .default('linearizable')
   .meta({
     description:
-      'How fresh the read must be. `linearizable` and `lease` reflect every acknowledged write; `lease` saves a round trip by trusting the speed of the clocks. `stale` returns what this node has',
+      'How fresh the read must be. `linearizable` and `lease` reflect every acknowledged write; ' +
+      "`lease` saves a round trip by assuming bounded clock drift. `stale` returns this node's local " +
+      'state',
   });
 
 /** In any case of letters, since Python writes `True` and `False`. */

@@ -22,7 +22,9 @@ const target = {
   id: z
     .string(ID_ERROR)
     .regex(LOCK_ID, ID_ERROR)
-    .describe('Names one attempt to get the lock. No other attempt may ever use it; take a UUID'),
+    .describe(
+      'A unique id for this attempt to acquire the lock, such as a UUID. Never reuse it for another attempt',
+    ),
   permits: optional(
     z
       .int(PERMITS_ERROR)
@@ -46,7 +48,7 @@ export const lockBody = object({
       .refine((holder) => holder.isWellFormed(), HOLDER_ERROR)
       .describe('The name under which `GET /locks` shows the client'),
   ),
-  wait: optional(booleanField.describe('If the lock is held, take a place in its queue, or keep that place')),
+  wait: optional(booleanField.describe('If the lock is held, join its queue or keep the current position')),
 }).refine(...VALID_PERMIT_KEYS);
 export const unlockBody = object(target).refine(...VALID_PERMIT_KEYS);
 
@@ -60,14 +62,18 @@ export const lockAnswer = z.strictObject({
     .describe('If it is acquired: the fencing token, larger for every later holder of that key')
     .optional(),
   position: uint
-    .describe(`The place in the queue, from 1; absent without \`wait\`, or if ${WAITERS_MAX} others wait`)
+    .describe(
+      `The queue position, starting at 1; absent without \`wait\`, or if ${WAITERS_MAX} others are waiting`,
+    )
     .optional(),
   currentRevision: anyRevision
     .describe('The revision of the key that another client holds; for a semaphore, of its first permit')
     .optional(),
   holdsData: z
     .literal(true)
-    .describe('The value of that key is not that of a lock; unless it expires, nobody gets a `position`')
+    .describe(
+      'The key holds ordinary data instead of a lock. No `position` is assigned unless the key has an expiry',
+    )
     .optional(),
 });
 export const unlockAnswer = z.strictObject({

@@ -57,7 +57,7 @@ const REQUEST_HEADERS: Record<RequestHeader, string> = {
 
 /** The variable parts of paths, by the segment before them. */
 const PATH_PARAMETERS: Readonly<Record<string, string>> = {
-  kv: 'Percent-escaped; slashes may stay',
+  kv: "Percent-encoded; slashes don't need encoding",
   leases: 'The id of the lease, in decimal',
   sessions: 'The `clientId` of the session',
   members: 'The id of the node',

@@ -49,7 +49,9 @@ import {
   valueField,
 } from './fields.js';
 
-const key = text(queueKeyError).describe('The key of the queue: `queues/NAME/`, perhaps after a namespace');
+const key = text(queueKeyError).describe(
+  'The key of the queue: `queues/NAME/`, optionally prefixed with a namespace',
+);
 const id = text(jobIdError).describe('The id of the job');
 const name = text(scheduleNameError).describe(
   `The name of the schedule: 1 to ${SCHEDULE_NAME_LENGTH_MAX} characters, without "/"`,
@@ -73,7 +75,7 @@ function strings(item: z.ZodString, max: number) {
 }
 
 const value = { value: optional(valueField), valueBase64: optional(base64Field) };
-const worker = optional(label('The name of the worker, for people to read'));
+const worker = optional(label('A human-readable worker name'));
 
 /** What jobs and schedules have in common. */
 const template = {
@@ -81,11 +83,11 @@ const template = {
   maxAttempts: whole(1, Number.MAX_SAFE_INTEGER, 'The job is dead after this many attempts').default(
     JOB_DEFAULTS.maxAttempts,
   ),
-  backoffMs: duration('The delay after the first failure, which doubles with each further one').default(
+  backoffMs: duration('The delay after the first failure. It doubles after each failure').default(
     JOB_DEFAULTS.backoffMs,
   ),
   backoffMaxMs: optional(
-    duration('The longest of these delays. By default an hour, or `backoffMs` if that is longer'),
+    duration('The maximum retry delay. By default an hour, or `backoffMs` if that is longer'),
   ),
   ...mapRunOptions({
     label: (description) => optional(label(description)),
@@ -99,7 +101,11 @@ const template = {
 const newJob = {
   ...template,
   priority: optional(
-    whole(JOB_PRIORITY_LOWEST, JOB_PRIORITY_MAX, 'Higher ones are claimed first; 0 by default'),
+    whole(
+      JOB_PRIORITY_LOWEST,
+      JOB_PRIORITY_MAX,
+      'Jobs with a higher priority are claimed first; 0 by default',
+    ),
   ),
   id: optional(
     id.describe(
@@ -109,20 +115,26 @@ const newJob = {
   delayMs: duration('The job joins the queue after this many milliseconds').default(0),
   runAt: optional(
     dateField.describe(
-      'In place of delayMs: the job joins the queue at this date, in milliseconds since 1970. A past date means now',
+      'Instead of delayMs: the job joins the queue at this date, in milliseconds since 1970. A past ' +
+        'date means now',
     ),
   ),
-  keepIdMs: duration('For how long a given id stays taken after the job is completed').default(
+  keepIdMs: duration('How long an explicit id stays reserved after the job completes').default(
     JOB_DEFAULTS.keepIdMs,
   ),
-  replace: flag('The job takes the place of one with its id, unless that is active or between its steps'),
+  replace: flag('Replace the job with the same id, unless that job is active or between steps'),
   dedupe: optional(
     object({
       key: label('No job is added while the latest one with this key is waiting, delayed or active'),
-      keepLast: flag('That job gets the new value instead. If it is under way, one more job follows it'),
-    }).describe('In place of `id`. Its key is also the default of `group`'),
+      keepLast: flag(
+        'Give the existing job the new value or, if it has already started, run one more job after it',
+      ),
+    }).describe('An alternative to `id`. Its key is also the default `group`'),
   ),
-  lifo: flag('The job goes before the waiting jobs of its priority. Not with a group, `dedupe` or a delay'),
+  lifo: flag(
+    "Put the job ahead of waiting jobs with the same priority. Can't be combined with a group, " +
+      '`dedupe` or a delay',
+  ),
   traceparent: optional(anyText('The W3C trace context of the caller. An invalid one is ignored')),
 };
 const ONE_DELAY = [
@@ -140,17 +152,19 @@ export const enqueueBody = object({
 
 export const claimBody = object({
   key,
-  limit: whole(1, JOBS_MAX, 'The most jobs to take').default(1),
+  limit: whole(1, JOBS_MAX, 'The maximum number of jobs to claim').default(1),
   ttlMs: ttlField
     .describe('The claims end after this many milliseconds, unless they are extended')
     .default(CLAIM_TTL_MS),
   worker,
-  busy: flag('The worker runs other jobs, so it gets no suspect'),
-  passSuspects: flag('With `busy`: suspects keep their places, and the claim goes on behind them'),
+  busy: flag("Set if the worker is running other jobs, so that it isn't given a suspect job"),
+  passSuspects: flag(
+    'With `busy`: skip suspect jobs, which keep their positions, and claim the jobs behind them',
+  ),
 });
 
 const action = <Name extends string>(which: Name) =>
-  z.literal(which).describe('What is to happen to the job');
+  z.literal(which).describe('The action to perform on the job');
 const claimed = { id, claim: revisionField.describe('The `claim` with which the job was returned') };
 const result = {
   result: optional(
@@ -170,7 +184,7 @@ const settlement = z.discriminatedUnion(
         .max(JOB_PROGRESS_LENGTH_MAX, {
           error: `must not have more than ${JOB_PROGRESS_LENGTH_MAX} characters`,
         })
-        .describe('For `progress`: how far the job has come. The SDK expects JSON'),
+        .describe("For `progress`: the job's progress. The SDK expects JSON"),
     }),
     object({
       action: action('extend'),
@@ -181,14 +195,16 @@ const settlement = z.discriminatedUnion(
       action: action('fail'),
       ...claimed,
       error: optional(
-        anyText(`For \`fail\`: why; beyond ${JOB_ERROR_LENGTH_MAX} characters, its middle is cut`),
+        anyText(
+          `For \`fail\`: the error message, truncated in the middle if over ${JOB_ERROR_LENGTH_MAX} characters`,
+        ),
       ),
       stack: optional(
         anyText(
-          `For \`fail\`: the stack and the causes; beyond ${JOB_STACK_LENGTH_MAX} characters, its middle is cut`,
+          `For \`fail\`: the stack and causes, truncated in the middle if over ${JOB_STACK_LENGTH_MAX} characters`,
         ),
       ),
-      delayMs: optional(duration('For `fail`: the delay before the next attempt, in place of the backoff')),
+      delayMs: optional(duration('For `fail`: the delay before the next attempt, instead of the backoff')),
       final: flag('For `fail`: the job is dead, even if it has attempts left'),
       resetSteps: optional(
         strings(text(jobLabelError), RESET_STEPS_MAX).describe(
@@ -219,30 +235,33 @@ const settlement = z.discriminatedUnion(
       messages: whole(
         0,
         Number.MAX_SAFE_INTEGER,
-        'For `suspend`: the messages that the worker has seen. If there are more, the job returns at once',
+        'For `suspend`: how many messages the worker has seen. If there are more, the job resumes immediately',
       ),
-      timer: label('For `suspend`: the pending step at whose deadline the job returns'),
+      timer: label('For `suspend`: the pending step whose deadline resumes the job'),
       wakeOn: optional(
         strings(text(jobLabelError), WAKE_ON_MAX).describe(
-          'For `suspend`: the messages that wake the job. If it is empty, any does',
+          'For `suspend`: the messages that wake the job. If empty, any message wakes it',
         ),
       ),
       children: optional(
         whole(
           0,
           JOB_STEPS_MAX,
-          'For `suspend` with an empty `wakeOn`: the children that the job awaits. Only the end of the last one wakes it at once',
+          'For `suspend` with an empty `wakeOn`: the children that the job awaits. It wakes immediately ' +
+            'only when the last one ends',
         ),
       ),
       recheck: flag(
-        'For `suspend`: the job also returns after a minute, and after ever longer times while it gets no further',
+        'For `suspend`: also resume the job after a minute, and at increasing intervals while it makes ' +
+          'no progress',
       ),
     }),
     object({
       action: action('wake'),
       ...claimed,
       holdMs: duration(
-        'For `wake`, which takes back the `suspend` of that claim: a time that the next claims report',
+        "For `wake`, which undoes this claim's `suspend`: the minimum time in milliseconds to wait " +
+          'before suspending the job again. Later claims return this value',
       ),
     }),
     object({ action: action('await-room'), ...claimed }),
@@ -267,7 +286,7 @@ const settlement = z.discriminatedUnion(
 
 export const settleBody = object({
   key,
-  jobs: jobs(settlement).describe('Each succeeds or fails on its own'),
+  jobs: jobs(settlement).describe('The actions. Each succeeds or fails independently'),
 });
 
 export const sendBody = object({
@@ -284,30 +303,26 @@ export const configureBody = object({
   concurrency: optional(
     whole(1, QUEUE_LIMIT_MAX, '')
       .nullable()
-      .describe('The most jobs that are active at a time; null for no limit'),
+      .describe('The maximum number of jobs active at once; null for no limit'),
   ),
   rate: optional(
     object({
-      max: whole(1, QUEUE_LIMIT_MAX, 'The most jobs that start in any span of `perMs`'),
-      perMs: whole(1, TTL_MS_MAX, 'That span, in milliseconds'),
+      max: whole(1, QUEUE_LIMIT_MAX, 'The maximum number of jobs started in any window of `perMs`'),
+      perMs: whole(1, TTL_MS_MAX, 'The window length in milliseconds'),
     })
       .nullable()
-      .describe('The limit of the rate; null for none'),
+      .describe('The rate limit; null for no limit'),
   ),
   paused: flag('While this is true, no job can be claimed'),
 });
 
 const polledQueue = object({
   key,
-  slots: optional(whole(0, Number.MAX_SAFE_INTEGER, 'The jobs that the worker would take now; 0 by default')),
+  slots: optional(whole(0, Number.MAX_SAFE_INTEGER, 'How many jobs the worker can take now; 0 by default')),
   worker,
-  concurrency: optional(whole(1, Number.MAX_SAFE_INTEGER, 'The jobs that the worker can run at a time')),
-  claims: optional(
-    list(object(claimed), POLL_ITEMS_MAX).describe('The claims whose ends are to be reported'),
-  ),
-  results: optional(
-    strings(id, POLL_ITEMS_MAX).describe('The ids of the jobs whose ends are to be reported'),
-  ),
+  concurrency: optional(whole(1, Number.MAX_SAFE_INTEGER, 'How many jobs the worker can run at once')),
+  claims: optional(list(object(claimed), POLL_ITEMS_MAX).describe('Report when any of these claims ends')),
+  results: optional(strings(id, POLL_ITEMS_MAX).describe('Report when any of the jobs with these ids ends')),
 });
 
 export const pollBody = object({
@@ -334,7 +349,7 @@ export const stepOp = object({
   name: label('The name of the step'),
   kind: z
     .enum(STEP_KINDS, { error: `must be one of ${STEP_KINDS.join(', ')}` })
-    .describe('For a step: what the job does in it')
+    .describe('For a step: the kind of step')
     .default('step'),
   ...value,
   mark: optional(
@@ -345,9 +360,12 @@ export const stepOp = object({
       ),
   ),
   holdMs: optional(
-    duration('For a step: for how long a later run waits for its call, before it takes it for dropped'),
+    duration(
+      'For a step: how many milliseconds a later run waits for the handler to call it, before assuming ' +
+        'that it was removed',
+    ),
   ),
-  durationMs: optional(duration('For a step: for how long it has run')),
+  durationMs: optional(duration('For a step: how long it ran')),
   pending: flag('For a step: it has only begun to wait, and a later operation finishes it'),
   waitMs: optional(duration('For a pending step: its wait ends after this many milliseconds')),
   until: optional(dateField.describe('For a pending step: its wait ends at this date')),
@@ -380,18 +398,18 @@ export const scheduleBody = object({
   key,
   name,
   cron: shortAscii(500).describe(
-    'When jobs are due: five fields of cron, six with the seconds first, or an interval such as `@every 90s`',
+    'When jobs are due: five cron fields, six with the seconds first, or an interval such as `@every 90s`',
   ),
   timeZone: shortAscii(100).describe('The time zone of `cron`, such as `Europe/Berlin`').default('UTC'),
   missed: z
     .enum(['once', 'skip'], { error: 'must be once or skip' })
-    .describe('If times were missed by more than a minute: `once` gives the latest a job, `skip` gives none')
+    .describe('For runs missed by more than a minute: `once` adds a job for the latest, and `skip` adds none')
     .default('once'),
   overlap: optional(
     z
       .enum(['allow', 'skip'], { error: 'must be allow or skip' })
       .describe(
-        'With `skip`, a time gets no job while the last one is waiting, delayed or active; `allow` by default',
+        'With `skip`, a run is skipped while the previous job is waiting, delayed or active; `allow` by default',
       ),
   ),
   ...template,
@@ -417,7 +435,8 @@ export const queueParams = {
     limit: countParam(JOBS_MAX, 'Maximum size of the page', JOBS_MAX).optional(),
     journal: flagField
       .describe(
-        'List all records as they were written, whatever `limit` is. The last cursor gives later ones, and may repeat some',
+        'List all records as they were written, ignoring `limit`. Use the last cursor to fetch later ' +
+          'records, possibly with duplicates',
       )
       .optional(),
   }),

@@ -14,7 +14,7 @@ function changes<Item extends z.ZodType>(item: Item) {
 }
 
 export const addedWatch = object({
-  id: watchId.describe('A number that no other watch of this stream has had'),
+  id: watchId.describe('A number not yet used by any watch on this stream'),
   key: keyField.describe('The key to watch').optional(),
   prefix: boundaryField.describe('Watch all keys with this prefix, instead of one key').optional(),
   previous: booleanField.describe('Include the entry that each change replaced').optional(),
@@ -26,7 +26,7 @@ export const addedWatch = object({
 });
 
 export const changeStreamParams = object({
-  id: z.string({ error: 'is missing' }).describe('The header `KV-Stream` of the answer to `GET /watch`'),
+  id: z.string({ error: 'is missing' }).describe('The `KV-Stream` response header from `GET /watch`'),
 });
 
 export const changeStreamBody = object({
@@ -42,8 +42,8 @@ export const changeStreamAnswer = z.strictObject({
     .array(
       z.strictObject({
         id: uint.describe('The id of the watch'),
-        error: problem.describe('What `GET /watch` would answer'),
+        error: problem.describe('The error that `GET /watch` would return'),
       }),
     )
-    .describe('The watches that were not added, though the others were'),
+    .describe('The watches that could not be added. All others were added'),
 });

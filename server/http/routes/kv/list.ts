@@ -18,7 +18,8 @@ export const PAGE_BYTES_MAX = 1024 * 1024;
 
 export const listRoute = route('list', {
   details:
-    'A cursor continues at the revision of its page while the history has it, and else at the current one. With the parameter revision, every page is of that revision, or fails.',
+    "A cursor continues at its page's revision or, if that was compacted, at the current revision. " +
+    'With the revision parameter, every page is read at that revision or fails.',
   query: params.list,
   answers: 'ListAnswer',
   async answer(

@@ -30,7 +30,9 @@ export const manyKeysRoutes = [
   }),
   route('txn', {
     details:
-      'Either checks and ops, or compares, then and else, which take the same operations. If a check or the condition of an operation does not hold, it fails with check-failed. One that only reads is a linearizable read; any other needs the right to write.',
+      'Send either checks and ops, or compares, then and else. Both forms accept the same operations. ' +
+      "If a check or an operation's condition does not hold, the request fails with check-failed. A " +
+      'read-only transaction is a linearizable read; any other requires write access.',
     query: params.txn,
     body: anyTxnBody,
     answers: 'TxnAnswer',

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { rangeRuleSchema, ruleSchema } from '../../../access/records.js';
 import { text, uint } from './common.js';
 
-const tokenId = text.describe('The id of the token, by which it is revoked');
+const tokenId = text.describe('The id used to revoke the token');
 
 const user = z.strictObject({
   name: text.describe('The name of the user'),
@@ -23,13 +23,16 @@ const user = z.strictObject({
     .number()
     .describe('Its own rate limit; absent if `limits.requestsPerSecond` applies')
     .optional(),
-  operationsPerSecond: z.number().describe('The same for `limits.operationsPerSecond`').optional(),
-  bytesPerSecond: z.number().describe('The same for `limits.bytesPerSecond`').optional(),
+  operationsPerSecond: z
+    .number()
+    .describe("The user's override for `limits.operationsPerSecond`, if any")
+    .optional(),
+  bytesPerSecond: z.number().describe("The user's override for `limits.bytesPerSecond`, if any").optional(),
 });
 
 const role = z.strictObject({
   name: text.describe('The name of the role'),
-  rules: z.array(ruleSchema).describe('Its rights by prefix. The longest prefix of a key decides'),
+  rules: z.array(ruleSchema).describe("The role's rights by prefix. The longest matching prefix wins"),
   ranges: z
     .array(rangeRuleSchema)
     .describe('Its rights to single keys and ranges, as granted through the etcd API')
@@ -38,9 +41,9 @@ const role = z.strictObject({
 
 const quota = z.strictObject({
   prefix: text.describe('The prefix of the keys that it limits'),
-  keysMax: uint.describe('The most keys that may have the prefix; absent without such a limit').optional(),
+  keysMax: uint.describe('The maximum number of keys under the prefix; absent if unlimited').optional(),
   bytesMax: uint
-    .describe('The most bytes of those keys and their values; absent without such a limit')
+    .describe('The maximum total size of those keys and values, in bytes; absent if unlimited')
     .optional(),
   keys: uint.describe('The number of keys that have the prefix now'),
   bytes: uint.describe('The size of those keys and their values'),
@@ -63,9 +66,9 @@ export const authAnswers = {
   }),
   TokenAnswer: z.strictObject({
     id: tokenId,
-    token: text.describe('The secret, for `Authorization: Bearer <token>`. No later answer contains it'),
+    token: text.describe('The secret, for `Authorization: Bearer <token>`. It is returned only once'),
   }),
-  QuotasAnswer: z.strictObject({ quotas: z.array(quota).describe('The quotas, with their use') }),
+  QuotasAnswer: z.strictObject({ quotas: z.array(quota).describe('The quotas and their usage') }),
   WhoamiAnswer: z.strictObject({
     name: text
       .nullable()

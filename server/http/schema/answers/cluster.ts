@@ -12,7 +12,8 @@ const shortOf = z
   .enum(['disk', 'quota'])
   .nullable()
   .describe(
-    'Why it refuses to store more, or null. `disk`: the free space has fallen to `limits.freeBytes`. `quota`: the data has reached `limits.dataBytes`',
+    'Why the node is rejecting new data, or null. `disk`: the free space has fallen to ' +
+      '`limits.freeBytes`. `quota`: the data has reached `limits.dataBytes`',
   );
 
 const addresses = {
@@ -23,9 +24,9 @@ const addresses = {
 
 const progress = z
   .strictObject({
-    phase: z.enum(['making', 'sending', 'receiving', 'restoring']).describe('What is being done with it'),
-    bytes: uint.describe('The bytes that are done'),
-    totalBytes: uint.nullable().describe('Its whole size; null while it is being created'),
+    phase: z.enum(['making', 'sending', 'receiving', 'restoring']).describe('The operation in progress'),
+    bytes: uint.describe('Bytes processed so far'),
+    totalBytes: uint.nullable().describe('The total size; null while the snapshot is being created'),
   })
   .nullable();
 
@@ -40,7 +41,7 @@ const space = z.strictObject({
   shortOf,
   freeBytes: uint
     .nullable()
-    .describe('The free space on the disk of its data; null if it is unknown, or without `limits.freeBytes`'),
+    .describe('Free space on the data disk; null if unknown, or if `limits.freeBytes` is off'),
   dataBytes: uint
     .nullable()
     .describe('The size of all keys, values and kept changes; null without `limits.dataBytes`'),
@@ -48,20 +49,20 @@ const space = z.strictObject({
 });
 
 const history = z.strictObject({
-  oldestRevision: uint.describe('The first revision whose changes it has'),
+  oldestRevision: uint.describe('The oldest revision in the history'),
   revisions: uint.describe('The number of revisions with changes that it has'),
   bytes: uint.describe('Their size'),
-  bytesMax: uint.describe('The size beyond which the oldest ones are dropped (`watch.historyBytes`)'),
+  bytesMax: uint.describe('The size beyond which the oldest revisions are dropped (`watch.historyBytes`)'),
 });
 
 const log = z.strictObject({
   bytes: uint.describe(
-    'The approximate size of the entries. Their files are larger, since they go as a whole',
+    'The approximate size of the entries. Disk usage is higher, as only whole files are deleted',
   ),
   keptFor: z
     .enum(['next-snapshot', 'trailing-log', 'follower', 'backups', 'next-compaction'])
     .describe('What keeps the oldest entry from being removed'),
-  reason: text.describe('The same for people, such as `raft.trailingLog keeps 64 MiB`'),
+  reason: text.describe('A human-readable reason, such as `raft.trailingLog keeps 64 MiB`'),
 });
 
 /** Loose, since the status may get further fields. */
@@ -74,12 +75,14 @@ export const status = z.looseObject({
   leader: leaderHint.nullable().describe('The leader; null if none is known'),
   leaderId,
   isLeader: z.boolean().describe('Whether this node is the leader'),
-  commitIndex: uint.describe('The last entry of the log that it knows to be committed'),
-  lastApplied: uint.describe('The last entry that it has applied to its keys'),
-  lastLogIndex: uint.describe('The last entry of its log'),
+  commitIndex: uint.describe('The index of the last log entry known to be committed'),
+  lastApplied: uint.describe('The index of the last applied entry'),
+  lastLogIndex: uint.describe('The index of the last log entry'),
   lastLogTerm: uint.describe('The term of that entry'),
-  firstLogIndex: uint.describe('The first entry of its log; a snapshot has replaced earlier ones'),
-  addresses: z.strictObject(addresses).describe('Where others reach this node'),
+  firstLogIndex: uint.describe(
+    'The index of the first log entry. Earlier entries were replaced by a snapshot',
+  ),
+  addresses: z.strictObject(addresses).describe("The node's advertised addresses"),
   cluster: text.describe('The name of the cluster (`cluster.name`)'),
   clusterId: text
     .nullable()
@@ -102,7 +105,7 @@ export const status = z.looseObject({
   log: log.describe('How much of its log it keeps, and why; absent while it is starting').optional(),
   warnings: z
     .array(text)
-    .describe('Problems of its configuration, such as peers that the cluster does not know')
+    .describe('Configuration problems, such as peers that the cluster does not know')
     .optional(),
   space: space.describe('The space that it has for more data'),
   history: history.describe('The past changes that it keeps; absent while it is starting').optional(),
@@ -117,7 +120,7 @@ const member = z.looseObject({
   lagEntries: z
     .int()
     .nullable()
-    .describe("The number of entries in the leader's log after that one; 0 for the leader"),
+    .describe("The number of entries in the leader's log after `matchIndex`; 0 for the leader"),
   lagBytes: z.number().nullable().describe('The approximate size of those entries'),
   lastContactMs: uint.nullable().describe('The milliseconds since the leader last heard from it'),
   reachable: z
@@ -132,7 +135,8 @@ const member = z.looseObject({
     .optional(),
   etcd: text.describe('The address of its etcd API, as `host:port`, if it has reported one').optional(),
   snapshot: progress.describe(
-    'The snapshot that the leader is sending to it; for the node that reports, the one that it is working on',
+    'The snapshot that the leader is sending to the member or, for the responding node, its snapshot ' +
+      'in progress',
   ),
   shortOf,
 });
@@ -141,9 +145,12 @@ const members = z.strictObject({
   members: z
     .array(member)
     .describe(
-      'The members as the leader sees them, or as this node does if the leader does not answer. What is not known of a member is null',
+      'The members as the leader sees them, or as this node does if the leader does not answer. ' +
+        'Unknown fields are null',
     ),
-  waitingFor: text.nullable().describe('What a pending change of the members waits for; null without one'),
+  waitingFor: text
+    .nullable()
+    .describe('What a pending membership change is waiting for; null if none is pending'),
 });
 
 const logEntry = z.strictObject({
@@ -160,24 +167,24 @@ export const clusterAnswers = {
   MembersAnswer: members,
   ReclaimAnswer: z.strictObject({
     bytes: uint.describe('The size of the data directory of the member'),
-    unpurgedKeys: uint.describe('The keys that large deletes have left on its disk'),
+    unpurgedKeys: uint.describe('The number of keys still on disk after large deletes'),
     historyBytes: uint.describe('The size of its history of changes'),
     run: z
       .strictObject({
-        step: z.enum([...RECLAIM_STEPS, 'done']).describe('What it is working on, in this order'),
-        keepHistory: z.boolean().describe('As in the request that has started it'),
+        step: z.enum([...RECLAIM_STEPS, 'done']).describe('The current step. Steps run in the order listed'),
+        keepHistory: z.boolean().describe('The `keepHistory` option of the request that started the run'),
         bytesBefore: uint.describe('The size of the data directory when it began'),
-        problems: z.array(text).describe('A sentence for each part of the space that was not given back'),
+        problems: z.array(text).describe('An explanation for each part that could not be reclaimed'),
         kept: z
           .array(
             z.strictObject({
               part: z.enum(DATA_PARTS).describe('A part of the data directory'),
               bytes: uint.describe('Its size on disk'),
-              reason: text.describe('A sentence on why the member keeps it'),
+              reason: text.describe('Why the member retains this part'),
             }),
           )
           .optional()
-          .describe('Once it is done: the parts of the data directory, and why each stays'),
+          .describe('When finished: the remaining parts of the data directory, and why each is retained'),
       })
       .nullable()
       .describe('The run in progress, or else the last one since the member has started; null if none'),
@@ -185,13 +192,13 @@ export const clusterAnswers = {
   ChangeAnswer: z.strictObject({
     success,
     waitingFor: text
-      .describe('With the status 202: what the change waits for. It goes on without a further request')
+      .describe('With status 202: what the change is waiting for. It continues in the background')
       .optional(),
   }),
   LogAnswer: z.strictObject({
-    entries: z.array(logEntry).describe('The newest entries of the log of this node, the newest first'),
+    entries: z.array(logEntry).describe("This node's latest log entries, newest first"),
   }),
-  SnapshotAnswer: snapshot.extend({ node: text.describe('The id of the node that has created it') }),
+  SnapshotAnswer: snapshot.extend({ node: text.describe('The id of the node that created the snapshot') }),
   WaitingAnswer: z.strictObject({ waitingFor: text.describe('What is still in progress') }),
   HealthAnswer: z.strictObject({
     status: z.enum(['healthy', 'unhealthy']).describe('Whether the node can serve requests'),
@@ -200,5 +207,5 @@ export const clusterAnswers = {
     leader: leaderId,
     reason: text.describe('Why it is unhealthy').optional(),
   }),
-  LivezAnswer: z.strictObject({ status: z.literal('alive').describe('Always the same') }),
+  LivezAnswer: z.strictObject({ status: z.literal('alive').describe('A constant value') }),
 };

@@ -7,13 +7,13 @@ import { anyRevision } from '../fields.js';
 export const text = z.string();
 export const uint = z.int().min(0);
 
-export const success = z.literal(true).describe('Always true; a failure has the body of a problem');
+export const success = z.literal(true).describe('Always true. Failures return a problem body instead');
 export const cursor = text
   .nullable()
   .describe('Send it as the parameter `cursor` to get the next page; null on the last page');
 export const unreachable = z
   .array(text)
-  .describe('The nodes that did not answer, so that their part is missing; absent if all have answered')
+  .describe('Nodes that did not respond, and whose data is therefore missing; absent if all responded')
   .optional();
 
 export const leaderHint = z.strictObject({
@@ -26,7 +26,7 @@ export const problem = z.strictObject({
   type: text.regex(/^urn:quorumkv:/).describe('`urn:quorumkv:` followed by the code'),
   title: text.describe('What the code means; the same for every error with this code'),
   status: uint.describe('The HTTP status'),
-  detail: text.describe('What failed in this request, for a person to read'),
+  detail: text.describe('A human-readable description of what failed'),
   code: z.enum(Object.keys(ERRORS)).describe('The kind of error. It stays the same in later versions'),
   requestId: text.describe('Identifies the request in the log of the node'),
   retryable: z.boolean().describe('Whether the same request may succeed later'),
@@ -53,10 +53,13 @@ export const problem = z.strictObject({
     .describe('With `revision-compacted`: the first revision that is still in the history')
     .optional(),
   oldestRevisionElsewhere: anyRevision
-    .describe('With `revision-compacted`: the same for another node, if its history is longer but too short')
+    .describe(
+      'With `revision-compacted`: the oldest revision on another node whose history is longer, but ' +
+        'still too short',
+    )
     .optional(),
   askAnotherNode: z
     .literal(true)
-    .describe('With `revision-compacted`: another node has the revision, or none has answered this one')
+    .describe('With `revision-compacted`: another node has the revision, or no other node responded')
     .optional(),
 });

@@ -6,7 +6,7 @@ import { anyRevision } from '../fields.js';
 import { cursor, text, uint, unreachable } from './common.js';
 
 const lease = z.strictObject({
-  id: text.describe('The id of the lease: a signed integer of 64 bits, in decimal'),
+  id: text.describe('The lease id: a signed 64-bit integer, in decimal'),
   ttlMs: uint.describe('The time to live in milliseconds with which it was created'),
 });
 const leaseInfo = lease.extend({
@@ -16,13 +16,13 @@ const leaseInfo = lease.extend({
 
 const contender = z.strictObject({
   key: text
-    .describe('The key that it has written; absent for a waiter of the SDK, which writes none')
+    .describe("The key that the client wrote; absent for SDK waiters, which don't write one")
     .optional(),
   name: text
-    .describe('The option `holder` of the SDK, the user who watches the lock, or the value of an etcd key')
+    .describe("The SDK's `holder` option, the user who watches the lock, or the value of an etcd key")
     .optional(),
   address: text.describe('For a waiter that only watches the lock: its IP address').optional(),
-  lease: text.describe('For a lock of etcd: the id of the lease of its key').optional(),
+  lease: text.describe("For an etcd lock: the id of its key's lease").optional(),
   ttlLeftMs: uint.describe('The milliseconds until its key expires, unless it is renewed').optional(),
   createRevision: anyRevision
     .describe('The revision that created its key. For the SDK, this is the fencing token')
@@ -41,10 +41,11 @@ const lock = z.strictObject({
   waiters: z
     .array(contender)
     .describe(
-      `Up to ${LOCK_WAITERS_MAX} clients that wait for it, in the order in which they will get it. For a lock of the SDK with an empty queue: those that watch its key, which are listed only to a client that may read every key`,
+      `Up to ${LOCK_WAITERS_MAX} waiting clients, in queue order. For an SDK lock with an empty queue, ` +
+        'lists the clients watching its key, but only if the caller can read every key',
     ),
   waiterCount: uint.describe(
-    'The number of all waiters. For a lock of the SDK with an empty queue, every watch of the key counts as one',
+    'The total number of waiters. For an SDK lock with an empty queue, each watch on the key counts as one',
   ),
 });
 
@@ -61,29 +62,38 @@ const clientWatches = z.strictObject({
     .optional(),
   address: text.describe('Its IP address; absent for the application of an embedded node').optional(),
   watches: uint.describe('The number of its open watches'),
-  lagging: uint.describe('The number of those that are behind, and read the history'),
+  lagging: uint.describe('The number of watches that are catching up from the history'),
   targetCount: uint.describe('The number of different keys, prefixes and ranges that it watches'),
-  targets: z.array(watchTarget).describe('The five of them with the most watches'),
+  targets: z.array(watchTarget).describe('The five targets with the most watches'),
 });
 const nodeWatches = z.strictObject({
   id: text.describe('The id of the node'),
   watches: uint.describe('The number of its open watches'),
-  clientCount: uint.describe('The number of clients that have them. A client is one user at one IP address'),
+  clientCount: uint.describe('The number of clients with watches. A client is one user at one IP address'),
   clients: z.array(clientWatches).describe('Up to `limit` clients, those with the most watches first'),
 });
 
 const tenantCounts = z.strictObject({
   operations: z.number().describe('Keys and jobs that were read or written; 100 scanned keys count as one'),
   bytes: z.number().describe('The size of their names and values'),
-  waitedMs: z.number().describe('How long calls have waited for their turn or for a limit, added up'),
-  refused: z.number().describe('Calls that a limit refused, or that got no turn in time'),
-  requests: z.number().describe('Requests for keys, leases and jobs, also refused ones').optional(),
+  waitedMs: z.number().describe('The total time that calls spent queued or throttled'),
+  refused: z.number().describe('Calls that were rate-limited or timed out in the queue'),
+  requests: z.number().describe('Requests for keys, leases and jobs, including rejected ones').optional(),
 });
 
 const tenantLimits = z.strictObject({
-  operationsPerSecond: z.number().describe('The limit of operations on each node; absent: none').optional(),
-  bytesPerSecond: z.number().describe('The same for bytes').optional(),
-  requestsPerSecond: z.number().describe('The same for requests').optional(),
+  operationsPerSecond: z
+    .number()
+    .describe('The limit on operations per second on each node; absent if unlimited')
+    .optional(),
+  bytesPerSecond: z
+    .number()
+    .describe('The limit on bytes per second on each node; absent if unlimited')
+    .optional(),
+  requestsPerSecond: z
+    .number()
+    .describe('The limit on requests per second on each node; absent if unlimited')
+    .optional(),
 });
 
 const nodeTenants = z.strictObject({
@@ -93,13 +103,15 @@ const nodeTenants = z.strictObject({
     .array(
       z.strictObject({
         name: text.describe('A user or token; without one, an address in parentheses'),
-        perSecond: tenantCounts.describe('Means over the last five to ten seconds'),
-        total: tenantCounts.describe('Since the node has started'),
-        limits: tenantLimits.describe('Those of its user, or else those of the settings').optional(),
+        perSecond: tenantCounts.describe('Averages over the last five to ten seconds'),
+        total: tenantCounts.describe('Totals since the node started'),
+        limits: tenantLimits
+          .describe("The user's limits, falling back to the configured defaults")
+          .optional(),
       }),
     )
     .describe('Up to `limit` tenants, the busiest first'),
-  defaultLimits: tenantLimits.describe('The limits of the settings').optional(),
+  defaultLimits: tenantLimits.describe('The configured default limits').optional(),
 });
 
 export const inspectionAnswers = {
@@ -115,9 +127,7 @@ export const inspectionAnswers = {
             .optional(),
         }),
       )
-      .describe(
-        'The leases. A client that may not read every key gets only those with a key that it may read',
-      ),
+      .describe('The leases. A client with restricted access sees only leases with a key that it can read'),
     cursor: cursor.optional(),
   }),
   LocksAnswer: z.strictObject({
@@ -129,11 +139,11 @@ export const inspectionAnswers = {
     unreachable,
   }),
   TenantsAnswer: z.strictObject({
-    nodes: z.array(nodeTenants).describe('The nodes that have answered'),
+    nodes: z.array(nodeTenants).describe('The nodes that responded'),
     unreachable,
   }),
   WatchesAnswer: z.strictObject({
-    nodes: z.array(nodeWatches).describe('The nodes that have answered'),
+    nodes: z.array(nodeWatches).describe('The nodes that responded'),
     unreachable,
   }),
 };

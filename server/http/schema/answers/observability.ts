@@ -9,24 +9,24 @@ const event = z.looseObject({
     '`<node>:<number>`. The number increases with each event of a node, even after a restart',
   ),
   time: text.describe('When it happened, by the clock of the node, in RFC 3339'),
-  node: text.describe('The node that has recorded it'),
+  node: text.describe('The node that recorded the event'),
   type: text.describe('Its kind, such as `election-won`, or a call between nodes, such as `AppendEntries`'),
-  level: z.enum(['info', 'warning', 'error']).describe('How serious it is'),
+  level: z.enum(['info', 'warning', 'error']).describe('The severity'),
   message: text.describe('What happened, in one sentence'),
   from: text.describe('For a call: the node that made it').optional(),
   to: text.describe('For a call: the node that was called').optional(),
   isHeartbeat: z.literal(true).describe('For a call: present if it is a heartbeat').optional(),
   durationMs: z.number().describe('How long it took, in milliseconds').optional(),
   error: text.describe('Why it failed').optional(),
-  calls: uint.describe('For a call: how many of its kind this event stands for').optional(),
+  calls: uint.describe('For a call: the number of similar calls that this event represents').optional(),
   client: z
     .looseObject({
       name: text.describe('The name of its user or token, if it has authenticated').optional(),
       address: text.describe('Its IP address'),
     })
-    .describe('The client that has caused a change')
+    .describe('The client that made the change')
     .optional(),
-  details: z.looseObject({}).describe('Further facts, which depend on the type').optional(),
+  details: z.looseObject({}).describe('Additional fields, depending on the type').optional(),
 });
 
 const sample = z.looseObject({
@@ -35,12 +35,12 @@ const sample = z.looseObject({
     .describe('The time that it covers: about two seconds, or a minute if it is older than 15 minutes')
     .optional(),
   requestsPerSecond: z.number().describe('The rate of HTTP requests that read or write keys'),
-  errorsPerSecond: z.number().describe('The rate of those that were answered with a status from 500 up'),
+  errorsPerSecond: z.number().describe('The rate of those requests that returned a 5xx status'),
   p50Ms: z.number().nullable().describe('Their median latency in milliseconds; null without requests'),
   p99Ms: z.number().nullable().describe('The 99th percentile of their latency; null without requests'),
   cpu: z.number().describe('The CPU use of the process; 1 is one core fully used'),
   memoryBytes: uint.describe('The resident memory of the process'),
-  diskFreeBytes: uint.nullable().describe('The free space on the disk of its data; null if it is unknown'),
+  diskFreeBytes: uint.nullable().describe('Free space on the data disk; null if unknown'),
   dataBytes: uint.nullable().describe('The size of the files in its data directory; null if it is unknown'),
   keys: uint.describe('The number of keys'),
 });
@@ -49,7 +49,7 @@ const callStats = z.looseObject({
   type: text.describe('The kind of call, such as `AppendEntries` or `RequestVote`'),
   from: text.describe('The node that made the calls'),
   to: text.describe('The node that was called'),
-  isHeartbeat: z.literal(true).describe('Present for heartbeats, which are counted apart').optional(),
+  isHeartbeat: z.literal(true).describe('Present for heartbeats, which are counted separately').optional(),
   calls: uint.describe('The number of calls'),
   errors: uint.describe('The number of those that failed'),
   meanMs: z.number().describe('Their mean duration in milliseconds'),
@@ -60,7 +60,7 @@ const callStats = z.looseObject({
 
 const vitals = z.strictObject({
   id: text.describe('The id of the node'),
-  samples: z.array(sample).describe('Its measurements of up to a day, the oldest first'),
+  samples: z.array(sample).describe('Up to a day of measurements, oldest first'),
   calls: z.array(callStats).describe('Its calls to other nodes since it started, by kind and receiver'),
   status: status.describe('Its own status; absent for a node before version 0.3.0').optional(),
 });
@@ -73,7 +73,7 @@ const alarms = z.array(
     node: text.describe('The node that it concerns; absent if it concerns the whole cluster').optional(),
     message: text.describe('What is wrong'),
     remedy: text.describe('What to do about it'),
-    since: text.describe('When the node that answers first reported it, in RFC 3339'),
+    since: text.describe('When the responding node first reported it, in RFC 3339'),
   }),
 );
 
@@ -83,7 +83,7 @@ export const observabilityAnswers = {
     unreachable,
   }),
   VitalsAnswer: z.strictObject({
-    nodes: z.array(vitals).describe('The nodes that have answered'),
+    nodes: z.array(vitals).describe('The nodes that responded'),
     unreachable,
   }),
   AlarmsAnswer: z.strictObject({
@@ -93,7 +93,7 @@ export const observabilityAnswers = {
   ReadyzAnswer: z.strictObject({
     status: z.enum(['ready', 'not-ready']).describe('Whether to send requests to this node'),
     reason: text.describe('Why it is not ready').optional(),
-    warnings: z.array(text).describe('Problems of its configuration, although it is ready').optional(),
+    warnings: z.array(text).describe("Configuration problems that don't affect readiness").optional(),
     node: status.describe('With `verbose`: the status of this node').optional(),
     alarms: alarms.describe('With `verbose`: the current alarms').optional(),
   }),

@@ -18,21 +18,23 @@ const id = text.describe('The id of the job');
 const revision = anyRevision.describe('The revision of the write');
 const time = (what: string) => uint.describe(`${what}, in milliseconds since 1970`);
 const flag = (meaning: string) => z.boolean().describe(meaning).optional();
-const claim = anyRevision.describe('Proves to `settle`, `complete` and `step` who holds the job');
+const claim = anyRevision.describe(
+  'Pass this to `settle`, `complete` and `step` to prove that you hold the job',
+);
 const value = {
   value: valueField.describe('The value, if its bytes are UTF-8').optional(),
   valueBase64: base64Field.describe('The value in base64, if its bytes are not UTF-8').optional(),
 };
 const stored = {
   until: time('When the wait of the step ends').optional(),
-  ttlMs: uint.describe('The time until then').optional(),
-  position: uint.describe('Counts the outcomes of the job from 0, in the order for its handler').optional(),
+  ttlMs: uint.describe('The time remaining until the wait ends').optional(),
+  position: uint.describe('The zero-based order in which the handler receives this outcome').optional(),
 };
 
 const enqueued = z.strictObject({
   id,
   duplicate: z.boolean().describe('True if the id was taken, so that no job was added'),
-  replaced: flag('True if it has taken the place of a job that was waiting, delayed or dead'),
+  replaced: flag('True if the job replaced a waiting, delayed or dead job'),
 });
 
 const settled = z.strictObject({
@@ -40,7 +42,8 @@ const settled = z.strictObject({
   state: z
     .enum([...JOB_STATUSES, 'removed', 'lost', 'missing'])
     .describe(
-      'What has become of the job. Nothing has changed with `lost`, for a claim that has ended, and with `missing`, if there is no job that the action takes',
+      "The job's new state. Nothing was changed if this is `lost` (the claim has ended) or `missing` " +
+        '(there is no job that the action applies to)',
     ),
 });
 
@@ -49,7 +52,8 @@ const sent = z.strictObject({
   state: z
     .enum(['sent', 'duplicate', 'missing'])
     .describe(
-      'Nothing has changed with `duplicate`, if the job has a message of that name, and with `missing`, if there is no such job or it has ended',
+      'The outcome. Nothing was changed if this is `duplicate` (the job already has a message with ' +
+        "that name) or `missing` (the job doesn't exist or has ended)",
     ),
 });
 
@@ -66,13 +70,13 @@ const optionalMs = (description: string) => uint.describe(description).optional(
 
 const job = z.strictObject({
   id,
-  attempt: uint.describe('The attempts so far, with the one that is under way'),
+  attempt: uint.describe('The number of attempts so far, including the current one'),
   maxAttempts: uint.describe('The job is dead after this many attempts'),
   enqueuedAt: time('When it was added'),
-  error: text.describe('Why its latest failed attempt failed').optional(),
-  failedAt: time('When that was').optional(),
+  error: text.describe('The error from the most recent failed attempt').optional(),
+  failedAt: time('When that attempt failed').optional(),
   schedule: text.describe('The name of the schedule that added it').optional(),
-  dueAt: time('The due time for which its schedule added it').optional(),
+  dueAt: time('The scheduled time that the job was created for').optional(),
   ...mapRunOptions({
     label: (description) => text.describe(description).optional(),
     priority: (description) => z.int().describe(description).optional(),
@@ -83,17 +87,17 @@ const job = z.strictObject({
   traceparent: text.describe('The trace of the call that enqueued it').optional(),
   startedAt: time('When it was last claimed').optional(),
   worker: text.describe('The worker that last claimed it').optional(),
-  progress: text.describe('What its handler has last reported').optional(),
+  progress: text.describe('The progress last reported by the handler').optional(),
   steps: uint.describe('The number of its steps and messages, if it has any').optional(),
   parent: jobRef
     .extend({ name: text.describe('The name of the call') })
-    .describe('The job that has called it')
+    .describe('The parent job')
     .optional(),
-  children: uint.describe('The number of the children that it has called, if any').optional(),
-  wasLost: flag('True if its last claim ran out'),
-  suspect: flag('True if two of its claims ran out. It may crash its workers, so it is claimed alone'),
+  children: uint.describe('The number of child jobs, if any').optional(),
+  wasLost: flag('True if its last claim expired'),
+  suspect: flag('True if two of its claims expired. It may crash its workers, so it is claimed alone'),
   needsRoom: flag(
-    'True while its worker waits for room to store a step, or waits with its result beyond runTimeoutMs',
+    'True while the worker waits for space to store a step, or its result is delayed beyond runTimeoutMs',
   ),
   ...value,
 });
@@ -122,64 +126,75 @@ const failure = z.strictObject({
 const step = z.strictObject({
   name: text.describe('The name of the step or message'),
   kind: z.enum([...STEP_KINDS, 'message']).describe('The kind of the step, or `message`'),
-  attempt: uint.describe('The attempt that has written the step').optional(),
+  attempt: uint.describe('The attempt that wrote the step').optional(),
   startedAt: time('When the step began, or the message arrived'),
   finishedAt: time('Unless it is pending: when it finished').optional(),
   ...stored,
-  number: uint.describe('Counts the steps and messages in the order of their first writes').optional(),
+  number: uint.describe('The sequence number of the step or message, in order of first write').optional(),
   mark: z
     .enum([...STEP_MARKS, 'late', 'reset'])
-    .describe('As it was written, `late` for a message that missed its wait, or `reset` after `resetSteps`')
+    .describe(
+      'The `mark` that the step was stored with, `late` for a message that missed its wait, or `reset` ' +
+        'after `resetSteps`',
+    )
     .optional(),
   after: z
     .array(uint)
-    .describe('For a message: the numbers of the waits whose time was up when it came')
+    .describe('For a message: the numbers of the waits that had already timed out when it arrived')
     .optional(),
-  holdMs: uint.describe('As it was written').optional(),
-  child: jobRef.describe('For the `receive` of a call: the job that it has enqueued').optional(),
+  holdMs: uint
+    .describe(
+      'How many milliseconds a later run waits for the handler to call this step, before assuming that ' +
+        'the step was removed',
+    )
+    .optional(),
+  child: jobRef.describe('For the `receive` of a call: the child job').optional(),
   end: z
     .enum(CHILD_ENDS)
     .describe(
-      'How the child of a call has ended. The value is its result, or its error. With `journal`, this comes as a message',
+      'How the child job ended. The value is its result or error. With `journal`, this is returned as a message',
     )
     .optional(),
-  void: flag('True if that child failed before a retry of this job, so the call is to be repeated'),
-  failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),
-  error: text.describe('With `retry`: why the last one did').optional(),
+  void: flag('True if that child failed before a retry of this job, so the call must be repeated'),
+  failedAttempts: uint.describe('With `retry`: the number of failed attempts at the step').optional(),
+  error: text.describe('With `retry`: the error from the last attempt').optional(),
   ...value,
 });
 
 const settings = z.strictObject({
-  concurrency: uint.describe('The most jobs that are active at a time').optional(),
+  concurrency: uint.describe('The maximum number of jobs active at once').optional(),
   rate: z
     .strictObject({
-      max: uint.describe('The most jobs that start in any span of `perMs`'),
-      perMs: uint.describe('That span, in milliseconds'),
+      max: uint.describe('The maximum number of jobs started in any window of `perMs`'),
+      perMs: uint.describe('The window length in milliseconds'),
     })
-    .describe('The limit of its rate')
+    .describe("The queue's rate limit")
     .optional(),
   paused: flag('True if no job can be claimed'),
 });
 
 const worker = z.strictObject({
-  name: text.describe('Its name; empty if it has given none'),
-  concurrency: uint.describe('The jobs that it can run at a time').optional(),
-  slots: uint.describe('The further jobs that it would take now').optional(),
+  name: text.describe("The worker's name; empty if it has none"),
+  concurrency: uint.describe('How many jobs the worker can run at once').optional(),
+  slots: uint.describe('How many more jobs the worker can take now').optional(),
 });
 
 const minute = z.strictObject({
   at: z.int().describe('The start of the minute, in milliseconds since 1970'),
-  completed: uint.describe('The jobs that were completed in it'),
-  failed: uint.describe('The attempts that failed in it'),
+  completed: uint.describe('Jobs completed in that minute'),
+  failed: uint.describe('Attempts that failed in that minute'),
 });
 
 const update = z.strictObject({
-  index: uint.describe('The position in `queues` of the request'),
+  index: uint.describe("The index into the request's `queues`"),
   ready: uint
-    .describe('Its share of the jobs that can be claimed: the `limit` for its next claim')
+    .describe("The worker's share of the available jobs. Use it as the `limit` of the next claim")
     .optional(),
-  lost: z.array(z.strictObject({ id, claim })).describe('Those of `claims` that have ended').optional(),
-  ended: z.array(id).describe('Those of `results` that are completed, cancelled, dead or missing').optional(),
+  lost: z.array(z.strictObject({ id, claim })).describe('The items in `claims` that have ended').optional(),
+  ended: z
+    .array(id)
+    .describe('The jobs in `results` that are completed, cancelled, dead or missing')
+    .optional(),
   forbidden: flag('True if the client may not read this queue'),
 });
 
@@ -190,14 +205,14 @@ const stats = z.strictObject({
   active: uint.describe('The jobs that are claimed'),
   dead: uint.describe('The jobs that have no attempt left'),
   schedules: uint.describe('The number of its schedules'),
-  oldestAgeMs: uint.nullable().describe('For how long the first job has been waiting; null if none waits'),
-  completed: uint.describe('The jobs that were completed in the life of the queue').optional(),
-  failed: uint.describe('The attempts that have failed in the life of the queue').optional(),
-  workers: uint.describe('The workers that have lately asked for jobs, if that is known').optional(),
-  needRoom: uint.describe('The active jobs that have needsRoom, if any do').optional(),
+  oldestAgeMs: uint.nullable().describe('How long the first job has been waiting; null if no job is waiting'),
+  completed: uint.describe('The total number of jobs completed since the queue was created').optional(),
+  failed: uint.describe('The total number of failed attempts since the queue was created').optional(),
+  workers: uint.describe('The number of workers that recently asked for jobs, if known').optional(),
+  needRoom: uint.describe('The number of active jobs with needsRoom, if any').optional(),
   failing: z
     .boolean()
-    .describe('Most of its latest attempts have failed, and it has jobs left to run')
+    .describe('True if most recent attempts failed and the queue still has jobs to run')
     .optional(),
   ...settings.shape,
 });
@@ -208,14 +223,14 @@ const schedule = z.strictObject({
   timeZone: text.describe('The time zone of `cron`'),
   missed: z
     .enum(['once', 'skip'])
-    .describe('With `once`, the latest missed time gets a job; with `skip`, none'),
+    .describe('`once` adds a job for the latest missed run, and `skip` adds none'),
   overlap: z
     .enum(['allow', 'skip'])
-    .describe('With `skip`, a time gets no job while the last one is not done')
+    .describe("With `skip`, a run is skipped if the previous job hasn't finished")
     .optional(),
   nextAt: uint.nullable().describe('The next due time, in milliseconds since 1970; null if there is none'),
   lastAt: time('The due time of its latest job').optional(),
-  error: text.describe('Why it has no next time').optional(),
+  error: text.describe('Why the schedule has no next run').optional(),
 });
 
 export const queueAnswers = {
@@ -230,12 +245,16 @@ export const queueAnswers = {
         job.extend({
           claim,
           outcomes: uint
-            .describe('The outcomes in its journal; absent if its steps began before version 0.6.0')
+            .describe('The number of outcomes in its journal; absent if its steps began before version 0.6.0')
             .optional(),
-          holdMs: uint.describe('What a `wake` has stored').optional(),
+          holdMs: uint
+            .describe(
+              'The minimum time in milliseconds to wait before suspending the job again, as set by a `wake` action',
+            )
+            .optional(),
         }),
       )
-      .describe('The claimed jobs, in the order of the queue; empty if none waits'),
+      .describe('The claimed jobs, in queue order; empty if no job is waiting'),
     more: z.boolean().describe('Whether further jobs can be claimed'),
   }),
   SettleAnswer: z.strictObject({
@@ -244,8 +263,8 @@ export const queueAnswers = {
   }),
   DrainAnswer: z.strictObject({
     revision,
-    removed: uint.describe('The jobs that this request has removed'),
-    more: z.boolean().describe('True if jobs may be left; repeat the request then'),
+    removed: uint.describe('The number of jobs removed'),
+    more: z.boolean().describe('True if jobs may remain, in which case you should repeat the request'),
   }),
   WaitAnswer: z.strictObject({
     ready: z.boolean().describe('True if a claim is worth trying; false if `waitMs` has passed'),
@@ -256,17 +275,17 @@ export const queueAnswers = {
   SendAnswer: sent.extend({ revision }),
   QueueSettingsAnswer: settings,
   QueueActivityAnswer: z.strictObject({
-    workers: z.array(worker).describe('The workers that have lately asked for jobs'),
+    workers: z.array(worker).describe('The workers that recently asked for jobs'),
     minutes: z.array(minute).describe(`The last ${ACTIVITY_MINUTES} minutes, ending with the current one`),
   }),
   JobAnswer: storedJob.extend({
     result: text.describe('Its result, if the bytes are UTF-8').optional(),
     resultBase64: base64Field.describe('Its result in base64, if the bytes are not UTF-8').optional(),
-    resultDropped: flag('True if a full quota had no room for its result'),
+    resultDropped: flag('True if the result was discarded because a quota was full'),
     failures: z.array(failure).describe(`Its last ${JOB_FAILURES_MAX} failed attempts, the oldest first`),
   }),
   StepsAnswer: z.strictObject({
-    more: flag('With `journal`: true if further records are there already'),
+    more: flag('With `journal`: true if more records are available'),
     steps: z.array(step).describe('The steps and messages, in the order of their first writes'),
     cursor,
   }),
