@@ -229,7 +229,7 @@ export interface QueueStats extends QueueSettings {
   readonly workers?: number;
   /** The number of active jobs with `needsRoom`. Absent if there are none. */
   readonly needRoom?: number;
-  /** Set if most recent attempts failed and the queue still has jobs to run. */
+  /** Set if recent attempts mostly fail and the queue still has jobs to run. */
   readonly failing?: boolean;
 }
 

@@ -212,7 +212,7 @@ const stats = z.strictObject({
   needRoom: uint.describe('The number of active jobs with needsRoom, if any').optional(),
   failing: z
     .boolean()
-    .describe('True if most recent attempts failed and the queue still has jobs to run')
+    .describe('True if recent attempts mostly fail and the queue still has jobs to run')
     .optional(),
   ...settings.shape,
 });
