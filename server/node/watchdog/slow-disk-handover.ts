@@ -7,6 +7,7 @@
 
 import type { Clock } from '../../../configs/system/clock.js';
 import type { NodeId } from '../../../membership/configuration.js';
+import type { Term } from '../../../raft/entry.js';
 import type { Raft } from '../../../raft/raft.js';
 
 export const HANDOVER_INTERVAL_MS = 10 * 60_000;
@@ -29,16 +30,21 @@ export interface HandoverParts {
 export class SlowDiskHandover {
   readonly #parts: HandoverParts;
   #permittedMs = -Infinity;
+  #permittedTerm: Term | undefined;
   #askedMs = -Infinity;
 
   constructor(parts: HandoverParts) {
     this.#parts = parts;
   }
 
-  /** Answers a leader that wants to hand over. */
-  permit(): boolean {
+  /**
+   * Answers the leader of `term`, which wants to hand over. That leader may ask again, because
+   * voters whose intervals end at different times would otherwise never agree.
+   */
+  permit(term: Term): boolean {
     const nowMs = this.#parts.clock.nowMs();
-    if (nowMs - this.#permittedMs < HANDOVER_INTERVAL_MS) return false;
+    if (term !== this.#permittedTerm && nowMs - this.#permittedMs < HANDOVER_INTERVAL_MS) return false;
+    this.#permittedTerm = term;
     this.#permittedMs = nowMs;
     return true;
   }

@@ -126,18 +126,32 @@ test('the next leader keeps leading on a slow disk, but not on a stalled one', a
 test('a leader does not hand over if only a follower remembers the last handover', async (t) => {
   const { cluster, disks, transfers } = await start();
   const leader = await cluster.leader();
-  t.true(cluster.followers()[0]!.node.handover.permit());
+  t.true(cluster.followers()[0]!.node.handover.permit(leader.node.state.term - 1));
   disks.writeMs = (id) => (id === leader.id ? 600 : 2);
   await load(cluster, 2000);
   t.deepEqual(transfers, []);
 });
 
+test('a leader hands over at its next attempt if only one follower permitted the first', async (t) => {
+  const { cluster, disks, transfers } = await start();
+  const leader = await cluster.leader();
+  const { handover } = cluster.followers()[0]!.node;
+  const permit = handover.permit.bind(handover);
+  handover.permit = () => false;
+  disks.writeMs = (id) => (id === leader.id ? 600 : 2);
+  await load(cluster, 1000);
+  t.deepEqual(transfers, []);
+  handover.permit = permit;
+  await load(cluster, 11_000);
+  t.deepEqual(transfers, [leader.id]);
+});
+
 test('a node permits one handover in ten minutes', (t) => {
   let nowMs = 0;
   const handover = new SlowDiskHandover({ clock: { nowMs: () => nowMs } } as never);
-  const answers = [0, 1, HANDOVER_INTERVAL_MS - 1, HANDOVER_INTERVAL_MS].map((atMs) => {
+  const answers = [0, 1, HANDOVER_INTERVAL_MS - 1, HANDOVER_INTERVAL_MS].map((atMs, term) => {
     nowMs = atMs;
-    return handover.permit();
+    return handover.permit(term);
   });
   t.deepEqual(answers, [true, false, false, true]);
 });
