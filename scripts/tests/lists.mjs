@@ -105,7 +105,7 @@ export const RELEASE = [
   ...within('slow/isolated', ['embedded-exit', 's3-credentials']),
   ...within('sweeps', ['seeds', 'regions', 'history', 'replacement', 'total-losses', 'counts']),
   ...['jobs/handlers', 'jobs/orders', 'bullmq/full-quota', 'bullmq/restore'],
-  ...within('disk', ['embedded', 'full-member', 'disk-space']),
+  ...within('disk', ['embedded', 'full-member', 'disk-space', 'slow-syncs']),
   ...['clocks', 'recovery/archive', 'recovery/restarts', 'application-guides'],
   ...within('mistakes', ['directories', 'restores', 'addresses']),
   ...within('console', ['many-keys', 'mounted', 'nodes', 'questions', 'queues', 'store']),

@@ -7,12 +7,13 @@
  * of the path>`; for a write the errno may be HANG. `journal` gets a line `synced <inode> <bytes>`
  * for each successful sync, and `failed <write|sync> <path>` for each injected failure. A write to
  * a file opened with O_DSYNC counts as both: if the sync fails, nothing is written; if it succeeds,
- * it is recorded when the file has grown.
+ * it is recorded when the file has grown. DISK_SHIM_SYNC_MS delays every sync by that time.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -88,6 +89,11 @@ static void note_synced(const struct stat *file) {
   note(line);
 }
 
+static void delay_sync(void) {
+  const char *ms = getenv("DISK_SHIM_SYNC_MS");
+  if (ms != NULL) poll(NULL, 0, atoi(ms));
+}
+
 static int sync_by(const char *name, int fd) {
   int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, name);
   struct stat before;
@@ -104,6 +110,7 @@ static int sync_by(const char *name, int fd) {
     errno = error;
     return -1;
   }
+  delay_sync();
   int result = real(fd);
   if (isFile && result == 0) {
     pthread_mutex_lock(&lock);
@@ -138,6 +145,7 @@ static int fails(int fd) {
 static ssize_t written(int fd, ssize_t result) {
   struct stat after;
   if (result < 0 || getenv("DISK_SHIM") == NULL || !is_synced_by_writes(fd) || fstat(fd, &after) != 0) return result;
+  delay_sync();
   pthread_mutex_lock(&lock);
   int has_grown = bytes_synced(after.st_ino) != after.st_size;
   if (has_grown) remember(after.st_ino, after.st_size);
