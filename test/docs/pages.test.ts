@@ -165,7 +165,8 @@ test('the messages that the page for trouble quotes are in the source', (t) => {
         .map((name) => readPage(path.join(folder, name))),
     )
     .join('\n');
-  const tables = readPage('docs/operations/troubleshooting.md').match(/^\| message .*\n(?:\|.*\n)+/gm) ?? [];
+  const remedies = readPage('docs/operations/troubleshooting.md') + readPage('docs/reference/recovery.md');
+  const tables = remedies.match(/^\| message .*\n(?:\|.*\n)+/gm) ?? [];
   const quoted = [...tables.join('').matchAll(/^\| `([^`]+)`/gm)].flatMap(([, text = '']) => text.split('…'));
   t.true(quoted.includes('is in use by a running process'));
   t.deepEqual(
