@@ -7,7 +7,8 @@
  * 2. The probe stays unanswered for as long again. The other nodes get a probe.
  * 3. One of them answers, so the client's own network works and a retry has somewhere to go.
  *
- * The waits grow with the node's response times, which spares an overloaded or distant node.
+ * Retries would add to an overloaded node's work. Its kernel still accepts the probe's connection,
+ * which stops the steps, and the waits also grow with the node's response times.
  *
  * Requests also end if the probe shows that the leader has changed. They are then probably stuck
  * behind the former leader's disk, or were forwarded to a leader that is gone.
@@ -44,6 +45,8 @@ interface NodeState {
   /** The leader that the node has named last. */
   leader?: string;
   probe?: Promise<Exchange> | undefined;
+  /** The latest probe has got its connection, so the node's machine is up. */
+  isAccepting?: boolean;
   /** Cancels the current step. */
   cancel?: (() => void) | undefined;
 }
@@ -137,11 +140,13 @@ export class SilenceDetector {
   }
 
   #leaveIfOthersAnswer(node: NodeState): void {
+    if (node.isAccepting === true) return;
     let isSilent = true;
     node.cancel = () => (isSilent = false);
     for (const other of this.#pool.listAlternatives(node.origin))
       void this.probe(other).then((answer) => {
-        if (!isSilent || answer.kind !== 'response' || answer.status >= 500) return;
+        if (!isSilent || node.isAccepting === true || answer.kind !== 'response' || answer.status >= 500)
+          return;
         for (const signal of node.repeatable) signal.abort();
       });
   }
@@ -149,12 +154,13 @@ export class SilenceDetector {
   #probe(node: NodeState): Promise<Exchange> {
     node.probe ??= runInBackground(async () => {
       const { origin } = node;
+      node.isAccepting = false;
       const answer = await this.#transport.exchange({
         method: 'GET',
         origin,
         url: origin + OPERATIONS.livez.path,
         headers: {},
-        isPriority: true,
+        onNewConnection: () => (node.isAccepting = true),
         signal: new RequestSignal(),
         remainingMs: this.#retry.attemptTimeoutMs,
         phaseMs: this.#retry.attemptTimeoutMs,

@@ -32,6 +32,8 @@ export interface RequestLimits {
   readonly signal: AbortSignalLike;
   /** Called whenever a part of the response arrives. */
   readonly onProgress?: () => void;
+  /** Asks for a new connection, and is called once TCP has connected. `fetch` can do neither. */
+  readonly onNewConnection?: () => void;
 }
 
 export interface Request extends RequestLimits {

@@ -3,8 +3,11 @@
 import test from 'ava';
 import { PATHS } from '../../api/paths.js';
 import { createOperation } from '../../client/calls/operation.js';
+import { systemClock } from '../../client/clock.js';
+import { createHttpTransport } from '../../client/transport/http-transport.js';
 import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
 import { startFaultyNetwork } from './faulty-network.js';
+import { hung, ok, scripted } from './scripted-server.js';
 
 test('writes leave a silent leader within a second, after one probe, and are applied once', async (t) => {
   for (const autoPipeline of [true, false]) {
@@ -54,6 +57,30 @@ test('a slow node that answers probes gets no call twice, and then no more probe
   for (let writes = 0; writes < 2; writes += 1) await network.run(kv.set('k', 'v'));
   t.is(network.requests.filter(({ method }) => method !== 'GET').length, 3);
   t.deepEqual(network.receivers(PATHS.livez), probed);
+});
+
+test('a node that is too busy to answer, but accepts connections, gets no call twice', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.delayMs = ({ origin, onNewConnection }) => {
+    onNewConnection?.();
+    return origin === network.leader ? 2500 : 0;
+  };
+  t.true((await network.run(kv.set('k', 'v'))).ms >= 2500);
+  t.deepEqual(network.receivers(PATHS.livez), [network.leader]);
+});
+
+test('a probe opens a new connection, and reports it before any response', async (t) => {
+  for (const fastPath of [false, true]) {
+    const node = await scripted(t, ok({}), hung);
+    const transport = createHttpTransport({ fastPath }, systemClock);
+    t.teardown(() => transport.destroy());
+    const limits = { remainingMs: 60_000, phaseMs: 60_000, signal: new AbortController().signal };
+    const request = { method: 'GET', origin: node.origin, url: node.origin, headers: {}, ...limits } as const;
+    await transport.exchange(request);
+    await new Promise<void>((onNewConnection) => void transport.exchange({ ...request, onNewConnection }));
+    await node.arrived(2);
+    t.is(node.connections(), 2);
+  }
 });
 
 test('a node that slows down under load gets no probes', async (t) => {
