@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { codecs, KVClient, type ListPage } from 'quorumkv-client';
+import { codecs, KVClient, type KVEntry, type ListPage } from 'quorumkv-client';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -36,6 +36,18 @@ test('listPage has typed options and results', async (t) => {
   t.is(page.entries.length, 3);
   // @ts-expect-error there is no such option
   await t.throwsAsync(kv.listPage({ prefix: 'a', size: 2 }), { message: /no option size/ });
+});
+
+test('a loop passes each cursor back, if it declares the type of the page', async (t) => {
+  const { kv } = await setUp(t);
+  const pages = [];
+  let cursor: string | null = null;
+  do {
+    const page: ListPage<KVEntry<number>> = await kv.listPage({ pageSize: 2, cursor });
+    pages.push(page.entries.map(({ value }) => value));
+    cursor = page.cursor;
+  } while (cursor !== null);
+  t.deepEqual(pages, [[1, 2], [3]]);
 });
 
 test('a subclass can keep a different listPage', async (t) => {
