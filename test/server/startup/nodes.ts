@@ -46,7 +46,9 @@ export class TestNode {
 
   #config(cluster: object): Config {
     const { address } = this;
-    const raft = { nodeID: this.id, bindAddr: address, dataDir: this.dataDir };
+    // These nodes share the test's event loop, which a busy machine can block for seconds.
+    const stalls = { loopStallTimeout: '1m', diskStallTimeout: '1m' };
+    const raft = { nodeID: this.id, bindAddr: address, dataDir: this.dataDir, ...stalls };
     const file = `${this.dataDir}.json`;
     writeFileSync(
       file,
