@@ -109,6 +109,8 @@ export const RELEASE = [
   ...['clocks', 'recovery/archive', 'recovery/restarts', 'application-guides'],
   ...within('mistakes', ['directories', 'restores', 'addresses']),
   ...within('console', ['many-keys', 'mounted', 'nodes', 'questions', 'queues', 'store']),
+  // Linearizability with slow disks and dropped packets.
+  'machine-faults',
   // What a quiet cluster and its clients keep over time.
   'ageing',
   // The project's own tools.
@@ -122,7 +124,7 @@ export const RELEASE = [
  */
 export const WAITING = [
   ...['slow/backups', 'jobs/handlers', 'jobs/transfers', 'jobs/orders', 'clocks'],
-  ...['sweeps/total-losses', 'etcdctl', 'patroni', 'vault'],
+  ...['sweeps/total-losses', 'etcdctl', 'patroni', 'vault', 'machine-faults'],
 ];
 
 /** The sizes of `test:long` and `test:release`. With `FULL_SIZES=true`, the defaults apply. */

@@ -89,17 +89,17 @@ export class HttpClient {
   }
 
   /** Performs an operation of a history; the outcome is what a client may conclude. */
-  async perform(base: string, key: string, action: Action): Promise<Outcome> {
+  async perform(base: string, key: string, action: Action, consistency?: string): Promise<Outcome> {
     try {
-      return outcomeOf(action, await this.#send(base, key, action));
+      return outcomeOf(action, await this.#send(base, key, action, consistency));
     } catch (error) {
       if (!(error instanceof NoResponseError)) throw error;
       return { type: error.sent ? 'unknown' : 'not-applied' };
     }
   }
 
-  #send(base: string, key: string, action: Action): Promise<Answer> {
-    if (action.type === 'get') return this.get(base, key);
+  #send(base: string, key: string, action: Action, consistency?: string): Promise<Answer> {
+    if (action.type === 'get') return this.get(base, key, consistency);
     const { condition } = action;
     const revision = condition?.type === 'revision' ? String(condition.revision) : undefined;
     if (action.type === 'delete') {

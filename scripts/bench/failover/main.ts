@@ -11,10 +11,10 @@ import { publishSection } from '../report/pages.js';
 import { checkEtcdVersion } from '../systems/etcd.js';
 import { FAULTS, type Fault } from './faults.js';
 import { formatTables, type FaultRounds, type Figures } from './figures.js';
+import { UNSHARE_FLAGS } from './machines.js';
 import { buildTools } from './tools.js';
 
 const SYSTEMS = ['quorumkv', 'etcd'] as const;
-const UNSHARE_FLAGS = ['--net', '--pid', '--mount-proc', '--kill-child'];
 const NAMES = FAULTS.map(({ name }) => name);
 
 const options = new Command('npm run bench -- failover')

@@ -36,11 +36,12 @@ function connectToRouter(index: number, namespace?: string): void {
 }
 
 /** Each node's namespace is named after its id. */
-export function createNetwork(): NodeAddresses[] {
+export function createNetwork(size: number): NodeAddresses[] {
   runIp([`netns add ${ROUTER}`]);
   execFileSync('ip', ['netns', 'exec', ROUTER, 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward']);
   connectToRouter(0);
-  return [1, 2, 3].map((index) => {
+  return Array.from({ length: size }, (_, at) => {
+    const index = at + 1;
     const id = `node${index}`;
     const ip = `${subnet(index)}.2`;
     runIp([`netns add ${id}`]);
@@ -58,6 +59,10 @@ function dropPackets(selectors: readonly string[]): void {
 
 export function cutLink(ip: string, otherIp: string): void {
   dropPackets([`from ${ip} to ${otherIp}`, `from ${otherIp} to ${ip}`]);
+}
+
+export function restoreLinks(): void {
+  runIp(['rule flush', 'rule add priority 32766 table main'], ROUTER);
 }
 
 /** Acts like a NAT that has lost its table: open connections go silent, and new ones work. */

@@ -1,6 +1,7 @@
 /** Builds and starts the benchmark's C and Go programs. */
 
 import { spawnSync } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 import { ROOT } from '../../launcher/cluster.js';
 import { Subprocess } from '../../launcher/subprocess.js';
@@ -13,6 +14,11 @@ const START_TIMEOUT_MS = 30_000;
 
 export function buildTools(): void {
   buildGoProgram('scripts/bench/failover/etcd-client.go', ETCD_CLIENT);
+  buildSlowDisk();
+}
+
+export function buildSlowDisk(): void {
+  mkdirSync(BINARIES, { recursive: true });
   const args = ['-O2', '-o', SLOW_DISK, 'scripts/bench/failover/slow-disk.c', '-lfuse3', '-lpthread'];
   if (spawnSync('cc', args, { cwd: ROOT, stdio: 'inherit' }).status !== 0)
     throw new Error('slow-disk.c does not compile; on Debian 12: apt-get install gcc libfuse3-dev');

@@ -4,46 +4,20 @@
  * disks and processes however it ends.
  */
 
-import { execFileSync } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
-import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { quorumkv, startProduct, type NodeAddresses, type Product } from '../../launcher/cluster.js';
+import { quorumkv, type Product } from '../../launcher/cluster.js';
 import { runBenchmark } from '../command.js';
 import { etcd } from '../systems/etcd.js';
 import { connectEtcd, connectSdk, type Client } from './clients.js';
 import { FAULTS, type Fault } from './faults.js';
 import { calculateFigures, type Call, type Figures } from './figures.js';
-import { createNetwork } from './network.js';
-import { SLOW_DISK, startTool } from './tools.js';
+import { startMachines } from './machines.js';
 
-/** The data is kept in memory, so that a sync takes only the time that the trial has set. */
-const FOLDER = '/dev/shm';
-const HEALTHY_SYNC_MS = 2;
 const CALL_INTERVAL_MS = 50;
 const WARM_UP_MS = 2000;
 /** Keeps the fault from always arriving at the same phase of a heartbeat or keep-alive. */
 const JITTER_MS = 1000;
 const MINUTES_MAX = 1;
-
-async function startMachines(product: Product, signal: AbortSignal) {
-  for (const folder of [FOLDER, '/run/netns']) {
-    mkdirSync(folder, { recursive: true });
-    execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', folder]);
-  }
-  const nodes = createNetwork();
-  const disks = new Map<string, (line: string) => void>();
-  const setSyncMs = ({ id }: NodeAddresses, ms: number): void => disks.get(id)?.(String(ms));
-  for (const node of nodes) {
-    const folders = [`${node.id}-source`, node.id].map((name) => path.join(FOLDER, name));
-    for (const folder of folders) mkdirSync(folder);
-    disks.set(node.id, await startTool([SLOW_DISK, ...folders]));
-    setSyncMs(node, HEALTHY_SYNC_MS);
-  }
-  const command: Product['command'] = (self, peers) =>
-    ['ip', 'netns', 'exec', self.id].concat(product.command(self, peers, path.join(FOLDER, self.id)));
-  return { cluster: await startProduct({ ...product, command }, nodes, FOLDER, signal), setSyncMs };
-}
 
 /**
  * Alternates writes and reads without waiting for answers. A write's key is its index in `calls`.
@@ -60,7 +34,7 @@ function startLoad(client: Client, calls: Call[]): void {
 }
 
 async function runTrial(product: Product, fault: Fault, signal: AbortSignal): Promise<Figures> {
-  const { cluster, setSyncMs } = await startMachines(product, signal);
+  const { cluster, setSyncMs } = await startMachines(product, 3, signal);
   const { nodes } = cluster;
   const leader = await cluster.leader();
   const follower = nodes.find((node) => node !== leader) ?? leader;
