@@ -148,10 +148,12 @@ export function writeOutcome(writer: BinaryWriter, outcome: PipelineOutcome): bo
 /** What the operation would have answered as a separate request. */
 export function answerOf(
   outcome: PipelineOutcome,
-  update: ParsedUpdate | undefined,
+  checked: CheckedOp | undefined,
 ): PipelineOutput | ServiceError {
   if (outcome.op === 'failed') return outcome.error;
-  if (outcome.op === 'get') return outcome.entry === undefined ? keyNotFound() : wireEntry(outcome.entry);
+  const { op, update } = checked ?? {};
+  const key = op?.op === 'get' ? op.key : undefined;
+  if (outcome.op === 'get') return outcome.entry === undefined ? keyNotFound(key) : wireEntry(outcome.entry);
   if (update === undefined) throw new Error('a read has the outcome of a write');
   return update.render(outcome.result);
 }

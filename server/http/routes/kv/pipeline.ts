@@ -72,11 +72,11 @@ export const pipelineRoute = route('pipeline', {
     state.revision = revision;
     const remaining = outcomes.values();
     const results = opsOrErrors.map((op): Result => {
-      if (op instanceof ServiceError) return { update: undefined, outcome: { op: 'failed', error: op } };
-      return { update: op.update, outcome: remaining.next().value as PipelineOutcome };
+      if (op instanceof ServiceError) return { checked: undefined, outcome: { op: 'failed', error: op } };
+      return { checked: op, outcome: remaining.next().value as PipelineOutcome };
     });
-    const responseOf = ({ update, outcome }: Result): PipelineOpResponse => {
-      const result = answerOf(outcome, update);
+    const responseOf = ({ checked, outcome }: Result): PipelineOpResponse => {
+      const result = answerOf(outcome, checked);
       if (!(result instanceof ServiceError)) return { status: 200, result };
       const { problem } = problemFor(result, state.requestId, service.leader());
       return { status: problem.status, error: problem };
@@ -136,6 +136,6 @@ async function checkAll(
 }
 
 interface Result {
-  readonly update: CheckedOp['update'];
+  readonly checked: CheckedOp | undefined;
   readonly outcome: PipelineOutcome;
 }

@@ -78,7 +78,9 @@ test('custom files: the suggested commands reach their nodes; SIGHUP reloads, Ct
 test('a single node configured by the environment; Ctrl-C ends it', async (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-launcher-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-  const [address = '', rpc, raft] = await freeAddresses(3);
+  const [rpc, raft] = await freeAddresses(2);
+  // With HTTP_PORT, the node listens on every interface, so the port must be free on all of them.
+  const [address = ''] = await freeAddresses(1, '0.0.0.0');
   const port = address.slice(address.lastIndexOf(':') + 1);
   const paths = { KV_RPC_ADDR: rpc, KV_RAFT_ADDR: raft, KV_DATA_DIR: folder };
   const env = { ...process.env, ...paths, NODE_ID: 'lone', HTTP_PORT: port };
