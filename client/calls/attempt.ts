@@ -12,7 +12,7 @@ import type { AttemptResult, AttemptLimits, Operation } from './operation.js';
 import type { RetryPolicy, Settings } from '../settings.js';
 import { withCallerTimeout } from '../transport/caller-timeout.js';
 import { ClusterIdentity, withIdentity } from '../transport/cluster-identity.js';
-import { SilenceDetector, withSilenceDetector } from '../transport/silence-detector.js';
+import { SilenceDetector, withSilenceDetector } from './silence-detector.js';
 import {
   calculateResponseMs,
   isLargeUpload,

@@ -1,6 +1,6 @@
 /** The streams of a client. Its watches share one, since a browser has only six connections. */
 
-import { isUnanswered } from '../../transport/silence-detector.js';
+import { isUnanswered } from '../silence-detector.js';
 import type { Channel } from '../attempt.js';
 import { SharedStream } from './shared-stream.js';
 import type { Subscription } from './subscription.js';

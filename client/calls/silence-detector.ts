@@ -18,10 +18,10 @@ import { OPERATIONS } from '../../api/operations/table.js';
 import type { Clock } from '../clock.js';
 import { type Platform, runInBackground } from '../platform.js';
 import type { RetryPolicy } from '../settings.js';
-import type { NodePool } from './nodes.js';
-import { hintsOf } from './response.js';
-import { afterRunning, RequestSignal } from './signals.js';
-import type { Exchange, Request, ResponseHeaders, Transport } from './transport.js';
+import type { NodePool } from '../transport/nodes.js';
+import { hintsOf } from '../transport/response.js';
+import { afterRunning, RequestSignal } from '../transport/signals.js';
+import type { Exchange, Request, ResponseHeaders, Transport } from '../transport/transport.js';
 
 /** Each of the two waits lasts this long, plus twice the node's recent response time. */
 const WAIT_MS_MIN = 300;
