@@ -10,8 +10,8 @@
  * Retries would add to an overloaded node's work. Its kernel still accepts the probe's connection,
  * which stops the steps, and the waits also grow with the node's response times.
  *
- * Requests also end if the probe shows that the leader has changed. They are then probably stuck
- * behind the former leader's disk, or were forwarded to a leader that is gone.
+ * Requests also end if a probe or a late response shows that the leader has changed. They are then
+ * probably stuck behind the former leader's disk, or were forwarded to a leader that is gone.
  */
 
 import { OPERATIONS } from '../../api/operations/table.js';
@@ -103,7 +103,11 @@ export class SilenceDetector {
     const tookMs = this.#clock.nowMs() - startMs;
     if (result.kind === 'response') {
       node.responseMs = Math.max(tookMs, DECAY * tookMs + (1 - DECAY) * (node.responseMs ?? 0));
+      const { leader } = node;
       recordLeader(node, result.headers);
+      const hasMoved =
+        leader !== undefined && node.leader !== leader && !node.origin.endsWith(`//${node.leader ?? ''}`);
+      if (hasMoved && tookMs >= WAIT_MS_MIN) for (const other of node.repeatable) other.abort();
     }
     const wasSilent = result.kind === 'failed' && signal.aborted && !request.signal.aborted;
     return wasSilent ? { ...result, timedOutMs: tookMs } : result;

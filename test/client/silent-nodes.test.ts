@@ -30,6 +30,16 @@ test('a write leaves a leader that has handed over because of its disk, and is a
   t.is(value, 1);
 });
 
+test('calls leave a former leader once a late response names its successor', async (t) => {
+  const { network, kv } = await startFaultyNetwork({ autoPipeline: false });
+  const { cluster, leader } = network;
+  // The leader hands over after the first probe, and answers the write before the second.
+  cluster.leader()!.disk.stall(cluster.world.nowMs + 550, false);
+  network.delayMs = ({ origin, url }) => (origin === leader && url.includes('stuck') ? 2900 : 0);
+  const { ms } = await network.run(Promise.all([kv.set('late', 'v'), kv.get('stuck')]));
+  t.true(ms < 600, `${ms} ms`);
+});
+
 test('the gateway leaves a silent leader within a second', async (t) => {
   const { network } = await startFaultyNetwork();
   const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
