@@ -2,7 +2,7 @@
  * `WorkOptions.prefetch`: how many jobs a worker claims beyond its free slots. Without it, a worker
  * with one slot waits for a commit after each job. With it, up to that many quick jobs share one
  * request and one commit. Measured with `npm run bench -- queues`: with `prefetch: 64`, such a
- * worker runs empty jobs at 12 times the rate, and the nodes take an eighth of the CPU time.
+ * worker runs empty jobs at 11 times the rate, and the nodes take an eighth of the CPU time.
  */
 
 import type { ClaimedJob } from '../../../../../api/types/queues.js';
