@@ -153,6 +153,8 @@ const searchOptions = {
   weights: { prefix: 0.8, fuzzy: 0.3 },
   boostDocument: (id, _term, { titles }) => {
     if (/\/(docs\/(internals|reference)|test|bench)\/|REFERENCE|CHANGELOG|CONTRIBUTING/.test(id)) return 0.3;
+    // The READMEs of source folders are for contributors.
+    if (/(?<!\/(client|docs|examples))\/README\./.test(id)) return 0.3;
     // The top of a page comes before sections, and the most read pages before others.
     if (titles.length === 0) return 2;
     return /\/(client\/(README|STORES)|applications\/queues)\./.test(id) ? 1.3 : 1;
