@@ -303,3 +303,21 @@ needs(program('promtool'))('one cause raises one alert, and hides no other cause
     cases.map(([input, ...alerts]) => expectFiring({ ...led, ...input }, { 32: alerts })),
   );
 });
+
+needs(program('promtool'))('a leader without backups.to raises one alert', (t) => {
+  // Only instance c lacks the setting, so it has no backup metrics.
+  const ledBy = (leader: string): Input => ({
+    ...metric('kv_raft_role', 'a', leader === 'a' ? '1x60' : '0x60', 'role="leader"'),
+    ...metric('kv_raft_role', 'c', leader === 'c' ? '1x60' : '0x60', 'role="leader"'),
+    ...metric('kv_backup_lag_seconds', 'a', '0x10 60+60x50'),
+    ...alarm('backup-unset', 'warning'),
+    ...alarm('backup-failing', 'warning', '_x10 1x5 stale', ''),
+    ...alarm('backup-failing', 'critical', '_x16 1x40', ''),
+  });
+  const unset = ['Alarm warning'];
+  runPromtool(t, [
+    expectFiring(ledBy('c'), { 10: unset, 11: ['BackupLags warning'], 17: ['BackupLags critical'] }),
+    // This leader has the setting, so its backups fail for another reason.
+    expectFiring(ledBy('a'), { 10: unset, 17: [...unset, 'BackupLags critical'] }),
+  ]);
+});

@@ -156,11 +156,16 @@ groups:
           summary: '{{ $labels.job }} has the alarm {{ $labels.type }}{{ with $labels.node }} on {{ . }}{{ end }}'
           description: 'kv health check says what is wrong, and what to do.'
       - alert: QuorumkvAlarm
+        # A leader without backups.to has no backup metrics, and raises QuorumkvBackupLags instead.
         expr: >-
           max by (job, type, node) (
           kv_alarm{type!~"no-leader|node-unreachable|no-quorum-margin|follower-lags|quota-full|disk-slow|backup-failing|certificate-expires"}
           unless (kv_alarm{type="disk-low",level="critical"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="disk",alertstate="firing"})
           unless (kv_alarm{type="quota-near"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="quota",alertstate="firing"})
+          unless (
+          kv_alarm{type="backup-unset"} and on (job) ALERTS{alertname="QuorumkvBackupLags",alertstate="firing"}
+          and on (job) (kv_raft_role{role="leader"} == 1 unless on (job, instance) kv_backup_lag_seconds)
+          )
           )
           unless on (job, type, node) ALERTS{alertname="QuorumkvAlarm",severity="critical",alertstate="firing"}
         for: 5m
