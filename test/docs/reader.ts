@@ -47,6 +47,8 @@ const DEFAULT_ENDPOINTS = 'localhost:8080,localhost:8090,localhost:8100';
 export interface Part {
   readonly from?: string;
   readonly until?: string;
+  /** Rewrites the page's example, as a person does to repeat its steps for another node. */
+  readonly adapt?: (markdown: string) => string;
 }
 
 const machineOf = (terminal: string): string => (SERVERS.includes(terminal) ? terminal : COMPUTER);
@@ -80,7 +82,8 @@ export class Reader {
 
   /** Resolves with the differences between page and output. Rejects if a command fails. */
   async follow(page: string, part: Part = {}): Promise<readonly string[]> {
-    const blocks = selectBlocks(readPage(page), part).filter(({ attributes }) => !attributes.has('skip'));
+    const markdown = part.adapt?.(readPage(page)) ?? readPage(page);
+    const blocks = selectBlocks(markdown, part).filter(({ attributes }) => !attributes.has('skip'));
     if (blocks.length === 0) throw new Error(`${page} has nothing to follow`);
     await this.#compile(blocks.filter(({ language }) => language === 'ts'));
     const differences: string[] = [];

@@ -19,6 +19,11 @@ const AFTER_README = [
   'docs/operations/sharing.md',
 ];
 
+/** The rest needs the production guide's cluster, so `rotate-and-move.test.ts` follows it. */
+const PARTS: Readonly<Record<string, Part>> = {
+  'docs/operations/security.md': { until: 'Rotate the encryption key' },
+};
+
 const test = needs(TERMINAL, program('curl'), program('openssl'));
 
 test.serial('the first job outlasts a restart', async (t) => {
@@ -59,7 +64,7 @@ test.serial('the README and the pages that use its cluster print what they show'
   const differences = [...(await reader.follow('README.md', { until: 'Run the nodes yourself' }))];
   await reader.interrupt('first');
   differences.push(...(await reader.follow('README.md', { from: 'Run the nodes yourself' })));
-  for (const page of AFTER_README) differences.push(...(await reader.follow(page)));
+  for (const page of AFTER_README) differences.push(...(await reader.follow(page, PARTS[page])));
   t.deepEqual(differences, []);
 });
 
@@ -77,7 +82,7 @@ test.serial('the guides for operators compact, restore, grow, repair and reset a
   await follow('disk-space');
   await follow('backups', { until: 'Back up automatically' });
   t.regex(await read('/get?key=colour'), /"blue"/);
-  await follow('maintenance');
+  await follow('maintenance', { until: 'Move a node' });
   await reader.interrupt('first');
   await follow('troubleshooting');
   t.is((await fetch(`${url}/get?key=colour`)).status, 404);

@@ -1,81 +1,60 @@
-/** The manual's steps for rotating the encryption key and for moving nodes, under writes. */
+/** Follows the manual's steps for rotating the encryption key and moving nodes, under writes. */
 
-import { randomBytes } from 'node:crypto';
-import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { readKeyFile } from '../../../../backup/restore/archive-access.js';
 import { replay } from '../../../../backup/restore/replay.js';
 import { DirectoryTarget } from '../../../../backup/targets/directory-target.js';
-import { ROOT } from '../../../../scripts/launcher/cluster.js';
-import { LOOPBACK_HOST, freeAddresses, freeAddressPair } from '../../../../scripts/launcher/loopback.js';
+import { LOOPBACK_HOST, freeAddresses } from '../../../../scripts/launcher/loopback.js';
+import { COMPUTER, SERVERS } from '../../../docs/machines.js';
+import { type Part, Reader } from '../../../docs/reader.js';
 import { openAccess } from '../../../server/backups/steps.js';
-import { ServerProcess } from '../../../support/server-process.js';
+import { needs, program, TERMINAL } from '../../../support/needs.js';
 import { rest, waitFor, WAIT_MS } from '../../../support/wait-for.js';
-import { run, temporaryFolder } from '../../programs.js';
 
-const IDS = ['node1', 'node2', 'node3'];
+const PAGE_MS_MAX = 600_000;
 /** On Linux, this is a second loopback address of this process, which no certificate names yet. */
 const NEW_HOST = LOOPBACK_HOST.replace(/(?<=^127\.)[1-9]\d*/, (part) => String(Number(part) + 64));
 
-/** Starts a cluster from `kv init`, and a client that writes new keys until `stopWrites`. */
+const test = needs(TERMINAL, program('curl'), program('openssl'));
+
+/** Starts the production guide's cluster, and a client that writes new keys until `stopWrites`. */
 async function startCluster(t: ExecutionContext) {
-  t.timeout(5 * WAIT_MS);
-  const folder = temporaryFolder(t);
-  const archive = temporaryFolder(t);
-  const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trim();
-  const write = (name: string, text: string): void => writeFileSync(join(folder, name), `${text}\n`);
-  const kv = (...args: string[]) => run(folder, [process.execPath, join(ROOT, 'bin/kv.js'), ...args]);
-  const addresses = await Promise.all(IDS.map(() => freeAddressPair()));
-  const hosts = addresses.map(([http]) => http);
-  await kv('init', '.', '--nodes', hosts.join(), '--local', '--encrypt', '--backups', archive);
-  const nodes = new Map<string, ServerProcess>();
-  const start = (id: string): void => void nodes.set(id, new ServerProcess(join(folder, id, 'node.yaml')));
-  t.teardown(async () => {
-    await Promise.all([...nodes.values()].map((node) => node.end()));
-  });
-  for (const id of IDS) start(id);
-  const stop = async (id: string): Promise<void> => {
-    nodes.get(id)!.signal('SIGTERM');
-    await nodes.get(id)!.ended();
-  };
+  t.timeout(PAGE_MS_MAX);
+  const reader = new Reader(t);
+  await reader.follow('docs/operations/production.md', { until: '6. Give an application its own user' });
+  const read = (machine: string, file: string): string =>
+    readFileSync(reader.machines.resolve(machine, file), 'utf8').trim();
   const waitForLog = (ids: readonly string[], pattern: RegExp): Promise<string> =>
     waitFor(`${ids.join(' or ')} logs ${pattern}`, () => {
-      const lines = ids.flatMap((id) => nodes.get(id)!.lines);
+      const lines = ids.flatMap((id) => read(id, 'journal').split('\n'));
       const found = lines.findLast((line) => pattern.test(line));
       if (found === undefined) throw new Error(lines.slice(-5).join('\n'));
-      return found;
+      return reader.addresses.restore(found);
     });
-  const newAddresses = await Promise.all(IDS.map(() => freeAddresses(2, NEW_HOST)));
+  const endpoints: string[] = [];
+  for (const number of [1, 2, 3]) {
+    const [http, rpc] = await freeAddresses(2, NEW_HOST);
+    reader.addresses.assign(`10.0.1.${number}:8080`, http!);
+    reader.addresses.assign(`10.0.1.${number}:8081`, rpc!);
+    endpoints.push(await reader.addresses.localize(`https://10.0.0.${number}:8080`), `https://${http}`);
+  }
   const client = new KVClient({
-    endpoints: [...addresses, ...newAddresses].map(([http]) => `https://${http}`),
-    auth: { token: read('admin.token') },
-    tls: { ca: read('ca.pem') },
+    endpoints,
+    auth: { token: read(COMPUTER, 'home/cluster/admin.token') },
+    tls: { ca: read(COMPUTER, 'home/cluster/ca.pem') },
     timeoutMs: WAIT_MS,
   });
   t.teardown(() => client.close());
-  const admin = (...args: string[]) =>
-    kv('--endpoints', hosts.join(), '--ca', 'ca.pem', `--token=${read('admin.token')}`, ...args);
   const writer = startWriter(client);
   await writer.waitForWrites();
-  return {
-    folder,
-    archive,
-    addresses,
-    newAddresses,
-    nodes,
-    client,
-    read,
-    write,
-    kv,
-    admin,
-    start,
-    stop,
-    waitForLog,
-    writer,
-  };
+  return { reader, client, waitForLog, writer };
 }
+
+/** Clears the log first, so that `waitForLog` sees only this start. */
+const RESTART = 'systemctl stop quorumkv && rm $MACHINE/journal && systemctl start quorumkv';
 
 function startWriter(client: KVClient) {
   const keys: string[] = [];
@@ -110,87 +89,80 @@ async function collectKeys(entries: AsyncIterable<{ readonly key: string }>): Pr
 }
 
 test.serial('after a key rotation by the manual, the new key alone restores every write', async (t) => {
-  const cluster = await startCluster(t);
-  const { folder, archive, nodes, client, read, write, waitForLog, writer } = cluster;
-  await waitForLog(IDS, /backup-made/);
+  const { reader, client, waitForLog, writer } = await startCluster(t);
+  await waitForLog(SERVERS, /backup-made/);
   const older = Number((await client.set('000000', 'v')).revision);
-  await writer.waitForWrites();
-  const newKey = randomBytes(32).toString('hex');
-  write('both.key', `${newKey}\n${read('node1/storage.key')}`);
-  for (const id of IDS) {
-    await waitForLog([id], /"ready"/);
-    write(`${id}/storage.key`, read('both.key'));
-    nodes.get(id)!.signal('SIGHUP');
-    t.notRegex(await waitForLog([id], /now uses the key/), /no longer needed/);
-  }
-  const announcement = /alone restores the backups from revision (\d+)/;
-  await waitForLog(IDS, announcement);
-  await waitFor('the backups are ok', async () => (await client.cluster.backups()).state === 'ok');
-  const events = await cluster.admin('events', 'filter', 'encryption-key');
+  await waitFor('the old key has archived that write', async () => {
+    const { archivedRevision } = await client.cluster.backups();
+    return Number(archivedRevision) >= older;
+  });
+  t.deepEqual(await reader.follow('docs/operations/security.md', { from: 'Rotate the encryption key' }), []);
+  const events = await reader.run('kv events filter encryption-key --output plain');
   const revision = Math.max(
-    ...[...events.matchAll(new RegExp(announcement, 'g'))].map(([, at]) => Number(at)),
+    ...events.match(/(?<=alone restores the backups from revision )\d+/g)!.map(Number),
   );
   t.true(revision > older, events);
 
-  for (const id of IDS) {
-    write(`${id}/storage.key`, newKey);
-    await cluster.stop(id);
-    cluster.start(id);
+  for (const id of SERVERS) {
+    t.notRegex(await waitForLog([id], /now uses the key/), /no longer needed/);
+    t.is(await reader.run('cat /etc/quorumkv/storage.key', id), await reader.run(`sed 1q ${id}/storage.key`));
+    await reader.run(RESTART, id);
     await waitForLog([id], /"ready"/);
     await writer.waitForWrites();
   }
   const written = await writer.stopWrites();
   t.deepEqual(await collectKeys(client.list()), written);
   await waitFor('every write is archived', async () => (await client.cluster.backups()).lagMs === 0);
-  t.deepEqual(await restore('node1/storage.key'), written);
-  await t.notThrowsAsync(restore('node1/storage.key', revision));
-  await t.throwsAsync(restore('node1/storage.key', older), { message: /encrypted with the key/ });
-  await t.notThrowsAsync(restore('both.key', older));
+  const newKey = reader.machines.resolve('node1', 'etc/quorumkv/storage.key');
+  const bothKeys = reader.machines.resolve(COMPUTER, 'home/cluster/node1/storage.key');
+  t.deepEqual(await restore(newKey), written);
+  await t.notThrowsAsync(restore(newKey, revision));
+  await t.throwsAsync(restore(newKey, older), { message: /encrypted with the key/ });
+  await t.notThrowsAsync(restore(bothKeys, older));
 
   async function restore(keyFile: string, index?: number): Promise<string[]> {
-    const keys = await readKeyFile(join(folder, keyFile));
-    const access = { ...openAccess(t, new DirectoryTarget(archive)), keys };
+    const archive = new DirectoryTarget(join(reader.machines.folder, 'mnt/quorumkv/backups/production'));
+    const access = { ...openAccess(t, archive), keys: await readKeyFile(keyFile) };
     return replay(access, { index }, ({ state }) => collectKeys(state.listKeys('')));
   }
 });
 
+/** The manual moves node3. A list of all nodes, as in `on=node1,node2,node3`, stays unchanged. */
+const adaptMove = (number: number) => (markdown: string) =>
+  markdown
+    .replace(/10\.0\.1\.3\b(?!:)/g, NEW_HOST)
+    .replace(/(?<=(?<!,)node|10\.0\.[01]\.)3\b/g, String(number));
+
 test.serial('three nodes move one by one by the manual, and an outdated list is explained', async (t) => {
-  const cluster = await startCluster(t);
-  const { folder, addresses, newAddresses, client, read, write, waitForLog, writer } = cluster;
-  const updateAddresses = (id: string, member: number): void => {
-    const file = `${id}/node.yaml`;
-    for (const [at, old] of addresses[member]!.entries())
-      write(file, read(file).replaceAll(old, newAddresses[member]![at]!));
-  };
-  await cluster.kv('certs', 'renew', '.', '--extra-names', NEW_HOST);
-  for (const [at, id] of IDS.entries()) {
-    await cluster.stop(id);
-    updateAddresses(id, at);
-    if (id === 'node3') {
-      // The node explains its wait both on its own disk and on copied files.
-      const data = join(folder, id, 'data');
-      for (const isCopy of [false, true]) {
-        if (isCopy) {
-          renameSync(data, `${data}-old`);
-          cpSync(`${data}-old`, data, { recursive: true });
-          rmSync(`${data}-old`, { recursive: true });
-        }
-        cluster.start(id);
-        const advice = await waitForLog([id], /node1 \(.*node2 \(.*update the list/);
-        for (const address of newAddresses.slice(0, 2).flat()) t.true(advice.includes(address), advice);
-        t.notRegex(advice, /acceptCopy/);
-        await cluster.stop(id);
-      }
-    }
-    for (let member = 0; member < at; member += 1) updateAddresses(id, member);
-    cluster.start(id);
-    await waitForLog([id], /"ready"/);
-    await waitFor(`${id} is a voter at its new address`, async () => {
-      const { members, waitingFor } = await client.cluster.status();
-      return waitingFor === null && members.some(({ http, voter }) => voter && http === newAddresses[at]![0]);
-    });
+  const { reader, client, waitForLog, writer } = await startCluster(t);
+  for (const number of [1, 2, 3]) {
+    const follow = (part: Part) =>
+      reader.follow('docs/operations/maintenance.md', { adapt: adaptMove(number), ...part });
+    t.deepEqual(await follow({ from: 'Move a node', until: '3. Start the node' }), []);
+    if (number === 3) await startWithOutdatedList();
+    t.deepEqual(await follow({ from: '3. Start the node' }), []);
+    await waitFor('the change is complete', async () => (await client.cluster.status()).waitingFor === null);
     await writer.waitForWrites();
   }
   const written = await writer.stopWrites();
   t.deepEqual(await collectKeys(client.list()), written);
+  t.notRegex(await reader.run('cat admin.env node*/node.yaml'), /10\.0\.0\./);
+  for (const id of SERVERS) t.notRegex(await reader.run('cat /etc/quorumkv/node.yaml', id), /10\.0\.0\./);
+
+  /** The node explains its wait both on its own disk and on copied files. */
+  async function startWithOutdatedList(): Promise<void> {
+    const run = (command: string) => reader.run(command, 'node3');
+    const moved = ['10.0.1.1:8080', '10.0.1.1:8081', '10.0.1.2:8080', '10.0.1.2:8081'];
+    const undo = moved.map((address) => `s/${address}/${address.replace('10.0.1', '10.0.0')}/`);
+    await run(`sed -i.current '${undo.join(';')}' /etc/quorumkv/node.yaml`);
+    for (const isCopy of [false, true]) {
+      if (isCopy) await run('(cd /var/lib/quorumkv && mv data old && cp -r old data && rm -r old)');
+      await run(RESTART);
+      const advice = await waitForLog(['node3'], /node1 \(.*node2 \(.*update the list/);
+      for (const address of moved) t.true(advice.includes(address), advice);
+      t.notRegex(advice, /acceptCopy/);
+      await run('systemctl stop quorumkv');
+    }
+    await run('mv /etc/quorumkv/node.yaml.current /etc/quorumkv/node.yaml');
+  }
 });
