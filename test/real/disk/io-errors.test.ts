@@ -64,9 +64,11 @@ needs(COMPILER).serial(
       t.is(errorLines.length, 1, `${what}\n${errorLines.join('\n')}`);
       // RocksDB reports the failure in its text log, which holds no data.
       const failures = disk.failures().filter((file) => path.basename(file) !== 'LOG');
-      // The engine's own threads write tables, so one of those may fail beside the node's write.
+      // The engine's own threads write tables and the manifest. One write of each may fail at the
+      // same time as the node's write.
       const tables = failures.filter((file) => file.endsWith('.sst'));
-      const counts = [failures.length - tables.length, tables.length];
+      const manifests = failures.filter((file) => path.basename(file).startsWith('MANIFEST-'));
+      const counts = [failures.length - tables.length - manifests.length, tables.length, manifests.length];
       t.is(Math.max(...counts), 1, `${what}: ${failures.join()}`);
       // The others go on.
       await waitForWrites(cluster, load, 20);
