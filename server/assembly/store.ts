@@ -19,6 +19,7 @@ export function createStore(
   const host: StoreHost = {
     clock,
     logTimeMs: () => node().logTimeMs(),
+    currentOffsetMs: (loggedMs) => node().timekeeper?.currentOffsetMs(loggedMs) ?? loggedMs,
     readTimeOfDay,
     updateTimeOfDay: () => node().timekeeper?.prepareRead(),
     // The commands of the store's tasks follow the upgrade, like those of clients.

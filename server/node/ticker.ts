@@ -16,7 +16,7 @@ import { hasUnsentCommit } from '../../raft/replication/heartbeats.js';
 import { leaderOf, type RaftState } from '../../raft/state.js';
 import type { Clock } from '../../configs/system/clock.js';
 import type { NodeSnapshots } from '../../snapshot/lifecycle/snapshot-host.js';
-import { hasLiveLeader, type LogClock } from './log-clock.js';
+import { hasLiveLeader, isStalledAlone, type LogClock } from './log-clock.js';
 import type { LogWriter } from './log-writer.js';
 import type { NodeOptions } from './options.js';
 import { CATCH_UP_TICKS_MAX } from './raft-options.js';
@@ -168,7 +168,7 @@ export class Ticker {
   #afterTicks(nowMs: number): void {
     const { core, logClock, livenessChanged, snapshots } = this.#parts;
     this.#checkedTick = core.state.now;
-    if (logClock.run(hasLiveLeader(core.state))) livenessChanged();
+    if (logClock.run(hasLiveLeader(core.state) && !isStalledAlone(core.state))) livenessChanged();
     snapshots.tick(nowMs);
   }
 

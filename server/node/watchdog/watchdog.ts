@@ -6,8 +6,9 @@
 
 import { voters, type NodeId } from '../../../membership/configuration.js';
 import type { Raft } from '../../../raft/raft.js';
-import { isInactive, isMajority } from '../../../raft/reads.js';
+import { isInactive } from '../../../raft/reads.js';
 import type { RaftState } from '../../../raft/state.js';
+import { isStalledAlone } from '../log-clock.js';
 import { TICK_MS } from '../raft-options.js';
 import { BlockedCommits } from './blocked-commits.js';
 import { DiskTimes } from './disk-times.js';
@@ -96,8 +97,8 @@ export class Watchdog {
 
   #leaveStalledDisk(writingMs: number): void {
     const { state } = this.#core;
-    // A single voter has no successor, and can still serve reads.
-    if (isMajority(state, (id) => id === state.id)) return;
+    // A single node has no successor, and can still serve reads.
+    if (isStalledAlone(state)) return;
     // If all disks are this slow, each new leader would give up during its first write.
     if (this.#times.isWriteUsual()) return;
     const to = this.#handedOver ? undefined : successors(state)[0];

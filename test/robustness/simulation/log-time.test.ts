@@ -55,6 +55,12 @@ function pause(...hosts: readonly Host[]): void {
   for (const host of hosts) host.pause(OUTAGE_MS);
 }
 
+/** A stall shows only once a write waits for the disk. */
+function stallDisk({ cluster, leader }: Run): void {
+  leader.disk.stall(cluster.world.nowMs + OUTAGE_MS, false);
+  leader.service!.update({ op: 'delete', key: 'none' }).catch(() => undefined);
+}
+
 function isolate({ cluster }: Run, { id }: Host): void {
   for (const other of cluster.hostList) {
     cluster.network.cut(id, other.id);
@@ -67,6 +73,7 @@ const OUTAGES: Record<string, readonly [nodes: number, start: (run: Run) => void
   'the leader and a follower are paused': [3, ({ leader, followers }) => pause(leader, followers[0]!)],
   'all nodes are paused': [3, ({ cluster }) => pause(...cluster.hostList)],
   'the only node is paused': [1, ({ leader }) => pause(leader)],
+  "the only node's disk stalls": [1, stallDisk],
   'the leader is cut off and a follower is paused': [
     3,
     (run) => {
@@ -103,6 +110,31 @@ test('a key does not age while the only node is paused, which had been resting b
   await cluster.run(10_000 + OUTAGE_MS + TTL_MS + LATE_MS);
   t.is(host.node!.keyCount, 0);
 });
+
+for (const pauseMs of [0, 400])
+  test(`a stalled single node serves reads, but no key past its date, with a pause of ${pauseMs} ms`, async (t) => {
+    const run = await begin(1);
+    const read = async (key: string) =>
+      (await run.call((service) => service.read([key], 'linearizable'))).entries[0]?.value.toString();
+    const expiresAt = Math.round(run.cluster.world.wallMs) + 5000;
+    await run.call((service) =>
+      service.update({ op: 'set', key: 'dated', value: Buffer.from('v'), expiresAt }),
+    );
+    stallDisk(run);
+    await run.pass(3000);
+    run.leader.pause(pauseMs);
+    await run.pass(1900);
+    t.is(await read('dated'), 'v');
+    await run.pass(200);
+    await t.throwsAsync(read('dated'), { code: 'no-quorum' });
+    await run.reach(TTL_MS + 2000);
+    t.deepEqual([await read('leased'), await read('expiring')], ['leased', 'expiring']);
+    await run.reach(OUTAGE_MS + 1000);
+    t.deepEqual([await read('leased'), await read('dated')], ['leased', undefined]);
+    const { store } = run.leader.node!;
+    t.is(store.now().wallClockOffsetMs, store.loggedOffsetMs);
+    t.true(Math.abs(store.timeOfDayMs() - run.cluster.world.wallMs) < 10);
+  });
 
 test('log time stops on followers that have lost their leader, but cannot campaign', async (t) => {
   const run = await begin(3);
