@@ -152,6 +152,17 @@ test('an endpoint may be a URL in each form of the constructor', async (t) => {
   t.notRegex(t.throws(() => new KVClient(url), { message: /auth\.token/ }).message, /s3cret/);
 });
 
+test('the declared type of a client gives its codec the value type', async (t) => {
+  const { address: endpoints } = await (await startProxiedNode(t)).serve();
+  await using json: KVClient<Mail> = new KVClient({ endpoints, codec: codecs.json() });
+  await using inline: KVClient<Mail> = new KVClient({
+    endpoints,
+    codec: { encode: ({ to }) => JSON.stringify({ to }), decode: () => mail },
+  });
+  await inline.set('k', mail);
+  t.is((await json.get('k'))?.to, 'ada');
+});
+
 test('a namespace without a prefix changes only the codec', async (t) => {
   const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
   const mails = kv.namespace('', { codec: codecs.json<Mail>() });
