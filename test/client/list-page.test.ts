@@ -26,6 +26,14 @@ test('listPage continues at the revision of its cursor, or with latest at the cu
   t.like(await errorOf(t, kv.listPage({ latest: true, revision: '1' })), { field: 'latest' });
 });
 
+test('listPage takes its cursor with the same options, even with an offset', async (t) => {
+  const { kv } = await setUp(t);
+  const options = { pageSize: 1, offset: 1 };
+  const { entries, cursor } = await kv.listPage(options);
+  t.like(entries, [{ key: 'b' }]);
+  t.like(await kv.listPage({ ...options, cursor }), { entries: [{ key: 'c' }] });
+});
+
 test('listPage has typed options and results', async (t) => {
   const { kv } = await setUp(t);
   t.deepEqual((await kv.listPage({ prefix: 'none' })).entries, []);

@@ -37,7 +37,9 @@ export async function listPage<V>(
   namespace: Namespace<V>,
   options: WithKeysOnly<ListPageOptions>,
 ): Promise<ListPage<KVKey>> {
-  const first = await listPages(namespace, options).next();
+  // The cursor already includes the offset of the first page.
+  const page = typeof options.cursor === 'string' ? { ...options, offset: undefined } : options;
+  const first = await listPages(namespace, page).next();
   if (first.done === true) throw new Error('a listing has ended without a page');
   return first.value;
 }
