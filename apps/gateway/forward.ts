@@ -139,11 +139,15 @@ async function forward(
       const limits = calculateLimits(channel, endMs, request.body, isStream || policy === 'at-most-once');
       const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
       const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
-      const exchange = await send(channel, upstream, sent, kind, policy);
+      const needsAnswer = policy === 'at-most-once' || sequence?.session.mayHaveExpired(sentMs) === true;
+      const exchange = await send(channel, upstream, sent, needsAnswer);
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);
-      if (failure === undefined) return exchange as NodeResponse;
+      if (failure === undefined) {
+        sequence?.session.recordUse(sentMs);
+        return exchange as NodeResponse;
+      }
       state.recordFailure(failure);
       if (sequence !== undefined) state.recordSent(sentMs, failure);
       if (failure.askAnotherNode === true) miss = exchange as NodeResponse;
@@ -175,12 +179,11 @@ function sendGuarded(
   channel: Channel,
   upstream: Upstream,
   request: UpstreamRequest & Pick<ForwardRequest, 'signal'>,
-  kind: RequestKind,
-  policy: RequestKind['retry'],
+  needsAnswer: boolean,
 ): Promise<Exchange | Streaming> {
   // A watch gets its headers at once, unlike a long poll.
-  const isPrompt = !kind.isStream || request.path.startsWith(`${PATHS.watch}?`);
-  const isRepeatable = policy !== 'at-most-once' && isPrompt && !isLargeUpload(request.body?.length);
+  const isPrompt = !request.isStream || request.path.startsWith(`${PATHS.watch}?`);
+  const isRepeatable = !needsAnswer && isPrompt && !isLargeUpload(request.body?.length);
   return channel.silence.guard({ isRepeatable, ...request }, (guarded) => upstream.send(guarded));
 }
 

@@ -54,7 +54,7 @@ export async function attempt<T>(
   { nodes, transport, retry }: Channel,
   operation: Operation<T>,
   origin: string,
-  { remainingMs, signal, traceparent }: AttemptLimits,
+  { remainingMs, signal, traceparent, needsAnswer }: AttemptLimits,
   session?: string,
 ): Promise<AttemptResult<T>> {
   const { path, body } = operation;
@@ -87,7 +87,8 @@ export async function attempt<T>(
     responseMs: waitsToDeadline
       ? remainingMs
       : calculateResponseMs(retry.attemptTimeoutMs, remainingMs, text?.length),
-    isRepeatable: !waitsToDeadline && isLongPoll !== true && !isLargeUpload(text?.length),
+    isRepeatable:
+      !waitsToDeadline && needsAnswer !== true && isLongPoll !== true && !isLargeUpload(text?.length),
   });
   const result = interpret(origin, statuses, exchange);
   const failure = 'failure' in result ? result.failure : undefined;

@@ -11,6 +11,8 @@ export class Session {
   /** In any other cluster, the same `clientId` belongs to another client. */
   readonly cluster: KnownCluster;
   #hasEnded = false;
+  /** When the last successful write, or the request that opened the session, was sent. */
+  #usedMs = -Infinity;
   /** The lowest pending number; the next one if there is none. Never decreases. */
   lowest = 0;
   /** Invariant: at most `lowest + SESSION_WINDOW`. */
@@ -32,6 +34,18 @@ export class Session {
 
   get hasEnded(): boolean {
     return this.#hasEnded || this.cluster.isReplaced();
+  }
+
+  recordUse(sentMs: number): void {
+    this.#usedMs = Math.max(this.#usedMs, sentMs);
+  }
+
+  /**
+   * A write in a session that may have expired must wait for its response. If an attempt ended
+   * without a response, the write couldn't safely be resent in a new session, and would fail.
+   */
+  mayHaveExpired(nowMs: number): boolean {
+    return nowMs - this.#usedMs >= this.ttlMs;
   }
 
   /** Returns undefined if no number is free. */

@@ -157,12 +157,14 @@ export class Sessions {
     if (request.stop.signal.aborted) return;
     const limits = { remainingMs: retry.attemptTimeoutMs, signal: request.stop.signal };
     const { cluster } = this.#channel.identity;
+    const sentMs = this.#channel.clock.nowMs();
     const opened = await this.#send(OPEN_SESSION, request.origin, limits);
     // Nobody waits for it any more.
     if (this.#openRequest !== request) return;
     this.#openRequest = undefined;
     if ('value' in opened) {
       this.#session = new Session(cluster, opened.value, () => this.#serve());
+      this.#session.recordUse(sentMs);
       this.#serve();
       return;
     }

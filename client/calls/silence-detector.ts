@@ -32,6 +32,9 @@ const INITIAL_RESPONSE_MS = 250;
 /** The weight of a faster response in the estimate, as in RFC 6298. A slower one replaces it. */
 const DECAY = 1 / 8;
 
+/** An older hint isn't compared, since the leader may have changed long before the request. */
+const LEADER_HINT_MS_MAX = 10_000;
+
 type Target = Pick<Request, 'origin' | 'signal' | 'isRepeatable'>;
 type Result = Exchange | { readonly kind: 'streaming' };
 
@@ -42,8 +45,9 @@ interface NodeState {
   /** The number of all pending requests. */
   requests: number;
   responseMs?: number;
-  /** The leader that the node has named last. */
+  /** The leader that the node has named last, and when. */
   leader?: string;
+  leaderMs: number;
   probe?: Promise<Exchange> | undefined;
   /** The latest probe has got its connection, so the node's machine is up. */
   isAccepting?: boolean;
@@ -103,8 +107,8 @@ export class SilenceDetector {
     const tookMs = this.#clock.nowMs() - startMs;
     if (result.kind === 'response') {
       node.responseMs = Math.max(tookMs, DECAY * tookMs + (1 - DECAY) * (node.responseMs ?? 0));
-      const { leader } = node;
-      recordLeader(node, result.headers);
+      const leader = this.#getRecentLeader(node);
+      this.#recordLeader(node, result.headers);
       const hasMoved =
         leader !== undefined && node.leader !== leader && !node.origin.endsWith(`//${node.leader ?? ''}`);
       if (hasMoved && tookMs >= WAIT_MS_MIN) for (const other of node.repeatable) other.abort();
@@ -128,7 +132,7 @@ export class SilenceDetector {
       this.#restart(node);
       return;
     }
-    const { leader } = node;
+    const leader = this.#getRecentLeader(node);
     const overdue = [...node.repeatable];
     const startMs = this.#clock.nowMs();
     void this.#probe(node).then((answer) => {
@@ -136,7 +140,7 @@ export class SilenceDetector {
       // A node that is slow to answer a probe gets its next one later.
       node.responseMs = Math.max(node.responseMs ?? INITIAL_RESPONSE_MS, this.#clock.nowMs() - startMs);
       this.#restart(node);
-      recordLeader(node, answer.headers);
+      this.#recordLeader(node, answer.headers);
       if (leader === undefined || node.leader === leader) return;
       for (const signal of overdue) if (node.repeatable.has(signal)) signal.abort();
     });
@@ -181,15 +185,21 @@ export class SilenceDetector {
     if (known !== undefined) return known;
     const { origins } = this.#pool;
     for (const old of this.#nodes.keys()) if (!origins.includes(old)) this.#nodes.delete(old);
-    const node: NodeState = { origin, repeatable: new Set(), requests: 0 };
+    const node: NodeState = { origin, repeatable: new Set(), requests: 0, leaderMs: -Infinity };
     this.#nodes.set(origin, node);
     return node;
   }
-}
 
-function recordLeader(node: NodeState, headers: ResponseHeaders): void {
-  const { leader } = hintsOf(headers);
-  if (typeof leader === 'string') node.leader = leader;
+  #getRecentLeader({ leader, leaderMs }: NodeState): string | undefined {
+    return this.#clock.nowMs() - leaderMs <= LEADER_HINT_MS_MAX ? leader : undefined;
+  }
+
+  #recordLeader(node: NodeState, headers: ResponseHeaders): void {
+    const { leader } = hintsOf(headers);
+    if (typeof leader !== 'string') return;
+    node.leader = leader;
+    node.leaderMs = this.#clock.nowMs();
+  }
 }
 
 /**

@@ -14,7 +14,7 @@ import { sleep } from '../../client/transport/signals.js';
 import type { Exchange, Request, Transport } from '../../client/transport/transport.js';
 import { drainTicks } from '../robustness/simulation/swarm/simulated-globals.js';
 
-class FaultyNetwork {
+export class FaultyNetwork {
   readonly cluster = new SimulatedCluster(3, new Random(1), REAL_LIMITS);
   readonly endpoints = this.cluster.hostList.map(originOf);
   readonly requests: Request[] = [];
@@ -66,6 +66,10 @@ class FaultyNetwork {
     if (!(await this.cluster.run(startMs + 60_000, () => isSettled, drainTicks)))
       throw new Error('the call hangs');
     return { value: await promise, ms: this.cluster.world.nowMs - startMs };
+  }
+
+  async idle(ms: number): Promise<void> {
+    await this.cluster.run(this.cluster.world.nowMs + ms, () => false, drainTicks);
   }
 
   #after(ms: number, task: () => void): () => void {

@@ -2,11 +2,12 @@
 
 import test from 'ava';
 import { PATHS } from '../../api/paths.js';
+import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
 import { createOperation } from '../../client/calls/operation.js';
 import { systemClock } from '../../client/clock.js';
 import { createHttpTransport } from '../../client/transport/http-transport.js';
 import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
-import { startFaultyNetwork } from './faulty-network.js';
+import { type FaultyNetwork, startFaultyNetwork } from './faulty-network.js';
 import { hung, ok, scripted } from './scripted-server.js';
 
 test('writes leave a silent leader within a second, after one probe, and are applied once', async (t) => {
@@ -40,8 +41,7 @@ test('calls leave a former leader once a late response names its successor', asy
   t.true(ms < 600, `${ms} ms`);
 });
 
-test('the gateway leaves a silent leader within a second', async (t) => {
-  const { network } = await startFaultyNetwork();
+function connectGateway(network: FaultyNetwork) {
   const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
   const request = {
     method: 'POST',
@@ -50,12 +50,40 @@ test('the gateway leaves a silent leader within a second', async (t) => {
     socket: {},
     body: Buffer.from('{"key":"a","value":"1"}'),
   };
-  const write = () => network.run(gateway(request, new AbortController().signal));
+  return () => network.run(gateway(request, new AbortController().signal));
+}
+
+test('the gateway leaves a silent leader within a second', async (t) => {
+  const { network } = await startFaultyNetwork();
+  const write = connectGateway(network);
   for (let writes = 0; writes < 3; writes += 1) await write();
   network.silence(network.leader);
   const { value, ms } = await write();
   t.is(value?.status, 200);
   t.true(ms > 600 && ms < 1000, `${ms} ms`);
+});
+
+for (const via of ['SDK', 'gateway'])
+  test(`the ${via} renews an expired session even if the leader hands over during the write`, async (t) => {
+    const { network, kv } = await startFaultyNetwork();
+    const { cluster } = network;
+    const forward = connectGateway(network);
+    await forward();
+    await network.idle(REAL_LIMITS.sessions.ttlMs + 5000);
+    cluster.leader()!.disk.stall(cluster.world.nowMs + 1200, false);
+    if (via === 'SDK') await network.run(kv.set('a', '2'));
+    else t.is((await forward()).value?.status, 200);
+    t.is((await network.run(kv.get('a'))).value, via === 'SDK' ? '2' : '1');
+  });
+
+test('a leader change long before a slow call does not end its attempt', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  await network.run(kv.cluster.transferLeadership());
+  await network.idle(20_000);
+  network.requests.length = 0;
+  network.delayMs = ({ url }) => (url.endsWith(PATHS.livez) ? 0 : 500);
+  await network.run(kv.set('k', 'v'));
+  t.is(network.requests.filter(({ method }) => method !== 'GET').length, 1);
 });
 
 test('a slow node that answers probes gets no call twice, and then no more probes', async (t) => {
