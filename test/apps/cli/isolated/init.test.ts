@@ -7,10 +7,12 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import 'reflect-metadata';
+import { X509CertificateGenerator } from '@peculiar/x509';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { addNode } from '../../../../apps/cli/setup/add-node.js';
-import { createAuthority, issueNodeFiles } from '../../../../apps/cli/setup/authority.js';
+import { createAuthority, issueNodeFiles, readAuthority } from '../../../../apps/cli/setup/authority.js';
 import { writeNewFolder } from '../../../../apps/cli/setup/folder.js';
 import { initCluster, type InitFlags } from '../../../../apps/cli/setup/init-cluster.js';
 import { createEntry, hostOf } from '../../../../apps/cli/setup/node-entry.js';
@@ -171,6 +173,17 @@ test('a renewal that meets a file of another CA changes nothing', async (t) => {
     await t.throwsAsync(renewCertificates(folder), { message });
     t.deepEqual(readAll(), before);
   }
+});
+
+test("an added node gets the folder's CA, even if the other nodes' copies are older", async (t) => {
+  const { folder, read } = await init(t);
+  const other = (await init(t)).read('ca.pem');
+  const { certificate, key: signingKey } = await readAuthority(folder);
+  const { subject, publicKey } = certificate;
+  const outdated = await X509CertificateGenerator.create({ subject, issuer: subject, publicKey, signingKey });
+  writeFileSync(join(folder, 'node3/ca.pem'), `${other}${outdated.toString()}\n`);
+  await addNode(folder, '10.0.0.4');
+  t.is(read('node4/ca.pem'), other + read('ca.pem'));
 });
 
 test('an added node gets the other CAs, and the files that its settings name', async (t) => {
