@@ -15,7 +15,7 @@ export const COMPUTER = 'computer';
 export const SERVERS = ['node1', 'node2', 'node3'];
 
 const PROGRAMS =
-  'basename bash cat chmod cmp cp curl cut df dirname env grep ln mkdir mv openssl printenv rm script sed sleep stty tail';
+  'awk basename bash cat chmod cmp cp curl cut df dirname env grep ln mkdir mv openssl printenv rm script sed sleep stty tail';
 const STAND_INS = ['chown', 'id', 'journalctl', 'npm', 'npx', 'runuser', 'scp', 'sh', 'systemctl', 'useradd'];
 
 export class Machines {

@@ -26,6 +26,9 @@ npx_() { exec node "$RELEASE/bin/$1.js" "${@:2}"; }
 
 # The machine 10.0.0.N is the directory nodeN.
 scp_() {
+  if [[ $1 =~ ^root@10\.0\.0\.([0-9]):"$MACHINE"/(etc/.*)$ ]]; then
+    exec cp "$MACHINES/node${BASH_REMATCH[1]}/${BASH_REMATCH[2]}" "$2"
+  fi
   [[ ${*: -1} =~ ^root@10\.0\.0\.([0-9]):("$MACHINE"/(etc/.*))?$ ]] || unknown "$@"
   cp "${@:1:$#-1}" "$MACHINES/node${BASH_REMATCH[1]}/${BASH_REMATCH[3]:-home}"
 }

@@ -96,6 +96,8 @@ test.serial('after a key rotation by the manual, the new key alone restores ever
     const { archivedRevision } = await client.cluster.backups();
     return Number(archivedRevision) >= older;
   });
+  // As if an earlier rotation had changed only the machines, which have the only copies of the key.
+  await reader.run('for n in 1 2 3; do openssl rand -hex 32 > node$n/storage.key; done');
   t.deepEqual(await reader.follow('docs/operations/security.md', { from: 'Rotate the encryption key' }), []);
   const events = await reader.run('kv events filter encryption-key --output plain');
   const revision = Math.max(
