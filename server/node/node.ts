@@ -104,7 +104,11 @@ export class Node implements Inbox {
       logWriter: this.#logWriter,
       logClock: this.#logClock,
       snapshots: this.#snapshots,
-      livenessChanged: () => this.wakeTasks(),
+      livenessChanged: () => {
+        // The timekeeper must see even a stall that ends before its task runs.
+        if (this.state.stalled) void this.timekeeper?.prepareRead();
+        this.wakeTasks();
+      },
       turn: () => this.#turn(),
     });
   }

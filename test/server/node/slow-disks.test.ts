@@ -94,6 +94,19 @@ test('a single voter serves reads while its disk stalls', async (t) => {
   t.is(await read(cluster, leader, 'k'), 'old');
 });
 
+test('a single node whose every write stalls comes to rest, and serves reads at once', async (t) => {
+  const { cluster, disks } = await start(1);
+  const leader = await cluster.leader();
+  disks.writeMs = () => 1200;
+  await write(cluster, leader, 'k', 'v');
+  const { lastIndex } = leader.node.state.log;
+  for (let reads = 0; reads < 20; reads += 1) {
+    t.is((await ended(cluster, leader.service.read(['k'], 'linearizable'))).ms, 0);
+    await cluster.clock.run(300);
+  }
+  t.is(leader.node.state.log.lastIndex, lastIndex);
+});
+
 for (const [writeMs, withinMs] of [
   [150, 2000],
   [60_000, 600],
