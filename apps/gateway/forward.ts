@@ -9,7 +9,7 @@ import { recordOutcome, type Channel } from '../../client/calls/attempt.js';
 import { RetryState } from '../../client/calls/retry-state.js';
 import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { type Failure, isThrottle } from '../../client/transport/failure.js';
-import { interpret } from '../../client/transport/response.js';
+import { interpret, isFailedCondition } from '../../client/transport/response.js';
 import { replacedFailure } from '../../client/transport/known-cluster.js';
 import { calculateResponseMs, type Exchange, isLargeUpload } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
@@ -144,10 +144,8 @@ async function forward(
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);
-      if (failure === undefined) {
-        sequence?.session.recordUse(sentMs);
-        return exchange as NodeResponse;
-      }
+      if (failure === undefined || isFailedCondition(failure)) sequence?.session.recordUse(sentMs);
+      if (failure === undefined) return exchange as NodeResponse;
       state.recordFailure(failure);
       if (sequence !== undefined) state.recordSent(sentMs, failure);
       if (failure.askAnotherNode === true) miss = exchange as NodeResponse;

@@ -11,7 +11,7 @@ export class Session {
   /** In any other cluster, the same `clientId` belongs to another client. */
   readonly cluster: KnownCluster;
   #hasEnded = false;
-  /** When the last successful write, or the request that opened the session, was sent. */
+  /** When the last write that got a result, or the request that opened the session, was sent. */
   #usedMs = -Infinity;
   /** The lowest pending number; the next one if there is none. Never decreases. */
   lowest = 0;

@@ -76,8 +76,20 @@ for (const via of ['SDK', 'gateway'])
     t.is((await network.run(kv.get('a'))).value, via === 'SDK' ? '2' : '1');
   });
 
-test('a leader change long before a slow call does not end its attempt', async (t) => {
+test('a client whose conditions keep failing still leaves a silent leader within a second', async (t) => {
   const { network, kv } = await startFaultyNetwork();
+  const poll = () =>
+    network.run(t.throwsAsync(kv.set('k', 'v', { ifAbsent: true }), { name: 'ConflictError' }));
+  for (let polls = 0; polls < 4; polls += 1) {
+    await poll();
+    await network.idle(20_000);
+  }
+  network.silence(network.leader);
+  t.true((await poll()).ms < 1000);
+});
+
+test('a leader change long before a slow call does not end its attempt', async (t) => {
+  const { network, kv } = await startFaultyNetwork({ discovery: false });
   await network.run(kv.cluster.transferLeadership());
   await network.idle(20_000);
   network.requests.length = 0;
