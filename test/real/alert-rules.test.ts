@@ -260,7 +260,8 @@ needs(program('promtool'))('a total outage is critical', (t) => {
     expectFiring(targetsVanish, { 0: [], 2: critical, 19: critical, 20: [] }),
     expectFiring(metric('up', 'a', '0x5'), { 2: down }),
     expectFiring({ 'up{job="quorumkv-manager"}': '0x5' }, { 2: ['NodeDown warning'] }),
-    expectFiring({ 'up{job="quorumkv-eu-gateways"}': '0x5' }, { 2: ['NodeDown warning'] }),
+    expectFiring({ 'up{job="quorumkv-gateways"}': '0x5' }, { 2: ['NodeDown warning'] }),
+    expectFiring({ 'up{job="quorumkv/api-gateway/quorumkv"}': '0x5' }, { 2: down }),
   ]);
 });
 

@@ -10,7 +10,7 @@ groups:
         expr: >-
           (
           max by (job) (last_over_time(kv_raft_has_leader[1d]))
-          or max by (job) (up{job=~".*quorumkv.*",job!~".*quorumkv.*(gateway|manager).*"}) == 0
+          or max by (job) (up{job=~".*quorumkv.*",job!~".*quorumkv.(gateway|manager)s?"}) == 0
           ) unless on (job) kv_raft_has_leader == 1
         for: 30s
         labels: { severity: critical }
