@@ -32,7 +32,10 @@ const INITIAL_RESPONSE_MS = 250;
 /** The weight of a faster response in the estimate, as in RFC 6298. A slower one replaces it. */
 const DECAY = 1 / 8;
 
-/** An older hint isn't compared, since the leader may have changed long before the request. */
+/**
+ * How long the leader that a node has named is compared with its later responses. After a longer
+ * silence, a different name may reflect an election from long before the request.
+ */
 const LEADER_HINT_MS_MAX = 10_000;
 
 type Target = Pick<Request, 'origin' | 'signal' | 'isRepeatable'>;
