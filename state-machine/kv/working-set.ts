@@ -113,6 +113,7 @@ export class WorkingSet {
   #chain: ChainState | undefined;
   #format: number | undefined;
   #previousSince: number | undefined;
+  #readTime: ClusterTime | undefined;
   /** The index of the current entry, which is the revision of its writes. */
   revision = 0;
   /** Its log time. */
@@ -224,13 +225,19 @@ export class WorkingSet {
     return this.#format;
   }
 
+  /** For reads outside of the log. The node may use an offset that it has not logged yet. */
+  setReadTime(now: ClusterTime): void {
+    this.logTimeMs = now.logTimeMs;
+    this.#readTime = now;
+  }
+
   /** With `logTimeMs`, it makes this the `ClusterTime` of the current entry. */
   get wallClockOffsetMs(): number {
-    return decodeTime(this.get(WALL_CLOCK_ROW));
+    return this.#readTime?.wallClockOffsetMs ?? decodeTime(this.get(WALL_CLOCK_ROW));
   }
 
   get corrections(): Corrections {
-    return decodeCorrections(this.get(WALL_CLOCK_ROW));
+    return this.#readTime?.corrections ?? decodeCorrections(this.get(WALL_CLOCK_ROW));
   }
 
   get order(): KeyOrder {

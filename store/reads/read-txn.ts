@@ -47,7 +47,7 @@ export async function readTxn(
   const set = new WorkingSet(rows, live, MACHINE.createHooks);
   const at = newestBefore(set);
   set.revision = Math.max(appliedIndex, at.revision);
-  set.logTimeMs = now.logTimeMs;
+  set.setReadTime(now);
   return unlessCompacted(execute(state, set, txn, { at, needsEntry }));
 }
 
@@ -62,7 +62,7 @@ export async function readTxnAt({ store, state }: Reader, txn: AnyTxn, at: Momen
   const facts = current.map((record, index) => (others[index] === PENDING_DELETES_ROW ? undefined : record));
   const set = new WorkingSet([...others, ...keys], [...facts, ...past], MACHINE.createHooks);
   set.revision = revision;
-  set.logTimeMs = store.now().logTimeMs;
+  set.setReadTime(store.now());
   const result = await execute(state, set, txn, { at, needsEntry: () => false });
   if (result !== undefined) return result;
   throw new ServiceError('revision-compacted', `a value of revision ${revision} is no longer kept`);

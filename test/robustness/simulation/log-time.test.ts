@@ -136,6 +136,26 @@ for (const pauseMs of [0, 400])
     t.true(Math.abs(store.timeOfDayMs() - run.cluster.world.wallMs) < 10);
   });
 
+test('after a stall of a single node, a read-only transaction reports the time left to a date', async (t) => {
+  const run = await begin(1);
+  const expiresAt = Math.round(run.cluster.world.wallMs) + 2 * OUTAGE_MS;
+  await run.call((service) =>
+    service.update({ op: 'set', key: 'dated', value: Buffer.from('v'), expiresAt }),
+  );
+  stallDisk(run);
+  await run.pass(OUTAGE_MS + 100);
+  const { store } = run.leader.node!;
+  t.not(store.now().wallClockOffsetMs, store.loggedOffsetMs);
+  const txn = { op: 'txn', checks: [], ops: [{ op: 'get', key: 'dated' }] } as const;
+  for (const result of [
+    await run.call((service) => service.readTxn(txn, 'linearizable')),
+    await run.call((service) => service.readTxnAt(txn, { revision: run.leader.node!.appliedIndex })),
+  ]) {
+    const [{ ttlMs }] = (result as unknown as { results: [{ ttlMs: number }] }).results;
+    t.true(Math.abs(expiresAt - run.cluster.world.wallMs - ttlMs) < 100, `ttlMs is ${ttlMs}`);
+  }
+});
+
 test('log time stops on followers that have lost their leader, but cannot campaign', async (t) => {
   const run = await begin(3);
   const { cluster, leader, followers } = run;
