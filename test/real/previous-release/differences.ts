@@ -60,6 +60,7 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  '0.14.0': KNOWN_METHODS,
   '0.13.0': KNOWN_METHODS,
   '0.12.0': KNOWN_METHODS,
   '0.11.0': {
