@@ -166,7 +166,7 @@ export interface Config extends Defaults {
 
 /** How long the others wait for a silent node whose machine is not known to be down. */
 export function resolveSlowNodeTimeoutMs({ slowNodeTimeoutMs }: Defaults['raft']): number {
-  return slowNodeTimeoutMs === 'auto' ? 2000 : slowNodeTimeoutMs;
+  return slowNodeTimeoutMs === 'auto' ? 1000 : slowNodeTimeoutMs;
 }
 
 /** The name of the cluster in its data directories, and in the calls between its nodes. */

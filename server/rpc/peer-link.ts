@@ -41,7 +41,7 @@ const CONNECT_TIMEOUT_MS = 1000;
 
 /** A slow node must not be disconnected sooner than the others would replace it. */
 export function keepaliveTimeoutMs({ raft }: Config): number {
-  return Math.max(3000, 3 * raft.electionTimeoutMs[1], 2 * resolveSlowNodeTimeoutMs(raft));
+  return Math.max(4000, 3 * raft.electionTimeoutMs[1], 2 * resolveSlowNodeTimeoutMs(raft));
 }
 
 /**
