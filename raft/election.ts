@@ -15,7 +15,7 @@ import { committedConfiguration } from './log/configurations.js';
 import type { HardState } from './entry.js';
 import type { PreVote, PreVoteResponse, RequestVote, RequestVoteResponse, TimeoutNow } from './messages.js';
 import { replyTo, RESPONSES_WAITING_MAX } from './messages.js';
-import { isMerelySlow } from './reads.js';
+import { isProbablyAlive } from './reads.js';
 import type { RaftState } from './state.js';
 import {
   becomeCandidate,
@@ -39,7 +39,7 @@ const BACKOFF_TIMEOUTS_MAX = 25;
 export function onElectionTimeout(state: RaftState): void {
   resetElectionTimer(state);
   const leader = leaderOf(state);
-  if (leader !== undefined && isMerelySlow(state, leader, state.leaderTick)) return;
+  if (leader !== undefined && isProbablyAlive(state, leader, state.leaderTick)) return;
   if (!mayCampaign(state) || isWritingVote(state)) return;
   state.leaderTick = undefined;
   // A candidate asks again, since a call may have been lost, or have timed out on a slow disk.

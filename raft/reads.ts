@@ -159,11 +159,11 @@ export function isConfirmedBySender(state: RaftState, lead: LeaderState, sender:
  * anything, and should not keep clients waiting.
  */
 export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
-  // `isMerelySlow` may start a probe, which is needless while a majority answers.
+  // `isProbablyAlive` may start a probe, which is needless while a majority answers.
   if (isMajority(state, (id) => !isInactive(state, lead, id))) return true;
   return isMajority(
     state,
-    (id) => !isInactive(state, lead, id) || isMerelySlow(state, id, lead.progress.get(id)?.contactTick),
+    (id) => !isInactive(state, lead, id) || isProbablyAlive(state, id, lead.progress.get(id)?.contactTick),
   );
 }
 
@@ -184,7 +184,7 @@ export function isInactive(state: Readonly<RaftState>, lead: LeaderState, id: No
  * connections of a process that has died, but not of one that waits for a busy processor. This only
  * delays elections and check-quorum, so no guarantee depends on it.
  */
-export function isMerelySlow({ now, options }: RaftState, peer: NodeId, heardTick = -Infinity): boolean {
+export function isProbablyAlive({ now, options }: RaftState, peer: NodeId, heardTick = -Infinity): boolean {
   const { slowNodes } = options;
   return (
     slowNodes !== undefined && now - heardTick < slowNodes.ticks && slowNodes.isConnected(peer, heardTick)

@@ -20,7 +20,7 @@ export interface RaftOptions {
   readonly heartbeatTicks: number;
   /**
    * A silent peer whose connection is open counts as slow, not as dead, for this many ticks; see
-   * `isMerelySlow`. Absent: the election timeout alone decides.
+   * `isProbablyAlive`. Absent: the election timeout alone decides.
    */
   readonly slowNodes?: {
     readonly ticks: number;

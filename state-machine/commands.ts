@@ -19,7 +19,7 @@ import {
   listConditionalKey,
   condenseWrite,
   executeAlone,
-} from './kv/commands/lone.js';
+} from './kv/commands/single-operation.js';
 import { STORE_COMMANDS, keyOf } from './kv/commands/table.js';
 import { REVISION_ROW } from './kv/layout/etcd-revision.js';
 import type { Access } from './kv/operations/access.js';
@@ -87,7 +87,7 @@ export const COMMANDS: Definitions = {
     feature: 'operations',
     codec: concat(TAGGED, concat(optionsField('set'), KEY_AND_VALUE)),
     inspects: listConditionalKey,
-    apply: (set, write) => applyWrite(ALL_OPERATIONS, set, write),
+    apply: (workingSet, write) => applyWrite(ALL_OPERATIONS, workingSet, write),
     condense: condenseWrite,
   },
   delete: {
@@ -96,7 +96,7 @@ export const COMMANDS: Definitions = {
     feature: 'operations',
     codec: concat(TAGGED, concat(optionsField('delete'), NAMED_KEY)),
     inspects: (write) => [write],
-    apply: (set, write) => applyWrite(ALL_OPERATIONS, set, write),
+    apply: (workingSet, write) => applyWrite(ALL_OPERATIONS, workingSet, write),
     condense: condenseWrite,
   },
   txn: {
@@ -124,7 +124,7 @@ export const COMMANDS: Definitions = {
     codec: struct({ session: [FLAG_SESSION, SESSION], prefix: KEY }),
     isAlone: always,
     access: ({ prefix }) => ({ keys: [{ right: 'write', prefix }], leases: [] }),
-    apply: (set, command) => applyDeletePrefix(ALL_OPERATIONS, set, command),
+    apply: (workingSet, command) => applyDeletePrefix(ALL_OPERATIONS, workingSet, command),
   },
   'compare-txn': {
     ...consistsOf(opsOf),
@@ -147,14 +147,14 @@ export const COMMANDS: Definitions = {
     code: 31,
     feature: 'operations',
     codec: concat(TAGGED, OP_CODECS.increment),
-    apply: (set, command) => applyIncrement(ALL_OPERATIONS, set, command),
+    apply: (workingSet, command) => applyIncrement(ALL_OPERATIONS, workingSet, command),
   },
   expire: {
     ...LONE,
     code: 33,
     feature: 'operations',
     codec: concat(TAGGED, OP_CODECS.expire),
-    apply: (set, command) => applyExpire(ALL_OPERATIONS, set, command),
+    apply: (workingSet, command) => applyExpire(ALL_OPERATIONS, workingSet, command),
   },
   enqueue: {
     ...consistsOf(toEnqueueOps),
@@ -163,8 +163,10 @@ export const COMMANDS: Definitions = {
     codec: ENQUEUE,
     keys: ({ key }) => [key],
     access: ({ key }) => accessOfQueue(key),
-    apply: (set, command) =>
-      executeAlone(ALL_OPERATIONS, set, toEnqueueOps(command), (outcomes) => toEnqueueResult(set, outcomes)),
+    apply: (workingSet, command) =>
+      executeAlone(ALL_OPERATIONS, workingSet, toEnqueueOps(command), (outcomes) =>
+        toEnqueueResult(workingSet, outcomes),
+      ),
   },
 };
 

@@ -1,4 +1,4 @@
-/** How reads tell that a key is gone, though it is still stored. Commands use `isGone`. */
+/** How reads tell that a key is gone, though it is still stored. Commands use `isExpired`. */
 
 import { isTimedJobKey } from '../api/queues.js';
 import type { KeyOrder } from './kv/key-order.js';

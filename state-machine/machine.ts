@@ -13,5 +13,5 @@ export const MACHINE: StateMachine<Command, CommandResult> = {
   fingerprintOf,
   encodeResult: (result) => encodeResult(toStoredResult(result)),
   decodeResult,
-  createHooks: (set) => new QueueHooks(set),
+  createHooks: (workingSet) => new QueueHooks(workingSet),
 };

@@ -16,7 +16,7 @@ export interface RegisteredCall {
   /** It has no time limit of its own, and waits in the client's queue. */
   readonly isExtensible: boolean;
   /** It may wait for later calls too, so every answered call counts as ahead of it. */
-  readonly isBehindAll?: boolean;
+  readonly extendsOnAnyResponse?: boolean;
   expire(): void;
   cancelIfClosed(): void;
 }
@@ -41,7 +41,7 @@ export class CallRegistry {
   /** The calls that were made since the caller's code last yielded. */
   readonly #new: RegisteredCall[] = [];
   /** The lowest number of the calls that were answered since the last extension. */
-  #firstAnswered = Infinity;
+  #lowestAnsweredCall = Infinity;
   /** When the latest answer has come, or the pause after a refusal ends. */
   #answeredMs = 0;
   #extendedMs = -Infinity;
@@ -87,7 +87,7 @@ export class CallRegistry {
    */
   recordAnswer({ number }: RegisteredCall): void {
     // Refused calls are sent again before older calls, so every answer then counts as progress.
-    this.#firstAnswered = this.throttledForMs() > 0 ? 0 : Math.min(this.#firstAnswered, number);
+    this.#lowestAnsweredCall = this.throttledForMs() > 0 ? 0 : Math.min(this.#lowestAnsweredCall, number);
     this.#answeredMs = Math.max(this.#answeredMs, this.#clock.nowMs());
     if (this.#answeredMs - this.#extendedMs >= this.timeoutMs / EXTENSIONS_PER_TIMEOUT) this.#extend();
   }
@@ -101,7 +101,7 @@ export class CallRegistry {
     const addedMs = Math.max(0, waitMs + NODE_DELAY_MS - this.throttledForMs());
     this.#throttledMs += addedMs;
     if (addedMs > 0) this.#throttledUntilMs = dueMs + NODE_DELAY_MS;
-    this.#firstAnswered = 0;
+    this.#lowestAnsweredCall = 0;
     // An earlier refusal may have begun a longer pause.
     this.#answeredMs = Math.max(this.#answeredMs, dueMs);
     if (dueMs - this.#extendedMs >= this.timeoutMs / EXTENSIONS_PER_TIMEOUT) this.#extend();
@@ -140,11 +140,11 @@ export class CallRegistry {
   }
 
   #extend(): void {
-    if (this.#firstAnswered === Infinity) return;
+    if (this.#lowestAnsweredCall === Infinity) return;
     for (const call of this.#calls)
-      if (call.isExtensible && (call.number > this.#firstAnswered || call.isBehindAll === true))
+      if (call.isExtensible && (call.number > this.#lowestAnsweredCall || call.extendsOnAnyResponse === true))
         call.deadlineMs = Math.max(call.deadlineMs, this.#answeredMs + this.timeoutMs);
-    this.#firstAnswered = Infinity;
+    this.#lowestAnsweredCall = Infinity;
     this.#extendedMs = this.#answeredMs;
   }
 

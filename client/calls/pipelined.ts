@@ -5,7 +5,7 @@ import { OP_KINDS } from '../../api/pipeline-codec.js';
 import { isPriorityCall } from '../../api/priority-lane.js';
 import type { ResponseBody } from '../transport/response.js';
 import type { Operation, PipelineOperation } from './operation.js';
-import type { KeyClaim } from './ordering/key-claims.js';
+import type { OrderingKey } from './ordering/ordering-keys.js';
 import { isRecord } from '../json.js';
 
 /**
@@ -52,7 +52,7 @@ export interface JobCall {
 /** A call with one job. Jobs whose first `claims` are the same may share an operation. */
 export function jobOperation(
   { name, key, job }: JobCall,
-  claims: readonly KeyClaim[] = [{ access: 'write', key }],
+  claims: readonly OrderingKey[] = [{ access: 'write', key }],
 ): Operation<ResponseBody> {
   const spec = OPERATIONS[name];
   const { retry, node: route, path } = spec;

@@ -4,7 +4,7 @@
  * client also has the value before it is deleted.
  */
 
-import { Turn } from '../calls/ordering/turn.js';
+import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { TimeLimit } from '../calls/time-limit.js';
 import { ConflictError, createError, KVError, messageOf } from '../errors.js';
 import type { Namespace } from '../namespace.js';
@@ -21,13 +21,17 @@ export async function getAndDelete<V>(
   options: CallOptions = {},
 ): Promise<V | undefined> {
   checkOptions('plain', options);
-  const turn = new Turn(namespace.context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
+  const slot = new KeyOrderSlot(
+    namespace.context,
+    fullKey(namespace.prefix, key),
+    namespace.limitsFor(options, key),
+  );
   let bytes: Uint8Array | undefined;
   try {
-    await turn.begin();
-    bytes = await takeInTurn(namespace.pinned(), turn, key, options);
+    await slot.begin();
+    bytes = await takeInSlot(namespace.pinned(), slot, key, options);
   } finally {
-    turn.end();
+    slot.end();
   }
   try {
     return bytes && decodeValue(namespace.codec, key, bytes);
@@ -38,22 +42,22 @@ export async function getAndDelete<V>(
   }
 }
 
-async function takeInTurn(
+async function takeInSlot(
   namespace: Namespace<unknown>,
-  turn: Turn,
+  slot: KeyOrderSlot,
   key: string,
   { signal }: CallOptions,
 ): Promise<Uint8Array | undefined> {
   const { clock, context, settings } = namespace;
-  const sending = settings.autoPipeline ? 'in-turn' : 'at-once';
-  const limit = new TimeLimit(context, turn.deadlineMs - clock.nowMs(), turn.isExtensible);
+  const sending = settings.autoPipeline ? 'in-slot' : 'at-once';
+  const limit = new TimeLimit(context, slot.deadlineMs - clock.nowMs(), slot.isExtensible);
   const limits = () => ({ signal, timeoutMs: limit.callTimeoutMs() });
   const read = (body: ResponseBody) =>
     isFound(body) ? { bytes: bytesOf(body), ifRevision: stringField(body, 'revision') } : undefined;
   for (;;) {
     const get = getOperation(namespace, key, { consistency: 'linearizable' }, read, sending);
     const found = await namespace.call(get, limits());
-    turn.recordAnswer();
+    slot.recordAnswer();
     if (found === undefined) return undefined;
     try {
       const remove = deleteOperation(namespace, key, { ifRevision: found.ifRevision }, sending);

@@ -5,7 +5,7 @@ import type { OperationSpec, Retry } from '../../api/operations/operation.js';
 import { type Body, type NameWith, OPERATIONS } from '../../api/operations/table.js';
 import { isPriorityCall } from '../../api/priority-lane.js';
 import type { Consistency, IncrementResponse } from '../../api/types.js';
-import { claimLease, type KeyClaim } from '../calls/ordering/key-claims.js';
+import { orderByLease, type OrderingKey } from '../calls/ordering/ordering-keys.js';
 import {
   encodeQuery,
   type Operation,
@@ -40,10 +40,10 @@ import {
 /**
  * `batch`: with other calls. `alone`: by itself, but in its place among the calls on its key.
  * `follow`: by itself, after earlier writes of its key; no call waits for it. `at-once`:
- * by itself, whatever other calls are pending. `in-turn`: with other calls, as part of a `Turn`,
+ * by itself, whatever other calls are pending. `in-slot`: with other calls, in a `KeyOrderSlot`,
  * which has its place already. `secret`: like `batch`, but never with its key in a URL.
  */
-export type Sending = 'batch' | 'alone' | 'follow' | 'at-once' | 'in-turn' | 'secret';
+export type Sending = 'batch' | 'alone' | 'follow' | 'at-once' | 'in-slot' | 'secret';
 
 function defaultSending({ settings }: Namespace<unknown>): Sending {
   return settings.autoPipeline ? 'batch' : 'alone';
@@ -247,19 +247,19 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
     this.retry = this.spec.retry;
     this.route = routeOf(this.spec, consistency);
     this.isPriority = fields !== undefined && isPriorityCall(name, { value, ...fields });
-    this.pipelined = sending === 'batch' || sending === 'in-turn' || sending === 'secret' ? this : undefined;
+    this.pipelined = sending === 'batch' || sending === 'in-slot' || sending === 'secret' ? this : undefined;
     this.read = read;
     this.#sending = sending;
     this.#fields = fields;
   }
 
-  get claims(): readonly KeyClaim[] {
-    if (this.#sending === 'at-once' || this.#sending === 'in-turn') return [];
+  get claims(): readonly OrderingKey[] {
+    if (this.#sending === 'at-once' || this.#sending === 'in-slot') return [];
     const access = this.retry === 'read' ? 'read' : 'write';
-    const own: KeyClaim = { access: this.#sending === 'follow' ? 'follow' : access, key: this.key };
+    const own: OrderingKey = { access: this.#sending === 'follow' ? 'follow' : access, key: this.key };
     const fields = this.#fields;
     return fields !== undefined && 'lease' in fields
-      ? [own, claimLease('append', String(fields.lease))]
+      ? [own, orderByLease('append', String(fields.lease))]
       : [own];
   }
 

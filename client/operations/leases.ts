@@ -3,7 +3,7 @@
 import type { DeletePrefixResponse, LeaseResponse } from '../../api/types.js';
 import { admit } from '../calls/call.js';
 import { stopError } from '../calls/stop-error.js';
-import { claimLease } from '../calls/ordering/key-claims.js';
+import { orderByLease } from '../calls/ordering/ordering-keys.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { Namespace } from '../namespace.js';
 import type { CallOptions, LeaseOptions } from '../options.js';
@@ -21,7 +21,7 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
         'grantLease',
         {
           body: { ttlMs: toMs('ttlMs', ttlMs), id },
-          claims: id === undefined ? [] : [claimLease('write', id)],
+          claims: id === undefined ? [] : [orderByLease('write', id)],
         },
         fieldOf<LeaseResponse, 'id'>('id'),
         options,
@@ -29,12 +29,12 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
     keepAlive: async (id, { ttlLeftMs, ...options } = {}) => {
       const read = fieldOf<LeaseResponse, 'ttlMs'>('ttlMs');
       const query = { ttlLeftMs: checkTtl('ttlLeftMs', ttlLeftMs)?.toString() };
-      const claims = [claimLease('follow', id)];
+      const claims = [orderByLease('follow', id)];
       return namespace.request('keepAlive', { params: paramsOf(id), query, claims }, read, options);
     },
     revoke: async (id, options) => {
       const read = fieldOf<DeletePrefixResponse, 'deleted'>('deleted');
-      const claims = [claimLease('write', id)];
+      const claims = [orderByLease('write', id)];
       return namespace.request('revokeLease', { params: paramsOf(id), claims }, read, options);
     },
     list: async (options) => {

@@ -1,7 +1,7 @@
 /** Puts an earlier version of a key back: it reads the history, and makes a conditional write. */
 
 import type { Operation } from '../calls/operation.js';
-import { Turn } from '../calls/ordering/turn.js';
+import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { TimeLimit } from '../calls/time-limit.js';
 import { codecs } from '../codec.js';
 import { createError, invalidArgument, type KVError } from '../errors.js';
@@ -26,27 +26,27 @@ export async function revert<V>(
   const { to, signal } = options;
   checkRevision(to, 'to');
   const { clock, context } = namespace;
-  const turn = new Turn(context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
+  const slot = new KeyOrderSlot(context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
   try {
-    await turn.begin();
+    await slot.begin();
     // The value that is replaced may be one that the codec refuses.
     const raw = namespace.withCodec(codecs.bytes).pinned();
-    const limit = new TimeLimit(context, turn.deadlineMs - clock.nowMs(), turn.isExtensible);
+    const limit = new TimeLimit(context, slot.deadlineMs - clock.nowMs(), slot.isExtensible);
     const call: Call = (operation) =>
       limit.count(raw.call(operation, { signal, timeoutMs: limit.callTimeoutMs() }));
-    return await revertInTurn(raw, call, key, to);
+    return await revertInSlot(raw, call, key, to);
   } finally {
-    turn.end();
+    slot.end();
   }
 }
 
-async function revertInTurn(
+async function revertInSlot(
   raw: Namespace<Uint8Array>,
   call: Call,
   key: string,
   to: string | undefined,
 ): Promise<RevertResult> {
-  const sending = raw.settings.autoPipeline ? 'in-turn' : 'at-once';
+  const sending = raw.settings.autoPipeline ? 'in-slot' : 'at-once';
   const { latest, target } = await findVersions(raw, call, key, to);
   if (target?.type === 'erased')
     throw goneError(

@@ -2,7 +2,7 @@
 
 import { backoffMs } from '../calls/retry-state.js';
 import type { Operation } from '../calls/operation.js';
-import { Turn } from '../calls/ordering/turn.js';
+import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { TimeLimit } from '../calls/time-limit.js';
 import { ConflictError, createError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
@@ -20,26 +20,30 @@ export async function update<V, R extends V | undefined>(
 ): Promise<R> {
   checkOptions('update', options);
   checkFunction('change', change);
-  const turn = new Turn(namespace.context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
+  const slot = new KeyOrderSlot(
+    namespace.context,
+    fullKey(namespace.prefix, key),
+    namespace.limitsFor(options, key),
+  );
   try {
-    await turn.begin();
-    return await updateInTurn(namespace.pinned(), turn, key, change, options);
+    await slot.begin();
+    return await updateInSlot(namespace.pinned(), slot, key, change, options);
   } finally {
-    turn.end();
+    slot.end();
   }
 }
 
-async function updateInTurn<V, R extends V | undefined>(
+async function updateInSlot<V, R extends V | undefined>(
   namespace: Namespace<V>,
-  turn: Turn,
+  slot: KeyOrderSlot,
   key: string,
   change: (value: V | undefined) => R | Promise<R>,
   options: UpdateOptions,
 ): Promise<R> {
   const { clock, context, settings } = namespace;
-  const sending = settings.autoPipeline ? 'in-turn' : 'at-once';
+  const sending = settings.autoPipeline ? 'in-slot' : 'at-once';
   const { signal, ttlMs, expiresAt, keepTtl = (ttlMs ?? expiresAt) === undefined } = options;
-  const limit = new TimeLimit(context, turn.deadlineMs - clock.nowMs(), turn.isExtensible);
+  const limit = new TimeLimit(context, slot.deadlineMs - clock.nowMs(), slot.isExtensible);
   const call = <T>(operation: Operation<T>) =>
     limit.count(namespace.call(operation, { signal, timeoutMs: limit.callTimeoutMs() }));
   for (let attempts = 1; ; attempts += 1) {
@@ -54,8 +58,8 @@ async function updateInTurn<V, R extends V | undefined>(
     const { body, entry } = await call(read);
     const codec = entry && namespace.codec.replacing?.(bytesOf(body));
     const writer = codec === undefined ? namespace : namespace.withCodec(codec);
-    turn.recordAnswer();
-    const value = await turn.run(() => change(entry?.value));
+    slot.recordAnswer();
+    const value = await slot.run(() => change(entry?.value));
     const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision };
     try {
       if (value !== undefined)

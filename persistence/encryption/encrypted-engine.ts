@@ -102,18 +102,18 @@ function encryptedDatabase(
 ): EngineDatabase {
   /** The last write; each waits for the one before, and none follows a failure. */
   let writing: Promise<void> = Promise.resolve();
-  const inTurn = (write: () => Promise<void>): Promise<void> => (writing = writing.then(write));
+  const enqueueWrite = (write: () => Promise<void>): Promise<void> => (writing = writing.then(write));
   // The next batch or sync reports a failure. Without one, it is like a crash: nothing was synced.
-  const flush = (): Promise<void> => inTurn(() => writer.flushAndClean()).catch(() => undefined);
+  const flush = (): Promise<void> => enqueueWrite(() => writer.flushAndClean()).catch(() => undefined);
   const { tables } = inner;
   /** The pages are cleaned in steps, between which writes have their turn. */
   const compact = async (files: Tables): Promise<readonly Leftover[]> => {
-    await inTurn(() => writer.flushAndClean());
+    await enqueueWrite(() => writer.flushAndClean());
     // Cleaning all pages copies the live rows, and the compaction of the files does so once more.
     const hasRoom = await hasRoomToCopy(directory, 2 * table.liveBytes);
     const last = hasRoom ? writer.lastNumber : 0;
-    while (table.oldestPages(1, last).length > 0) await inTurn(() => writer.flushAndCleanUpTo(last));
-    do await inTurn(() => writer.flushAndReclaim(CLEAN_BYTES));
+    while (table.oldestPages(1, last).length > 0) await enqueueWrite(() => writer.flushAndCleanUpTo(last));
+    do await enqueueWrite(() => writer.flushAndReclaim(CLEAN_BYTES));
     while (table.pagesToClean(1).length > 0);
     const leftovers: readonly Leftover[] = [
       { cause: 'values', bytes: hasRoom ? 0 : Math.round(table.garbageBytes) },
@@ -126,10 +126,10 @@ function encryptedDatabase(
   return {
     batch(operations) {
       pause.refresh();
-      return inTurn(() => writer.write(operations));
+      return enqueueWrite(() => writer.write(operations));
     },
     async sync() {
-      await inTurn(() => writer.flushAndReclaim());
+      await enqueueWrite(() => writer.flushAndReclaim());
       await inner.sync();
     },
     async getMany(keys) {

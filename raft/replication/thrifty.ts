@@ -41,8 +41,8 @@ export function chooseSpares(state: RaftState, lead: LeaderState): void {
   if (state.options.thrifty !== true) return;
   const ids = voters(state.configuration);
   const needed = majority(ids.length) - 1;
-  const candidates = maySpare(state, lead)
-    ? [...lead.progress].filter(([id, progress]) => ids.includes(id) && isPrompt(state, progress))
+  const candidates = canDeferFollowers(state, lead)
+    ? [...lead.progress].filter(([id, progress]) => ids.includes(id) && isResponsive(state, progress))
     : [];
   const choose = (traffic: Traffic, answered: (id: string, progress: Progress) => number): void => {
     // Whoever has answered first is further for a moment, and then keeps its place in a tie.
@@ -60,7 +60,7 @@ export function chooseSpares(state: RaftState, lead: LeaderState): void {
 }
 
 /** A member of an earlier release, or one that is not thrifty, does not report its clients. */
-function maySpare(state: RaftState, lead: LeaderState): boolean {
+function canDeferFollowers(state: RaftState, lead: LeaderState): boolean {
   if (state.stalled || lead.transfer !== undefined || isChangePending(state)) return false;
   for (const { thrift } of lead.progress.values()) if (!thrift.reportsClients) return false;
   return true;
@@ -70,7 +70,7 @@ function maySpare(state: RaftState, lead: LeaderState): boolean {
  * Only followers that answer within a tick are relied on, or left behind. A far or slow one would
  * take too long to catch up when it is needed.
  */
-function isPrompt({ now }: RaftState, { mode, thrift }: Progress): boolean {
+function isResponsive({ now }: RaftState, { mode, thrift }: Progress): boolean {
   return mode === 'replicate' && now >= thrift.lateUntilTick;
 }
 

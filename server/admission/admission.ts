@@ -10,7 +10,7 @@ import { Admitter, type AdmitterParts, type RequestSource } from './admitter.js'
 import { Contention, type ContentionOptions } from './contention.js';
 import { PAGE_ROWS, calculateScanCost } from './cost.js';
 import { FairQueue } from './fair-queue.js';
-import { TURN_ROWS_MIN } from './read-meter.js';
+import { SLOT_ROWS_MIN } from './read-meter.js';
 import { Repeats } from './repeats.js';
 import { READS_WAITING_MAX, Tenant } from './tenant.js';
 
@@ -72,7 +72,7 @@ export class Admission implements AdmitterParts {
     this.scans = new FairQueue({
       // A lone tenant keeps the four threads of the storage engine busy.
       window: () => (this.contention.isShared ? 1 : 4) * PAGE_COST,
-      smallCost: calculateScanCost(TURN_ROWS_MIN + 1),
+      smallCost: calculateScanCost(SLOT_ROWS_MIN + 1),
       waitingMax: READS_WAITING_MAX * PAGE_COST,
     });
   }

@@ -96,7 +96,7 @@ export class FairQueue {
     if (flow === undefined) this.#flows.set(work.flow, (flow = new Flow()));
     if (flow.waiting === undefined) {
       flow.tag = Math.max(flow.tag, this.#virtualTime);
-      if (!this.isFull) return this.#takeTurn(flow, work);
+      if (!this.isFull) return this.#runInSlot(flow, work);
       const isSmall = flow.runningCost + work.cost + (work.reserve?.() ?? 0) <= this.#options.smallCost;
       if (isSmall && this.#smallCost < this.#options.window() / 2) return this.#passBy(flow, work);
     } else if (this.exceedsShare(work.flow, this.#options.waitingMax, work.cost)) return work.refuse();
@@ -129,7 +129,7 @@ export class FairQueue {
     this.#backlogged.set(flow, undefined);
   }
 
-  async #takeTurn<T>(flow: Flow, { cost, reserve, start, measure }: Work<T>): Promise<T> {
+  async #runInSlot<T>(flow: Flow, { cost, reserve, start, measure }: Work<T>): Promise<T> {
     const taken = cost + (reserve?.() ?? 0);
     this.#virtualTime = Math.max(this.#virtualTime, flow.tag);
     this.#addToTag(flow, cost);
@@ -178,7 +178,7 @@ export class FairQueue {
         connections.delete(connection);
         connections.set(connection, waiters);
         this.#change(flow, leave);
-        resolve(this.#takeTurn(flow, work));
+        resolve(this.#runInSlot(flow, work));
       };
       const waiter = { cost, start };
       this.#change(flow, () => (flow.waiting = connections.set(connection, waiters.add(waiter))));

@@ -12,41 +12,41 @@ import { PAGE_ROWS, calculateScanCost } from './cost.js';
 /** So many rows cost less than their request. A read gets them without a turn, or beyond one. */
 const FREE_ROWS = 32;
 /** A turn is for at least this many rows, so that many short accesses share one. */
-export const TURN_ROWS_MIN = 100;
+export const SLOT_ROWS_MIN = 100;
 
 /** Ends a turn, given what it has cost. */
-export type EndTurn = (cost: number) => void;
+export type ReleaseSlot = (cost: number) => void;
 
-export interface Turns {
+export interface ReadSlots {
   /** Waits until the tenant may begin a further read that takes turns. */
-  begin(): Promise<EndTurn>;
+  begin(): Promise<ReleaseSlot>;
   /** Waits for a turn to read this many rows. Rejects if nobody waits for the result. */
-  take(rows: number): Promise<EndTurn>;
+  take(rows: number): Promise<ReleaseSlot>;
   /** For the tenant's limits. */
   charge(rows: number): void;
 }
 
 export class ReadMeter implements RowMeter {
-  readonly #turns: Turns;
+  readonly #slots: ReadSlots;
   /** What was read since the current turn began, and what it may read. */
   #rows = 0;
   #bytes = 0;
   #rowsMax = 0;
-  #endRead: EndTurn | undefined;
-  #endTurn: EndTurn | undefined;
+  #endRead: ReleaseSlot | undefined;
+  #releaseSlot: ReleaseSlot | undefined;
   /** Accesses that run side by side wait for the same turn. */
-  #nextTurn: Promise<void> | undefined;
+  #nextSlot: Promise<void> | undefined;
   #isOver = false;
 
-  constructor(turns: Turns) {
-    this.#turns = turns;
+  constructor(slots: ReadSlots) {
+    this.#slots = slots;
   }
 
   waitToRead(rowsMax: number): Promise<void> | undefined {
     const rows = Math.min(rowsMax, PAGE_ROWS);
     if (!this.#isOver && this.#rows + rows > this.#rowsMax + FREE_ROWS)
-      this.#nextTurn ??= this.#takeTurn(Math.max(rows, TURN_ROWS_MIN));
-    return this.#nextTurn;
+      this.#nextSlot ??= this.#acquireSlot(Math.max(rows, SLOT_ROWS_MIN));
+    return this.#nextSlot;
   }
 
   count(rows: number, bytes: number): void {
@@ -61,13 +61,13 @@ export class ReadMeter implements RowMeter {
     this.#endRead?.(1);
   }
 
-  async #takeTurn(rows: number): Promise<void> {
+  async #acquireSlot(rows: number): Promise<void> {
     this.#settle();
     this.#rowsMax = rows;
     try {
-      this.#endRead ??= await this.#turns.begin();
-      this.#endTurn = await this.#turns.take(rows);
-      this.#nextTurn = undefined;
+      this.#endRead ??= await this.#slots.begin();
+      this.#releaseSlot = await this.#slots.take(rows);
+      this.#nextSlot = undefined;
     } finally {
       // Another access of the same read may have failed meanwhile.
       if (this.#isOver) this.end();
@@ -75,8 +75,8 @@ export class ReadMeter implements RowMeter {
   }
 
   #settle(): void {
-    this.#turns.charge(this.#rows);
-    this.#endTurn?.(calculateScanCost(this.#rows, this.#bytes));
-    [this.#rows, this.#bytes, this.#endTurn] = [0, 0, undefined];
+    this.#slots.charge(this.#rows);
+    this.#releaseSlot?.(calculateScanCost(this.#rows, this.#bytes));
+    [this.#rows, this.#bytes, this.#releaseSlot] = [0, 0, undefined];
   }
 }

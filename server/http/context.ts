@@ -5,7 +5,7 @@ import type { Permit } from '../access/permit.js';
 import type { Principal } from '../access/principal.js';
 import type { ClientService } from '../service/service.js';
 import type { Target } from './target.js';
-import type { InTurn } from './turns.js';
+import type { TimeSlicer } from './time-slices.js';
 
 export interface RequestState {
   requestId: string;
@@ -25,10 +25,10 @@ export interface RequestState {
   /** Whether the client has closed its connection. */
   isGone?: () => boolean;
   /**
-   * Replaces `inTurn`, so that tenants take turns. A simulated node brings its own, since nothing
-   * there may depend on the real clock.
+   * Replaces `timeSliced`, so that tenants take turns. A simulated node brings its own, since
+   * nothing there may depend on the real clock.
    */
-  inTurn?: InTurn;
+  timeSliced?: TimeSlicer;
 }
 
 export type Context = ParameterizedContext<RequestState> & {

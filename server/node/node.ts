@@ -1,8 +1,8 @@
 /**
  * The event loop of a node: passes input to the core and carries out its decisions, in the order
- * documented in `raft/ready.ts`. `#turn` is one iteration. Nothing here waits between reading and
- * changing consensus state; only the ports are asynchronous, and each of their results starts a new
- * iteration.
+ * documented in `raft/ready.ts`. `#processReady` is one iteration. Nothing here waits between
+ * reading and changing consensus state; only the ports are asynchronous, and each of their results
+ * starts a new iteration.
  */
 
 import { findFootprint } from '../../state-machine/codec/batch-keys.js';
@@ -51,7 +51,7 @@ export class Node implements Inbox {
   readonly #scheduler: Scheduler;
   /** The stamp of the last command in the log when the node started. */
   readonly #startStampMs: number | undefined;
-  #turnDue = false;
+  #isProcessingDue = false;
   #stopped = false;
   #isAbandoned = false;
   /** Undefined until the node has its service. */
@@ -109,7 +109,7 @@ export class Node implements Inbox {
         if (this.state.stalled) void this.timekeeper?.prepareRead();
         this.wakeTasks();
       },
-      turn: () => this.#turn(),
+      processReady: () => this.#processReady(),
     });
   }
 
@@ -378,18 +378,19 @@ export class Node implements Inbox {
 
   /** All input of one turn of the event loop shares an iteration, which results in group commit. */
   #wake(): void {
-    if (this.#turnDue) return;
-    this.#turnDue = true;
-    this.#ports.clock.soon(() => this.#turn());
+    if (this.#isProcessingDue) return;
+    this.#isProcessingDue = true;
+    this.#ports.clock.soon(() => this.#processReady());
   }
 
-  #turn(): void {
-    this.#turnDue = false;
+  #processReady(): void {
+    this.#isProcessingDue = false;
     if (this.#stopped) return;
     const nowMs = this.#ports.clock.nowMs();
     this.#core.clock(nowMs);
-    this.#ticker.beginTurn(nowMs);
-    if (this.#guard(() => this.#proposals.turn(this.#logWriter.appendingSinceMs === undefined))) this.#wake();
+    this.#ticker.beforeReady(nowMs);
+    if (this.#guard(() => this.#proposals.proposeBatch(this.#logWriter.appendingSinceMs === undefined)))
+      this.#wake();
     const ready = this.#core.ready();
     if (ready.messages.length > 0) this.#ports.transport.send(ready.messages);
     if (ready.append !== undefined) this.#append(ready.append);
@@ -400,7 +401,7 @@ export class Node implements Inbox {
     this.#snapshots.handleReady(ready);
     if (ready.install !== undefined) this.#install(ready.install);
     for (const refusal of ready.refusals) this.#events.refused(refusal);
-    this.#ticker.endTurn(nowMs);
+    this.#ticker.afterReady(nowMs);
     const before = this.raftStatus;
     const now = raftStatusOf(this.#core, before);
     if (now === before) return;

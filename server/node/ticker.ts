@@ -33,7 +33,7 @@ export interface TickerParts {
   /** The node has found a live leader, or has lost it. */
   readonly livenessChanged: () => void;
   /** Runs an iteration of the event loop. */
-  readonly turn: () => void;
+  readonly processReady: () => void;
 }
 
 export class Ticker {
@@ -79,7 +79,7 @@ export class Ticker {
   }
 
   /** To be called at the start of a turn. */
-  beginTurn(nowMs: number): void {
+  beforeReady(nowMs: number): void {
     this.catchUp(nowMs);
     const hasTicked = this.#parts.core.state.now !== this.#checkedTick;
     if (!hasTicked || this.#phase !== 'sleeping' || this.#isOverdue(nowMs)) return;
@@ -88,7 +88,7 @@ export class Ticker {
   }
 
   /** To be called at the end of a turn, with the time of its start. Sets the timer. */
-  endTurn(nowMs: number): void {
+  afterReady(nowMs: number): void {
     const phase = this.#phase;
     // An overdue timer stays, since it has to notice the pause.
     if (phase === 'stopped' || (phase === 'sleeping' && this.#isOverdue(nowMs))) return;
@@ -144,7 +144,7 @@ export class Ticker {
   }
 
   #onTimer(): void {
-    const { core, clock, turn } = this.#parts;
+    const { core, clock, processReady } = this.#parts;
     const nowMs = clock.nowMs();
     core.clock(nowMs);
     if (this.#phase === 'resting') this.#endRest(nowMs);
@@ -157,7 +157,7 @@ export class Ticker {
     }
     this.#phase = 'awake';
     this.#afterTicks(nowMs);
-    turn();
+    processReady();
   }
 
   #checkStalls(nowMs: number, sleptMs: number): void {

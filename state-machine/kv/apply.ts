@@ -26,7 +26,7 @@ import { resultBucketOf, resultsRow, sessionRow, type SessionTag } from './layou
 import type { Stretch } from './layout/stretches.js';
 import { AUTHOR, KEEP_RULES_ROW, REMAINDER_AUTHOR_ROW, type Author } from './layout/kept-rows.js';
 import type { PrefixMap } from './prefix-map.js';
-import { isReading, type Reading } from './reading.js';
+import { isRowReads, type RowReads } from './row-reads.js';
 import {
   CLOCK_ROW,
   DATA_BYTES_ROW,
@@ -50,7 +50,7 @@ export interface StateMachine<C extends NamedCommand, Result> {
   fingerprintOf(command: C): number;
   encodeResult(result: Result): Buffer;
   decodeResult(bytes: Buffer): Result;
-  readonly createHooks: (set: WorkingSet) => Hooks;
+  readonly createHooks: (workingSet: WorkingSet) => Hooks;
 }
 
 /** A command as it is in the log. */
@@ -95,7 +95,7 @@ export interface Metadata {
 
 export interface AppliedChanges {
   /** Has the changes to write. */
-  readonly set: WorkingSet;
+  readonly workingSet: WorkingSet;
   /**
    * Set if the entry is not finished: once the changes are written, `applyContinuation` goes on.
    */
@@ -159,30 +159,33 @@ function* fetchWorkingSet<C extends NamedCommand>(
   machine: StateMachine<C, unknown>,
   entries: readonly EntryOf<C>[],
   facts: StateFacts,
-): Reading<WorkingSet> {
-  const set = new WorkingSet(
+): RowReads<WorkingSet> {
+  const workingSet = new WorkingSet(
     facts.metadata === undefined ? [] : METADATA_ROWS,
     facts.metadata?.records ?? [],
     machine.createHooks,
   );
-  if (facts.stretches !== undefined) set.stretches = facts.stretches;
+  if (facts.stretches !== undefined) workingSet.stretches = facts.stretches;
   const rows = rowsToFetch(machine, entries, facts.stateFormat);
   if (facts.metadata === undefined) rows.push(...METADATA_ROWS);
   const isWhole = needsWholeRecords(facts.stateFormat, facts.previousSince);
-  yield* readRows(set, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
-  if (!isWhole && set.get(QUOTAS_ROW) !== undefined) yield* readRows(set, [QUOTAS_ROW]);
-  if (facts.metadata !== undefined) set.quotas = facts.metadata.quotas;
-  else if (set.getCounter(QUOTA_COUNT_ROW) > 0)
+  yield* readRows(workingSet, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
+  if (!isWhole && workingSet.get(QUOTAS_ROW) !== undefined) yield* readRows(workingSet, [QUOTAS_ROW]);
+  if (facts.metadata !== undefined) workingSet.quotas = facts.metadata.quotas;
+  else if (workingSet.getCounter(QUOTA_COUNT_ROW) > 0)
     yield* scanRows(QUOTA_ROWS, (_row, record) => {
-      for (const quota of decodeQuotas(record)) set.quotas.set(quota);
+      for (const quota of decodeQuotas(record)) workingSet.quotas.set(quota);
       return true;
     });
-  yield* fetchRows(set, [...resultRowsToFetch(set, entries), ...leaseCountRows(set, rows)]);
-  return set;
+  yield* fetchRows(workingSet, [
+    ...resultRowsToFetch(workingSet, entries),
+    ...leaseCountRows(workingSet, rows),
+  ]);
+  return workingSet;
 }
 
 /** The rows in which sessions may have results of the commands. */
-function resultRowsToFetch(set: WorkingSet, entries: readonly EntryOf<NamedCommand>[]): Row[] {
+function resultRowsToFetch(workingSet: WorkingSet, entries: readonly EntryOf<NamedCommand>[]): Row[] {
   const rows: Row[] = [];
   let last: SessionTag | undefined;
   for (const { commands } of entries)
@@ -193,8 +196,8 @@ function resultRowsToFetch(set: WorkingSet, entries: readonly EntryOf<NamedComma
       last = command.session;
       const row = resultsRow(clientId, resultBucketOf(seq));
       // A new bucket has no row; looking that up would cost a call to the engine.
-      if (resultBucketOf(set.session(clientId)?.highest ?? -1) < resultBucketOf(seq))
-        set.addFetched(row, undefined);
+      if (resultBucketOf(workingSet.session(clientId)?.highest ?? -1) < resultBucketOf(seq))
+        workingSet.addFetched(row, undefined);
       else rows.push(row);
     }
   return rows;
@@ -218,45 +221,45 @@ export function* applyBatch<C extends NamedCommand, Result extends object>(
   machine: StateMachine<C, Result>,
   entries: readonly EntryOf<C>[],
   facts: StateFacts,
-): Reading<AppliedBatch<Result>> {
-  const set = yield* fetchWorkingSet(machine, entries, facts);
-  const bytesMax = set.recordBytes + BATCH_RECORD_BYTES_MAX;
-  const beforeMs = decodeTime(set.get(CLOCK_ROW));
-  set.logTimeMs = beforeMs;
-  const chain = decodeChain(set.get(CHAIN_ROW));
+): RowReads<AppliedBatch<Result>> {
+  const workingSet = yield* fetchWorkingSet(machine, entries, facts);
+  const bytesMax = workingSet.recordBytes + BATCH_RECORD_BYTES_MAX;
+  const beforeMs = decodeTime(workingSet.get(CLOCK_ROW));
+  workingSet.logTimeMs = beforeMs;
+  const chain = decodeChain(workingSet.get(CHAIN_ROW));
   const { a, b } = chain;
-  set.trackChain(chain);
+  workingSet.trackChain(chain);
   const results: (readonly (Result | CommandRefusal)[])[] = [];
   const needsOwnBatch = (command: C): boolean =>
-    machine.definitionOf(command).mayShare?.(set, command) === false;
+    machine.definitionOf(command).mayShare?.(workingSet, command) === false;
   for (const entry of entries) {
     const isAlone = entry.commands.some(needsOwnBatch);
     if (isAlone && results.length > 0) break;
     facts.onEntry?.(entry.index);
     // A new leader's clock starts at the last stamp that it knows; log time must never decrease.
-    set.logTimeMs = Math.max(set.logTimeMs, entry.stampMs);
-    set.revision = entry.index;
-    results.push(yield* applyCommands(machine, set, entry.commands));
-    if (set.changesToKeep.length > 0) yield* storeAndTrim(set);
-    appendHistory(set);
-    if (set.pendingDeletes.length > 0) updatePendingDeletes(set);
-    set.endEntry();
-    if (isAlone || set.recordBytes > bytesMax) break;
+    workingSet.logTimeMs = Math.max(workingSet.logTimeMs, entry.stampMs);
+    workingSet.revision = entry.index;
+    results.push(yield* applyCommands(machine, workingSet, entry.commands));
+    if (workingSet.changesToKeep.length > 0) yield* storeAndTrim(workingSet);
+    appendHistory(workingSet);
+    if (workingSet.pendingDeletes.length > 0) updatePendingDeletes(workingSet);
+    workingSet.endEntry();
+    if (isAlone || workingSet.recordBytes > bytesMax) break;
   }
-  set.hooks.afterBatch();
-  set.endBatch();
-  if (chain.a !== a || chain.b !== b) set.putUnchained(CHAIN_ROW, encodeChain(chain));
-  const { revision, commandIndex } = set.newestChange;
-  if (revision > 0) set.putUnchained(REVISION_ROW, encodePosition(revision, commandIndex));
-  if (set.logTimeMs > beforeMs) set.putUnchained(CLOCK_ROW, encodeTime(set.logTimeMs));
-  const remainder = storeRemainder(set, set.tasks);
-  if (remainder !== undefined && set.author !== undefined)
-    set.putUnchained(REMAINDER_AUTHOR_ROW, encode(AUTHOR, set.author));
-  return { set, results, remainder, metadata: takeMetadata(set) };
+  workingSet.hooks.afterBatch();
+  workingSet.endBatch();
+  if (chain.a !== a || chain.b !== b) workingSet.putUnchained(CHAIN_ROW, encodeChain(chain));
+  const { revision, commandIndex } = workingSet.newestChange;
+  if (revision > 0) workingSet.putUnchained(REVISION_ROW, encodePosition(revision, commandIndex));
+  if (workingSet.logTimeMs > beforeMs) workingSet.putUnchained(CLOCK_ROW, encodeTime(workingSet.logTimeMs));
+  const remainder = storeRemainder(workingSet, workingSet.tasks);
+  if (remainder !== undefined && workingSet.author !== undefined)
+    workingSet.putUnchained(REMAINDER_AUTHOR_ROW, encode(AUTHOR, workingSet.author));
+  return { workingSet, results, remainder, metadata: takeMetadata(workingSet) };
 }
 
-function takeMetadata(set: WorkingSet): Metadata {
-  return { records: METADATA_ROWS.map((row) => set.get(row)), quotas: set.quotas };
+function takeMetadata(workingSet: WorkingSet): Metadata {
+  return { records: METADATA_ROWS.map((row) => workingSet.get(row)), quotas: workingSet.quotas };
 }
 
 /**
@@ -268,80 +271,83 @@ export function* applyContinuation<C extends NamedCommand>(
   { revision, changeCount, tasks }: Remainder,
   facts: StateFacts,
   rowsMax = CONTINUATION_ROWS_MAX,
-): Reading<AppliedChanges> {
-  const set = yield* fetchWorkingSet(machine, [], facts);
-  set.logTimeMs = decodeTime(set.get(CLOCK_ROW));
-  set.revision = revision;
-  set.firstChangeIndex = changeCount;
-  yield* fetchRows(set, [REMAINDER_AUTHOR_ROW]);
-  const author = set.get(REMAINDER_AUTHOR_ROW);
-  set.author = author && decode(AUTHOR, author);
-  const chain = decodeChain(set.get(CHAIN_ROW));
-  set.trackChain(chain);
-  const left = yield* runTasks(set, tasks, rowsMax);
-  yield* set.hooks.afterCommand() ?? [];
-  set.hooks.afterBatch();
-  appendHistory(set);
-  set.endContinuation();
+): RowReads<AppliedChanges> {
+  const workingSet = yield* fetchWorkingSet(machine, [], facts);
+  workingSet.logTimeMs = decodeTime(workingSet.get(CLOCK_ROW));
+  workingSet.revision = revision;
+  workingSet.firstChangeIndex = changeCount;
+  yield* fetchRows(workingSet, [REMAINDER_AUTHOR_ROW]);
+  const author = workingSet.get(REMAINDER_AUTHOR_ROW);
+  workingSet.author = author && decode(AUTHOR, author);
+  const chain = decodeChain(workingSet.get(CHAIN_ROW));
+  workingSet.trackChain(chain);
+  const left = yield* runTasks(workingSet, tasks, rowsMax);
+  yield* workingSet.hooks.afterCommand() ?? [];
+  workingSet.hooks.afterBatch();
+  appendHistory(workingSet);
+  workingSet.endContinuation();
   // Outside the hash chain and without trimming, so that nothing depends on where this batch ends.
-  yield* storeChanges(set);
-  set.endEntry();
-  set.putUnchained(CHAIN_ROW, encodeChain(chain));
-  if (left.length === 0) for (const row of [REMAINDER_ROW, REMAINDER_AUTHOR_ROW]) set.delete(row);
-  return { set, remainder: storeRemainder(set, left), metadata: takeMetadata(set) };
+  yield* storeChanges(workingSet);
+  workingSet.endEntry();
+  workingSet.putUnchained(CHAIN_ROW, encodeChain(chain));
+  if (left.length === 0) for (const row of [REMAINDER_ROW, REMAINDER_AUTHOR_ROW]) workingSet.delete(row);
+  return { workingSet, remainder: storeRemainder(workingSet, left), metadata: takeMetadata(workingSet) };
 }
 
-function storeRemainder(set: WorkingSet, tasks: Remainder['tasks']): Remainder | undefined {
+function storeRemainder(workingSet: WorkingSet, tasks: Remainder['tasks']): Remainder | undefined {
   if (tasks.length === 0) return undefined;
-  const changeCount = set.firstChangeIndex + (set.entryChanges.at(-1)?.changes.length ?? 0);
-  const remainder = { revision: set.revision, changeCount, tasks };
-  set.putUnchained(REMAINDER_ROW, encodeRemainder(remainder));
+  const changeCount = workingSet.firstChangeIndex + (workingSet.entryChanges.at(-1)?.changes.length ?? 0);
+  const remainder = { revision: workingSet.revision, changeCount, tasks };
+  workingSet.putUnchained(REMAINDER_ROW, encodeRemainder(remainder));
   return remainder;
 }
 
 /** A command with a session is applied only once; a retry gets the first result. */
 function* applyCommands<C extends NamedCommand, Result extends object>(
   machine: StateMachine<C, Result>,
-  set: WorkingSet,
+  workingSet: WorkingSet,
   commands: readonly Logged<C>[],
-): Reading<(Result | CommandRefusal)[]> {
+): RowReads<(Result | CommandRefusal)[]> {
   const results: (Result | CommandRefusal)[] = [];
   for (const command of commands) {
-    set.commandIndex = results.length;
-    set.author = command.author;
+    workingSet.commandIndex = results.length;
+    workingSet.author = command.author;
     // Before the session is asked, since a stored result may contain values.
-    if (command.authRevision !== undefined && haveRightsChanged(set, command.authRevision)) {
+    if (command.authRevision !== undefined && haveRightsChanged(workingSet, command.authRevision)) {
       results.push({ status: 'rights-changed' });
       continue;
     }
     const definition = machine.definitionOf(command);
     // So no command meets a record that a pending delete has ended.
-    if (set.pendingDeletes.length > 0)
-      for (const key of definition.keys?.(command, set.format) ?? []) purgeKey(set, set.order.keyRow(key));
+    if (workingSet.pendingDeletes.length > 0)
+      for (const key of definition.keys?.(command, workingSet.format) ?? [])
+        purgeKey(workingSet, workingSet.order.keyRow(key));
     const tag = command.session;
     const fingerprint = tag === undefined ? 0 : machine.fingerprintOf(command);
-    const answer = tag && findAnswer(set, tag, fingerprint);
+    const answer = tag && findAnswer(workingSet, tag, fingerprint);
     if (answer === undefined) {
-      for (const key of findExpiredKeys(set, definition.inspects?.(command, set.format)))
-        removeKey(set, findKey(set, key), 'expired');
-      const outcome = definition.apply(set, command);
-      const result = isReading(outcome) ? yield* outcome : outcome;
+      for (const key of findExpiredKeys(workingSet, definition.inspects?.(command, workingSet.format)))
+        removeKey(workingSet, findKey(workingSet, key), 'expired');
+      const outcome = definition.apply(workingSet, command);
+      const result = isRowReads(outcome) ? yield* outcome : outcome;
       if (tag !== undefined)
         recordResult(
-          set,
+          workingSet,
           tag,
           fingerprint,
-          machine.encodeResult(definition.condense?.(set, result) ?? result),
+          machine.encodeResult(definition.condense?.(workingSet, result) ?? result),
         );
       results.push(result);
     } else if ('status' in answer) results.push(answer);
     else {
       const kept = machine.decodeResult(yield* answer);
-      results.push(definition.restore === undefined ? kept : yield* definition.restore(set, command, kept));
+      results.push(
+        definition.restore === undefined ? kept : yield* definition.restore(workingSet, command, kept),
+      );
     }
-    const following = set.hooks.afterCommand();
+    const following = workingSet.hooks.afterCommand();
     if (following !== undefined) yield* following;
   }
-  yield* set.hooks.afterEntry() ?? [];
+  yield* workingSet.hooks.afterEntry() ?? [];
   return results;
 }

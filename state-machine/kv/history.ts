@@ -39,15 +39,16 @@ export function isHistoryRow(row: Row): boolean {
 }
 
 /** Appends the changes of the current entry, or of its current continuation, to the history. */
-export function appendHistory(set: WorkingSet): void {
-  const changes = set.takeKeyChanges();
+export function appendHistory(workingSet: WorkingSet): void {
+  const changes = workingSet.takeKeyChanges();
   if (changes.length === 0) return;
-  if (supports(set.format, 'keyMetadata')) {
-    set.newestChange.revision = set.revision;
-    set.newestChange.commandIndex = changes.at(-1)?.commandIndex ?? 0;
+  if (supports(workingSet.format, 'keyMetadata')) {
+    workingSet.newestChange.revision = workingSet.revision;
+    workingSet.newestChange.commandIndex = changes.at(-1)?.commandIndex ?? 0;
   }
-  if (supports(set.format, 'versionRows')) appendChanges(set, changes, set.revision, set.firstChangeIndex);
-  else appendFormat4(set, changes);
+  if (supports(workingSet.format, 'versionRows'))
+    appendChanges(workingSet, changes, workingSet.revision, workingSet.firstChangeIndex);
+  else appendFormat4(workingSet, changes);
 }
 
 /**
@@ -55,37 +56,37 @@ export function appendHistory(set: WorkingSet): void {
  * @param changesBefore the changes of that revision that the history has already
  */
 export function appendChanges(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   changes: readonly KeyChange[],
   revision: number,
   changesBefore: number,
 ): void {
-  const { logTimeMs } = set;
-  const purgedAt = revision < set.revision ? set.revision : 0;
-  const offset = set.get(WALL_CLOCK_ROW);
+  const { logTimeMs } = workingSet;
+  const purgedAt = revision < workingSet.revision ? workingSet.revision : 0;
+  const offset = workingSet.get(WALL_CLOCK_ROW);
   const times = { logTimeMs, wallTimeMs: offset === undefined ? 0 : logTimeMs + decodeTime(offset) };
-  const stored = changes.map((change) => keepVersion(set, change, revision));
+  const stored = changes.map((change) => keepVersion(workingSet, change, revision));
   for (let from = 0; from < stored.length; from += CHANGES_PER_ROW) {
     const record = encodeChangeRow(stored.slice(from, from + CHANGES_PER_ROW), times, purgedAt);
-    set.append(historyRow(revision, changesBefore + from), record);
-    addUnchained(set, HISTORY_BYTES_ROW, historyBytesOf(record));
+    workingSet.append(historyRow(revision, changesBefore + from), record);
+    addUnchained(workingSet, HISTORY_BYTES_ROW, historyBytesOf(record));
   }
-  if (changesBefore === 0) addUnchained(set, HISTORY_COUNT_ROW, 1);
+  if (changesBefore === 0) addUnchained(workingSet, HISTORY_COUNT_ROW, 1);
 }
 
 /** Writes the record that the change has replaced, if any, to a version row. */
-function keepVersion(set: WorkingSet, change: KeyChange, revision: number): StoredChange {
+function keepVersion(workingSet: WorkingSet, change: KeyChange, revision: number): StoredChange {
   const stored = toStoredChange(keyRow(change.key), change);
   const { kind, commandIndex, replaced } = stored;
   if (replaced === undefined || change.previous === undefined) return stored;
   const endedAt = etcdRevisionOf({ revision, commandIndex });
-  set.append(versionRow(stored.keyRow, replaced), encodeVersion(change.previous, endedAt, kind));
-  if (kind !== 'put') set.append(deletionRow(stored.keyRow, endedAt), MARK);
+  workingSet.append(versionRow(stored.keyRow, replaced), encodeVersion(change.previous, endedAt, kind));
+  if (kind !== 'put') workingSet.append(deletionRow(stored.keyRow, endedAt), MARK);
   return stored;
 }
 
-function addUnchained(set: WorkingSet, row: Row, amount: number): void {
-  set.putUnchained(row, encodeCount(decodeCount(set.get(row)) + amount));
+function addUnchained(workingSet: WorkingSet, row: Row, amount: number): void {
+  workingSet.putUnchained(row, encodeCount(decodeCount(workingSet.get(row)) + amount));
 }
 
 /** The versions, blobs and deletion marks that live as long as this `h` row of format 5. */
@@ -103,9 +104,9 @@ export function listOwnedRows(row: Row, record: Buffer): Row[] {
 }
 
 /** Raises the floor of every node; false if it was that high already. Needs `COMPACTED_ROW`. */
-export function compactHistory(set: WorkingSet, etcdRevision: number): boolean {
-  const floor = Math.min(etcdRevision, etcdRevisionOf({ revision: set.revision, commandIndex: 0 }));
-  if (floor <= decodeCount(set.get(COMPACTED_ROW))) return false;
-  set.put(COMPACTED_ROW, encodeCount(floor));
+export function compactHistory(workingSet: WorkingSet, etcdRevision: number): boolean {
+  const floor = Math.min(etcdRevision, etcdRevisionOf({ revision: workingSet.revision, commandIndex: 0 }));
+  if (floor <= decodeCount(workingSet.get(COMPACTED_ROW))) return false;
+  workingSet.put(COMPACTED_ROW, encodeCount(floor));
   return true;
 }

@@ -6,7 +6,7 @@
 
 import type { LeaseId } from './codec/integers.js';
 import type { Expiry } from './layout/deadlines.js';
-import type { Reading } from './reading.js';
+import type { RowReads } from './row-reads.js';
 
 /** What a command writes. */
 export interface NewValue extends Expiry {
@@ -29,13 +29,13 @@ export interface Hooks {
   /** May take care of expired keys in an order of its own. Returns their number, and the others. */
   beforeExpiry(
     keys: readonly string[],
-  ): Reading<{ readonly count: number; readonly others: readonly string[] }>;
+  ): RowReads<{ readonly count: number; readonly others: readonly string[] }>;
   /** Returns true if it has taken care of the expired key, which is otherwise deleted. */
-  expire(key: string): Reading<boolean>;
+  expire(key: string): RowReads<boolean>;
   /** The state has now a newer format than `before`. */
-  afterUpgrade(before: number): Reading;
+  afterUpgrade(before: number): RowReads;
   /** Also called after each continuation. Undefined if there is nothing to do, as is usual. */
-  afterCommand(): Reading | undefined;
-  afterEntry(): Reading | undefined;
+  afterCommand(): RowReads | undefined;
+  afterEntry(): RowReads | undefined;
   afterBatch(): void;
 }

@@ -148,7 +148,7 @@ export class WorkingSet {
   constructor(
     rows: readonly Row[],
     values: readonly (Buffer | undefined)[],
-    createHooks: (set: WorkingSet) => Hooks,
+    createHooks: (workingSet: WorkingSet) => Hooks,
   ) {
     this.hooks = createHooks(this);
     rows.forEach((row, at) => this.addFetched(row, values[at]));

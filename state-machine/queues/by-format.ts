@@ -5,7 +5,7 @@ import { keyRow } from '../kv/key-order.js';
 import { fetchKeys } from '../kv/keys/reads.js';
 import type { PlainOp } from '../kv/operations/operation.js';
 import type { KnownKeys, PlannedOp } from '../kv/operations/plan.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { STATE_FORMAT, supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { applyClaim } from './claim.js';
@@ -24,11 +24,11 @@ import * as olderEnqueue from './older-formats/enqueue.js';
 import * as olderSettle from './older-formats/settle.js';
 
 interface ClaimedJobs<Job> {
-  findClaimed(op: CompleteOp): Reading<Job | undefined>;
-  complete(job: Job, result: Uint8Array | undefined): Reading<unknown>;
+  findClaimed(op: CompleteOp): RowReads<Job | undefined>;
+  complete(job: Job, result: Uint8Array | undefined): RowReads<unknown>;
 }
 
-function* completeClaimed<Job>(queue: ClaimedJobs<Job>, op: CompleteOp): Reading {
+function* completeClaimed<Job>(queue: ClaimedJobs<Job>, op: CompleteOp): RowReads {
   const job = yield* queue.findClaimed(op);
   if (job !== undefined) yield* queue.complete(job, op.result);
 }
@@ -42,17 +42,17 @@ const CURRENT = {
   /** What every change of a job reads besides the keys of that job. */
   rowsOfQueue: (queue: string) => [summaryRow(queue), keyRow(endsKey(queue))],
   planEnqueue,
-  findClaimed: (set: WorkingSet, op: CompleteOp): Reading<object | undefined> =>
-    openJobReader(set, op.key).findClaimed(op),
-  begin(set: WorkingSet): JobOps {
+  findClaimed: (workingSet: WorkingSet, op: CompleteOp): RowReads<object | undefined> =>
+    openJobReader(workingSet, op.key).findClaimed(op),
+  begin(workingSet: WorkingSet): JobOps {
     const queues = new Map<string, Queue>();
     return {
       enqueue(op) {
-        const queue = queues.get(op.key) ?? new Queue(set, op.key);
+        const queue = queues.get(op.key) ?? new Queue(workingSet, op.key);
         queues.set(op.key, queue);
         return enqueueJob(queue, op);
       },
-      complete: (op) => completeClaimed(new Queue(set, op.key), op),
+      complete: (op) => completeClaimed(new Queue(workingSet, op.key), op),
     };
   },
 };
@@ -60,16 +60,16 @@ const CURRENT = {
 const OLDER: typeof CURRENT = {
   applyClaim: applyOlderClaim,
   applySettle: olderSettle.applySettle,
-  *moveJobsFirst(set, keys) {
-    return { count: yield* removeOlderKeys(set, keys), others: [] };
+  *moveJobsFirst(workingSet, keys) {
+    return { count: yield* removeOlderKeys(workingSet, keys), others: [] };
   },
   keysOfAction: olderSettle.keysOfAction,
   keysOfNewJobs: olderEnqueue.keysOfNewJobs,
   rowsOfQueue: () => [],
   planEnqueue: olderEnqueue.planEnqueue,
-  findClaimed: (set, op) => new Queues(set).get(op.key).findClaimed(op),
-  begin(set) {
-    const queues = new Queues(set);
+  findClaimed: (workingSet, op) => new Queues(workingSet).get(op.key).findClaimed(op),
+  begin(workingSet) {
+    const queues = new Queues(workingSet);
     return {
       enqueue: (op) => olderEnqueue.enqueueJob(queues.get(op.key), op),
       complete: (op) => completeClaimed(queues.get(op.key), op),
@@ -83,28 +83,30 @@ export function chooseQueues(format = STATE_FORMAT): typeof CURRENT {
 
 /** State format 7 converts the job of such an operation first, even if it is then refused. */
 export function* convertBeforePlanning(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   op: { readonly key: string; readonly id: string },
-): Reading {
-  if (!supports(set.format, 'jobRecords') || supports(set.format, 'lateConversion')) return;
-  yield* new Queue(set, op.key).findJob(op.id);
+): RowReads {
+  if (!supports(workingSet.format, 'jobRecords') || supports(workingSet.format, 'lateConversion')) return;
+  yield* new Queue(workingSet, op.key).findJob(op.id);
 }
 
 /** @param txn tells one transaction from the others of its batch */
-export function openJobOps(txn: { readonly set: WorkingSet }): JobOps {
-  const { jobOps } = batchOf(txn.set);
-  const ops = jobOps.get(txn) ?? chooseQueues(txn.set.format).begin(txn.set);
+export function openJobOps(txn: { readonly workingSet: WorkingSet }): JobOps {
+  const { jobOps } = batchOf(txn.workingSet);
+  const ops = jobOps.get(txn) ?? chooseQueues(txn.workingSet.format).begin(txn.workingSet);
   jobOps.set(txn, ops);
   return ops;
 }
 
-export function fetchNewJobs(set: WorkingSet, ops: readonly (PlainOp | JobOp)[]): Reading {
-  const first = supports(set.format, 'uniqueJobIds')
-    ? batchOf(set).chosenIdsOf(set.revision).idCount
+export function fetchNewJobs(workingSet: WorkingSet, ops: readonly (PlainOp | JobOp)[]): RowReads {
+  const first = supports(workingSet.format, 'uniqueJobIds')
+    ? batchOf(workingSet).chosenIdsOf(workingSet.revision).idCount
     : undefined;
   return fetchKeys(
-    set,
-    chooseQueues(set.format).keysOfNewJobs(ops, set.revision, first).map(set.order.keyRow),
+    workingSet,
+    chooseQueues(workingSet.format)
+      .keysOfNewJobs(ops, workingSet.revision, first)
+      .map(workingSet.order.keyRow),
   );
 }
 

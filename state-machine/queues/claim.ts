@@ -4,7 +4,7 @@ import { CLAIM_BYTES_MAX, JOBS_MAX } from '../../api/queues.js';
 import { asBuffer } from '../kv/codec/cursor.js';
 import { invariant } from '../kv/invariant.js';
 import { scanCurrent } from '../kv/keys/reads.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import type { ClaimCommand, ClaimResult } from './command.js';
@@ -35,8 +35,8 @@ const CLAIM_STEP_KEYS_MAX = 4096;
 
 type ClaimedJob = ClaimResult['jobs'][number];
 
-export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<ClaimResult> {
-  const queue = new Queue(set, command.key);
+export function* applyClaim(workingSet: WorkingSet, command: ClaimCommand): RowReads<ClaimResult> {
+  const queue = new Queue(workingSet, command.key);
   // Waiting jobs of state format 6 come before all others.
   if ((yield* queue.summary()).hasOlderKeys) yield* convertNextJobs(queue, command.limit);
   // A client that knows nothing of suspects would run them with its next jobs anyway.
@@ -55,32 +55,35 @@ export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<Cla
     if (runsAlone) break;
   }
   invariant(jobs.length <= command.limit, 'a claim has taken more jobs than it asked for');
-  addStarts(yield* queue.summary(), set.logTimeMs, jobs.length);
-  return { status: 'claimed', revision: set.revision, more: (yield* countClaimable(queue)) > 0, jobs };
+  addStarts(yield* queue.summary(), workingSet.logTimeMs, jobs.length);
+  return { status: 'claimed', revision: workingSet.revision, more: (yield* countClaimable(queue)) > 0, jobs };
 }
 
 /**
  * Whether it can share a batch with other entries, such as the result of the last job. The scans
  * for jobs of state format 6 would miss the changes of that batch.
  */
-export function mayClaimShare(set: WorkingSet, { key }: ClaimCommand): boolean {
-  if (!supports(set.format, 'jobRecords')) return false;
-  return !(batchOf(set).summaries.get(key) ?? decodeSummary(set.get(summaryRow(key)))).hasOlderKeys;
+export function mayClaimShare(workingSet: WorkingSet, { key }: ClaimCommand): boolean {
+  if (!supports(workingSet.format, 'jobRecords')) return false;
+  return !(batchOf(workingSet).summaries.get(key) ?? decodeSummary(workingSet.get(summaryRow(key))))
+    .hasOlderKeys;
 }
 
-function* countClaimable(queue: Queue): Reading<number> {
-  const { set, key } = queue;
-  if (batchOf(set).changes.length > 0) yield* updateJobIndexes(set);
+function* countClaimable(queue: Queue): RowReads<number> {
+  const { workingSet, key } = queue;
+  if (batchOf(workingSet).changes.length > 0) yield* updateJobIndexes(workingSet);
   const summary = yield* queue.summary();
-  return findCapacity({ ...summary, counts: countJobs(summary, key, set.pendingDeletes) }, set.logTimeMs)
-    .count;
+  return findCapacity(
+    { ...summary, counts: countJobs(summary, key, workingSet.pendingDeletes) },
+    workingSet.logTimeMs,
+  ).count;
 }
 
 /**
  * The first jobs that the limits of the queue allow, with their keys fetched. A claim looks behind
  * up to `JOBS_MAX` suspects, which keep their places.
  */
-function* findClaimable(queue: Queue, { limit, busy, passSuspects }: ClaimCommand): Reading<StoredJob[]> {
+function* findClaimable(queue: Queue, { limit, busy, passSuspects }: ClaimCommand): RowReads<StoredJob[]> {
   const count = Math.min(limit, yield* countClaimable(queue));
   if (count === 0) return [];
   const passes = busy === true && passSuspects === true;
@@ -91,7 +94,7 @@ function* findClaimable(queue: Queue, { limit, busy, passSuspects }: ClaimComman
     if (jobs.length === count || ready.length < count + ahead || ahead === JOBS_MAX) break;
   }
   const keys = jobs.flatMap(({ id, value }) => (value === undefined ? queue.keyIn('jobs', id) : []));
-  const keysMax = supports(queue.set.format, 'boundedWork') ? CLAIM_STEP_KEYS_MAX : Infinity;
+  const keysMax = supports(queue.workingSet.format, 'boundedWork') ? CLAIM_STEP_KEYS_MAX : Infinity;
   let taken = 0;
   let named = 0;
   for (const job of jobs) {
@@ -104,8 +107,8 @@ function* findClaimable(queue: Queue, { limit, busy, passSuspects }: ClaimComman
   return jobs.slice(0, taken);
 }
 
-function* findReadyJobs(queue: Queue, count: number): Reading<StoredJob[]> {
-  const { pendingDeletes } = queue.set;
+function* findReadyJobs(queue: Queue, count: number): RowReads<StoredJob[]> {
+  const { pendingDeletes } = queue.workingSet;
   const summary = yield* queue.summary();
   // The jobs of a queue that was deleted and filled again come after those that await their purge.
   const after = findUnpurged(summary, queue.key, pendingDeletes)?.lastSequence;
@@ -117,23 +120,23 @@ function* findReadyJobs(queue: Queue, count: number): Reading<StoredJob[]> {
 
 /** Each level has a scan of its own, which can skip the deleted rows at its start. */
 function* scanReady(
-  { set, key }: Queue,
+  { workingSet, key }: Queue,
   summary: QueueSummary,
   limit: number,
   after?: number,
-): Reading<string[]> {
+): RowReads<string[]> {
   const ids: string[] = [];
   for (const [level, count] of summary.ready) {
     const rows = readyRows(key, summary, level, after);
     const wanted = Math.min(count, limit - ids.length);
-    for (const [, record] of yield* scanCurrent(set, rows, wanted, true, true))
+    for (const [, record] of yield* scanCurrent(workingSet, rows, wanted, true, true))
       ids.push(decodeListed(record).id);
     if (ids.length === limit) break;
   }
   return ids;
 }
 
-function* readJobs(queue: Queue, ids: readonly string[]): Reading<StoredJob[]> {
+function* readJobs(queue: Queue, ids: readonly string[]): RowReads<StoredJob[]> {
   yield* queue.fetch(ids.map((id) => queue.keyIn('records', id)));
   const jobs: StoredJob[] = [];
   for (const id of ids) {
@@ -144,22 +147,22 @@ function* readJobs(queue: Queue, ids: readonly string[]): Reading<StoredJob[]> {
 }
 
 /** Undefined if the value is missing, or a step, which would then run a second time. */
-function* measureWhole(queue: Queue, job: StoredJob): Reading<number | undefined> {
+function* measureWhole(queue: Queue, job: StoredJob): RowReads<number | undefined> {
   for (const key of stepKeys(queue.key, job)) if (!(yield* queue.has(key))) return undefined;
   return yield* measureValue(queue, job);
 }
 
-function* measureValue(queue: Queue, job: StoredJob): Reading<number | undefined> {
+function* measureValue(queue: Queue, job: StoredJob): RowReads<number | undefined> {
   return job.value?.length ?? (yield* queue.find(queue.keyIn('jobs', job.id))).header?.valueBytes;
 }
 
-function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): Reading<StoredJob> {
+function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): RowReads<StoredJob> {
   invariant(job.state === 'waiting', 'a job is claimed that is not waiting');
   const active: StoredJob = {
     ...job,
     state: 'active',
     attempt: Math.min(job.attempt + 1, Number.MAX_SAFE_INTEGER),
-    claim: queue.set.revision,
+    claim: queue.workingSet.revision,
     // Only a job that is still suspended may be woken.
     suspension: job.suspension && { ...job.suspension, claim: 0, deadline: undefined },
     grantedMs: job.runTimeoutMs === undefined ? undefined : ttlMs,
@@ -170,11 +173,11 @@ function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): 
   return active;
 }
 
-function* readClaimed(queue: Queue, job: StoredJob): Reading<ClaimedJob> {
+function* readClaimed(queue: Queue, job: StoredJob): RowReads<ClaimedJob> {
   const value = job.value ?? (yield* queue.valueOf(yield* queue.find(queue.keyIn('jobs', job.id))));
-  const journal = usesJournal(queue.set.format, job) ? (job.journal ?? EMPTY_JOURNAL) : undefined;
+  const journal = usesJournal(queue.workingSet.format, job) ? (job.journal ?? EMPTY_JOURNAL) : undefined;
   const record = encodeJob({ ...job, journal });
-  batchOf(queue.set).claimedIds.set(record, job.id);
+  batchOf(queue.workingSet).claimedIds.set(record, job.id);
   return { record, value: asBuffer(value) };
 }
 
@@ -182,28 +185,28 @@ function* readClaimed(queue: Queue, job: StoredJob): Reading<ClaimedJob> {
  * What a session keeps of a claim: no records, and the ids in place of the values. No quota counts
  * a session, so it must not hold copies of jobs.
  */
-export function condenseClaim(set: WorkingSet, result: ClaimResult): ClaimResult {
-  if (!supports(set.format, 'condensedClaims')) return result;
+export function condenseClaim(workingSet: WorkingSet, result: ClaimResult): ClaimResult {
+  if (!supports(workingSet.format, 'condensedClaims')) return result;
   const jobs = result.jobs.map(({ record }) => ({
     record: NO_RECORD,
-    value: Buffer.from(batchOf(set).claimedIds.get(record) ?? ''),
+    value: Buffer.from(batchOf(workingSet).claimedIds.get(record) ?? ''),
   }));
   return { ...result, jobs };
 }
 
 /** Reads the jobs of a condensed claim again. Those whose claims have ended are left out. */
 export function* restoreClaim(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { key }: ClaimCommand,
   kept: ClaimResult,
-): Reading<ClaimResult> {
+): RowReads<ClaimResult> {
   if (kept.jobs[0]?.record.length !== 0) return kept;
-  const queue = new Queue(set, key);
+  const queue = new Queue(workingSet, key);
   const ids = kept.jobs.map(({ value }) => value.toString());
   yield* queue.fetch(ids.map((id) => queue.keyIn('records', id)));
   const jobs: ClaimedJob[] = [];
   // The claim has checked the journals, which may have grown to any length since.
-  const measure = supports(set.format, 'boundedWork') ? measureValue : measureWhole;
+  const measure = supports(workingSet.format, 'boundedWork') ? measureValue : measureWhole;
   let bytes = 0;
   for (const id of ids) {
     const job = yield* queue.findClaimed({ id, claim: kept.revision });

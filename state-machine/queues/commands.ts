@@ -44,7 +44,7 @@ export const QUEUE_COMMANDS: Definitions = {
     isAlone: always,
     mayShare: mayClaimShare,
     access: ({ key }) => accessOfQueue(key, ['write', 'read']),
-    apply: (set, claim) => chooseQueues(set.format).applyClaim(set, claim),
+    apply: (workingSet, claim) => chooseQueues(workingSet.format).applyClaim(workingSet, claim),
     condense: condenseClaim,
     restore: restoreClaim,
   },
@@ -60,7 +60,7 @@ export const QUEUE_COMMANDS: Definitions = {
     keys: ({ key }) => [key],
     access: ({ key }) => accessOfQueue(key),
     branches: (settle) => [planSettle(settle)],
-    apply: (set, settle) => chooseQueues(set.format).applySettle(set, settle),
+    apply: (workingSet, settle) => chooseQueues(workingSet.format).applySettle(workingSet, settle),
   },
   drain: {
     code: 56,
@@ -76,8 +76,8 @@ export const QUEUE_COMMANDS: Definitions = {
     feature: 'jobRecords',
     codec: NAMED_KEY,
     isAlone: always,
-    *apply(set, { key }) {
-      return { status: 'expired', count: yield* convertNextJobs(new QueueKeys(set, key)) };
+    *apply(workingSet, { key }) {
+      return { status: 'expired', count: yield* convertNextJobs(new QueueKeys(workingSet, key)) };
     },
   },
   'follow-links': {
@@ -85,8 +85,8 @@ export const QUEUE_COMMANDS: Definitions = {
     feature: 'children',
     codec: struct({}),
     isAlone: always,
-    *apply(set) {
-      return { status: 'expired', count: yield* followLinks(set) };
+    *apply(workingSet) {
+      return { status: 'expired', count: yield* followLinks(workingSet) };
     },
   },
 };

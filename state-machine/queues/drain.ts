@@ -1,7 +1,7 @@
 /** `drain`: removes the next waiting jobs, and perhaps delayed ones. */
 
 import { scanCurrent } from '../kv/keys/reads.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import type { DrainCommand, SettleResult } from './command.js';
 import { decodeListed, listRows } from './indexes/index-rows.js';
@@ -13,18 +13,21 @@ import { applySettle } from './settle.js';
 /** The jobs that one entry takes from each list. Part of the format. */
 const DRAIN_JOBS_MAX = 250;
 
-export function* applyDrain(set: WorkingSet, { queue: key, delayed }: DrainCommand): Reading<SettleResult> {
-  const queue = new QueueKeys(set, key);
+export function* applyDrain(
+  workingSet: WorkingSet,
+  { queue: key, delayed }: DrainCommand,
+): RowReads<SettleResult> {
+  const queue = new QueueKeys(workingSet, key);
   yield* convertNextJobs(queue);
-  yield* updateJobIndexes(set);
-  const rows = yield* scanCurrent(set, listRows(key, 'waiting'), DRAIN_JOBS_MAX, true);
+  yield* updateJobIndexes(workingSet);
+  const rows = yield* scanCurrent(workingSet, listRows(key, 'waiting'), DRAIN_JOBS_MAX, true);
   if (delayed === true)
-    rows.push(...(yield* scanCurrent(set, listRows(key, 'delayed'), DRAIN_JOBS_MAX, true)));
+    rows.push(...(yield* scanCurrent(workingSet, listRows(key, 'delayed'), DRAIN_JOBS_MAX, true)));
   const jobs = rows.map(([, record]) => ({ action: 'remove', id: decodeListed(record).id }) as const);
   yield* queue.fetch(jobs.map(({ id }) => queue.keyIn('records', id)));
-  const result = yield* applySettle(set, { op: 'settle', key, jobs });
+  const result = yield* applySettle(workingSet, { op: 'settle', key, jobs });
   // The jobs of a pending delete are missing. Reading has purged them, and others may follow.
-  return set.purged.length > 0
+  return workingSet.purged.length > 0
     ? result
     : { ...result, jobs: result.jobs.filter(({ state }) => state !== 'missing') };
 }

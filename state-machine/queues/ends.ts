@@ -6,25 +6,25 @@
 
 import { endsKey } from '../../api/queues.js';
 import type { JobEnd } from '../../api/types/queues.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { encodeJson } from './checks.js';
 import { batchOf } from './queue-batch.js';
 import { QueueKeys } from './queue-keys.js';
 
-export function noteEnd({ set, key }: QueueKeys, end: JobEnd): void {
-  if (!supports(set.format, 'jobEnds')) return;
-  const ends = batchOf(set).ends.get(key) ?? [];
+export function noteEnd({ workingSet, key }: QueueKeys, end: JobEnd): void {
+  if (!supports(workingSet.format, 'jobEnds')) return;
+  const ends = batchOf(workingSet).ends.get(key) ?? [];
   ends.push(end);
-  batchOf(set).ends.set(key, ends);
+  batchOf(workingSet).ends.set(key, ends);
 }
 
-export function* announceEnds(set: WorkingSet): Reading {
-  for (const [key, ends] of batchOf(set).ends) {
-    const queue = new QueueKeys(set, key);
+export function* announceEnds(workingSet: WorkingSet): RowReads {
+  for (const [key, ends] of batchOf(workingSet).ends) {
+    const queue = new QueueKeys(workingSet, key);
     yield* queue.put(endsKey(key), encodeJson(ends));
     yield* queue.remove(endsKey(key));
   }
-  batchOf(set).ends.clear();
+  batchOf(workingSet).ends.clear();
 }

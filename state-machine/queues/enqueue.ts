@@ -6,7 +6,7 @@ import type { EnqueuedJob, Dedupe } from '../../api/types.js';
 import { timeLeftMs } from '../kv/layout/deadlines.js';
 import type { PlainOp } from '../kv/operations/operation.js';
 import type { KnownKeys, PlannedOp } from '../kv/operations/plan.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import type { EnqueueOp, JobInput, EnqueueCommand, JobOutcome, EnqueueResult, JobOp } from './command.js';
@@ -48,7 +48,7 @@ export function keysOfNewJobs(ops: readonly (PlainOp | JobOp)[], revision: numbe
   return keys;
 }
 
-export function* enqueueJob(queue: Queue, input: NewJob): Reading<EnqueuedJob> {
+export function* enqueueJob(queue: Queue, input: NewJob): RowReads<EnqueuedJob> {
   if (input.id === undefined && input.dedupe !== undefined)
     return yield* enqueueDeduped(queue, input, input.dedupe);
   const id = input.id ?? (yield* takeId(queue));
@@ -59,7 +59,7 @@ export function* enqueueJob(queue: Queue, input: NewJob): Reading<EnqueuedJob> {
 }
 
 /** The jobs with one key share a group, so the one that follows waits for the one under way. */
-function* enqueueDeduped(queue: Queue, input: JobInput, { key, keepLast }: Dedupe): Reading<EnqueuedJob> {
+function* enqueueDeduped(queue: Queue, input: JobInput, { key, keepLast }: Dedupe): RowReads<EnqueuedJob> {
   const latestId = yield* queue.findLatestId(key);
   const latest = latestId === undefined ? undefined : yield* queue.findJob(latestId);
   const isOpen = latest?.dedupeKey === key && !hasEnded(latest) && latest.state !== 'dead';
@@ -95,7 +95,7 @@ function* addJob(
   input: NewJob,
   id: string,
   other: StoredJob | undefined,
-): Reading<EnqueuedJob> {
+): RowReads<EnqueuedJob> {
   yield* queue.create();
   let job = createJob(input, id, queue.nowMs);
   const isReplacing = other !== undefined && !hasEnded(other);
@@ -117,21 +117,21 @@ function* addJob(
 const ADJACENT_IDS_MAX = 4096;
 
 /** Passes over ids that are in use: imported jobs have the revisions of another cluster. */
-function* takeId(queue: Queue): Reading<string> {
-  const { format, revision } = queue.set;
-  const counter = supports(format, 'uniqueJobIds') ? batchOf(queue.set).chosenIdsOf(revision) : queue;
+function* takeId(queue: Queue): RowReads<string> {
+  const { format, revision } = queue.workingSet;
+  const counter = supports(format, 'uniqueJobIds') ? batchOf(queue.workingSet).chosenIdsOf(revision) : queue;
   for (;;) {
     const id = chooseId(revision, counter.idCount);
     counter.idCount += 1;
     if (!(yield* queue.has(queue.keyIn('records', id))) && !(yield* hasOlderJob(queue, id))) return id;
     // A client may have taken any number of them, but can't foresee the stamp of the entry.
     if (counter.idCount >= ADJACENT_IDS_MAX && supports(format, 'boundedWork'))
-      counter.idCount += Math.floor(hashToFraction(`${id} ${queue.set.logTimeMs}`) * 2 ** 32);
+      counter.idCount += Math.floor(hashToFraction(`${id} ${queue.workingSet.logTimeMs}`) * 2 ** 32);
   }
 }
 
 /** A waiting job of state format 6 can only be found by its value. */
-function* hasOlderJob(queue: Queue, id: string): Reading<boolean> {
+function* hasOlderJob(queue: Queue, id: string): RowReads<boolean> {
   return (yield* queue.summary()).hasOlderKeys && (yield* queue.has(queue.keyIn('jobs', id)));
 }
 
@@ -140,7 +140,7 @@ function* isIdTaken(
   id: string,
   job: StoredJob | undefined,
   replaces: boolean,
-): Reading<boolean> {
+): RowReads<boolean> {
   if (job === undefined && (yield* hasOlderJob(queue, id))) return true;
   // Or one failure would swallow every later change that is debounced under this id.
   if (job?.state === 'dead') return !replaces;
@@ -149,9 +149,9 @@ function* isIdTaken(
   // The ids that state format 6 has kept stay in `done/` until they expire.
   const { header } = yield* queue.find(queue.keyIn(job === undefined ? 'done' : 'records', id));
   if (header === undefined) return false;
-  const leftMs = timeLeftMs(header.deadlineMs, queue.set) ?? Infinity;
+  const leftMs = timeLeftMs(header.deadlineMs, queue.workingSet) ?? Infinity;
   const { keepIdMs = 0, keepResultMs = 0 } = job ?? {};
-  if (!supports(queue.set.format, 'jobEnds')) return leftMs > 0 || keepIdMs > keepResultMs;
+  if (!supports(queue.workingSet.format, 'jobEnds')) return leftMs > 0 || keepIdMs > keepResultMs;
   // The deadline is that of the result, if there is one, and the id may be free long before it.
   return keepResultMs > 0 ? Math.max(0, keepResultMs - leftMs) < keepIdMs : leftMs > 0;
 }

@@ -2,7 +2,7 @@
 
 import { isTimedJobKey, isUsedByQueue } from '../../api/queues.js';
 import type { Hooks, NewValue } from '../kv/hooks.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { chooseQueues } from './by-format.js';
@@ -16,19 +16,19 @@ import { keepJobDeadline } from './plain-writes.js';
 import { QueueBatch } from './queue-batch.js';
 
 export class QueueHooks extends QueueBatch implements Hooks {
-  readonly #set: WorkingSet;
+  readonly #workingSet: WorkingSet;
 
-  constructor(set: WorkingSet) {
+  constructor(workingSet: WorkingSet) {
     super();
-    this.#set = set;
+    this.#workingSet = workingSet;
   }
 
   beforeWrite(key: string, write: NewValue): NewValue {
-    return keepJobDeadline(this.#set, key, write);
+    return keepJobDeadline(this.#workingSet, key, write);
   }
 
   afterChange(key: string, before: Buffer | undefined, after: Buffer | undefined): void {
-    updateQueueIndexes(this.#set, key, before, after);
+    updateQueueIndexes(this.#workingSet, key, before, after);
   }
 
   mayKeepChanges(key: string): boolean {
@@ -36,36 +36,37 @@ export class QueueHooks extends QueueBatch implements Hooks {
   }
 
   endsAtDeadline(key: string): boolean {
-    return !supports(this.#set.format, 'jobRecords') || !isTimedJobKey(key);
+    return !supports(this.#workingSet.format, 'jobRecords') || !isTimedJobKey(key);
   }
 
   beforeExpiry(keys: readonly string[]): ReturnType<Hooks['beforeExpiry']> {
-    return chooseQueues(this.#set.format).moveJobsFirst(this.#set, keys);
+    return chooseQueues(this.#workingSet.format).moveJobsFirst(this.#workingSet, keys);
   }
 
-  expire(key: string): Reading<boolean> {
-    return moveJob(this.#set, key);
+  expire(key: string): RowReads<boolean> {
+    return moveJob(this.#workingSet, key);
   }
 
-  *afterUpgrade(before: number): Reading {
+  *afterUpgrade(before: number): RowReads {
     const hadOlderJobs = supports(before, 'queues') && !supports(before, 'jobRecords');
-    if (hadOlderJobs && supports(this.#set.format, 'jobRecords')) yield* beginConversion(this.#set);
+    if (hadOlderJobs && supports(this.#workingSet.format, 'jobRecords'))
+      yield* beginConversion(this.#workingSet);
   }
 
-  afterCommand(): Reading | undefined {
+  afterCommand(): RowReads | undefined {
     return this.childEnds.length > 0 || this.isChanged ? this.#followCommand() : undefined;
   }
 
-  *#followCommand(): Reading {
-    if (this.childEnds.length > 0) yield* reportChildEnds(this.#set);
-    if (this.isChanged) yield* updateJobIndexes(this.#set);
+  *#followCommand(): RowReads {
+    if (this.childEnds.length > 0) yield* reportChildEnds(this.#workingSet);
+    if (this.isChanged) yield* updateJobIndexes(this.#workingSet);
   }
 
-  afterEntry(): Reading | undefined {
-    return this.ends.size > 0 ? announceEnds(this.#set) : undefined;
+  afterEntry(): RowReads | undefined {
+    return this.ends.size > 0 ? announceEnds(this.#workingSet) : undefined;
   }
 
   afterBatch(): void {
-    storeSummaries(this.#set);
+    storeSummaries(this.#workingSet);
   }
 }

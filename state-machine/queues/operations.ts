@@ -7,7 +7,7 @@ import { NAMED_KEY } from '../kv/operations/codec.js';
 import type { OperationDefinition, PreparedOp } from '../kv/operations/definition.js';
 import type { OpRefusal, NamedOp } from '../kv/operations/operation.js';
 import type { PlanningView } from '../kv/operations/txn-view.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { STATE_FORMAT, supports } from '../kv/state-format.js';
 import {
   chooseQueues,
@@ -60,28 +60,28 @@ const COMMON = {
   },
 } as const;
 
-function* report(work: Reading<JobOpResult>): Reading<JobOutcome> {
+function* report(work: RowReads<JobOpResult>): RowReads<JobOutcome> {
   const job = yield* work;
   const isFound = 'duplicate' in job ? job.duplicate : !('state' in job) || job.state !== 'missing';
   return { count: Number(isFound), entries: [], job };
 }
 
 function toPrepared(
-  work: (...txn: Parameters<PreparedOp['execute']>) => Reading<JobOpResult>,
+  work: (...txn: Parameters<PreparedOp['execute']>) => RowReads<JobOpResult>,
 ): PreparedOp<JobOutcome> {
   return { execute: (txn) => report(work(txn)) };
 }
 
-function* enqueue(jobs: JobOps, op: EnqueueOp): Reading<JobOpResult> {
+function* enqueue(jobs: JobOps, op: EnqueueOp): RowReads<JobOpResult> {
   return { status: 'enqueued', ...(yield* jobs.enqueue(op)) };
 }
 
-function* complete(jobs: JobOps, op: CompleteOp): Reading<JobOpResult> {
+function* complete(jobs: JobOps, op: CompleteOp): RowReads<JobOpResult> {
   yield* jobs.complete(op);
   return { status: 'completed', id: op.id };
 }
 
-function* cancel(queue: Queue, id: string): Reading<JobOpResult> {
+function* cancel(queue: Queue, id: string): RowReads<JobOpResult> {
   return { status: 'cancelled', id, state: yield* queue.cancel(id) };
 }
 
@@ -107,7 +107,9 @@ export const COMPLETE: JobOperation<CompleteOp> = {
   plan: planCompletion,
   convert: convertBeforePlanning,
   *findRefusal(view, op) {
-    const job = yield* view.openReader((set) => chooseQueues(set.format).findClaimed(set, op));
+    const job = yield* view.openReader((workingSet) =>
+      chooseQueues(workingSet.format).findClaimed(workingSet, op),
+    );
     return job === undefined ? { status: 'job-lost', id: op.id } : undefined;
   },
   prepare: (_view, op) => toPrepared((txn) => complete(openJobOps(txn), op)),
@@ -121,14 +123,14 @@ const isRecordOp = (op: NamedOp): op is RecordOp => op.op === 'step' || op.op ==
 const UNCOUNTED_OPS_MAX = 256;
 
 /** Whether the entry has enough puts, even if each job of these operations writes its next page. */
-function* havePutsEnough(view: PlanningView, ops: readonly RecordOp[]): Reading<boolean> {
-  if (ops.length <= UNCOUNTED_OPS_MAX || !supports(view.set.format, 'boundedWork')) return true;
+function* havePutsEnough(view: PlanningView, ops: readonly RecordOp[]): RowReads<boolean> {
+  if (ops.length <= UNCOUNTED_OPS_MAX || !supports(view.workingSet.format, 'boundedWork')) return true;
   let puts = 0;
   for (const { key, id } of new Map(ops.map((op) => [keyIn(op.key, 'records', op.id), op])).values()) {
     const job = yield* readQueue(view, key).findJob(id);
     if (job !== undefined) puts += countTailPuts(job);
   }
-  return hasPutsLeft(view.set, puts);
+  return hasPutsLeft(view.workingSet, puts);
 }
 
 function* checkRecord(view: PlanningView, op: RecordOp, ops: readonly NamedOp[]) {
@@ -144,7 +146,7 @@ function* checkRecord(view: PlanningView, op: RecordOp, ops: readonly NamedOp[])
       own.map(({ name }) => name),
     );
   const record = op.op === 'call' ? toReceive(op) : op;
-  const status = yield* checkStep(queue, record, own.slice(0, own.indexOf(op)), view.set.format);
+  const status = yield* checkStep(queue, record, own.slice(0, own.indexOf(op)), view.workingSet.format);
   return status === 'finished'
     ? { status: 'check-failed' as const, failed: [at] }
     : status && { status, id: op.id };
@@ -181,14 +183,14 @@ export const STEP: JobOperation<StepOp> = {
   feature: 'jobRecords',
   options: { mark: { feature: 'stepJournal' }, holdMs: { feature: 'stepJournal' } },
   codec: concat(NAMED_KEY, NEW_STEP),
-  prepare: (_view, op) => toPrepared(({ set }) => storeStep(new Queue(set, op.key), op)),
+  prepare: (_view, op) => toPrepared(({ workingSet }) => storeStep(new Queue(workingSet, op.key), op)),
 };
 
 export const SEND: JobOperation<SendOp> = {
   ...NAMED_RECORD,
   feature: 'jobRecords',
   codec: concat(NAMED_KEY, MESSAGE),
-  prepare: (_view, op) => toPrepared(({ set }) => sendMessage(new Queue(set, op.key), op)),
+  prepare: (_view, op) => toPrepared(({ workingSet }) => sendMessage(new Queue(workingSet, op.key), op)),
 };
 
 /** Above the size of `parent` in a record without its texts, and above that of `calls`. */
@@ -213,11 +215,11 @@ export const CALL: JobOperation<CallOp> = {
   *findRefusal(view, op, ops) {
     if (![op.key, op.child.key].every(JOB_REF.key)) return { status: 'too-large' };
     const job = yield* readQueue(view, op.key).findClaimed(op);
-    return usesJournal(view.set.format, job)
+    return usesJournal(view.workingSet.format, job)
       ? yield* checkRecord(view, op, ops)
       : { status: 'job-full', id: op.id };
   },
-  prepare: (_view, op) => toPrepared(({ set }) => callChild(new Queue(set, op.key), op)),
+  prepare: (_view, op) => toPrepared(({ workingSet }) => callChild(new Queue(workingSet, op.key), op)),
 };
 
 export const CANCEL: JobOperation<CancelOp> = {
@@ -232,5 +234,5 @@ export const CANCEL: JobOperation<CancelOp> = {
     const state = bytes && (decodeStoredJob(id, bytes)?.state ?? 'active');
     return planCancel(key, id, known?.has(record) === true && state !== 'active');
   },
-  prepare: (_view, { key, id }) => toPrepared(({ set }) => cancel(new Queue(set, key), id)),
+  prepare: (_view, { key, id }) => toPrepared(({ workingSet }) => cancel(new Queue(workingSet, key), id)),
 };

@@ -10,7 +10,7 @@ import type { PlainOperation, PreparedOp } from '../kv/operations/definition.js'
 import type { SetOp, OpRefusal } from '../kv/operations/operation.js';
 import { SET, prepareSet } from '../kv/operations/set.js';
 import type { PlanningView } from '../kv/operations/txn-view.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { formatOfRunOptions } from './codec.js';
@@ -47,10 +47,10 @@ export const GUARDED_SET: PlainOperation<SetOp, OpRefusal | NotAJob> = {
 };
 
 function* prepareAfter(
-  check: Reading<NotAJob | undefined>,
+  check: RowReads<NotAJob | undefined>,
   view: PlanningView,
   op: SetOp,
-): Reading<PreparedOp | NotAJob> {
+): RowReads<PreparedOp | NotAJob> {
   return (yield* check) ?? prepareSet(view, op);
 }
 
@@ -90,14 +90,14 @@ function splitCheckedKey(format: number, key: string): KeyParts | undefined {
 function checkPlainWrite(
   view: PlanningView,
   { key, value }: SetOp,
-): Reading<NotAJob | undefined> | undefined {
-  const parts = splitCheckedKey(view.set.format, key);
+): RowReads<NotAJob | undefined> | undefined {
+  const parts = splitCheckedKey(view.workingSet.format, key);
   if (parts === undefined || value === undefined || key !== keyIn(parts.queue, 'records', parts.name))
     return undefined;
   return decodeWrittenJob(parts, value) ? undefined : protectJob(readQueue(view, parts.queue), parts.name);
 }
 
-function* protectJob(queue: JobReader, id: string): Reading<NotAJob | undefined> {
+function* protectJob(queue: JobReader, id: string): RowReads<NotAJob | undefined> {
   const job = yield* queue.findJob(id);
   return job === undefined || hasEnded(job) ? undefined : { status: 'not-a-job', id };
 }
@@ -106,8 +106,9 @@ function* protectJob(queue: JobReader, id: string): Reading<NotAJob | undefined>
  * Only the deadline of its key ends a claim or a delay. So a write that has none keeps the present
  * one, and a claim gets one in any case.
  */
-export function keepJobDeadline(set: WorkingSet, key: string, write: NewValue): NewValue {
-  const parts = (write.ttlMs ?? write.expiresAt) === undefined ? splitCheckedKey(set.format, key) : undefined;
+export function keepJobDeadline(workingSet: WorkingSet, key: string, write: NewValue): NewValue {
+  const parts =
+    (write.ttlMs ?? write.expiresAt) === undefined ? splitCheckedKey(workingSet.format, key) : undefined;
   const job = parts && decodeWrittenJob(parts, write.value);
   const isClaimed = job !== undefined && (job.state === 'active' || isHold(job));
   const isTimed = isClaimed || (job?.state === 'delayed' && job.wakeOn === undefined);

@@ -1,6 +1,6 @@
 import type { ChildEnd, JobEnd, EnqueuedJob } from '../../api/types/queues.js';
 import { invariant } from '../kv/invariant.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import type { Row } from '../kv/rows.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import type { EnqueueOp, CompleteOp } from './command.js';
@@ -29,9 +29,9 @@ export interface ChildReport extends Link {
 
 /** Executes the operations on jobs of one transaction. */
 export interface JobOps {
-  enqueue(op: EnqueueOp): Reading<EnqueuedJob>;
+  enqueue(op: EnqueueOp): RowReads<EnqueuedJob>;
   /** Does nothing if an earlier operation has ended or deleted the job. */
-  complete(op: CompleteOp): Reading;
+  complete(op: CompleteOp): RowReads;
 }
 
 /** What the queues keep in memory during one batch of entries. */

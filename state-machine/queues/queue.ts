@@ -18,7 +18,7 @@ import { fetchRows } from '../kv/keys/reads.js';
 import { deadlineAfter, deadlineAt, hasPassed, reserveClock, timeLeftMs } from '../kv/layout/deadlines.js';
 import { INLINE_BYTES_MAX } from '../kv/layout/records.js';
 import type { PlanningView } from '../kv/operations/txn-view.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { encodeJson } from './checks.js';
@@ -74,68 +74,70 @@ export class Queue extends QueueKeys {
   /** See `SettleCommand.isFull`. */
   isFull = false;
 
-  summary(): Reading<QueueSummary> {
-    return loadSummary(this.set, this.key);
+  summary(): RowReads<QueueSummary> {
+    return loadSummary(this.workingSet, this.key);
   }
 
   /** Undefined if its key is missing, or holds something else. */
-  *findJob(id: string): Reading<StoredJob | undefined> {
+  *findJob(id: string): RowReads<StoredJob | undefined> {
     const { record } = yield* this.find(this.keyIn('records', id));
-    if (record !== undefined) return yield* readStoredJob(this.set, id, record);
+    if (record !== undefined) return yield* readStoredJob(this.workingSet, id, record);
     return (yield* this.summary()).hasOlderKeys ? yield* this.findOlderJob(id) : undefined;
   }
 
   /** Converts a job of state format 6, so that it can be changed like any other. */
-  protected *findOlderJob(id: string): Reading<StoredJob | undefined> {
+  protected *findOlderJob(id: string): RowReads<StoredJob | undefined> {
     yield* convertJob(this, id);
     const { record } = yield* this.find(this.keyIn('records', id));
-    return record && (yield* readStoredJob(this.set, id, record));
+    return record && (yield* readStoredJob(this.workingSet, id, record));
   }
 
   /** The job, if the claim still holds. It does until the job has moved, even past its deadline. */
-  *findClaimed({ id, claim }: ClaimRef): Reading<StoredJob | undefined> {
+  *findClaimed({ id, claim }: ClaimRef): RowReads<StoredJob | undefined> {
     const job = yield* this.findJob(id);
     return job?.state === 'active' && job.claim === claim ? job : undefined;
   }
 
-  *save(job: StoredJob, deadline?: Deadline): Reading<JobStatus> {
+  *save(job: StoredJob, deadline?: Deadline): RowReads<JobStatus> {
     const found = yield* this.find(this.keyIn('records', job.id));
-    putKey(this.set, found, { value: encodeStoredJob(job), ...deadline });
-    if (isValidJob(job)) batchOf(this.set).jobs.set(recordOf(this.set, found.row), job);
+    putKey(this.workingSet, found, { value: encodeStoredJob(job), ...deadline });
+    if (isValidJob(job)) batchOf(this.workingSet).jobs.set(recordOf(this.workingSet, found.row), job);
     return job.state;
   }
 
   /** How long a field of the job's record may become, which has this value now. */
   findFieldRoom({ id }: StoredJob, present?: unknown): number {
-    const room = this.isFull ? 0 : findRoom(this.set, this.keyIn('records', id)).bytes;
+    const room = this.isFull ? 0 : findRoom(this.workingSet, this.keyIn('records', id)).bytes;
     return Math.max(FIELD_BYTES_MIN, Math.max(0, room) + measureJson(present));
   }
 
-  *hasRoomFor(key: string, value: Uint8Array): Reading<boolean> {
+  *hasRoomFor(key: string, value: Uint8Array): RowReads<boolean> {
     if (this.isFull) return false;
     const { header } = yield* this.find(key);
-    const { keys, bytes } = findRoom(this.set, key);
+    const { keys, bytes } = findRoom(this.workingSet, key);
     if (header !== undefined) return value.length - header.valueBytes <= bytes;
     return keys > 0 && Buffer.byteLength(key) + value.length <= bytes;
   }
 
   /** Puts a job at the end of the queue: at that date, or else after that delay. */
-  append(job: StoredJob, delayMs = 0, runAt?: number): Reading<JobStatus> {
+  append(job: StoredJob, delayMs = 0, runAt?: number): RowReads<JobStatus> {
     if (runAt !== undefined) return this.appendAt(job, runAt > 0 ? deadlineAt(runAt) : undefined);
-    return this.appendAt(job, delayMs > 0 ? deadlineAfter(delayMs, this.set) : undefined);
+    return this.appendAt(job, delayMs > 0 ? deadlineAfter(delayMs, this.workingSet) : undefined);
   }
 
   /**
    * Puts a job at the end of the queue at that deadline, or now if there is none. A job that has a
    * place in a group keeps it.
    */
-  *appendAt(job: StoredJob, deadlineMs: number | undefined): Reading<JobStatus> {
+  *appendAt(job: StoredJob, deadlineMs: number | undefined): RowReads<JobStatus> {
     invariant(!hasEnded(job), 'a job that has ended joins its queue');
     let sequence = job.group === undefined ? undefined : job.sequence;
-    if (deadlineMs !== undefined && !hasPassed(deadlineMs, this.set)) {
+    if (deadlineMs !== undefined && !hasPassed(deadlineMs, this.workingSet)) {
       // The deadline of an imported step may be on a stopwatch that this cluster has never used.
-      reserveClock(deadlineMs, this.set);
-      const delaySequence = supports(this.set.format, 'delayOrder') ? yield* this.#takeSequence() : undefined;
+      reserveClock(deadlineMs, this.workingSet);
+      const delaySequence = supports(this.workingSet.format, 'delayOrder')
+        ? yield* this.#takeSequence()
+        : undefined;
       return yield* this.save({ ...job, state: 'delayed', sequence, delaySequence }, { deadlineMs });
     }
     // By a new time, the index sees that the head of a group has joined the end again.
@@ -151,19 +153,19 @@ export class Queue extends QueueKeys {
     });
   }
 
-  *#takeSequence(): Reading<number> {
+  *#takeSequence(): RowReads<number> {
     const summary = yield* this.summary();
     return (summary.lastSequence = Math.min(summary.lastSequence + 1, SEQUENCE_MAX));
   }
 
   /** Puts a job before all others of its priority, by a sequence that falls as theirs rise. */
-  *prepend(job: StoredJob): Reading<JobStatus> {
+  *prepend(job: StoredJob): RowReads<JobStatus> {
     const sequence = -(yield* this.#takeSequence());
     return yield* this.save({ ...job, state: 'waiting', sequence, queuedAt: this.nowMs });
   }
 
   /** Puts a job back to where it was claimed from, which is usually the front. */
-  putBack(job: StoredJob): Reading<JobStatus> {
+  putBack(job: StoredJob): RowReads<JobStatus> {
     invariant(job.state === 'active', 'a job is put back that was not claimed');
     return this.save({ ...job, ...UNCLAIMED, state: 'waiting' });
   }
@@ -173,13 +175,13 @@ export class Queue extends QueueKeys {
     job: StoredJob,
     { error: given, stack, delayMs, isFinal }: Failure,
     isLost?: true,
-  ): Reading<JobStatus> {
+  ): RowReads<JobStatus> {
     const failedAt = this.nowMs;
     const hasFailures =
       (yield* this.#addFailure({ ...job, error: given, failedAt }, stack)) || job.hasFailures;
     const error = given && cutText(given, this.findFieldRoom(job, job.error));
     // One loss says little, since a worker that dies takes all its jobs with it.
-    const wasLost = supports(this.set.format, 'stepJournal') ? isLost : undefined;
+    const wasLost = supports(this.workingSet.format, 'stepJournal') ? isLost : undefined;
     const mayRiskAnother = (job.wasLost ?? job.suspect) !== true && job.attempt + 1 < job.maxAttempts;
     const suspect = wasLost && mayRiskAnother ? undefined : isLost;
     const failed = { ...job, ...UNCLAIMED, error, failedAt, suspect, wasLost, hasFailures };
@@ -188,7 +190,7 @@ export class Queue extends QueueKeys {
     return yield* isLost ? this.putBack(failed) : this.append(failed, delayMs ?? this.#calculateBackoff(job));
   }
 
-  #markDead(job: StoredJob): Reading<JobStatus> {
+  #markDead(job: StoredJob): RowReads<JobStatus> {
     const { id, error, keepDeadMs } = job;
     noteChildEnd(this, job, 'dead', error === undefined ? undefined : Buffer.from(error));
     noteEnd(this, { id, state: 'dead', ...(error !== undefined && { error }) });
@@ -199,20 +201,22 @@ export class Queue extends QueueKeys {
    * The job starts at its first attempt again, and so do its calls that have failed. Each of those
    * then adds a further report, which nothing can refuse. So at a full quota, the failures stand.
    */
-  retryDead(job: StoredJob): Reading<JobStatus> {
+  retryDead(job: StoredJob): RowReads<JobStatus> {
     if (job.calls === undefined || !this.#hasRoomForReport(job)) return this.append({ ...job, attempt: 0 });
     const calls = { ...job.calls, voidBefore: job.journal?.records ?? 0 };
     return this.append({ ...job, attempt: 0, calls });
   }
 
   #hasRoomForReport({ id }: StoredJob): boolean {
-    if (!supports(this.set.format, 'reportRoom')) return true;
-    const rooms = [this.keyIn('records', id), this.keyIn('steps', id)].map((key) => findRoom(this.set, key));
+    if (!supports(this.workingSet.format, 'reportRoom')) return true;
+    const rooms = [this.keyIn('records', id), this.keyIn('steps', id)].map((key) =>
+      findRoom(this.workingSet, key),
+    );
     return !this.isFull && rooms.every(({ keys, bytes }) => keys >= 0 && bytes >= SHORT_REPORT_BYTES);
   }
 
   /** Adds a failed attempt to those of the job. Returns false if a quota has no room for it. */
-  *#addFailure(job: StoredJob, stack: string | undefined): Reading<boolean> {
+  *#addFailure(job: StoredJob, stack: string | undefined): RowReads<boolean> {
     const key = this.keyIn('failures', job.id);
     const earlier = job.hasFailures === true ? decodeFailures(yield* this.read(key, FAILURES_BYTES_MAX)) : [];
     const value = encodeFailures([...earlier, { ...job, stack }]);
@@ -223,11 +227,11 @@ export class Queue extends QueueKeys {
 
   #calculateBackoff({ id, attempt, backoffMs, backoffMaxMs }: StoredJob): number {
     const fullMs = Math.min(backoffMs * 2 ** Math.min(Math.max(0, attempt - 1), DOUBLINGS_MAX), backoffMaxMs);
-    return Math.ceil(fullMs * (1 - JITTER * hashToFraction(`${id} ${this.set.revision}`)));
+    return Math.ceil(fullMs * (1 - JITTER * hashToFraction(`${id} ${this.workingSet.revision}`)));
   }
 
   /** @param hasRoom whether this queue can keep the result */
-  *complete(job: StoredJob, result: Uint8Array | undefined, hasRoom = true): Reading<JobStatus> {
+  *complete(job: StoredJob, result: Uint8Array | undefined, hasRoom = true): RowReads<JobStatus> {
     invariant(job.state === 'active', 'a job is completed that was not claimed');
     yield* this.#count('completed');
     noteChildEnd(this, job, 'completed', result);
@@ -238,18 +242,19 @@ export class Queue extends QueueKeys {
     return yield* this.#end({ ...job, hasResultKey: true }, 'completed');
   }
 
-  *cancel(id: string): Reading<'cancelled' | 'missing'> {
+  *cancel(id: string): RowReads<'cancelled' | 'missing'> {
     const job = yield* this.findJob(id);
     if (job === undefined || hasEnded(job)) return 'missing';
     const { header } = yield* this.find(this.keyIn('records', id));
     noteChildEnd(this, job, 'cancelled');
     yield* this.#end(job, 'cancelled');
-    if (job.state === 'active') yield* this.#hold(job, timeLeftMs(header?.deadlineMs ?? 0, this.set) ?? 0);
+    if (job.state === 'active')
+      yield* this.#hold(job, timeLeftMs(header?.deadlineMs ?? 0, this.workingSet) ?? 0);
     return 'cancelled';
   }
 
   /** See `holds.ts`. At a full quota, it takes the room of the cancelled job. */
-  *#hold(job: StoredJob, leftMs: number): Reading {
+  *#hold(job: StoredJob, leftMs: number): RowReads {
     const { group, sequence, claim = 0 } = job;
     const { concurrency } = decodeSettings(yield* this.read(this.key, INLINE_BYTES_MAX));
     if (group === undefined && concurrency === undefined) return;
@@ -260,7 +265,7 @@ export class Queue extends QueueKeys {
     yield* this.save(hold, { ttlMs: Math.max(1, leftMs) });
   }
 
-  *#end(job: StoredJob, state: 'completed' | 'cancelled'): Reading<JobStatus> {
+  *#end(job: StoredJob, state: 'completed' | 'cancelled'): RowReads<JobStatus> {
     invariant(!hasEnded(job), 'a job ends twice');
     noteEnd(this, { id: job.id, state });
     if (keepsResult(job)) {
@@ -277,12 +282,12 @@ export class Queue extends QueueKeys {
   }
 
   /** Deletes all of a job that has ended, but for a short record that lasts for `ttlMs`. */
-  *keepOnlyId(job: StoredJob, ttlMs: number): Reading {
+  *keepOnlyId(job: StoredJob, ttlMs: number): RowReads {
     yield* this.removeParts(job);
     yield* ttlMs > 0 ? this.save(shortenJob(job), { ttlMs }) : this.remove(this.keyIn('records', job.id));
   }
 
-  *removeParts(job: StoredJob): Reading {
+  *removeParts(job: StoredJob): RowReads {
     const keys = yield* findPartKeys(this, job);
     if (keys.length > 1) yield* this.fetch(keys);
     yield* scheduleSweep(this, job);
@@ -291,17 +296,17 @@ export class Queue extends QueueKeys {
       yield* this.remove(this.keyIn('dedupe', job.dedupeKey));
   }
 
-  *findLatestId(dedupeKey: string): Reading<string | undefined> {
+  *findLatestId(dedupeKey: string): RowReads<string | undefined> {
     return (yield* this.read(this.keyIn('dedupe', dedupeKey), JOB_ID_LENGTH_MAX))?.toString();
   }
 
-  *#count(total: 'completed' | 'failed'): Reading {
+  *#count(total: 'completed' | 'failed'): RowReads {
     const summary = yield* this.summary();
     const at = this.nowMs - (this.nowMs % MINUTE_MS);
     if (summary.minute !== null && summary.minute.at !== at) {
       const row = minutesRow(this.key);
-      yield* fetchRows(this.set, [row]);
-      this.set.putUnchained(row, encodeJson(decodeMinutes(summary, this.set.get(row))));
+      yield* fetchRows(this.workingSet, [row]);
+      this.workingSet.putUnchained(row, encodeJson(decodeMinutes(summary, this.workingSet.get(row))));
     }
     const minute = summary.minute?.at === at ? summary.minute : { at, completed: 0, failed: 0 };
     summary.minute = { ...minute, [total]: minute[total] + 1 };
@@ -310,18 +315,18 @@ export class Queue extends QueueKeys {
 }
 
 class UnchangedQueue extends Queue {
-  protected override findOlderJob(id: string): Reading<StoredJob | undefined> {
+  protected override findOlderJob(id: string): RowReads<StoredJob | undefined> {
     return previewJob(this, id);
   }
 }
 
-export function openJobReader(set: WorkingSet, key: string): JobReader {
-  return new UnchangedQueue(set, key);
+export function openJobReader(workingSet: WorkingSet, key: string): JobReader {
+  return new UnchangedQueue(workingSet, key);
 }
 
 /** The jobs of a queue, as they are before the transaction that is being planned. */
 export function readQueue(view: PlanningView, key: string): JobReader {
-  return view.openReader((set) => openJobReader(set, key));
+  return view.openReader((workingSet) => openJobReader(workingSet, key));
 }
 
 export function keepsResult({ keepResultMs = 0 }: StoredJob): boolean {
@@ -351,7 +356,7 @@ export function shortenJob({
 }
 
 /** The keys that are deleted together with the record of a job. */
-export function* findPartKeys(queue: QueueKeys, job: StoredJob): Reading<string[]> {
+export function* findPartKeys(queue: QueueKeys, job: StoredJob): RowReads<string[]> {
   const keys = yield* findFirstStepKeys(queue, job);
   if (job.hasValueKey === true) keys.push(queue.keyIn('jobs', job.id));
   if (job.hasResultKey === true) keys.push(queue.keyIn('results', job.id));

@@ -3,7 +3,7 @@
 import type { SettledJob, SettledState, Snooze, Suspend } from '../../api/types/queues.js';
 import { deadlineAfter, timeLeftMs } from '../kv/layout/deadlines.js';
 import type { KnownKeys, PlannedOp } from '../kv/operations/plan.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { noteChildEnd, putTask, toParent } from './children/links.js';
 import { calculateGathering } from './children/reports.js';
@@ -45,16 +45,16 @@ export function keysOfAction(queue: string, { action, id }: JobAction): string[]
 }
 
 export function* applySettle(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { key, jobs, isFull = false }: SettleCommand,
-): Reading<SettleResult> {
-  const queue = new Queue(set, key);
+): RowReads<SettleResult> {
+  const queue = new Queue(workingSet, key);
   queue.isFull = isFull;
   if (jobs.length > 1) yield* fetchParts(queue, jobs);
   const results: SettledJob[] = [];
   for (const job of jobs) {
     // Such an action is left undone, so the job returns at the end of its claim, or stays dead.
-    if ('resetSteps' in job && job.resetSteps.length > 0 && !hasPutsLeft(set))
+    if ('resetSteps' in job && job.resetSteps.length > 0 && !hasPutsLeft(workingSet))
       results.push({ id: job.id, state: 'claim' in job ? 'lost' : 'missing' });
     else
       results.push({
@@ -62,11 +62,11 @@ export function* applySettle(
         state: yield* 'claim' in job ? settleClaimed(queue, job) : settleById(queue, job),
       });
   }
-  return { status: 'settled', revision: set.revision, jobs: results };
+  return { status: 'settled', revision: workingSet.revision, jobs: results };
 }
 
 /** Fetches the keys that go with their jobs in one call to the store. */
-function* fetchParts(queue: Queue, actions: readonly JobAction[]): Reading {
+function* fetchParts(queue: Queue, actions: readonly JobAction[]): RowReads {
   const keys: string[] = [];
   for (const { action, id } of actions) {
     const job = action === 'complete' || action === 'remove' ? yield* queue.findJob(id) : undefined;
@@ -75,7 +75,7 @@ function* fetchParts(queue: Queue, actions: readonly JobAction[]): Reading {
   yield* queue.fetch(keys);
 }
 
-function* settleClaimed(queue: Queue, action: Extract<JobAction, ClaimRef>): Reading<SettledState> {
+function* settleClaimed(queue: Queue, action: Extract<JobAction, ClaimRef>): RowReads<SettledState> {
   if (action.action === 'wake') return yield* wake(queue, action);
   const job = yield* queue.findClaimed(action);
   if (job === undefined) {
@@ -104,18 +104,18 @@ function* settleClaimed(queue: Queue, action: Extract<JobAction, ClaimRef>): Rea
   }
 }
 
-function* hasRoomForResult(queue: Queue, job: StoredJob, result: Uint8Array | undefined): Reading<boolean> {
+function* hasRoomForResult(queue: Queue, job: StoredJob, result: Uint8Array | undefined): RowReads<boolean> {
   if (result === undefined || !keepsResult(job)) return true;
   if (result.length <= JOB_INLINE_BYTES_MAX) return result.length <= queue.findFieldRoom(job);
   return yield* queue.hasRoomFor(queue.keyIn('results', job.id), result);
 }
 
 /** A claim is never cut short, since its worker relies on it. It is only not extended any more. */
-function* extend(queue: Queue, job: StoredJob, ttlMs: number): Reading<SettledState> {
+function* extend(queue: Queue, job: StoredJob, ttlMs: number): RowReads<SettledState> {
   const { runTimeoutMs, grantedMs = 0 } = job;
   if (runTimeoutMs === undefined || job.needsRoom === true) return yield* queue.save(job, { ttlMs });
   const { header } = yield* queue.find(queue.keyIn('records', job.id));
-  const ranMs = Math.max(0, grantedMs - (timeLeftMs(header?.deadlineMs ?? 0, queue.set) ?? 0));
+  const ranMs = Math.max(0, grantedMs - (timeLeftMs(header?.deadlineMs ?? 0, queue.workingSet) ?? 0));
   if (ranMs < runTimeoutMs) return yield* queue.save({ ...job, grantedMs: ranMs + ttlMs }, { ttlMs });
   yield* queue.fail(job, { error: `the job has run for longer than its runTimeoutMs of ${runTimeoutMs} ms` });
   return 'lost';
@@ -131,7 +131,7 @@ function giveBack(job: StoredJob): StoredJob {
   };
 }
 
-function* suspend(queue: Queue, job: StoredJob, action: ClaimRef & Suspend): Reading<SettledState> {
+function* suspend(queue: Queue, job: StoredJob, action: ClaimRef & Suspend): RowReads<SettledState> {
   const { messages, children } = action;
   const count = Math.min((job.suspension?.count ?? -1) + 1, RECHECKS_MS.length);
   const gathers =
@@ -141,20 +141,20 @@ function* suspend(queue: Queue, job: StoredJob, action: ClaimRef & Suspend): Rea
   const unseenMs = messages === job.journal?.messages ? Infinity : calculateGathering({ ...job, suspension });
   if (unseenMs === 0) return yield* queue.append(giveBack(job));
   const parent = toParent(queue.key, job);
-  if (parent !== undefined && count > 0) putTask(queue.set, { task: 'audit', parent, page: 0 });
+  if (parent !== undefined && count > 0) putTask(queue.workingSet, { task: 'audit', parent, page: 0 });
   const timer = yield* findStep(queue, job, action.timer, false);
   const deadline = timer?.deadline ?? 0;
   // It may have had to make room for other timers.
-  const timed = timer === undefined ? job : updateTimers(job, timer, queue.set);
+  const timed = timer === undefined ? job : updateTimers(job, timer, queue.workingSet);
   const recheckMs = Math.min(
     unseenMs,
     (action.recheck === true ? RECHECKS_MS[count] : undefined) ?? Infinity,
   );
-  const isRecheck = recheckMs < (timeLeftMs(deadline, queue.set) ?? Infinity);
+  const isRecheck = recheckMs < (timeLeftMs(deadline, queue.workingSet) ?? Infinity);
   const wakeOn = measureJson(action.wakeOn) <= queue.findFieldRoom(job) ? action.wakeOn : [];
   return yield* queue.appendAt(
     { ...giveBack(timed), suspension: { ...suspension, deadline }, wakeOn },
-    isRecheck ? deadlineAfter(recheckMs, queue.set) : deadline,
+    isRecheck ? deadlineAfter(recheckMs, queue.workingSet) : deadline,
   );
 }
 
@@ -162,7 +162,7 @@ function* suspend(queue: Queue, job: StoredJob, action: ClaimRef & Suspend): Rea
 function* wake(
   queue: Queue,
   { id, claim, holdMs }: ClaimRef & { readonly holdMs: number },
-): Reading<SettledState> {
+): RowReads<SettledState> {
   const job = yield* queue.findJob(id);
   if (job?.state !== 'delayed' || job.suspension?.claim !== claim) return 'missing';
   return yield* queue.append({ ...job, suspension: { claim: 0, count: 0, holdMs } });
@@ -172,7 +172,7 @@ function* snooze(
   queue: Queue,
   job: StoredJob,
   { delayMs, runAt, wakeOn = [] }: Snooze,
-): Reading<SettledState> {
+): RowReads<SettledState> {
   const snoozed = giveBack(job);
   if (wakeOn.length === 0) return yield* queue.append(snoozed, delayMs, runAt);
   for (const name of wakeOn) {
@@ -183,7 +183,7 @@ function* snooze(
   return yield* queue.append({ ...snoozed, wakeOn: fits ? wakeOn : [] }, delayMs ?? Infinity, runAt);
 }
 
-function* settleById(queue: Queue, request: Exclude<JobAction, ClaimRef>): Reading<SettledState> {
+function* settleById(queue: Queue, request: Exclude<JobAction, ClaimRef>): RowReads<SettledState> {
   const { action, id } = request;
   if (action === 'cancel') return yield* queue.cancel(id);
   const job = yield* queue.findJob(id);

@@ -7,7 +7,7 @@ import { REVISION_ROW, readPosition, type CommandPosition } from '../kv/layout/e
 import { findFailedTxns, type ValueBudget } from '../kv/operations/evaluate-compares.js';
 import { executeOps } from '../kv/operations/execute.js';
 import { TxnView, type PlanningView } from '../kv/operations/txn-view.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import { TXN_SESSION_READ_BYTES_MAX } from '../command.js';
@@ -22,13 +22,13 @@ import {
 import type { KeyOp } from '../operation.js';
 import { ALL_OPERATIONS } from '../operations.js';
 
-export function* applyCompareTxn(set: WorkingSet, txn: CompareTxnCommand): Reading<CompareTxnResult> {
+export function* applyCompareTxn(workingSet: WorkingSet, txn: CompareTxnCommand): RowReads<CompareTxnResult> {
   // The limit is lower within a session, which stores the result.
-  const [readBytesMax, sessionBytesMax] = supports(set.format, 'largeReads')
+  const [readBytesMax, sessionBytesMax] = supports(workingSet.format, 'largeReads')
     ? [LARGE_TXN_READ_BYTES_MAX, COMPARE_TXN_READ_BYTES_MAX]
     : [COMPARE_TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX];
   const bytesMax = txn.session === undefined ? readBytesMax : sessionBytesMax;
-  const view = new TxnView(set, { bytesMax, countsKeys: true });
+  const view = new TxnView(workingSet, { bytesMax, countsKeys: true });
   const successes = yield* findSuccesses(view, txn, { bytes: readBytesMax });
   if (successes === undefined) return { status: 'too-large' };
   const succeeded = successes.has(txn);
@@ -41,8 +41,8 @@ export function* applyCompareTxn(set: WorkingSet, txn: CompareTxnCommand): Readi
   }
   if (outcome.status === 'refused') return outcome.refusal;
   // Such a transaction is always alone in its entry.
-  const { revision, keyChangeCount } = set;
-  const newest = keyChangeCount > 0 ? { revision, commandIndex: 0 } : newestBefore(set);
+  const { revision, keyChangeCount } = workingSet;
+  const newest = keyChangeCount > 0 ? { revision, commandIndex: 0 } : newestBefore(workingSet);
   let next = 0;
   const results = path
     .map((op) => (typeof op === 'boolean' ? { count: Number(op), entries: [] } : outcome.outcomes[next++]))
@@ -51,10 +51,10 @@ export function* applyCompareTxn(set: WorkingSet, txn: CompareTxnCommand): Readi
 }
 
 /** The newest change that the working set reflects. */
-export function newestBefore(set: WorkingSet): CommandPosition {
-  const { revision, commandIndex } = set.newestChange;
+export function newestBefore(workingSet: WorkingSet): CommandPosition {
+  const { revision, commandIndex } = workingSet.newestChange;
   if (revision > 0) return { revision, commandIndex };
-  const record = set.get(REVISION_ROW);
+  const record = workingSet.get(REVISION_ROW);
   return record === undefined ? { revision: 0, commandIndex: 0 } : readPosition(record, 0);
 }
 
@@ -69,7 +69,7 @@ function* findSuccesses(
   view: PlanningView,
   outermost: Branches,
   budget: ValueBudget,
-): Reading<ReadonlySet<Branches> | undefined> {
+): RowReads<ReadonlySet<Branches> | undefined> {
   const successes = new Set<Branches>();
   for (let txns = [outermost]; txns.length > 0;) {
     const failed = yield* findFailedTxns(view, txns, budget);

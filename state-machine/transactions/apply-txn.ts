@@ -4,7 +4,7 @@ import { invariant } from '../kv/invariant.js';
 import { executeOps } from '../kv/operations/execute.js';
 import { isRange } from '../kv/operations/operation.js';
 import { TxnView } from '../kv/operations/txn-view.js';
-import type { Reading } from '../kv/reading.js';
+import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import {
@@ -17,21 +17,26 @@ import type { TxnRefusal } from '../operation.js';
 import { definitionOfOp, readsValues, ALL_OPERATIONS } from '../operations.js';
 
 export function* applyTxn(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { checks, ops, session }: TxnCommand,
-): Reading<TxnResult | TxnRefusal> {
+): RowReads<TxnResult | TxnRefusal> {
   const bytesMax =
-    session === undefined || supports(set.format, 'largeReads')
+    session === undefined || supports(workingSet.format, 'largeReads')
       ? TXN_READ_BYTES_MAX
       : TXN_SESSION_READ_BYTES_MAX;
   // A range may have any number of keys with empty values.
   const countsKeys = ops.some((op) => isRange(op) && readsValues(op));
-  const result = yield* executeOps(ALL_OPERATIONS, new TxnView(set, { bytesMax, countsKeys }), ops, checks);
+  const result = yield* executeOps(
+    ALL_OPERATIONS,
+    new TxnView(workingSet, { bytesMax, countsKeys }),
+    ops,
+    checks,
+  );
   if (result.status !== 'executed') return result.status === 'refused' ? result.refusal : result;
   const results = ops.map((op, at) => {
     const outcome = result.outcomes[at];
     invariant(outcome !== undefined, 'an operation has no outcome');
-    return definitionOfOp(op).result(outcome, op, set.format);
+    return definitionOfOp(op).result(outcome, op, workingSet.format);
   });
-  return { status: 'txn', revision: set.revision, results };
+  return { status: 'txn', revision: workingSet.revision, results };
 }

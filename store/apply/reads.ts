@@ -1,6 +1,6 @@
 /** Serves the reads of the state machine (`state-machine/kv/keys/reads.ts`) from the store. */
 
-import type { Reading } from '../../state-machine/kv/reading.js';
+import type { RowReads } from '../../state-machine/kv/row-reads.js';
 import type { StateStore } from '../../persistence/state-store.js';
 
 export type RowReader = Pick<StateStore, 'getHeads' | 'getMany' | 'scan'>;
@@ -13,7 +13,7 @@ export type RowReader = Pick<StateStore, 'getHeads' | 'getMany' | 'scan'>;
  */
 export function runReading<T>(
   store: RowReader,
-  reading: Reading<T>,
+  reading: RowReads<T>,
   isStopped: () => boolean,
   done: (result: T) => void,
 ): void {

@@ -23,10 +23,10 @@ export interface UnfinishedEntry {
   readonly changedKeys: KeyRange | undefined;
 }
 
-export function describeUnfinished(set: WorkingSet): UnfinishedEntry {
-  const ranges = set.tasks.flatMap(deletedRowsOf);
+export function describeUnfinished(workingSet: WorkingSet): UnfinishedEntry {
+  const ranges = workingSet.tasks.flatMap(deletedRowsOf);
   if (ranges.length === 0) return { isUnchanged: () => false, changedKeys: undefined };
-  const { puts, deletes } = set.changes();
+  const { puts, deletes } = workingSet.changes();
   const written = new Set([...puts.map(([row]) => row), ...deletes].filter(isKeyRow));
   const isDeleted = (row: Row): boolean => ranges.some(({ gte, lt }) => row >= gte && row < lt);
   const { gte, lt } = [...ranges, ...Array.from(written, (row) => ({ gte: row, lt: `${row}\0` }))].reduce(

@@ -50,7 +50,7 @@ export async function undoChanges(
   later: LaterState,
 ): Promise<Rows> {
   const replaced = new PreviousRecords(range, at, state, later);
-  const { rows, more } = await inTurn(state, () => replaced.page());
+  const { rows, more } = await runExclusively(state, () => replaced.page());
   if (replaced.isUnknown) throw await readCompactedError(state);
   return { entries: rows, more };
 }
@@ -59,7 +59,7 @@ const WAITING_MAX = 1000;
 const queues = new WeakMap<StateReads, { size: number; last: Promise<unknown> }>();
 
 /** One read at a time, since each may hold as many records as the history has. */
-async function inTurn<T>(state: StateReads, read: () => Promise<T>): Promise<T> {
+async function runExclusively<T>(state: StateReads, read: () => Promise<T>): Promise<T> {
   const queue = queues.get(state) ?? { size: 0, last: Promise.resolve() };
   queues.set(state, queue);
   if (queue.size >= WAITING_MAX)

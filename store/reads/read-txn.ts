@@ -14,7 +14,7 @@ import { REVISION_ROW } from '../../state-machine/kv/layout/etcd-revision.js';
 import { isExpiredRecord } from '../../state-machine/expiry.js';
 import { PENDING_DELETES_ROW } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { AnyTxn } from '../../state-machine/any-txn.js';
-import type { Reading } from '../../state-machine/kv/reading.js';
+import type { RowReads } from '../../state-machine/kv/row-reads.js';
 import { isKeyRow, type Row } from '../../state-machine/kv/rows.js';
 import { WorkingSet } from '../../state-machine/kv/working-set.js';
 import { readRecordsAt, scanAt, unlessCompacted } from '../history/past-reads.js';
@@ -44,11 +44,11 @@ export async function readTxn(
   const needsEntry = isStale ? () => false : isExpired;
   if (rows.some((row, at) => needsEntry(row, records[at]))) return undefined;
   const live = rows.map((row, at) => (isExpired(row, records[at]) ? undefined : records[at]));
-  const set = new WorkingSet(rows, live, MACHINE.createHooks);
-  const at = newestBefore(set);
-  set.revision = Math.max(appliedIndex, at.revision);
-  set.setReadTime(now);
-  return unlessCompacted(execute(state, set, txn, { at, needsEntry }));
+  const workingSet = new WorkingSet(rows, live, MACHINE.createHooks);
+  const at = newestBefore(workingSet);
+  workingSet.revision = Math.max(appliedIndex, at.revision);
+  workingSet.setReadTime(now);
+  return unlessCompacted(execute(state, workingSet, txn, { at, needsEntry }));
 }
 
 /** For single keys. Each has the time that its deadline of then leaves now, which may be none. */
@@ -60,10 +60,10 @@ export async function readTxnAt({ store, state }: Reader, txn: AnyTxn, at: Momen
   const [past, current] = await Promise.all([readRecordsAt(state, keys, at), state.get(others)]);
   // A delete that is pending now may have come later.
   const facts = current.map((record, index) => (others[index] === PENDING_DELETES_ROW ? undefined : record));
-  const set = new WorkingSet([...others, ...keys], [...facts, ...past], MACHINE.createHooks);
-  set.revision = revision;
-  set.setReadTime(store.now());
-  const result = await execute(state, set, txn, { at, needsEntry: () => false });
+  const workingSet = new WorkingSet([...others, ...keys], [...facts, ...past], MACHINE.createHooks);
+  workingSet.revision = revision;
+  workingSet.setReadTime(store.now());
+  const result = await execute(state, workingSet, txn, { at, needsEntry: () => false });
   if (result !== undefined) return result;
   throw new ServiceError('revision-compacted', `a value of revision ${revision} is no longer kept`);
 }
@@ -75,11 +75,12 @@ interface View {
 
 async function execute(
   state: StateReads,
-  set: WorkingSet,
+  workingSet: WorkingSet,
   txn: AnyTxn,
   { at, needsEntry }: View,
 ): Promise<CommandResult | undefined> {
-  const reading: Reading<CommandResult> = txn.op === 'txn' ? applyTxn(set, txn) : applyCompareTxn(set, txn);
+  const reading: RowReads<CommandResult> =
+    txn.op === 'txn' ? applyTxn(workingSet, txn) : applyCompareTxn(workingSet, txn);
   for (let step = reading.next(); ; step = reading.next()) {
     if (step.done === true) return step.value;
     const request = step.value;

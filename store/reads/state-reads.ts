@@ -165,8 +165,8 @@ export class StateReads {
   }
 
   #ask<T>(rowsMax: number, begin: (done: (answer: T) => void) => void): Promise<T> {
-    const turn = rowsMax === 0 ? undefined : this.#meter?.waitToRead(rowsMax);
-    if (turn !== undefined) return turn.then(() => this.#ask(0, begin));
+    const slot = rowsMax === 0 ? undefined : this.#meter?.waitToRead(rowsMax);
+    if (slot !== undefined) return slot.then(() => this.#ask(0, begin));
     return this.#store.isStopped ? Promise.reject(shuttingDown()) : new Promise(begin);
   }
 }

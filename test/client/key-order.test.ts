@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { type KeyClaim, mustWait } from '../../client/calls/ordering/key-claims.js';
+import { type OrderingKey, mustWait } from '../../client/calls/ordering/ordering-keys.js';
 import { CallOrder, Place } from '../../client/calls/ordering/call-order.js';
 
 const claim = fc.record({
@@ -16,7 +16,7 @@ const step = fc.oneof(fc.array(claim, { minLength: 1, maxLength: 3 }), fc.nat())
 test('a place is free, and is told so once, exactly when no earlier one conflicts with it', (t) => {
   const property = fc.property(fc.array(step, { minLength: 40, maxLength: 80 }), (steps) => {
     const order = new CallOrder();
-    const pending: { claims: KeyClaim[]; place: Place; told: { times: number } }[] = [];
+    const pending: { claims: OrderingKey[]; place: Place; told: { times: number } }[] = [];
     return steps.every((one) => {
       if (typeof one === 'number') pending.splice(one % (pending.length + 2), 1)[0]?.place.leave();
       else {
@@ -43,7 +43,7 @@ test('a place is free, and is told so once, exactly when no earlier one conflict
 test('the claims of a call are read equally often, however many calls are pending', (t) => {
   const countReads = (calls: number): number => {
     let reads = 0;
-    const counted = (key: string): KeyClaim => ({
+    const counted = (key: string): OrderingKey => ({
       access: 'write',
       get key() {
         reads += 1;

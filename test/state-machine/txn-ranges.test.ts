@@ -9,7 +9,7 @@ import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
 import { StretchCutter, type Stretch } from '../../state-machine/kv/layout/stretches.js';
 import { NUMBER_TARGETS, OPERATORS, type Compare } from '../../state-machine/kv/operations/compares.js';
 import type { TxnEntry } from '../../state-machine/kv/operations/operation.js';
-import type { Reading, RowPage } from '../../state-machine/kv/reading.js';
+import type { RowReads, RowPage } from '../../state-machine/kv/row-reads.js';
 import { KEY_ROWS } from '../../state-machine/kv/rows.js';
 import type { Branches, CompareTxnCommand, NestedTxn } from '../../state-machine/compare-txn.js';
 import { MACHINE } from '../../state-machine/machine.js';
@@ -48,7 +48,7 @@ function cutStretches(machine: Machine, stretchKeys: number): Stretch[] {
 /** Leaves the machine as it is. */
 function evaluate(machine: Machine, command: CompareTxnCommand, stretches: readonly Stretch[] = []) {
   let scannedRows = 0;
-  function* count<T>(reading: Reading<T>): Reading<T> {
+  function* count<T>(reading: RowReads<T>): RowReads<T> {
     for (let step = reading.next(); ; step = reading.next()) {
       if (step.done === true) return step.value;
       const request = step.value;
@@ -65,8 +65,8 @@ function evaluate(machine: Machine, command: CompareTxnCommand, stretches: reado
   }
   const entries = [{ commands: [command], index: machine.index + 1, stampMs: NOW_MS }];
   const facts = { ...factsOf(machine.rows), stretches };
-  const { results, set } = readFrom(machine.rows, count(applyBatch(MACHINE, entries, facts)));
-  return { result: results[0]![0]!, set, scannedRows };
+  const { results, workingSet } = readFrom(machine.rows, count(applyBatch(MACHINE, entries, facts)));
+  return { result: results[0]![0]!, workingSet, scannedRows };
 }
 
 const KEYS = 5000;
@@ -237,7 +237,7 @@ test('compares that are evaluated together choose the branches that each does by
     const entries = listed.status === 'compared' ? listed.results[0]!.entries : [];
     const evaluated: Compare[] = [];
     const expected = choosePlainly(drawn, entries, evaluated);
-    const { result, set: workingSet } = evaluate(machine, txn(keepCompares(drawn)));
+    const { result, workingSet } = evaluate(machine, txn(keepCompares(drawn)));
     t.deepEqual(
       result.status === 'compared' && [result.succeeded, ...result.results.map(({ count }) => count === 1)],
       expected,
@@ -280,7 +280,7 @@ longTest('a transaction has the same effect with any stretches as with none', (t
     const plain = evaluate(machine, command);
     const quick = evaluate(machine, command, cutStretches(machine, stretchKeys));
     t.deepEqual(quick.result, plain.result);
-    t.deepEqual(quick.set.chain, plain.set.chain);
+    t.deepEqual(quick.workingSet.chain, plain.workingSet.chain);
     savedRows += plain.scannedRows - quick.scannedRows;
   });
   fc.assert(property, { numRuns: bySize({ short: 8, long: 40 }) });

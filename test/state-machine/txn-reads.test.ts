@@ -32,7 +32,7 @@ longTest('a range with a limit keeps only that many keys, and counts and compare
     results: { 2: { count, entries: { length: 1, 0: { key: 'k00001' } } } },
   });
   t.deepEqual(
-    keys.filter((key) => newer!.set.has(`k${key}`)),
+    keys.filter((key) => newer!.workingSet.has(`k${key}`)),
     ['k00000', 'k00001'],
   );
 });

@@ -1,13 +1,14 @@
-/** Releases up to 0.13.0 have another layout, and the tests load modules from their builds. */
+/** Earlier releases have another layout, and the tests load modules from their builds. */
 
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 
-/** Each folder of those releases, and where it is now. */
+/** Each moved folder or file of those releases, and where it is now. */
 const MOVED_FOLDERS = Object.entries({
   'kv/': 'state-machine/kv/',
   'queues/': 'state-machine/queues/',
   'machine/': 'state-machine/',
+  'client/calls/ordering/key-claims.js': 'client/calls/ordering/ordering-keys.js',
   'test/integration/': 'test/support/',
   'test/manual/': 'test/docs/',
   'test/cli/': 'test/apps/cli/',

@@ -39,7 +39,7 @@ export function createApplication(options: KoaOptions, handlers: Handlers) {
     const req = { rawHeaders: [], complete: true, ...request } as unknown as IncomingMessage;
     const res = new ServerResponse(req);
     const ctx = app.createContext<RequestState>(req, res);
-    ctx.state.inTurn = (work) => work();
+    ctx.state.timeSliced = (work) => work();
     if (closed !== undefined)
       onAbort(closed, () => Object.defineProperty(res, 'closed', { value: true }).emit('close'));
     await run(ctx);

@@ -16,14 +16,14 @@ import {
   type StateFacts,
 } from '../../../state-machine/kv/apply.js';
 import type { CommandEntry, CommandResult } from '../../../state-machine/command.js';
-import type { Reading } from '../../../state-machine/kv/reading.js';
+import type { RowReads } from '../../../state-machine/kv/row-reads.js';
 import { PREVIOUS_SINCE_ROW, decodeCount, type Row, type RowBounds } from '../../../state-machine/kv/rows.js';
 import { FORMAT_ROW, decodeFormat } from '../../../state-machine/kv/state-format.js';
 import { REMAINDER_ROW, decodeRemainder } from '../../../state-machine/kv/layout/remainder.js';
 import type { KeyChange } from '../../../state-machine/kv/layout/version-rows.js';
 
 /** Serves the reads of the state machine from a map, and truncates what it may. */
-export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>): T {
+export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: RowReads<T>): T {
   for (;;) {
     const step = reading.next();
     if (step.done === true) return step.value;
@@ -67,8 +67,8 @@ export function listQuotas(rows: ReadonlyMap<Row, Buffer>): readonly Quota[] {
   return [QUOTAS_ROW, ...own.sort()].flatMap((row) => decodeQuotas(rows.get(row)));
 }
 
-function writeTo(rows: Map<Row, Buffer>, { set }: Pick<AppliedBatch, 'set'>): void {
-  const { puts, deletes } = set.changes();
+function writeTo(rows: Map<Row, Buffer>, { workingSet }: Pick<AppliedBatch, 'workingSet'>): void {
+  const { puts, deletes } = workingSet.changes();
   for (const row of deletes) rows.delete(row);
   for (const [row, value] of puts) rows.set(row, value);
 }
@@ -83,8 +83,8 @@ export function applyToRows(
   const applied = readFrom(rows, applyBatch(MACHINE, entries, { ...factsOf(rows), metadata }));
   writeTo(rows, applied);
   const continuations = finishEntry(rows, continuationRows);
-  const changes = [applied, ...continuations].flatMap(({ set }) =>
-    set.entryChanges.flatMap((entry) => entry.changes),
+  const changes = [applied, ...continuations].flatMap(({ workingSet }) =>
+    workingSet.entryChanges.flatMap((entry) => entry.changes),
   );
   if (applied.results.length === entries.length)
     return { ...applied, changes, metadata: continuations.at(-1)?.metadata ?? applied.metadata };

@@ -1,4 +1,4 @@
-/** The order in which a new call takes its place: the client's, or that of a turn (`turn.ts`). */
+/** The order in which a new call takes its place: the client's, or a `KeyOrderSlot`'s. */
 
 import { CallOrder } from './call-order.js';
 import type { AsyncContext } from '../../platform.js';

@@ -2,7 +2,7 @@
 
 import { LIST_LIMIT_MAX } from '../../../api/limits.js';
 import { stopError } from '../../calls/stop-error.js';
-import { claimRange } from '../../calls/ordering/key-claims.js';
+import { orderByRange } from '../../calls/ordering/ordering-keys.js';
 import { createOperation } from '../../calls/operation.js';
 import { codecs } from '../../codec.js';
 import { invalidArgument } from '../../errors.js';
@@ -95,7 +95,8 @@ export async function* listPages<V>(
       cursor: cursor ?? undefined,
     };
     // Only a page of the current keys has to wait for this client's earlier writes.
-    const claims = (cursor === null || isLatest) && !isUnordered ? [claimRange('follow', common)] : undefined;
+    const claims =
+      (cursor === null || isLatest) && !isUnordered ? [orderByRange('follow', common)] : undefined;
     const operation = createOperation('list', { query, isSlow, preferred, claims }, read);
     const page = await raw.call(operation, options);
     ({ cursor } = page);
@@ -117,7 +118,7 @@ export async function countKeys<V>(namespace: Namespace<V>, options: CountOption
     if (typeof count !== 'number') throw new Error('the count is missing');
     return count;
   };
-  const claims = [claimRange('follow', query)];
+  const claims = [orderByRange('follow', query)];
   return namespace.call(createOperation('list', { query, isSlow: true, claims }, read), options);
 }
 

@@ -121,7 +121,7 @@ class BlobDatabase implements Database {
   }
 
   write(operations: readonly RowOperation[]): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueueWrite(async () => {
       const file = this.#garbage.take();
       const garbage =
         file === undefined ? undefined : await this.#checkFile(file, operations, GARBAGE_SHARE_MIN);
@@ -129,7 +129,7 @@ class BlobDatabase implements Database {
     });
   }
 
-  #inTurn(write: () => Promise<void>): Promise<void> {
+  #enqueueWrite(write: () => Promise<void>): Promise<void> {
     this.#writes += 1;
     this.#writing = this.#writing.then(async () => {
       await write();
@@ -250,7 +250,7 @@ class BlobDatabase implements Database {
     for (const { file, bytes, garbageBytes } of this.#garbage.list()) {
       if (!(await this.#makeRoom(bytes - garbageBytes))) leftBytes += garbageBytes;
       else
-        await this.#inTurn(async () => {
+        await this.#enqueueWrite(async () => {
           if (this.#garbage.forget(file)) await this.#write([], await this.#checkFile(file, [], 0));
         });
     }

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { AuthRequest } from '../../access/authenticator.js';
 import type { Charge } from '../../common/memory-budget.js';
 import type { Permit } from '../../access/permit.js';
-import { inTurn, isLarge } from '../../http/turns.js';
+import { timeSliced, isLarge } from '../../http/time-slices.js';
 import type { Caller, ClientService } from '../../service/service.js';
 import { Call } from './call.js';
 import type { Method } from './methods.js';
@@ -117,14 +117,20 @@ export function chargeResponse(charge: Charge, method: Method, bytes: number): v
  * closes keeps its bytes until that turn is over. Encoding all responses at once would leave a copy
  * for each call. While there is room, a response is sent at once, which frees its memory soonest.
  */
-export function respondInTurn(exchange: Exchange, method: Method, response: object): void | Promise<void> {
+export function respondTimeSliced(
+  exchange: Exchange,
+  method: Method,
+  response: object,
+): void | Promise<void> {
   const charge = exchange.responseCharge;
   const bytes = isReadOnly(method) ? 0 : measureBytes(response);
   if (charge === undefined || !isLarge(bytes) || charge.account.hasRoom(bytes - charge.bytes))
     return exchange.respond(response);
   charge.set(bytes);
   if (charge.account.isClosed) return undefined;
-  return Promise.resolve(inTurn(() => (charge.account.isClosed ? undefined : exchange.respond(response))));
+  return Promise.resolve(
+    timeSliced(() => (charge.account.isClosed ? undefined : exchange.respond(response))),
+  );
 }
 
 /** Adds up the bytes of the keys and values in a message and in its nested messages. */

@@ -9,7 +9,7 @@
 import { isUtf8 } from 'node:buffer';
 import { parseJsonObject } from '../body.js';
 import type { ValueBody, ValueCodec } from '../routes/request.js';
-import { jsonInTurns } from '../turns.js';
+import { stringifyInSlices } from '../time-slices.js';
 
 /** Smaller values gain nothing. */
 const LARGE_BYTES = 4096;
@@ -104,7 +104,7 @@ function textOf(value: Buffer): Buffer | undefined {
 /** Caches the escaped value if it is text that may be read again soon; returns whether it did. */
 export async function escapeValue(value: Buffer): Promise<boolean> {
   if (value.length < CACHED_BYTES_MIN || !isUtf8(value)) return false;
-  const json = await jsonInTurns(() => value.toString());
+  const json = await stringifyInSlices(() => value.toString());
   texts.set(value, json.subarray(1, -1));
   return true;
 }

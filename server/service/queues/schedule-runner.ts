@@ -26,7 +26,7 @@ interface DueGroup {
   count: number;
 }
 
-interface Turn {
+interface DueSchedule {
   readonly prefix: string;
   readonly key: string;
 }
@@ -74,7 +74,7 @@ export class ScheduleRunner {
       if ((await node.timekeeper?.prepareRead()) === false) return NEXT_INTERVAL;
       const nowMs = node.store.calendarMs();
       this.#due = firstAt > nowMs ? new Map<string, DueGroup>() : await this.#findDue(firstAt, nowMs);
-      const hasStepped = await this.#step([...this.#planRetries(), ...this.#planTurns()], nowMs);
+      const hasStepped = await this.#step([...this.#planRetries(), ...this.#planDue()], nowMs);
       // Not by the calendar: a jump back may not last.
       await this.#rewind(Math.floor(node.store.timeOfDayMs()));
       if (hasStepped && [...this.#due.values()].some(({ count }) => count > GROUP_SCHEDULES_MAX)) continue;
@@ -110,7 +110,7 @@ export class ScheduleRunner {
   }
 
   /** Another schedule of the group each time, since a smaller job may fit. */
-  #planRetries(): Turn[] {
+  #planRetries(): DueSchedule[] {
     for (const prefix of this.#resting.keys()) if (!this.#due.has(prefix)) this.#resting.delete(prefix);
     const logTimeMs = this.#parts.node.logTimeMs();
     if (logTimeMs < this.#retryAtMs) return [];
@@ -122,7 +122,7 @@ export class ScheduleRunner {
     });
   }
 
-  #planTurns(): Turn[] {
+  #planDue(): DueSchedule[] {
     return [...this.#due]
       .filter(([prefix]) => !this.#resting.has(prefix))
       .flatMap(([prefix, { keys }]) => keys.map((key, rank) => ({ prefix, key, rank })))
@@ -130,12 +130,12 @@ export class ScheduleRunner {
   }
 
   /** Resolves with whether a schedule has moved on. */
-  async #step(turns: readonly Turn[], nowMs: number): Promise<boolean> {
+  async #step(schedules: readonly DueSchedule[], nowMs: number): Promise<boolean> {
     const refused = new Set<string>();
     // A few late schedules catch up with no more work than many punctual ones make.
-    const timesMax = Math.max(1, Math.floor(SCHEDULES_AT_ONCE / turns.length));
+    const timesMax = Math.max(1, Math.floor(SCHEDULES_AT_ONCE / schedules.length));
     let hasStepped = false;
-    const take = async ({ prefix, key }: Turn): Promise<void> => {
+    const take = async ({ prefix, key }: DueSchedule): Promise<void> => {
       if (refused.has(prefix)) return;
       const outcome = await stepSchedule(this.#parts, key, nowMs, this.#resting.has(prefix) ? 1 : timesMax);
       hasStepped ||= outcome === 'stepped';
@@ -145,8 +145,8 @@ export class ScheduleRunner {
       refused.add(prefix);
       this.#resting.set(prefix, refusals + 1);
     };
-    for (let at = 0; at < turns.length && this.#parts.node.isLeader(); at += SCHEDULES_AT_ONCE)
-      await Promise.all(turns.slice(at, at + SCHEDULES_AT_ONCE).map(take));
+    for (let at = 0; at < schedules.length && this.#parts.node.isLeader(); at += SCHEDULES_AT_ONCE)
+      await Promise.all(schedules.slice(at, at + SCHEDULES_AT_ONCE).map(take));
     return hasStepped;
   }
 }

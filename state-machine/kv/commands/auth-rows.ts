@@ -37,8 +37,8 @@ export const AUTH_ROWS: RowBounds = rowsUnder(AUTH_PREFIX);
 export const AUTH_REVISION_ROW: Row = 'mauth';
 
 /** Whether rights that were checked at this revision may have been taken away since. */
-export function haveRightsChanged(set: WorkingSet, authRevision: number): boolean {
-  return decodeCount(set.get(AUTH_REVISION_ROW)) > authRevision;
+export function haveRightsChanged(workingSet: WorkingSet, authRevision: number): boolean {
+  return decodeCount(workingSet.get(AUTH_REVISION_ROW)) > authRevision;
 }
 
 export function authRow({ kind, name }: Pick<AuthCommand, 'kind' | 'name'>): Row {
@@ -65,22 +65,22 @@ export function decodeAuthRecord(
   };
 }
 
-export function applyAuth(set: WorkingSet, command: AuthCommand): AuthResult {
+export function applyAuth(workingSet: WorkingSet, command: AuthCommand): AuthResult {
   const { record, ifRevision } = command;
-  const { revision } = set;
+  const { revision } = workingSet;
   const row = authRow(command);
-  const before = set.get(row);
+  const before = workingSet.get(row);
   const currentRevision = before === undefined ? 0 : readInteger(before, 0);
   if (currentRevision !== ifRevision) return { status: 'revision-mismatch', currentRevision };
-  if (mayRevoke(command) && supports(set.format, 'authRevision'))
-    set.put(AUTH_REVISION_ROW, encodeCount(revision));
+  if (mayRevoke(command) && supports(workingSet.format, 'authRevision'))
+    workingSet.put(AUTH_REVISION_ROW, encodeCount(revision));
   if (record === undefined) {
-    set.delete(row);
+    workingSet.delete(row);
     return { status: 'deleted', revision };
   }
   const stored = Buffer.allocUnsafe(INTEGER_BYTES + record.length);
   stored.set(record, writeInteger(stored, revision, 0));
-  set.put(row, stored);
+  workingSet.put(row, stored);
   return { status: 'set', revision };
 }
 

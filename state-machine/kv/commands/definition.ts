@@ -7,7 +7,7 @@ import type { Access } from '../operations/access.js';
 import type { KeyOrRange } from '../operations/operation.js';
 import type { KnownKeys } from '../operations/plan.js';
 import { type PlannedOp } from '../operations/plan.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import type { Row } from '../rows.js';
 import type { StateFeature } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
@@ -54,13 +54,13 @@ export interface CommandDefinition<C extends NamedCommand, Result> extends Layou
   /** It needs a batch of its own: it scans, or changes how rows are read. */
   isAlone?(command: C): boolean;
   /** An exception to `isAlone`: the command may be part of the batch that has this working set. */
-  mayShare?(set: WorkingSet, command: C): boolean;
-  /** What it does. If it reads more than `keys` and `rows`, it is a generator (`reading.ts`). */
-  apply(set: WorkingSet, command: C): Result | Reading<Result>;
+  mayShare?(workingSet: WorkingSet, command: C): boolean;
+  /** What it does. If it reads more than `keys` and `rows`, it is a generator (`row-reads.ts`). */
+  apply(workingSet: WorkingSet, command: C): Result | RowReads<Result>;
   /** What a session keeps of its result, if not all. */
-  condense?(set: WorkingSet, result: Result): Result;
+  condense?(workingSet: WorkingSet, result: Result): Result;
   /** The answer to a retry, from what the session has kept. */
-  restore?(set: WorkingSet, command: C, kept: Result): Reading<Result>;
+  restore?(workingSet: WorkingSet, command: C, kept: Result): RowReads<Result>;
 }
 
 /** A command that clients send to change keys. */

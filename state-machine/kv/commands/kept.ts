@@ -17,7 +17,7 @@ import {
   keptRefsRow,
   keptValueRow,
 } from '../layout/kept-rows.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import { encodeCount } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { AUTH_REVISION_ROW } from './auth-rows.js';
@@ -42,63 +42,63 @@ export type KeepRuleResult =
   | { readonly status: 'rule-overlaps'; readonly prefix: string }
   | { readonly status: 'rules-full' };
 
-export function setKeepRule(set: WorkingSet, limits: KeepLimits): KeepRuleResult {
-  const { revision, keepRules } = set;
+export function setKeepRule(workingSet: WorkingSet, limits: KeepLimits): KeepRuleResult {
+  const { revision, keepRules } = workingSet;
   const prefixRow = keyRow(limits.prefix);
   const [found] = findOverlappingRules(keepRules, prefixRow);
   const before = found ?? HISTORY_RULE_DEFAULTS;
   const { changesMax = before.changesMax, bytesMax = before.bytesMax } = limits;
   if (found !== undefined) {
     if (found.prefixRow !== prefixRow) return { status: 'rule-overlaps', prefix: keyOfRow(found.prefixRow) };
-    updateRule(set, found, () => ({ changesMax, bytesMax }));
+    updateRule(workingSet, found, () => ({ changesMax, bytesMax }));
     return { status: 'set', revision };
   }
   if (keepRules.filter(({ isRemoved }) => isRemoved !== true).length >= HISTORY_RULES_MAX)
     return { status: 'rules-full' };
   const rule = { id: revision, prefixRow, changesMax, bytesMax, changes: 0, bytes: 0, first: 0, next: 0 };
-  set.keepRules = [...keepRules, rule];
+  workingSet.keepRules = [...keepRules, rule];
   // A node that lacks the rule names no authors. This has its writes refused, and proposed again.
-  set.put(AUTH_REVISION_ROW, encodeCount(revision));
+  workingSet.put(AUTH_REVISION_ROW, encodeCount(revision));
   return { status: 'set', revision };
 }
 
 /** Its changes are hidden at once, and `trimKept` drops their rows. */
-export function removeKeepRule(set: WorkingSet, prefix: string): RemovalResult {
-  const rule = findKeepRule(set.keepRules, keyRow(prefix));
+export function removeKeepRule(workingSet: WorkingSet, prefix: string): RemovalResult {
+  const rule = findKeepRule(workingSet.keepRules, keyRow(prefix));
   if (rule?.prefixRow !== keyRow(prefix)) return { status: 'expired', count: 0 };
-  updateRule(set, rule, () => ({ isRemoved: true }));
+  updateRule(workingSet, rule, () => ({ isRemoved: true }));
   return { status: 'expired', count: 1 };
 }
 
-export function* trimKept(set: WorkingSet, changesMax: number): Reading<RemovalResult> {
+export function* trimKept(workingSet: WorkingSet, changesMax: number): RowReads<RemovalResult> {
   let count = 0;
-  for (const rule of set.keepRules) count += yield* trimRule(set, rule, changesMax - count);
+  for (const rule of workingSet.keepRules) count += yield* trimRule(workingSet, rule, changesMax - count);
   return { status: 'expired', count };
 }
 
 /** Deletes the kept values of a key, and notes in each of their changes who did that. */
-export function* eraseKept(set: WorkingSet, key: string): Reading<RemovalResult> {
-  const rule = findKeepRule(set.keepRules, keyRow(key));
+export function* eraseKept(workingSet: WorkingSet, key: string): RowReads<RemovalResult> {
+  const rule = findKeepRule(workingSet.keepRules, keyRow(key));
   if (rule === undefined) return { status: 'expired', count: 0 };
   // If the key had expired or awaited its purge, this entry has just removed its last value.
-  yield* storeChanges(set);
-  yield* fetchRows(set, [keptRefsRow(rule, key)]);
-  const refs = [...readRefs(set, rule, key)];
+  yield* storeChanges(workingSet);
+  yield* fetchRows(workingSet, [keptRefsRow(rule, key)]);
+  const refs = [...readRefs(workingSet, rule, key)];
   yield* fetchRows(
-    set,
+    workingSet,
     refs.map(({ number }) => keptChangeRow(rule, number)),
   );
   let count = 0;
   for (const [at, { number, bytes }] of refs.entries()) {
-    const change = decode(KEPT_CHANGE, recordOf(set, keptChangeRow(rule, number)));
+    const change = decode(KEPT_CHANGE, recordOf(workingSet, keptChangeRow(rule, number)));
     if (change.replaced === undefined || change.erased !== undefined) continue;
-    const record = encode(KEPT_CHANGE, { ...change, hasValue: false, erased: currentOrigin(set) });
-    set.put(keptChangeRow(rule, number), record);
-    set.delete(keptValueRow(rule, number));
-    updateRule(set, rule, (now) => ({ bytes: now.bytes - bytes + record.length }));
+    const record = encode(KEPT_CHANGE, { ...change, hasValue: false, erased: currentOrigin(workingSet) });
+    workingSet.put(keptChangeRow(rule, number), record);
+    workingSet.delete(keptValueRow(rule, number));
+    updateRule(workingSet, rule, (now) => ({ bytes: now.bytes - bytes + record.length }));
     refs[at] = { number, bytes: record.length };
     count += 1;
   }
-  if (count > 0) set.put(keptRefsRow(rule, key), encode(KEPT_REFS, refs));
+  if (count > 0) workingSet.put(keptRefsRow(rule, key), encode(KEPT_REFS, refs));
   return { status: 'expired', count };
 }

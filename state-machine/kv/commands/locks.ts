@@ -36,31 +36,31 @@ import type { WorkingSet } from '../working-set.js';
  * Takes a free permit, unless others wait for it. Otherwise it joins the queue, or keeps its place
  * there. For a client that has a permit already, it restarts the time to live.
  */
-export function applyLock(set: WorkingSet, command: LockCommand): LockResult {
+export function applyLock(workingSet: WorkingSet, command: LockCommand): LockResult {
   const { id, holder, ttlMs, wait = false } = command;
-  const { revision, logTimeMs } = set;
+  const { revision, logTimeMs } = workingSet;
   const keys = permitKeys(command);
   const value = Buffer.from(encodeLockValue(id, holder));
   const head = Buffer.from(encodeLockValue(id));
-  const held = findPermit(set, keys, head);
+  const held = findPermit(workingSet, keys, head);
   if (held !== undefined) {
-    putKey(set, findKey(set, held.key), { value, ttlMs });
+    putKey(workingSet, findKey(workingSet, held.key), { value, ttlMs });
     return { status: 'locked', revision, key: held.key, token: held.token };
   }
   const deadlineMs = logTimeMs + Math.min(ttlMs, PLACE_MS_MAX);
   const own = Waiter.create({ permits: keys.length, deadlineMs, revision, value });
-  const waiters = decodeWaiters(set.get(queueRow(command)), logTimeMs);
+  const waiters = decodeWaiters(workingSet.get(queueRow(command)), logTimeMs);
   const place = waiters.findIndex((waiter) => waiter.valueStartsWith(head));
   waiters[place < 0 ? waiters.length : place] = own;
-  const key = handOver(set, keys, waiters, { own, ttlMs });
+  const key = handOver(workingSet, keys, waiters, { own, ttlMs });
   const position = waiters.indexOf(own) + 1;
-  const records = keys.map((one) => findKey(set, one).record);
-  const holdsData = supports(set.format, 'lockOnData') && records.every(isData);
+  const records = keys.map((one) => findKey(workingSet, one).record);
+  const holdsData = supports(workingSet.format, 'lockOnData') && records.every(isData);
   // A value that expires may be the lock of a client that takes it by a plain `set`.
   const isQueued = wait && position <= WAITERS_MAX && !(holdsData && records.every(isPermanent));
-  storeWaiters(set, command, isQueued ? waiters : waiters.filter((waiter) => waiter !== own));
+  storeWaiters(workingSet, command, isQueued ? waiters : waiters.filter((waiter) => waiter !== own));
   if (key !== undefined) return { status: 'locked', revision, key, token: revision };
-  const currentRevision = findKey(set, permitKey(command, 0)).header?.revision ?? 0;
+  const currentRevision = findKey(workingSet, permitKey(command, 0)).header?.revision ?? 0;
   const status = holdsData ? 'holds-data' : 'not-locked';
   return { status, revision, position: isQueued ? position : 0, currentRevision };
 }
@@ -74,17 +74,17 @@ function isPermanent(record: Buffer | undefined): boolean {
 }
 
 /** Gives up a permit or a place in the queue. The next waiter gets the permit in the same entry. */
-export function applyUnlock(set: WorkingSet, command: UnlockCommand): UnlockResult {
+export function applyUnlock(workingSet: WorkingSet, command: UnlockCommand): UnlockResult {
   const keys = permitKeys(command);
   const head = command.id === undefined ? undefined : Buffer.from(encodeLockValue(command.id));
-  const held = head && findPermit(set, keys, head);
+  const held = head && findPermit(workingSet, keys, head);
   // Deleted, not overwritten: the revision that created the key is the token of its holder.
-  if (held !== undefined) removeKey(set, findKey(set, held.key));
-  const waiters = decodeWaiters(set.get(queueRow(command)), set.logTimeMs);
+  if (held !== undefined) removeKey(workingSet, findKey(workingSet, held.key));
+  const waiters = decodeWaiters(workingSet.get(queueRow(command)), workingSet.logTimeMs);
   const others = waiters.filter((waiter) => head === undefined || !waiter.valueStartsWith(head));
-  handOver(set, keys, others);
-  storeWaiters(set, command, others);
-  return { status: 'unlocked', revision: set.revision, isReleased: held !== undefined };
+  handOver(workingSet, keys, others);
+  storeWaiters(workingSet, command, others);
+  return { status: 'unlocked', revision: workingSet.revision, isReleased: held !== undefined };
 }
 
 /**
@@ -95,26 +95,26 @@ export function applyUnlock(set: WorkingSet, command: UnlockCommand): UnlockResu
  * @returns the key that the caller has got
  */
 function handOver(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   keys: readonly string[],
   waiters: Waiter[],
   caller?: { readonly own: Waiter; readonly ttlMs: number },
 ): string | undefined {
   let ownKey: string | undefined;
   for (const [permit, key] of keys.entries()) {
-    const found = findKey(set, key);
+    const found = findKey(workingSet, key);
     if (found.record !== undefined) continue;
     const next = waiters.find(({ permits }) => permit < permits);
     // A waiter that may have lost its rights keeps its place, but must ask again to get the permit.
-    if (next === undefined || haveRightsChanged(set, next.revision)) break;
+    if (next === undefined || haveRightsChanged(workingSet, next.revision)) break;
     // So must one for which a quota has no room. The leader then tells it so.
-    const room = findRoom(set, key);
+    const room = findRoom(workingSet, key);
     if (room.keys < 1 || room.bytes < Buffer.byteLength(key) + next.value.length) break;
     waiters.splice(waiters.indexOf(next), 1);
     const isCaller = next === caller?.own;
-    putKey(set, found, {
+    putKey(workingSet, found, {
       value: next.value,
-      ttlMs: isCaller ? caller.ttlMs : next.deadlineMs - set.logTimeMs,
+      ttlMs: isCaller ? caller.ttlMs : next.deadlineMs - workingSet.logTimeMs,
     });
     if (isCaller) ownKey = key;
   }
@@ -122,9 +122,9 @@ function handOver(
 }
 
 /** @param head how the values with one id begin */
-function findPermit(set: WorkingSet, keys: readonly string[], head: Uint8Array) {
+function findPermit(workingSet: WorkingSet, keys: readonly string[], head: Uint8Array) {
   for (const key of keys) {
-    const { record } = findKey(set, key);
+    const { record } = findKey(workingSet, key);
     if (record !== undefined && startsWith(inlineValue(record), head))
       return { key, token: decodeMetadata(record).created.revision };
   }
@@ -135,10 +135,10 @@ function queueRow(target: LockTarget): Row {
   return waitersRow(permitKey(target, 0));
 }
 
-function storeWaiters(set: WorkingSet, target: LockTarget, waiters: readonly Waiter[]): void {
+function storeWaiters(workingSet: WorkingSet, target: LockTarget, waiters: readonly Waiter[]): void {
   const row = queueRow(target);
-  if (waiters.length > 0) set.put(row, encodeWaiters(waiters));
-  else if (set.get(row) !== undefined) set.delete(row);
+  if (waiters.length > 0) workingSet.put(row, encodeWaiters(waiters));
+  else if (workingSet.get(row) !== undefined) workingSet.delete(row);
 }
 
 const LONGEST_VALUE = Buffer.from(encodeLockValue('x'.repeat(64), '€'.repeat(HOLDER_LENGTH_MAX)));

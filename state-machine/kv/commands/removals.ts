@@ -15,64 +15,75 @@ import {
 import { timeLeftMs } from '../layout/deadlines.js';
 import { entryBytes, type Usage } from '../layout/stretches.js';
 import { RangeBudget } from '../operations/range-budget.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import type { ExpireKeysCommand } from './command.js';
 
 /** The usage of a prefix. Before state format 6, undefined if it has too many keys to count. */
-export function* measurePrefix(set: WorkingSet, prefix: string): Reading<Usage | undefined> {
-  const bounds = set.order.prefixRows(prefix);
-  if (supports(set.format, 'largeQuotas')) return yield* measureKeys(set, bounds);
+export function* measurePrefix(workingSet: WorkingSet, prefix: string): RowReads<Usage | undefined> {
+  const bounds = workingSet.order.prefixRows(prefix);
+  if (supports(workingSet.format, 'largeQuotas')) return yield* measureKeys(workingSet, bounds);
   const budget = new RangeBudget();
   const usage = { keys: 0, bytes: 0 };
   yield* scanRows(bounds, (row, record) => {
     usage.keys += 1;
-    usage.bytes += entryBytes(row, record, set.order);
+    usage.bytes += entryBytes(row, record, workingSet.order);
     return budget.charge(row, record);
   });
   return budget.isExceeded ? undefined : usage;
 }
 
-export function* endLeaseWithKeys(set: WorkingSet, id: LeaseId, isExpired: boolean): Reading<LeaseResult> {
-  const rowsMax = supports(set.format, 'continuations') ? FIRST_BATCH_KEYS_MAX : Infinity;
+export function* endLeaseWithKeys(
+  workingSet: WorkingSet,
+  id: LeaseId,
+  isExpired: boolean,
+): RowReads<LeaseResult> {
+  const rowsMax = supports(workingSet.format, 'continuations') ? FIRST_BATCH_KEYS_MAX : Infinity;
   const rows: Row[] = [];
   yield* scanRows(attachedRows(id), (row) => rows.push(keyRowOfAttached(row)) <= rowsMax);
-  const [firstDeferred] = rows.splice(yield* countKeysOfStep(set, rows.slice(0, rowsMax)));
-  const attachedCount = set.getCounter(leaseKeysRow(id)) - rows.length;
+  const [firstDeferred] = rows.splice(yield* countKeysOfStep(workingSet, rows.slice(0, rowsMax)));
+  const attachedCount = workingSet.getCounter(leaseKeysRow(id)) - rows.length;
   const deferred =
     firstDeferred === undefined
       ? undefined
-      : yield* findDeferredLeaseKeys(set, id, firstDeferred, attachedCount);
-  yield* fetchKeys(set, rows);
+      : yield* findDeferredLeaseKeys(workingSet, id, firstDeferred, attachedCount);
+  yield* fetchKeys(workingSet, rows);
   const kind = isExpired ? 'expired' : 'delete';
-  const result = endLease(set, id, isExpired, () => removeKeys(set, rows, kind) + (deferred?.keysLeft ?? 0));
+  const result = endLease(
+    workingSet,
+    id,
+    isExpired,
+    () => removeKeys(workingSet, rows, kind) + (deferred?.keysLeft ?? 0),
+  );
   if (deferred !== undefined && result.status === 'lease-ended')
-    yield* scheduleLeaseKeys(set, deferred, kind);
+    yield* scheduleLeaseKeys(workingSet, deferred, kind);
   return result;
 }
 
 /** Returns how many of the keys existed. */
-function removeKeys(set: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): number {
-  return rows.filter((row) => removeKey(set, findKey(set, set.order.keyOfRow(row)), kind)).length;
+function removeKeys(workingSet: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): number {
+  return rows.filter((row) =>
+    removeKey(workingSet, findKey(workingSet, workingSet.order.keyOfRow(row)), kind),
+  ).length;
 }
 
 /**
  * Checks each key again: it must have expired at the time of this entry. A write since the
  * leader found it saves it only by moving the deadline, or a busy key with `keepTtl` would live on.
  */
-export function* expireKeys(set: WorkingSet, { keys }: ExpireKeysCommand): Reading<RemovalResult> {
+export function* expireKeys(workingSet: WorkingSet, { keys }: ExpireKeysCommand): RowReads<RemovalResult> {
   const due = keys.filter(({ key, revision }) => {
-    const { header } = findKey(set, key);
+    const { header } = findKey(workingSet, key);
     if (header === undefined || header.deadlineMs === 0) return false;
-    if (header.revision !== revision && !supports(set.format, 'keepTtl')) return false;
-    return timeLeftMs(header.deadlineMs, set) === 0;
+    if (header.revision !== revision && !supports(workingSet.format, 'keepTtl')) return false;
+    return timeLeftMs(header.deadlineMs, workingSet) === 0;
   });
   return {
     status: 'expired',
     count: yield* removeExpiredKeys(
-      set,
+      workingSet,
       due.map(({ key }) => key),
     ),
   };

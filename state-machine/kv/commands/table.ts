@@ -59,23 +59,23 @@ export const STORE_COMMANDS: Definitions = {
     feature: 'base',
     codec: struct({ ttlMs: INTEGER, sessionsMax: INTEGER }),
     rows: () => [SESSION_COUNT_ROW],
-    apply: (set, { ttlMs, sessionsMax }) => openSession(set, ttlMs, sessionsMax),
+    apply: (workingSet, { ttlMs, sessionsMax }) => openSession(workingSet, ttlMs, sessionsMax),
   },
   'close-session': {
     code: 32,
     feature: 'closeSession',
     codec: struct({ clientId: INTEGER }),
     rows: ({ clientId }) => [SESSION_COUNT_ROW, sessionRow(clientId)],
-    apply: (set, { clientId }) => closeSession(set, clientId),
+    apply: (workingSet, { clientId }) => closeSession(workingSet, clientId),
   },
   'close-sessions': {
     code: 34,
     feature: 'closeSessions',
     codec: struct({ clientIds: rest(INTEGER) }),
     rows: ({ clientIds }) => [SESSION_COUNT_ROW, ...clientIds.map(sessionRow)],
-    apply: (set, { clientIds }) => ({
+    apply: (workingSet, { clientIds }) => ({
       status: 'expired',
-      count: clientIds.reduce((sum, id) => sum + closeSession(set, id).count, 0),
+      count: clientIds.reduce((sum, id) => sum + closeSession(workingSet, id).count, 0),
     }),
   },
   'expire-sessions': {
@@ -83,7 +83,7 @@ export const STORE_COMMANDS: Definitions = {
     feature: 'base',
     codec: struct({ clientIds: rest(INTEGER) }),
     rows: ({ clientIds }) => [SESSION_COUNT_ROW, ...clientIds.map(sessionRow)],
-    apply: (set, { clientIds }) => expireSessions(set, clientIds),
+    apply: (workingSet, { clientIds }) => expireSessions(workingSet, clientIds),
   },
   'expire-keys': {
     code: 5,
@@ -121,7 +121,7 @@ export const STORE_COMMANDS: Definitions = {
     formatOfOptions: formatOfLeaseId,
     codec: struct({ id: LEASE_ID, ttlMs: TTL_MS }),
     rows: ({ id }) => [LEASE_COUNT_ROW, leaseRow(id)],
-    apply: (set, { id, ttlMs }) => grantLease(set, id, ttlMs),
+    apply: (workingSet, { id, ttlMs }) => grantLease(workingSet, id, ttlMs),
   },
   'keep-alive': {
     code: 16,
@@ -129,8 +129,8 @@ export const STORE_COMMANDS: Definitions = {
     formatOfOptions: formatOfLeaseId,
     codec: struct({ id: LEASE_ID }),
     rows: ({ id }) => [leaseRow(id)],
-    apply(set, renewal) {
-      const ttlMs = renewLease(set, renewal);
+    apply(workingSet, renewal) {
+      const ttlMs = renewLease(workingSet, renewal);
       return ttlMs === 0 ? { status: 'no-lease' } : { status: 'kept-alive', ttlMs };
     },
   },
@@ -139,9 +139,9 @@ export const STORE_COMMANDS: Definitions = {
     feature: 'leaseRenewals',
     codec: struct({ renewals: rest(struct({ id: LEASE_ID, ttlLeftMs: [1, TTL_MS] }), RENEWALS_MAX) }),
     rows: ({ renewals }) => renewals.map(({ id }) => leaseRow(id)),
-    apply: (set, { renewals }) => ({
+    apply: (workingSet, { renewals }) => ({
       status: 'renewed',
-      ttlsMs: renewals.map((one) => renewLease(set, one)),
+      ttlsMs: renewals.map((one) => renewLease(workingSet, one)),
     }),
   },
   'end-lease': {
@@ -151,7 +151,7 @@ export const STORE_COMMANDS: Definitions = {
     codec: struct({ id: LEASE_ID, isExpired: BOOLEAN }),
     rows: ({ id }) => [LEASE_COUNT_ROW, ...leaseRows(id)],
     isAlone: always,
-    apply: (set, { id, isExpired }) => endLeaseWithKeys(set, id, isExpired),
+    apply: (workingSet, { id, isExpired }) => endLeaseWithKeys(workingSet, id, isExpired),
   },
   auth: {
     code: 20,
@@ -165,8 +165,8 @@ export const STORE_COMMANDS: Definitions = {
     feature: 'quotas',
     codec: struct({ keysMax: INTEGER, bytesMax: INTEGER, prefix: KEY }),
     isAlone: always,
-    *apply(set, command) {
-      return applyQuota(set, command, yield* measurePrefix(set, command.prefix));
+    *apply(workingSet, command) {
+      return applyQuota(workingSet, command, yield* measurePrefix(workingSet, command.prefix));
     },
   },
   'set-keep-rule': {
@@ -179,7 +179,7 @@ export const STORE_COMMANDS: Definitions = {
     code: 71,
     feature: 'keptChanges',
     codec: struct({ prefix: KEY }),
-    apply: (set, { prefix }) => removeKeepRule(set, prefix),
+    apply: (workingSet, { prefix }) => removeKeepRule(workingSet, prefix),
   },
   'erase-kept': {
     code: 72,
@@ -187,21 +187,24 @@ export const STORE_COMMANDS: Definitions = {
     codec: struct({ key: KEY }),
     keys: ({ key }) => [key],
     inspects: ({ key }) => [{ key }],
-    apply: (set, { key }) => eraseKept(set, key),
+    apply: (workingSet, { key }) => eraseKept(workingSet, key),
   },
   'trim-kept': {
     code: 73,
     feature: 'keptChanges',
     codec: struct({ changesMax: UINT32 }),
     isAlone: always,
-    apply: (set, { changesMax }) => trimKept(set, changesMax),
+    apply: (workingSet, { changesMax }) => trimKept(workingSet, changesMax),
   },
   compact: {
     code: 24,
     feature: 'versionRows',
     codec: struct({ etcdRevision: INTEGER }),
     rows: () => [COMPACTED_ROW],
-    apply: (set, { etcdRevision }) => ({ status: 'compacted', isRaised: compactHistory(set, etcdRevision) }),
+    apply: (workingSet, { etcdRevision }) => ({
+      status: 'compacted',
+      isRaised: compactHistory(workingSet, etcdRevision),
+    }),
   },
   'trim-history': {
     code: 13,
@@ -212,9 +215,9 @@ export const STORE_COMMANDS: Definitions = {
       values: rest(struct({ changeIndex: UINT32, revision: INTEGER, key: KEY })),
     }),
     keys: ({ values }) => values.map(keyOf),
-    apply: (set, command) => ({
+    apply: (workingSet, command) => ({
       status: 'expired',
-      count: trimHistory(set, command),
+      count: trimHistory(workingSet, command),
     }),
   },
   'keep-previous': {
@@ -222,9 +225,9 @@ export const STORE_COMMANDS: Definitions = {
     feature: 'previousValues',
     codec: struct({}),
     isAlone: always,
-    apply(set) {
-      set.keepPrevious();
-      return { status: 'upgraded', format: set.format };
+    apply(workingSet) {
+      workingSet.keepPrevious();
+      return { status: 'upgraded', format: workingSet.format };
     },
   },
   upgrade: {
@@ -240,8 +243,8 @@ export const STORE_COMMANDS: Definitions = {
     feature: 'wallClock',
     formatOfOptions: ({ doubtMs }) => FIRST_FORMAT[doubtMs === undefined ? 'wallClock' : 'corrections'],
     codec: WALL_CLOCK,
-    apply(set, command) {
-      setWallClock(set, command);
+    apply(workingSet, command) {
+      setWallClock(workingSet, command);
       return { status: 'clock-set' };
     },
   },
@@ -249,17 +252,17 @@ export const STORE_COMMANDS: Definitions = {
     code: 40,
     feature: 'archiveRecord',
     codec: struct({ id: KEY }),
-    apply(set, { id }) {
+    apply(workingSet, { id }) {
       // Not in the chain: a state that has only this counts as unused.
-      set.putUnchained(ARCHIVE_ROW, Buffer.from(id));
-      return { status: 'upgraded', format: set.format };
+      workingSet.putUnchained(ARCHIVE_ROW, Buffer.from(id));
+      return { status: 'upgraded', format: workingSet.format };
     },
   },
   mark: {
     code: 9,
     feature: 'base',
     codec: struct({}),
-    apply: (set) => ({ status: 'marked', chain: chainToHex(set.chain) }),
+    apply: (workingSet) => ({ status: 'marked', chain: chainToHex(workingSet.chain) }),
   },
   attest: {
     code: 10,

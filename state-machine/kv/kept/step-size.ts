@@ -6,7 +6,7 @@
 import { readHeaders } from '../keys/reads.js';
 import { findKeepRule } from '../layout/kept-rows.js';
 import { decodeHeader, isBlob } from '../layout/records.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -14,19 +14,19 @@ import type { WorkingSet } from '../working-set.js';
 const STEP_BYTES_MAX = 1024 * 1024;
 
 /** The size of the blob that the deletion of this key copies; usually 0. */
-export function measureCopy(set: WorkingSet, row: Row, record: Buffer): number {
-  if (findKeepRule(set.keepRules, row) === undefined) return 0;
+export function measureCopy(workingSet: WorkingSet, row: Row, record: Buffer): number {
+  if (findKeepRule(workingSet.keepRules, row) === undefined) return 0;
   const { valueBytes } = decodeHeader(record);
   return isBlob(valueBytes) ? valueBytes : 0;
 }
 
 /** How many of the keys of these rows one step may delete, from the first on. */
-export function* countKeysOfStep(set: WorkingSet, rows: readonly Row[]): Reading<number> {
-  const covered = rows.filter((row) => findKeepRule(set.keepRules, row) !== undefined);
+export function* countKeysOfStep(workingSet: WorkingSet, rows: readonly Row[]): RowReads<number> {
+  const covered = rows.filter((row) => findKeepRule(workingSet.keepRules, row) !== undefined);
   if (covered.length === 0) return rows.length;
   let bytes = 0;
   for (const [row, record] of yield* readHeaders(covered)) {
-    bytes += measureCopy(set, row, record);
+    bytes += measureCopy(workingSet, row, record);
     if (bytes >= STEP_BYTES_MAX) return rows.indexOf(row) + 1;
   }
   return rows.length;

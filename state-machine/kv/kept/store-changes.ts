@@ -17,7 +17,7 @@ import {
   type KeptRef,
 } from '../layout/kept-rows.js';
 import { blobRowOf, decodeHeader, inlineValue } from '../layout/records.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import type { Row } from '../rows.js';
 import type { ChangeToKeep, WorkingSet } from '../working-set.js';
 
@@ -31,18 +31,19 @@ export const ENTRY_COPY_BYTES_MAX = 64 * 1024 * 1024;
 const DROPS_PER_CHANGE = 2;
 
 /** Stores the noted changes of an entry, and makes room for them. The leader trims what is left. */
-export function* storeAndTrim(set: WorkingSet): Reading {
+export function* storeAndTrim(workingSet: WorkingSet): RowReads {
   const counts = new Map<number, number>();
-  for (const { rule } of set.changesToKeep) counts.set(rule.id, (counts.get(rule.id) ?? 0) + 1);
-  yield* storeChanges(set);
-  for (const rule of set.keepRules) yield* trimRule(set, rule, DROPS_PER_CHANGE * (counts.get(rule.id) ?? 0));
+  for (const { rule } of workingSet.changesToKeep) counts.set(rule.id, (counts.get(rule.id) ?? 0) + 1);
+  yield* storeChanges(workingSet);
+  for (const rule of workingSet.keepRules)
+    yield* trimRule(workingSet, rule, DROPS_PER_CHANGE * (counts.get(rule.id) ?? 0));
 }
 
 /** Stores the noted changes. The rows are the same however these are divided among calls. */
-export function* storeChanges(set: WorkingSet): Reading {
-  const noted = set.changesToKeep.splice(0);
+export function* storeChanges(workingSet: WorkingSet): RowReads {
+  const noted = workingSet.changesToKeep.splice(0);
   yield* fetchRows(
-    set,
+    workingSet,
     noted.map(({ rule, change }) => keptRefsRow(rule, change.key)),
   );
   let copiedBytes = 0;
@@ -52,41 +53,45 @@ export function* storeChanges(set: WorkingSet): Reading {
       previous !== undefined &&
       copiedBytes < ENTRY_COPY_BYTES_MAX &&
       decodeHeader(previous).valueBytes < one.rule.bytesMax;
-    const value = fits ? yield* readValue(set, previous) : undefined;
+    const value = fits ? yield* readValue(workingSet, previous) : undefined;
     copiedBytes += value?.length ?? 0;
-    addChange(set, one, previous, value);
+    addChange(workingSet, one, previous, value);
   }
 }
 
 /** A blob can't be shared with the history, since each node deletes it at a time of its own. */
-function* readValue(set: WorkingSet, record: Buffer): Reading<Buffer> {
+function* readValue(workingSet: WorkingSet, record: Buffer): RowReads<Buffer> {
   const row = blobRowOf(decodeHeader(record));
   if (row === undefined) return inlineValue(record);
-  yield* fetchRows(set, [row]);
-  const blob = set.get(row);
+  yield* fetchRows(workingSet, [row]);
+  const blob = workingSet.get(row);
   invariant(blob !== undefined, 'the blob of a replaced record is missing');
   return blob;
 }
 
 function addChange(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { rule, change: { kind, key, record }, revision, origin }: ChangeToKeep,
   previous: Buffer | undefined,
   value: Buffer | undefined,
 ): void {
   // All rules share one sequence, so that a listing can merge their changes.
-  const number = set.keepRules.reduce((highest, { next }) => Math.max(highest, next), 0);
+  const number = workingSet.keepRules.reduce((highest, { next }) => Math.max(highest, next), 0);
   const [written, replaced] = [record && withoutValue(record), previous && withoutValue(previous)];
   const hasValue = value !== undefined;
   const stored = encode(KEPT_CHANGE, { kind, key, revision, origin, written, replaced, hasValue });
-  putNew(set, keptChangeRow(rule, number), stored);
-  if (hasValue) putNew(set, keptValueRow(rule, number), value);
+  putNew(workingSet, keptChangeRow(rule, number), stored);
+  if (hasValue) putNew(workingSet, keptValueRow(rule, number), value);
   const bytes = stored.length + (value?.length ?? 0);
-  updateRule(set, rule, (now) => ({ next: number + 1, changes: now.changes + 1, bytes: now.bytes + bytes }));
-  const refs = [...readRefs(set, rule, key), { number, bytes }];
+  updateRule(workingSet, rule, (now) => ({
+    next: number + 1,
+    changes: now.changes + 1,
+    bytes: now.bytes + bytes,
+  }));
+  const refs = [...readRefs(workingSet, rule, key), { number, bytes }];
   // The versions of a key must have no gap, or a revert would put back the wrong one.
   const keptCount = previous !== undefined && !hasValue ? 1 : rule.changesMax;
-  dropOldest(set, rule, key, refs, Math.max(0, refs.length - keptCount));
+  dropOldest(workingSet, rule, key, refs, Math.max(0, refs.length - keptCount));
 }
 
 function withoutValue(record: Buffer): Buffer {
@@ -94,29 +99,29 @@ function withoutValue(record: Buffer): Buffer {
 }
 
 /** A row that is known to be new leaves no tombstone if it is dropped soon. */
-function putNew(set: WorkingSet, row: Row, record: Buffer): void {
-  set.addFetched(row, undefined);
-  set.put(row, record);
+function putNew(workingSet: WorkingSet, row: Row, record: Buffer): void {
+  workingSet.addFetched(row, undefined);
+  workingSet.put(row, record);
 }
 
 /** Drops the rule's oldest changes while it is too large, and returns their number. */
-export function* trimRule(set: WorkingSet, rule: KeepRule, countMax: number): Reading<number> {
+export function* trimRule(workingSet: WorkingSet, rule: KeepRule, countMax: number): RowReads<number> {
   let excess = measureExcess(rule);
   if (excess === 0 || countMax === 0) return 0;
-  const oldest = (yield* scanCurrent(set, keptChangeRows(rule), countMax)).map(([row, record]) => ({
+  const oldest = (yield* scanCurrent(workingSet, keptChangeRows(rule), countMax)).map(([row, record]) => ({
     number: numberOfKeptRow(row),
     key: decode(KEPT_CHANGE, record).key,
   }));
   yield* fetchRows(
-    set,
+    workingSet,
     oldest.map(({ key }) => keptRefsRow(rule, key)),
   );
   let count = 0;
   for (const { number, key } of oldest) {
-    const refs = readRefs(set, rule, key);
+    const refs = readRefs(workingSet, rule, key);
     invariant(refs[0]?.number === number, 'the oldest kept change of a rule is not the oldest of its key');
-    dropOldest(set, rule, key, refs, 1);
-    updateRule(set, rule, () => ({ first: number + 1 }));
+    dropOldest(workingSet, rule, key, refs, 1);
+    updateRule(workingSet, rule, () => ({ first: number + 1 }));
     count += 1;
     excess -= refs[0].bytes;
     if (excess <= 0) break;
@@ -124,34 +129,34 @@ export function* trimRule(set: WorkingSet, rule: KeepRule, countMax: number): Re
   return count;
 }
 
-export function readRefs(set: WorkingSet, rule: KeepRule, key: string): readonly KeptRef[] {
-  return decodeKeptRefs(set.get(keptRefsRow(rule, key)));
+export function readRefs(workingSet: WorkingSet, rule: KeepRule, key: string): readonly KeptRef[] {
+  return decodeKeptRefs(workingSet.get(keptRefsRow(rule, key)));
 }
 
 /** Drops the first `count` of these changes of the key, and stores the list of the others. */
 function dropOldest(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   rule: KeepRule,
   key: string,
   refs: readonly KeptRef[],
   count: number,
 ): void {
   for (const { number, bytes } of refs.slice(0, count)) {
-    set.delete(keptChangeRow(rule, number));
-    set.delete(keptValueRow(rule, number));
-    updateRule(set, rule, (now) => ({ changes: now.changes - 1, bytes: now.bytes - bytes }));
+    workingSet.delete(keptChangeRow(rule, number));
+    workingSet.delete(keptValueRow(rule, number));
+    updateRule(workingSet, rule, (now) => ({ changes: now.changes - 1, bytes: now.bytes - bytes }));
   }
-  if (count === refs.length) set.delete(keptRefsRow(rule, key));
-  else set.put(keptRefsRow(rule, key), encode(KEPT_REFS, refs.slice(count)));
+  if (count === refs.length) workingSet.delete(keptRefsRow(rule, key));
+  else workingSet.put(keptRefsRow(rule, key), encode(KEPT_REFS, refs.slice(count)));
 }
 
 /** A removed rule is forgotten with its last change. */
 export function updateRule(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { id }: KeepRule,
   change: (now: KeepRule) => Partial<KeepRule>,
 ): void {
-  set.keepRules = set.keepRules
+  workingSet.keepRules = workingSet.keepRules
     .map((rule) => (rule.id === id ? { ...rule, ...change(rule) } : rule))
     .filter(({ isRemoved, changes }) => isRemoved !== true || changes > 0);
 }

@@ -11,7 +11,7 @@ import {
 } from '../layout/deadlines.js';
 import { overlaps } from '../layout/pending-deletes.js';
 import { decodeHeader } from '../layout/records.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import { EXPIRY_ROWS, type Row, type RowBounds } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { findKey, removeKey } from './keys.js';
@@ -25,28 +25,28 @@ export interface RemovalResult {
 }
 
 /** The keys must be in the working set. Returns how many of them existed. */
-export function* removeExpiredKeys(set: WorkingSet, keys: readonly string[]): Reading<number> {
-  const handled = yield* set.hooks.beforeExpiry(keys);
+export function* removeExpiredKeys(workingSet: WorkingSet, keys: readonly string[]): RowReads<number> {
+  const handled = yield* workingSet.hooks.beforeExpiry(keys);
   let { count } = handled;
   for (const key of handled.others) {
     // A hook may have written or deleted this key, while it took care of an earlier one.
-    if (!hasPassed(findKey(set, key).header?.deadlineMs ?? 0, set)) continue;
+    if (!hasPassed(findKey(workingSet, key).header?.deadlineMs ?? 0, workingSet)) continue;
     count += 1;
-    if (!(yield* set.hooks.expire(key))) removeKey(set, findKey(set, key), 'expired');
+    if (!(yield* workingSet.hooks.expire(key))) removeKey(workingSet, findKey(workingSet, key), 'expired');
   }
   return count;
 }
 
 /** Whether the key counts as gone, though it is still stored. */
-export function isGone(set: WorkingSet, key: string, deadlineMs: number): boolean {
-  return hasPassed(deadlineMs, set) && set.hooks.endsAtDeadline(key);
+export function isExpired(workingSet: WorkingSet, key: string, deadlineMs: number): boolean {
+  return hasPassed(deadlineMs, workingSet) && workingSet.hooks.endsAtDeadline(key);
 }
 
 /** The rows of all keys in the store whose deadlines have passed, from the index by deadline. */
-export function* findDueKeys(set: WorkingSet, limit: number): Reading<readonly Row[] | 'too-many'> {
-  const { order } = set;
+export function* findDueKeys(workingSet: WorkingSet, limit: number): RowReads<readonly Row[] | 'too-many'> {
+  const { order } = workingSet;
   const rows: Row[] = [];
-  for (const bounds of listDueBounds(set)) {
+  for (const bounds of listDueBounds(workingSet)) {
     const { entries, more } = yield* scanPage(bounds, limit);
     for (const [row] of entries) rows.push(order.keyRow(keyOfExpiryRow(row, order)));
     if (more || rows.length > limit) return 'too-many';
@@ -58,33 +58,38 @@ export function* findDueKeys(set: WorkingSet, limit: number): Reading<readonly R
  * How many keys of a range are gone, among those that are not in the working set. It reads the
  * index by deadline, unless more keys are due there than the range has.
  */
-export function* countExpiredKeys(set: WorkingSet, range: RowBounds, rangeKeys: number): Reading<number> {
-  const { order } = set;
+export function* countExpiredKeys(
+  workingSet: WorkingSet,
+  range: RowBounds,
+  rangeKeys: number,
+): RowReads<number> {
+  const { order } = workingSet;
   let [count, rowsLeft] = [0, rangeKeys];
-  for (const bounds of listDueBounds(set))
+  for (const bounds of listDueBounds(workingSet))
     yield* scanRows(bounds, (indexRow) => {
       const key = keyOfExpiryRow(indexRow, order);
       const row = order.keyRow(key);
-      const isCandidate = row >= range.gte && row < range.lt && !set.has(row);
-      if (isCandidate && isGone(set, key, deadlineOfRow(indexRow))) count += 1;
+      const isCandidate = row >= range.gte && row < range.lt && !workingSet.has(row);
+      if (isCandidate && isExpired(workingSet, key, deadlineOfRow(indexRow))) count += 1;
       rowsLeft -= 1;
       return rowsLeft >= 0;
     });
   // The index lists the keys of a pending delete until they are purged.
-  const mayBeDeleted = count > 0 && set.pendingDeletes.some((one) => overlaps(one, range));
+  const mayBeDeleted = count > 0 && workingSet.pendingDeletes.some((one) => overlaps(one, range));
   if (rowsLeft >= 0 && !mayBeDeleted) return count;
   count = 0;
-  yield* scanKeys(set, range, (row, record) => {
+  yield* scanKeys(workingSet, range, (row, record) => {
     const { deadlineMs } = decodeHeader(record);
-    if (deadlineMs !== 0 && !set.has(row) && isGone(set, order.keyOfRow(row), deadlineMs)) count += 1;
+    if (deadlineMs !== 0 && !workingSet.has(row) && isExpired(workingSet, order.keyOfRow(row), deadlineMs))
+      count += 1;
     return true;
   });
   return count;
 }
 
-function listDueBounds(set: WorkingSet): RowBounds[] {
-  const indexes = [TTL_ROWS, ...listClocks(set).map(clockRows)];
+function listDueBounds(workingSet: WorkingSet): RowBounds[] {
+  const indexes = [TTL_ROWS, ...listClocks(workingSet).map(clockRows)];
   // No deadline should be on a clock that was never in use, but a result must not rest on that.
   const unused = { gte: indexes.at(-1)?.lt ?? EXPIRY_ROWS.gte, lt: EXPIRY_ROWS.lt };
-  return [...indexes.map((index) => dueRows(index, set)), unused];
+  return [...indexes.map((index) => dueRows(index, workingSet)), unused];
 }

@@ -36,57 +36,72 @@ export interface KeyState {
   readonly record: Buffer | undefined;
 }
 
-export function findKey(set: ReadonlyWorkingSet, key: string, row = set.order.keyRow(key)): KeyState {
-  const record = set.get(row);
-  const deletedAt = findDelete(set.pendingDeletes, row, record)?.revision ?? Infinity;
-  invariant(deletedAt >= set.revision, 'a deleted key is used before it was purged');
+export function findKey(
+  workingSet: ReadonlyWorkingSet,
+  key: string,
+  row = workingSet.order.keyRow(key),
+): KeyState {
+  const record = workingSet.get(row);
+  const deletedAt = findDelete(workingSet.pendingDeletes, row, record)?.revision ?? Infinity;
+  invariant(deletedAt >= workingSet.revision, 'a deleted key is used before it was purged');
   return { key, row, header: record === undefined ? undefined : decodeHeader(record), record };
 }
 
-export function putKey(set: WorkingSet, found: KeyState, write: NewValue): void {
+export function putKey(workingSet: WorkingSet, found: KeyState, write: NewValue): void {
   const { key, row, header: before, record: recordBefore } = found;
   const { value } = write;
   const kept = write.keepTtl === true ? recordBefore : undefined;
   const lease = (kept && leaseOf(kept)) || (write.lease ?? 0);
-  const previous = releasePrevious(set, found);
-  moveLease(set, key, recordBefore, lease);
+  const previous = releasePrevious(workingSet, found);
+  moveLease(workingSet, key, recordBefore, lease);
   // A record has 16 bits for it, and an entry of format 5 may delete any number of keys.
-  const changeIndex = supports(set.format, 'continuations') ? set.putCount : set.keyChangeCount;
-  const { revision, logTimeMs, commandIndex } = set;
+  const changeIndex = supports(workingSet.format, 'continuations')
+    ? workingSet.putCount
+    : workingSet.keyChangeCount;
+  const { revision, logTimeMs, commandIndex } = workingSet;
   const deadlineMs = (kept && decodeHeader(kept).deadlineMs) || toDeadline(write, logTimeMs);
-  const metadata = !supports(set.format, 'keyMetadata')
+  const metadata = !supports(workingSet.format, 'keyMetadata')
     ? undefined
     : { commandIndex, lease, before: recordBefore };
   const record = encodeRecord({ revision, changeIndex, deadlineMs }, value, metadata);
-  set.put(row, record);
-  set.pendingDeletes = markRefilled(set.pendingDeletes, row);
-  if (isBlob(value.length)) set.put(blobRowAt(revision, changeIndex), asBuffer(value));
-  if (deadlineMs !== 0) putExpiryRow(set, expiryRow(deadlineMs, key, set.order));
-  set.hooks.afterChange(key, recordBefore, record);
+  workingSet.put(row, record);
+  workingSet.pendingDeletes = markRefilled(workingSet.pendingDeletes, row);
+  if (isBlob(value.length)) workingSet.put(blobRowAt(revision, changeIndex), asBuffer(value));
+  if (deadlineMs !== 0) putExpiryRow(workingSet, expiryRow(deadlineMs, key, workingSet.order));
+  workingSet.hooks.afterChange(key, recordBefore, record);
   const change = { kind: 'put', key, value, record, previous, commandIndex } as const;
-  set.addKeyChange(change);
-  noteChange(set, row, change);
+  workingSet.addKeyChange(change);
+  noteChange(workingSet, row, change);
   const newKeyBytes = before === undefined ? Buffer.byteLength(key) : 0;
   const bytes = newKeyBytes + value.length - (before?.valueBytes ?? 0);
   const keys = before === undefined ? 1 : 0;
-  countStored(set, row, keys, bytes);
-  addQuotaUsage(set, key, keys, bytes);
+  countStored(workingSet, row, keys, bytes);
+  addQuotaUsage(workingSet, key, keys, bytes);
 }
 
 /** Writes a key for a `set` or an `expire` of a client. */
-export function putClientKey(set: WorkingSet, key: string, write: NewValue, row?: Row): void {
-  putKey(set, findKey(set, key, row), set.hooks.beforeWrite(key, write));
+export function putClientKey(workingSet: WorkingSet, key: string, write: NewValue, row?: Row): void {
+  putKey(workingSet, findKey(workingSet, key, row), workingSet.hooks.beforeWrite(key, write));
 }
 
 /** Returns whether the key existed. */
-export function removeKey(set: WorkingSet, found: KeyState, kind: 'delete' | 'expired' = 'delete'): boolean {
+export function removeKey(
+  workingSet: WorkingSet,
+  found: KeyState,
+  kind: 'delete' | 'expired' = 'delete',
+): boolean {
   const { key, header } = found;
   if (header === undefined) return false;
   const bytes = Buffer.byteLength(key) + header.valueBytes;
-  const change = { kind, key, previous: removeRows(set, found, bytes), commandIndex: set.commandIndex };
-  set.addKeyChange(change);
-  noteChange(set, found.row, change);
-  addQuotaUsage(set, key, -1, -bytes);
+  const change = {
+    kind,
+    key,
+    previous: removeRows(workingSet, found, bytes),
+    commandIndex: workingSet.commandIndex,
+  };
+  workingSet.addKeyChange(change);
+  noteChange(workingSet, found.row, change);
+  addQuotaUsage(workingSet, key, -1, -bytes);
   return true;
 }
 
@@ -94,77 +109,81 @@ export function removeKey(set: WorkingSet, found: KeyState, kind: 'delete' | 'ex
  * The store has this row only if the key had the same deadline, and then this batch has deleted it.
  * A row that is known to be new leaves no tombstone if it is deleted soon, as that of a claim is.
  */
-function putExpiryRow(set: WorkingSet, row: Row): void {
-  if (!set.has(row)) set.addFetched(row, undefined);
-  set.put(row, encodeCount(set.revision));
+function putExpiryRow(workingSet: WorkingSet, row: Row): void {
+  if (!workingSet.has(row)) workingSet.addFetched(row, undefined);
+  workingSet.put(row, encodeCount(workingSet.revision));
 }
 
 /**
  * Removes the fetched key of that row if a pending delete has ended it. The change belongs to the
  * revision of that delete, which has taken it off the quotas already.
  */
-export function purgeKey(set: WorkingSet, row: Row): void {
-  if (set.pendingDeletes.length === 0) return;
-  const record = set.get(row);
-  const pending = findDelete(set.pendingDeletes, row, record);
+export function purgeKey(workingSet: WorkingSet, row: Row): void {
+  if (workingSet.pendingDeletes.length === 0) return;
+  const record = workingSet.get(row);
+  const pending = findDelete(workingSet.pendingDeletes, row, record);
   if (pending === undefined || record === undefined) return;
-  const [key, header] = [set.order.keyOfRow(row), decodeHeader(record)];
-  const previous = removeRows(set, { key, row, header, record }, Buffer.byteLength(key) + header.valueBytes);
+  const [key, header] = [workingSet.order.keyOfRow(row), decodeHeader(record)];
+  const previous = removeRows(
+    workingSet,
+    { key, row, header, record },
+    Buffer.byteLength(key) + header.valueBytes,
+  );
   const change = { kind: pending.kind, key, previous, commandIndex: 0 };
-  set.purged.push({ revision: pending.revision, change });
-  noteChange(set, row, change, pending);
+  workingSet.purged.push({ revision: pending.revision, change });
+  noteChange(workingSet, row, change, pending);
 }
 
 /** Returns the value for `Change.previous`. */
-function removeRows(set: WorkingSet, found: KeyState, bytes: number): Buffer | undefined {
-  set.delete(found.row);
-  const previous = releasePrevious(set, found);
-  moveLease(set, found.key, found.record, 0);
-  set.hooks.afterChange(found.key, found.record, undefined);
-  countStored(set, found.row, -1, -bytes);
+function removeRows(workingSet: WorkingSet, found: KeyState, bytes: number): Buffer | undefined {
+  workingSet.delete(found.row);
+  const previous = releasePrevious(workingSet, found);
+  moveLease(workingSet, found.key, found.record, 0);
+  workingSet.hooks.afterChange(found.key, found.record, undefined);
+  countStored(workingSet, found.row, -1, -bytes);
   return previous;
 }
 
-function countStored(set: WorkingSet, row: Row, keys: number, bytes: number): void {
-  set.count(KEY_COUNT_ROW, keys);
-  set.count(DATA_BYTES_ROW, bytes);
-  if (keys !== 0 || bytes !== 0) set.usageChanges.push({ row, keys, bytes });
+function countStored(workingSet: WorkingSet, row: Row, keys: number, bytes: number): void {
+  workingSet.count(KEY_COUNT_ROW, keys);
+  workingSet.count(DATA_BYTES_ROW, bytes);
+  if (keys !== 0 || bytes !== 0) workingSet.usageChanges.push({ row, keys, bytes });
 }
 
 /**
  * Deletes the expiry row of the previous record, and before format 5 perhaps its blob.
  * Returns the value for `Change.previous`.
  */
-function releasePrevious(set: WorkingSet, { key, header, record }: KeyState): Buffer | undefined {
+function releasePrevious(workingSet: WorkingSet, { key, header, record }: KeyState): Buffer | undefined {
   if (header === undefined || record === undefined) return NO_RECORD;
-  if (header.deadlineMs !== 0) set.delete(expiryRow(header.deadlineMs, key, set.order));
-  if (!supports(set.format, 'versionRows') && !releaseFromKey(set, header)) return undefined;
+  if (header.deadlineMs !== 0) workingSet.delete(expiryRow(header.deadlineMs, key, workingSet.order));
+  if (!supports(workingSet.format, 'versionRows') && !releaseFromKey(workingSet, header)) return undefined;
   invariant(isComplete(record), 'the history needs a record that was fetched without its value');
   return record;
 }
 const NO_RECORD = Buffer.alloc(0);
 
 /** Moves a key from its current lease, if any, to the lease `to`; 0 for none. */
-function moveLease(set: WorkingSet, key: string, record: Buffer | undefined, to: LeaseId): void {
+function moveLease(workingSet: WorkingSet, key: string, record: Buffer | undefined, to: LeaseId): void {
   const from = record === undefined ? 0 : leaseOf(record);
   if (from === to) return;
-  if (from !== 0) detach(set, from, key);
-  if (to !== 0) attach(set, to, key);
+  if (from !== 0) detach(workingSet, from, key);
+  if (to !== 0) attach(workingSet, to, key);
 }
 
-export function recordOf(set: ReadonlyWorkingSet, row: Row): Buffer {
-  const record = set.get(row);
+export function recordOf(workingSet: ReadonlyWorkingSet, row: Row): Buffer {
+  const record = workingSet.get(row);
   invariant(record !== undefined, `row ${row} is missing, though its key was found`);
   return record;
 }
 
 /** The row with the value of a key: its own, or that of a blob. */
-export function valueRowOf(set: ReadonlyWorkingSet, row: Row): Row {
-  return blobRowOf(decodeHeader(recordOf(set, row))) ?? row;
+export function valueRowOf(workingSet: ReadonlyWorkingSet, row: Row): Row {
+  return blobRowOf(decodeHeader(recordOf(workingSet, row))) ?? row;
 }
 
-export function valueOf(set: ReadonlyWorkingSet, row: Row): Buffer {
-  const source = valueRowOf(set, row);
-  const record = recordOf(set, source);
+export function valueOf(workingSet: ReadonlyWorkingSet, row: Row): Buffer {
+  const source = valueRowOf(workingSet, row);
+  const record = recordOf(workingSet, source);
   return source === row ? inlineValue(record) : record;
 }

@@ -116,10 +116,10 @@ export function decodeLease(record: Buffer): Lease {
 }
 
 /** An expired lease counts as missing, even if its keys have not been deleted yet. */
-function liveLease(set: ReadonlyWorkingSet, id: LeaseId): Lease | undefined {
-  const record = set.get(leaseRow(id));
+function liveLease(workingSet: ReadonlyWorkingSet, id: LeaseId): Lease | undefined {
+  const record = workingSet.get(leaseRow(id));
   const lease = record && decodeLease(record);
-  return lease !== undefined && set.logTimeMs < lease.deadlineMs ? lease : undefined;
+  return lease !== undefined && workingSet.logTimeMs < lease.deadlineMs ? lease : undefined;
 }
 
 /**
@@ -128,52 +128,52 @@ function liveLease(set: ReadonlyWorkingSet, id: LeaseId): Lease | undefined {
  * @param record the record of the key, if it exists
  */
 export function checkAttach(
-  set: ReadonlyWorkingSet,
+  workingSet: ReadonlyWorkingSet,
   id: LeaseId,
   record: Buffer | undefined,
 ): LeaseFailure | undefined {
-  if (liveLease(set, id) === undefined) return { status: 'no-lease' };
-  if (supports(set.format, 'largeLeases') || (record !== undefined && leaseOf(record) === id))
+  if (liveLease(workingSet, id) === undefined) return { status: 'no-lease' };
+  if (supports(workingSet.format, 'largeLeases') || (record !== undefined && leaseOf(record) === id))
     return undefined;
-  return set.getCounter(leaseKeysRow(id)) < LEASE_KEYS_MAX ? undefined : { status: 'lease-full' };
+  return workingSet.getCounter(leaseKeysRow(id)) < LEASE_KEYS_MAX ? undefined : { status: 'lease-full' };
 }
 
-export function attach(set: WorkingSet, id: LeaseId, key: string): void {
-  set.put(attachedRow(id, key, set.order), encodeCount(0));
-  set.count(leaseKeysRow(id), 1, encodeKeyCount);
+export function attach(workingSet: WorkingSet, id: LeaseId, key: string): void {
+  workingSet.put(attachedRow(id, key, workingSet.order), encodeCount(0));
+  workingSet.count(leaseKeysRow(id), 1, encodeKeyCount);
 }
 
-export function detach(set: WorkingSet, id: LeaseId, key: string): void {
-  set.delete(attachedRow(id, key, set.order));
-  set.count(leaseKeysRow(id), -1, encodeKeyCount);
+export function detach(workingSet: WorkingSet, id: LeaseId, key: string): void {
+  workingSet.delete(attachedRow(id, key, workingSet.order));
+  workingSet.count(leaseKeysRow(id), -1, encodeKeyCount);
 }
 
 function encodeKeyCount(count: number): Buffer | undefined {
   return count === 0 ? undefined : encodeCount(count);
 }
 
-export function grantLease(set: WorkingSet, id: LeaseId, ttlMs: number): LeaseResult {
-  if (set.get(leaseRow(id)) !== undefined) return { status: 'lease-exists' };
-  if (set.getCounter(LEASE_COUNT_ROW) >= LEASES_MAX) return { status: 'leases-full' };
-  putLease(set, id, ttlMs);
-  set.count(LEASE_COUNT_ROW, 1);
+export function grantLease(workingSet: WorkingSet, id: LeaseId, ttlMs: number): LeaseResult {
+  if (workingSet.get(leaseRow(id)) !== undefined) return { status: 'lease-exists' };
+  if (workingSet.getCounter(LEASE_COUNT_ROW) >= LEASES_MAX) return { status: 'leases-full' };
+  putLease(workingSet, id, ttlMs);
+  workingSet.count(LEASE_COUNT_ROW, 1);
   return { status: 'granted', id, ttlMs };
 }
 
 /** Returns the time to live of the lease; 0 if there is none. */
-export function renewLease(set: WorkingSet, { id, ttlLeftMs = Infinity }: Renewal): number {
-  const lease = liveLease(set, id);
+export function renewLease(workingSet: WorkingSet, { id, ttlLeftMs = Infinity }: Renewal): number {
+  const lease = liveLease(workingSet, id);
   if (lease === undefined) return 0;
   const { ttlMs, deadlineMs } = lease;
-  set.delete(deadlineRow(deadlineMs, id));
-  putLease(set, id, ttlMs, Math.min(ttlMs, ttlLeftMs));
+  workingSet.delete(deadlineRow(deadlineMs, id));
+  putLease(workingSet, id, ttlMs, Math.min(ttlMs, ttlLeftMs));
   return ttlMs;
 }
 
-function putLease(set: WorkingSet, id: LeaseId, ttlMs: number, ttlLeftMs = ttlMs): void {
-  const deadlineMs = set.logTimeMs + ttlLeftMs;
-  set.put(leaseRow(id), encodeLease({ ttlMs, deadlineMs }));
-  set.put(deadlineRow(deadlineMs, id), encodeCount(0));
+function putLease(workingSet: WorkingSet, id: LeaseId, ttlMs: number, ttlLeftMs = ttlMs): void {
+  const deadlineMs = workingSet.logTimeMs + ttlLeftMs;
+  workingSet.put(leaseRow(id), encodeLease({ ttlMs, deadlineMs }));
+  workingSet.put(deadlineRow(deadlineMs, id), encodeCount(0));
 }
 
 /**
@@ -181,20 +181,20 @@ function putLease(set: WorkingSet, id: LeaseId, ttlMs: number, ttlLeftMs = ttlMs
  * nothing if a keep-alive has moved the deadline since it was proposed.
  */
 export function endLease(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   id: LeaseId,
   isExpired: boolean,
   removeKeys: () => number,
 ): LeaseResult {
-  const record = set.get(leaseRow(id));
+  const record = workingSet.get(leaseRow(id));
   if (record === undefined) return { status: 'no-lease' };
   const { deadlineMs } = decodeLease(record);
-  if (isExpired && set.logTimeMs < deadlineMs) return { status: 'no-lease' };
+  if (isExpired && workingSet.logTimeMs < deadlineMs) return { status: 'no-lease' };
   const deleted = removeKeys();
-  set.delete(leaseRow(id));
-  set.delete(deadlineRow(deadlineMs, id));
-  set.count(LEASE_COUNT_ROW, -1);
-  return { status: 'lease-ended', revision: set.revision, deleted };
+  workingSet.delete(leaseRow(id));
+  workingSet.delete(deadlineRow(deadlineMs, id));
+  workingSet.count(LEASE_COUNT_ROW, -1);
+  return { status: 'lease-ended', revision: workingSet.revision, deleted };
 }
 
 /** The state format that a command with this lease needs. */

@@ -9,19 +9,28 @@ import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
 /** The origin of what the current command does. */
-export function currentOrigin(set: WorkingSet, kind?: KeyChange['kind']): Origin {
-  const timeMs = Math.max(0, Math.floor(timeOfDayMs(set)));
+export function currentOrigin(workingSet: WorkingSet, kind?: KeyChange['kind']): Origin {
+  const timeMs = Math.max(0, Math.floor(timeOfDayMs(workingSet)));
   // A client whose command meets an expired key has not ended it.
-  return { timeMs, author: kind === 'expired' ? undefined : set.author };
+  return { timeMs, author: kind === 'expired' ? undefined : workingSet.author };
 }
 
 /** @param pending the delete that has made the change, if the key is only purged now */
-export function noteChange(set: WorkingSet, row: Row, change: KeyChange, pending?: PendingDelete): void {
-  const rule = findKeepRule(set.keepRules, row);
-  if (rule === undefined || !set.hooks.mayKeepChanges(change.key) || isRenewal(change)) return;
-  const { revision, origin } = pending ?? { revision: set.revision, origin: currentOrigin(set, change.kind) };
+export function noteChange(
+  workingSet: WorkingSet,
+  row: Row,
+  change: KeyChange,
+  pending?: PendingDelete,
+): void {
+  const rule = findKeepRule(workingSet.keepRules, row);
+  if (rule === undefined || !workingSet.hooks.mayKeepChanges(change.key) || isRenewal(change)) return;
+  const { revision, origin } = pending ?? {
+    revision: workingSet.revision,
+    origin: currentOrigin(workingSet, change.kind),
+  };
   // A pending delete may be older than the rule.
-  if (origin !== undefined && revision > rule.id) set.changesToKeep.push({ rule, change, revision, origin });
+  if (origin !== undefined && revision > rule.id)
+    workingSet.changesToKeep.push({ rule, change, revision, origin });
 }
 
 /** Whether a write only restarts a time to live, as the holder of a lock does all the time. */

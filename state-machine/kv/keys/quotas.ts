@@ -20,7 +20,7 @@ import {
   writeSharedRow,
   SHARED_ROW_QUOTAS_MAX,
 } from '../older-formats/quotas.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import { KEY_ROWS, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
@@ -37,29 +37,29 @@ export type QuotaResult =
   /** There are too many quotas, or too many keys to count in one entry. */
   | { readonly status: 'too-large' };
 
-const hasRows = (set: WorkingSet): boolean => supports(set.format, 'quotaRows');
+const hasRows = (workingSet: WorkingSet): boolean => supports(workingSet.format, 'quotaRows');
 
 /** The quotas with a prefix of this key. */
-export function findQuotas(set: WorkingSet, key: string): readonly Quota[] {
-  return hasRows(set)
-    ? set.quotas.covering(key)
-    : readSharedRow(set).filter(({ prefix }) => hasPrefix(key, prefix));
+export function findQuotas(workingSet: WorkingSet, key: string): readonly Quota[] {
+  return hasRows(workingSet)
+    ? workingSet.quotas.covering(key)
+    : readSharedRow(workingSet).filter(({ prefix }) => hasPrefix(key, prefix));
 }
 
 /** What may still be added at this key; negative beyond a quota. */
-export function findRoom(set: WorkingSet, key: string): Usage {
+export function findRoom(workingSet: WorkingSet, key: string): Usage {
   const room = { keys: Infinity, bytes: Infinity };
-  if (!supports(set.format, 'quotaRoom')) return room;
-  for (const { keysMax, keys, bytesMax, bytes } of findQuotas(set, key)) {
+  if (!supports(workingSet.format, 'quotaRoom')) return room;
+  for (const { keysMax, keys, bytesMax, bytes } of findQuotas(workingSet, key)) {
     if (keysMax > 0) room.keys = Math.min(room.keys, keysMax - keys);
     if (bytesMax > 0) room.bytes = Math.min(room.bytes, bytesMax - bytes);
   }
   return room;
 }
 
-function putQuota(set: WorkingSet, quota: Quota): void {
-  set.quotas.set(quota);
-  set.put(quotaRow(quota.prefix), encodeQuotas([quota]));
+function putQuota(workingSet: WorkingSet, quota: Quota): void {
+  workingSet.quotas.set(quota);
+  workingSet.put(quotaRow(quota.prefix), encodeQuotas([quota]));
 }
 
 function withUsage({ prefix, keysMax, bytesMax, keys, bytes }: Quota, added: Usage): Quota {
@@ -67,10 +67,11 @@ function withUsage({ prefix, keysMax, bytesMax, keys, bytes }: Quota, added: Usa
 }
 
 /** Adds a change of a key to the usage of every quota that covers it. */
-export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes: number): void {
-  if (!hasRows(set)) addToSharedRow(set, key, keys, bytes);
+export function addQuotaUsage(workingSet: WorkingSet, key: string, keys: number, bytes: number): void {
+  if (!hasRows(workingSet)) addToSharedRow(workingSet, key, keys, bytes);
   else if (keys !== 0 || bytes !== 0)
-    for (const quota of set.quotas.covering(key)) putQuota(set, withUsage(quota, { keys, bytes }));
+    for (const quota of workingSet.quotas.covering(key))
+      putQuota(workingSet, withUsage(quota, { keys, bytes }));
 }
 
 /**
@@ -78,80 +79,80 @@ export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes:
  * of them a prefix has.
  */
 export function* releaseQuotaUsage(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { gte, lt }: RowBounds,
-  measure: (prefix: string) => Reading<Usage>,
-): Reading {
+  measure: (prefix: string) => RowReads<Usage>,
+): RowReads {
   const overlaps = (bytes: string): boolean => {
     const first = KEY_ROWS.gte + bytes;
     return first < lt && (first >= gte || gte.startsWith(first));
   };
   const quotas: Quota[] = [];
-  for (const quota of hasRows(set) ? set.quotas.list(overlaps) : readSharedRow(set)) {
+  for (const quota of hasRows(workingSet) ? workingSet.quotas.list(overlaps) : readSharedRow(workingSet)) {
     const { keys, bytes } = yield* measure(quota.prefix);
-    if (keys !== 0 || !hasRows(set)) quotas.push(withUsage(quota, { keys: -keys, bytes: -bytes }));
+    if (keys !== 0 || !hasRows(workingSet)) quotas.push(withUsage(quota, { keys: -keys, bytes: -bytes }));
   }
-  if (hasRows(set)) for (const quota of quotas) putQuota(set, quota);
-  else if (quotas.length > 0) writeSharedRow(set, quotas);
+  if (hasRows(workingSet)) for (const quota of quotas) putQuota(workingSet, quota);
+  else if (quotas.length > 0) writeSharedRow(workingSet, quotas);
 }
 
 /** A prefix that ends within a character covers other keys by bytes than it did by text. */
-export function countByBytes(set: WorkingSet, key: string, bytes: number): void {
-  if (hasRows(set))
-    for (const quota of set.quotas.list()) {
+export function countByBytes(workingSet: WorkingSet, key: string, bytes: number): void {
+  if (hasRows(workingSet))
+    for (const quota of workingSet.quotas.list()) {
       const keys = Number(hasPrefix(key, quota.prefix)) - Number(key.startsWith(quota.prefix));
-      if (keys !== 0) putQuota(set, withUsage(quota, { keys, bytes: keys * bytes }));
+      if (keys !== 0) putQuota(workingSet, withUsage(quota, { keys, bytes: keys * bytes }));
     }
   else {
-    addToSharedRow(set, key, -1, -bytes, TEXT_ORDER);
-    addToSharedRow(set, key, 1, bytes, BYTE_ORDER);
+    addToSharedRow(workingSet, key, -1, -bytes, TEXT_ORDER);
+    addToSharedRow(workingSet, key, 1, bytes, BYTE_ORDER);
   }
 }
 
 /** Gives each quota a row of its own, at the upgrade. */
-export function splitSharedRow(set: WorkingSet): void {
-  const quotas = readSharedRow(set);
+export function splitSharedRow(workingSet: WorkingSet): void {
+  const quotas = readSharedRow(workingSet);
   if (quotas.length === 0) return;
-  writeSharedRow(set, []);
-  for (const quota of quotas) putQuota(set, quota);
-  set.count(QUOTA_COUNT_ROW, quotas.length);
+  writeSharedRow(workingSet, []);
+  for (const quota of quotas) putQuota(workingSet, quota);
+  workingSet.count(QUOTA_COUNT_ROW, quotas.length);
 }
 
 /** @param usage the current usage under the prefix; undefined if there is too much to count */
 export function applyQuota(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { prefix, keysMax, bytesMax }: QuotaCommand,
   usage: Usage | undefined,
 ): QuotaResult {
-  const { revision } = set;
-  const before = hasRows(set)
-    ? set.quotas.get(prefix)
-    : readSharedRow(set).find((one) => one.prefix === prefix);
+  const { revision } = workingSet;
+  const before = hasRows(workingSet)
+    ? workingSet.quotas.get(prefix)
+    : readSharedRow(workingSet).find((one) => one.prefix === prefix);
   if (keysMax === 0 && bytesMax === 0) {
     if (before === undefined) return { status: 'not-found', revision };
-    replaceQuota(set, prefix, undefined);
+    replaceQuota(workingSet, prefix, undefined);
     return { status: 'deleted', revision };
   }
   const counts = before ?? usage;
-  const isFull = hasRows(set)
-    ? set.quotas.size >= QUOTAS_MAX
-    : readSharedRow(set).length >= SHARED_ROW_QUOTAS_MAX;
+  const isFull = hasRows(workingSet)
+    ? workingSet.quotas.size >= QUOTAS_MAX
+    : readSharedRow(workingSet).length >= SHARED_ROW_QUOTAS_MAX;
   if (counts === undefined || (before === undefined && isFull)) return { status: 'too-large' };
-  replaceQuota(set, prefix, { prefix, keysMax, bytesMax, keys: counts.keys, bytes: counts.bytes });
+  replaceQuota(workingSet, prefix, { prefix, keysMax, bytesMax, keys: counts.keys, bytes: counts.bytes });
   return { status: 'set', revision };
 }
 
 /** @param quota undefined deletes it */
-function replaceQuota(set: WorkingSet, prefix: string, quota: Quota | undefined): void {
-  if (!hasRows(set)) {
-    const others = readSharedRow(set).filter((one) => one.prefix !== prefix);
-    writeSharedRow(set, quota === undefined ? others : [...others, quota]);
+function replaceQuota(workingSet: WorkingSet, prefix: string, quota: Quota | undefined): void {
+  if (!hasRows(workingSet)) {
+    const others = readSharedRow(workingSet).filter((one) => one.prefix !== prefix);
+    writeSharedRow(workingSet, quota === undefined ? others : [...others, quota]);
     return;
   }
-  const countBefore = set.quotas.size;
+  const countBefore = workingSet.quotas.size;
   if (quota === undefined) {
-    set.quotas.delete(prefix);
-    set.delete(quotaRow(prefix));
-  } else putQuota(set, quota);
-  set.count(QUOTA_COUNT_ROW, set.quotas.size - countBefore);
+    workingSet.quotas.delete(prefix);
+    workingSet.delete(quotaRow(prefix));
+  } else putQuota(workingSet, quota);
+  workingSet.count(QUOTA_COUNT_ROW, workingSet.quotas.size - countBefore);
 }

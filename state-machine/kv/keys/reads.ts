@@ -1,8 +1,8 @@
-/** Fetches rows and keys into the working set, and scans ranges (`reading.ts`). */
+/** Fetches rows and keys into the working set, and scans ranges (`row-reads.ts`). */
 
 import { findDelete, overlaps, splitRange } from '../layout/pending-deletes.js';
 import { blobRowOf, decodeHeader, headerOf, isComplete, leaseOf } from '../layout/records.js';
-import type { Reading, GetRequest, RowWithRecord, Visitor, ScanRequest, RowPage } from '../reading.js';
+import type { RowReads, GetRequest, RowWithRecord, Visitor, ScanRequest, RowPage } from '../row-reads.js';
 import { RECORD_HEADER_BYTES_MAX, isKeyRow, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
@@ -20,24 +20,24 @@ export function needsWholeRecords(format: number, previousSince: number): boolea
 }
 
 /** Reads the rows into the working set, in place of what it has of them. */
-export function* readRows(set: WorkingSet, rows: readonly Row[], headBytes?: number): Reading {
+export function* readRows(workingSet: WorkingSet, rows: readonly Row[], headBytes?: number): RowReads {
   for (let from = 0; from < rows.length; from += READ_ROWS_MAX) {
     const chunk = rows.slice(from, from + READ_ROWS_MAX);
     const take: GetRequest['take'] = (records) =>
-      chunk.forEach((row, at) => set.addFetched(row, records[at]));
+      chunk.forEach((row, at) => workingSet.addFetched(row, records[at]));
     yield { rows: chunk, headBytes, take };
   }
 }
 
 /** Fetches those of the rows that the working set lacks. */
-export function fetchRows(set: WorkingSet, rows: Iterable<Row>, headBytes?: number): Reading {
+export function fetchRows(workingSet: WorkingSet, rows: Iterable<Row>, headBytes?: number): RowReads {
   const missing: Row[] = [];
-  for (const row of rows) if (!set.has(row)) missing.push(row);
-  return readRows(set, missing.length > 1 ? [...new Set(missing)] : missing, headBytes);
+  for (const row of rows) if (!workingSet.has(row)) missing.push(row);
+  return readRows(workingSet, missing.length > 1 ? [...new Set(missing)] : missing, headBytes);
 }
 
 /** The headers of those of the keys that the store has. They don't enter the working set. */
-export function* readHeaders(rows: readonly Row[]): Reading<RowWithRecord[]> {
+export function* readHeaders(rows: readonly Row[]): RowReads<RowWithRecord[]> {
   const found: RowWithRecord[] = [];
   const take: GetRequest['take'] = (records) =>
     rows.forEach((row, at) => records[at] && found.push([row, records[at]]));
@@ -49,41 +49,41 @@ export function* readHeaders(rows: readonly Row[]): Reading<RowWithRecord[]> {
  * Fetches what it takes to overwrite or delete the keys of these rows. Those that a pending delete
  * has ended are purged, so the working set has them as missing.
  */
-export function* fetchKeys(set: WorkingSet, rows: readonly Row[]): Reading {
-  const isWhole = needsWholeRecords(set.format, set.previousSince);
-  yield* fetchRows(set, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
-  yield* fetchRows(set, leaseCountRows(set, rows));
-  for (const row of rows) purgeKey(set, row);
+export function* fetchKeys(workingSet: WorkingSet, rows: readonly Row[]): RowReads {
+  const isWhole = needsWholeRecords(workingSet.format, workingSet.previousSince);
+  yield* fetchRows(workingSet, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
+  yield* fetchRows(workingSet, leaseCountRows(workingSet, rows));
+  for (const row of rows) purgeKey(workingSet, row);
 }
 
 /** The rows that it takes to detach the keys among the fetched `rows` from their leases. */
-export function leaseCountRows(set: WorkingSet, rows: readonly Row[]): Row[] {
+export function leaseCountRows(workingSet: WorkingSet, rows: readonly Row[]): Row[] {
   const counts: Row[] = [];
   for (const row of rows) {
-    const record = isKeyRow(row) ? set.get(row) : undefined;
+    const record = isKeyRow(row) ? workingSet.get(row) : undefined;
     if (record !== undefined && leaseOf(record) !== 0) counts.push(leaseKeysRow(leaseOf(record)));
   }
   return counts;
 }
 
 /** Fetches the values of keys whose records, or their headers, are in the working set. */
-export function* fetchValues(set: WorkingSet, rows: Iterable<Row>): Reading {
+export function* fetchValues(workingSet: WorkingSet, rows: Iterable<Row>): RowReads {
   const missing = new Set<Row>();
   for (const row of rows) {
-    const record = set.get(row);
+    const record = workingSet.get(row);
     if (record === undefined) continue;
     const blobRow = blobRowOf(decodeHeader(record));
-    if (blobRow !== undefined && !set.has(blobRow)) missing.add(blobRow);
+    if (blobRow !== undefined && !workingSet.has(blobRow)) missing.add(blobRow);
     if (!isComplete(record)) missing.add(row);
   }
-  yield* readRows(set, [...missing]);
+  yield* readRows(workingSet, [...missing]);
 }
 
 /**
  * Passes on the rows of a range in order, while `visit` returns true, and keeps none. It sees the
  * store, not the working set, so only a command that is applied alone may scan.
  */
-export function* scanRows({ gte, lt }: RowBounds, visit: Visitor, limit = PAGE.limit): Reading {
+export function* scanRows({ gte, lt }: RowBounds, visit: Visitor, limit = PAGE.limit): RowReads {
   let from: { readonly gte: Row } | { readonly gt: Row } | undefined = gte < lt ? { gte } : undefined;
   const take: ScanRequest['take'] = ({ entries, more }) => {
     const wantsMore = entries.every(([row, record]) => visit(row, record));
@@ -94,7 +94,7 @@ export function* scanRows({ gte, lt }: RowBounds, visit: Visitor, limit = PAGE.l
 }
 
 /** Like `scanRows`, for the keys that exist: it leaves out those of pending deletes. */
-export function* scanKeys({ pendingDeletes }: WorkingSet, bounds: RowBounds, visit: Visitor): Reading {
+export function* scanKeys({ pendingDeletes }: WorkingSet, bounds: RowBounds, visit: Visitor): RowReads {
   const scan = { wantsMore: true };
   const visitLive: Visitor = (row, record) =>
     findDelete(pendingDeletes, row, record) !== undefined || (scan.wantsMore = visit(row, record));
@@ -102,7 +102,7 @@ export function* scanKeys({ pendingDeletes }: WorkingSet, bounds: RowBounds, vis
 }
 
 /** The first rows of a range, or its last ones, as the store has them. */
-export function* scanPage({ gte, lt }: RowBounds, limit = PAGE.limit, reverse = false): Reading<RowPage> {
+export function* scanPage({ gte, lt }: RowBounds, limit = PAGE.limit, reverse = false): RowReads<RowPage> {
   let page: RowPage = { entries: [], more: false };
   if (gte < lt)
     yield { range: { gte, lt, ...PAGE, limit, reverse }, take: (found: RowPage) => void (page = found) };
@@ -110,10 +110,10 @@ export function* scanPage({ gte, lt }: RowBounds, limit = PAGE.limit, reverse = 
 }
 
 /** The first keys of a range whose first rows are deleted all the time. */
-export function* scanHead(set: WorkingSet, bounds: RowBounds, limit: number): Reading<RowPage> {
+export function* scanHead(workingSet: WorkingSet, bounds: RowBounds, limit: number): RowReads<RowPage> {
   const page = { entries: [] as RowWithRecord[], more: false };
-  if (set.pendingDeletes.some((one) => overlaps(one, bounds))) {
-    yield* scanKeys(set, bounds, (row, record) => {
+  if (workingSet.pendingDeletes.some((one) => overlaps(one, bounds))) {
+    yield* scanKeys(workingSet, bounds, (row, record) => {
       page.more = page.entries.length === limit;
       return !page.more && page.entries.push([row, record]) > 0;
     });
@@ -131,13 +131,13 @@ export function* scanHead(set: WorkingSet, bounds: RowBounds, limit: number): Re
  * @param readsAhead the next rows will soon be wanted too
  */
 export function* scanCurrent(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   bounds: RowBounds,
   limit: number,
   isHead = false,
   readsAhead = false,
-): Reading<RowWithRecord[]> {
-  const changes = set.changesIn(bounds);
+): RowReads<RowWithRecord[]> {
+  const changes = workingSet.changesIn(bounds);
   const rows: RowWithRecord[] = [];
   const scan = { ...bounds };
   const take = ({ entries, more }: RowPage): void => {
@@ -155,7 +155,10 @@ export function* scanCurrent(
 }
 
 /** Adds a key that a scan has found to the working set, without its value if that is not needed. */
-export function keepKey(set: WorkingSet, row: Row, record: Buffer): void {
-  if (set.has(row)) return;
-  set.addFetched(row, needsWholeRecords(set.format, set.previousSince) ? record : headerOf(record));
+export function keepKey(workingSet: WorkingSet, row: Row, record: Buffer): void {
+  if (workingSet.has(row)) return;
+  workingSet.addFetched(
+    row,
+    needsWholeRecords(workingSet.format, workingSet.previousSince) ? record : headerOf(record),
+  );
 }

@@ -33,7 +33,7 @@ import {
   type PendingDelete,
 } from '../layout/pending-deletes.js';
 import { addUsage, entryBytes, type Usage } from '../layout/stretches.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import { KEY_ROWS, cover, intersect, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
@@ -47,15 +47,15 @@ const FIRST_BATCH_BYTES_MAX = 1024 * 1024;
 
 /** The keys of the ranges that one entry deletes. */
 export class DeferredDeletes {
-  readonly #set: WorkingSet;
+  readonly #workingSet: WorkingSet;
   /** Disjoint. */
   readonly #ranges: RowBounds[] = [];
   #deferredKeys = 0;
   #keys = 0;
   #bytes = 0;
 
-  constructor(set: WorkingSet) {
-    this.#set = set;
+  constructor(workingSet: WorkingSet) {
+    this.#workingSet = workingSet;
   }
 
   /**
@@ -63,10 +63,10 @@ export class DeferredDeletes {
    * that is in the working set, since other operations of a transaction may use it.
    */
   defers(row: Row, record: Buffer): boolean {
-    if (!supports(this.#set.format, 'continuations') || this.#set.has(row)) return false;
+    if (!supports(this.#workingSet.format, 'continuations') || this.#workingSet.has(row)) return false;
     if (this.#keys >= FIRST_BATCH_KEYS_MAX || this.#bytes >= FIRST_BATCH_BYTES_MAX) return true;
     this.#keys += 1;
-    this.#bytes += row.length + record.length + measureCopy(this.#set, row, record);
+    this.#bytes += row.length + record.length + measureCopy(this.#workingSet, row, record);
     return false;
   }
 
@@ -74,14 +74,14 @@ export class DeferredDeletes {
    * Defers the keys of the range that are not in the working set. Returns how many are new, and how
    * many of those have expired.
    */
-  *add(bounds: RowBounds): Reading<{ readonly count: number; readonly expired: number }> {
+  *add(bounds: RowBounds): RowReads<{ readonly count: number; readonly expired: number }> {
     const added = { count: 0, expired: 0 };
     for (const part of subtractRanges(bounds, this.#ranges)) {
       this.#ranges.push(part);
       const { keys } = yield* this.#measure(part);
       added.count += keys;
-      if (keys > 0 && supports(this.#set.format, 'liveRanges'))
-        added.expired += yield* countExpiredKeys(this.#set, part, keys);
+      if (keys > 0 && supports(this.#workingSet.format, 'liveRanges'))
+        added.expired += yield* countExpiredKeys(this.#workingSet, part, keys);
     }
     this.#deferredKeys += added.count;
     return added;
@@ -89,7 +89,7 @@ export class DeferredDeletes {
 
   /** Whether an earlier range has deferred the key, so that it counts as deleted. */
   has(row: Row): boolean {
-    return this.#ranges.some(({ gte, lt }) => row >= gte && row < lt) && !this.#set.has(row);
+    return this.#ranges.some(({ gte, lt }) => row >= gte && row < lt) && !this.#workingSet.has(row);
   }
 
   /** Whether an earlier range may have deferred keys within the bounds. */
@@ -98,25 +98,28 @@ export class DeferredDeletes {
   }
 
   /** Call once it is certain that the entry deletes the keys, and before it changes any. */
-  *schedule(): Reading {
-    const [set, ranges] = [this.#set, this.#ranges];
+  *schedule(): RowReads {
+    const [workingSet, ranges] = [this.#workingSet, this.#ranges];
     if (ranges.length === 0) return;
-    if (mayBePending(set, ranges))
-      yield* addPending(set, { kind: 'delete', keysLeft: this.#deferredKeys }, ranges, (part) =>
+    if (mayBePending(workingSet, ranges))
+      yield* addPending(workingSet, { kind: 'delete', keysLeft: this.#deferredKeys }, ranges, (part) =>
         this.#measure(part),
       );
-    else for (const range of ranges) set.tasks.push({ kind: 'delete-keys', ...range });
+    else for (const range of ranges) workingSet.tasks.push({ kind: 'delete-keys', ...range });
   }
 
-  *#measure(bounds: RowBounds): Reading<Usage> {
-    const set = this.#set;
-    const usage = yield* measureKeys(set, bounds);
+  *#measure(bounds: RowBounds): RowReads<Usage> {
+    const workingSet = this.#workingSet;
+    const usage = yield* measureKeys(workingSet, bounds);
     // The store still has the expired keys that the command has deleted beforehand.
-    const gone = [...set.changesIn(bounds)].flatMap(([row, record]) => (record === undefined ? row : []));
-    const stored = gone.length > 0 && supports(set.format, 'liveRanges') ? yield* readHeaders(gone) : [];
-    const expired = stored.filter((key) => findDelete(set.pendingDeletes, ...key) === undefined);
-    for (const [row, record] of [...set.recordsIn(bounds), ...expired])
-      addUsage(usage, { keys: 1, bytes: entryBytes(row, record, set.order) }, -1);
+    const gone = [...workingSet.changesIn(bounds)].flatMap(([row, record]) =>
+      record === undefined ? row : [],
+    );
+    const stored =
+      gone.length > 0 && supports(workingSet.format, 'liveRanges') ? yield* readHeaders(gone) : [];
+    const expired = stored.filter((key) => findDelete(workingSet.pendingDeletes, ...key) === undefined);
+    for (const [row, record] of [...workingSet.recordsIn(bounds), ...expired])
+      addUsage(usage, { keys: 1, bytes: entryBytes(row, record, workingSet.order) }, -1);
     return usage;
   }
 }
@@ -133,80 +136,83 @@ export interface DeferredLeaseKeys {
  * @param attachedCount the rows that attach keys to the lease from there on
  */
 export function* findDeferredLeaseKeys(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   lease: LeaseId,
   first: Row,
   attachedCount: number,
-): Reading<DeferredLeaseKeys> {
+): RowReads<DeferredLeaseKeys> {
   const { entries } = yield* scanPage(attachedRowsIn(lease, { gte: first, lt: KEY_ROWS.lt }), 1, true);
   const [last = first] = entries.map(([row]) => keyRowOfAttached(row));
   const bounds = { gte: first, lt: `${last}\0` };
   let keysLeft = attachedCount;
-  for (const other of set.pendingDeletes) {
+  for (const other of workingSet.pendingDeletes) {
     if (other.lease !== undefined && other.lease !== lease) continue;
     for (const { next, lt } of other.ranges)
-      keysLeft -= (yield* measureAttached(set, lease, intersect(bounds, { gte: next, lt }), other)).keys;
+      keysLeft -= (yield* measureAttached(workingSet, lease, intersect(bounds, { gte: next, lt }), other))
+        .keys;
   }
   return { lease, bounds, keysLeft };
 }
 
 /** Call once it is certain that the lease ends. */
 export function* scheduleLeaseKeys(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   keys: DeferredLeaseKeys,
   kind: PendingDelete['kind'],
-): Reading {
+): RowReads {
   const { lease, bounds, keysLeft } = keys;
   if (keysLeft === 0) return;
-  if (mayBePending(set, [bounds]))
-    yield* addPending(set, { kind, lease, keysLeft }, [bounds], (part) => measureAttached(set, lease, part));
+  if (mayBePending(workingSet, [bounds]))
+    yield* addPending(workingSet, { kind, lease, keysLeft }, [bounds], (part) =>
+      measureAttached(workingSet, lease, part),
+    );
   else {
     const task = kind === 'expired' ? 'expire-attached' : 'delete-attached';
-    set.tasks.push({ kind: task, ...attachedRowsIn(lease, bounds) });
+    workingSet.tasks.push({ kind: task, ...attachedRowsIn(lease, bounds) });
   }
 }
 
 /** The keys of a lease in a range that `deletedBy` has ended; without it, those that exist. */
 function* measureAttached(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   lease: LeaseId,
   bounds: RowBounds,
   deletedBy?: PendingDelete,
-): Reading<Usage> {
+): RowReads<Usage> {
   const usage = { keys: 0, bytes: 0 };
   for (let { gte } = bounds; gte < bounds.lt;) {
     const { entries, more } = yield* scanPage(attachedRowsIn(lease, { gte, lt: bounds.lt }));
     const rows = entries.map(([row]) => keyRowOfAttached(row));
     for (const [row, record] of yield* readHeaders(rows))
-      if (findDelete(set.pendingDeletes, row, record) === deletedBy)
-        addUsage(usage, { keys: 1, bytes: entryBytes(row, record, set.order) }, 1);
+      if (findDelete(workingSet.pendingDeletes, row, record) === deletedBy)
+        addUsage(usage, { keys: 1, bytes: entryBytes(row, record, workingSet.order) }, 1);
     gte = more ? `${rows.at(-1) ?? gte}\0` : bounds.lt;
   }
   return usage;
 }
 
-function mayBePending(set: WorkingSet, ranges: readonly RowBounds[]): boolean {
-  const count = set.pendingDeletes.reduce((sum, one) => sum + one.ranges.length, ranges.length);
-  return supports(set.format, 'pendingDeletes') && count <= PENDING_RANGES_MAX;
+function mayBePending(workingSet: WorkingSet, ranges: readonly RowBounds[]): boolean {
+  const count = workingSet.pendingDeletes.reduce((sum, one) => sum + one.ranges.length, ranges.length);
+  return supports(workingSet.format, 'pendingDeletes') && count <= PENDING_RANGES_MAX;
 }
 
 /** Quotas get their room back at once, so that the range can be filled again. */
 function* addPending(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   keys: Pick<PendingDelete, 'kind' | 'lease' | 'keysLeft'>,
   bounds: readonly RowBounds[],
-  measure: (part: RowBounds) => Reading<Usage>,
-): Reading {
-  yield* releaseQuotaUsage(set, bounds.reduce(cover), function* (prefix) {
+  measure: (part: RowBounds) => RowReads<Usage>,
+): RowReads {
+  yield* releaseQuotaUsage(workingSet, bounds.reduce(cover), function* (prefix) {
     const usage = { keys: 0, bytes: 0 };
     for (const part of bounds.map((range) => intersect(range, prefixRows(prefix))))
       if (part.gte < part.lt) addUsage(usage, yield* measure(part));
     return usage;
   });
   const ranges = bounds.map(({ gte, lt }) => ({ gte, lt, next: gte }));
-  const kept = set.keepRules.length > 0 && { origin: currentOrigin(set, keys.kind) };
-  set.pendingDeletes = [
-    ...set.pendingDeletes,
-    { ...keys, ...kept, revision: set.revision, changeCount: 0, ranges },
+  const kept = workingSet.keepRules.length > 0 && { origin: currentOrigin(workingSet, keys.kind) };
+  workingSet.pendingDeletes = [
+    ...workingSet.pendingDeletes,
+    { ...keys, ...kept, revision: workingSet.revision, changeCount: 0, ranges },
   ];
 }

@@ -13,7 +13,7 @@ import { countByBytes } from '../keys/quotas.js';
 import { expiryRow } from '../layout/deadlines.js';
 import { decodeHeader, leaseOf } from '../layout/records.js';
 import type { Task } from '../layout/remainder.js';
-import type { RowWithRecord } from '../reading.js';
+import type { RowWithRecord } from '../row-reads.js';
 import { KEY_ROWS, encodeCount, rowsUnder } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -24,19 +24,19 @@ export const KEY_MIGRATION: readonly Task[] = [
   { kind: 'unstage-keys', ...rowsUnder(STAGED_PREFIX) },
 ];
 
-export function stageKey(set: WorkingSet, [row, record]: RowWithRecord): void {
+export function stageKey(workingSet: WorkingSet, [row, record]: RowWithRecord): void {
   const key = TEXT_ORDER.keyOfRow(row);
   if (row.length === 1 + key.length) return;
-  countByBytes(set, key, Buffer.byteLength(key) + decodeHeader(record).valueBytes);
+  countByBytes(workingSet, key, Buffer.byteLength(key) + decodeHeader(record).valueBytes);
   if (BYTE_ORDER.keyRow(key) === row) return;
-  for (const [old] of rowsOfKey(TEXT_ORDER, key, record)) set.delete(old);
-  set.put(STAGED_PREFIX + BYTE_ORDER.encodeKey(key), record);
+  for (const [old] of rowsOfKey(TEXT_ORDER, key, record)) workingSet.delete(old);
+  workingSet.put(STAGED_PREFIX + BYTE_ORDER.encodeKey(key), record);
 }
 
-export function unstageKey(set: WorkingSet, [row, record]: RowWithRecord): void {
-  set.delete(row);
+export function unstageKey(workingSet: WorkingSet, [row, record]: RowWithRecord): void {
+  workingSet.delete(row);
   const key = BYTE_ORDER.decodeKey(row.slice(STAGED_PREFIX.length));
-  for (const [moved, value] of rowsOfKey(BYTE_ORDER, key, record)) set.put(moved, value);
+  for (const [moved, value] of rowsOfKey(BYTE_ORDER, key, record)) workingSet.put(moved, value);
 }
 
 /** The rows whose names contain the key: its own, that of its deadline, and that of its lease. */

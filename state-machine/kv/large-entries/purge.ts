@@ -8,7 +8,7 @@ import { countKeysOfStep } from '../kept/step-size.js';
 import type { PendingDelete } from '../layout/pending-deletes.js';
 import { blobRowOf, decodeHeader } from '../layout/records.js';
 import type { KeyChange } from '../layout/version-rows.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import { HISTORY_TRIMMED_ROW, decodeCount, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -23,8 +23,11 @@ export interface PurgeCommand {
 const PURGE_BYTES_MAX = 1024 * 1024;
 
 /** Purges the next rows of a delete. It does nothing if that delete is no longer pending. */
-export function* applyPurge(set: WorkingSet, { revision, rowsMax }: PurgeCommand): Reading<RemovalResult> {
-  const pending = set.pendingDeletes.find((one) => one.revision === revision);
+export function* applyPurge(
+  workingSet: WorkingSet,
+  { revision, rowsMax }: PurgeCommand,
+): RowReads<RemovalResult> {
+  const pending = workingSet.pendingDeletes.find((one) => one.revision === revision);
   const range = pending?.ranges.find(({ next, lt }) => next < lt);
   if (pending === undefined || range === undefined) return { status: 'expired', count: 0 };
   const { lease } = pending;
@@ -38,58 +41,64 @@ export function* applyPurge(set: WorkingSet, { revision, rowsMax }: PurgeCommand
       next = keyRow;
       return false;
     }
-    if (lease === undefined) keepKey(set, row, record);
+    if (lease === undefined) keepKey(workingSet, row, record);
     rows.push(keyRow);
     bytes += row.length + record.length;
     return true;
   };
   yield* scanRows(lease === undefined ? left : attachedRowsIn(lease, left), visit, rowsMax + 1);
-  next = rows.splice(yield* countKeysOfStep(set, rows))[0] ?? next;
+  next = rows.splice(yield* countKeysOfStep(workingSet, rows))[0] ?? next;
   // This purges those of the keys that have not been set again.
-  yield* fetchKeys(set, rows);
+  yield* fetchKeys(workingSet, rows);
   const ranges = pending.ranges.map((one) => (one === range ? { ...one, next } : one));
-  set.pendingDeletes = set.pendingDeletes.map((one) => (one === pending ? { ...one, ranges } : one));
-  return { status: 'expired', count: set.purged.length };
+  workingSet.pendingDeletes = workingSet.pendingDeletes.map((one) =>
+    one === pending ? { ...one, ranges } : one,
+  );
+  return { status: 'expired', count: workingSet.purged.length };
 }
 
 /** Call at the end of each entry, once its own changes are in the history. */
-export function updatePendingDeletes(set: WorkingSet): void {
-  const purged = set.purged.splice(0);
-  const before = set.pendingDeletes;
+export function updatePendingDeletes(workingSet: WorkingSet): void {
+  const purged = workingSet.purged.splice(0);
+  const before = workingSet.pendingDeletes;
   const after = before.flatMap((one) => {
     const changes = purged.flatMap(({ revision, change }) => (revision === one.revision ? change : []));
     const isFinished = one.ranges.every(({ next, lt }) => next >= lt);
     const updated = recordPurged(
-      set,
-      one.revision === set.revision ? countFirstBatch(set, one) : one,
+      workingSet,
+      one.revision === workingSet.revision ? countFirstBatch(workingSet, one) : one,
       changes,
     );
     return isFinished ? [] : updated;
   });
-  if (before.some((one, at) => one !== after[at])) set.pendingDeletes = after;
+  if (before.some((one, at) => one !== after[at])) workingSet.pendingDeletes = after;
 }
 
 /** The purged keys follow the other changes of the entry. */
-function countFirstBatch(set: WorkingSet, pending: PendingDelete): PendingDelete {
+function countFirstBatch(workingSet: WorkingSet, pending: PendingDelete): PendingDelete {
   const { revision } = pending;
-  Object.assign(set.newestChange, { revision, commandIndex: 0 });
-  const own = set.entryChanges.at(-1);
+  Object.assign(workingSet.newestChange, { revision, commandIndex: 0 });
+  const own = workingSet.entryChanges.at(-1);
   return { ...pending, changeCount: own?.revision === revision ? own.changes.length : 0 };
 }
 
-function recordPurged(set: WorkingSet, pending: PendingDelete, changes: readonly KeyChange[]): PendingDelete {
+function recordPurged(
+  workingSet: WorkingSet,
+  pending: PendingDelete,
+  changes: readonly KeyChange[],
+): PendingDelete {
   if (changes.length === 0) return pending;
   const { revision, changeCount, keysLeft } = pending;
   // A node that has started from a snapshot may have a floor beyond the delete. Its pruner would
   // never find these rows.
-  if (revision < decodeCount(set.get(HISTORY_TRIMMED_ROW))) dropBlobs(set, changes);
-  else appendChanges(set, changes, revision, changeCount);
+  if (revision < decodeCount(workingSet.get(HISTORY_TRIMMED_ROW))) dropBlobs(workingSet, changes);
+  else appendChanges(workingSet, changes, revision, changeCount);
   return { ...pending, changeCount: changeCount + changes.length, keysLeft: keysLeft - changes.length };
 }
 
-function dropBlobs(set: WorkingSet, changes: readonly KeyChange[]): void {
+function dropBlobs(workingSet: WorkingSet, changes: readonly KeyChange[]): void {
   for (const { previous } of changes) {
     const row = previous && blobRowOf(decodeHeader(previous));
-    if (row !== undefined) set.putUnchained(row, undefined);
+    if (row !== undefined) workingSet.putUnchained(row, undefined);
   }
 }

@@ -11,7 +11,7 @@
 
 import { JUMP_MS_MIN } from '../../../api/limits.js';
 import { INTEGER_BYTES } from '../codec/integers.js';
-import { isSameDoubt, type Doubt } from '../doubt.js';
+import { isSameUncertainty, type ClockUncertainty } from '../clock-uncertainty.js';
 import { WALL_CLOCK_ROW, encodeTime, type Row } from '../rows.js';
 import { supports } from '../state-format.js';
 
@@ -33,7 +33,7 @@ interface SetBack {
   readonly followers: readonly number[];
 }
 
-export interface Corrections extends Doubt {
+export interface Corrections extends ClockUncertainty {
   readonly stopwatches: readonly Stopwatch[];
   /** The stopwatch for new durations, unless the next one must start another. */
   readonly current?: number | undefined;
@@ -73,21 +73,28 @@ export function decodeCorrections(record: Buffer | undefined): Corrections {
   return decoded.get(record) ?? NO_CORRECTIONS;
 }
 
-function save(set: ClockState, corrections: Corrections, offsetMs = set.wallClockOffsetMs): void {
-  const json = supports(set.format, 'corrections') ? JSON.stringify(corrections) : '';
+function save(
+  workingSet: ClockState,
+  corrections: Corrections,
+  offsetMs = workingSet.wallClockOffsetMs,
+): void {
+  const json = supports(workingSet.format, 'corrections') ? JSON.stringify(corrections) : '';
   // Not in the chain, like the format: a state that has only this counts as unused.
-  set.putUnchained(WALL_CLOCK_ROW, Buffer.concat([encodeTime(offsetMs), Buffer.from(json)]));
+  workingSet.putUnchained(WALL_CLOCK_ROW, Buffer.concat([encodeTime(offsetMs), Buffer.from(json)]));
 }
 
-export function setWallClock(set: ClockState, command: Doubt & { readonly offsetMs: number }): void {
+export function setWallClock(
+  workingSet: ClockState,
+  command: ClockUncertainty & { readonly offsetMs: number },
+): void {
   const { offsetMs, doubtMs, behindMs } = command;
-  const before = set.corrections;
-  const stepMs = offsetMs - set.wallClockOffsetMs;
+  const before = workingSet.corrections;
+  const stepMs = offsetMs - workingSet.wallClockOffsetMs;
   const takeStep = stepMs < 0 ? stepBack : stepForward;
   const after = Math.abs(stepMs) < JUMP_MS_MIN ? before : takeStep(before, Math.abs(stepMs));
   const stopwatches = after.stopwatches.map((one) => (doubtMs === undefined ? { ...one, behindMs: 0 } : one));
-  const current = isSameDoubt(before, command, JUMP_MS_MIN) ? after.current : undefined;
-  save(set, { stopwatches, current, setBacks: after.setBacks, doubtMs, behindMs }, offsetMs);
+  const current = isSameUncertainty(before, command, JUMP_MS_MIN) ? after.current : undefined;
+  save(workingSet, { stopwatches, current, setBacks: after.setBacks, doubtMs, behindMs }, offsetMs);
 }
 
 /** The stopwatch counts that part of the step, and skips the rest. */
@@ -120,8 +127,12 @@ function stepForward(before: Corrections, stepMs: number): Corrections {
     const sinceStartMs = stepMs - one.behindMs;
     return count(one, stepMs, sinceStartMs < JUMP_MS_MIN ? 0 : sinceStartMs);
   });
-  const goesOn = stepMs < SHARED_MS_MAX && (stopwatches[current ?? 0]?.countedMs ?? 0) < SHARED_MS_MAX;
-  return { stopwatches, current: goesOn ? current : undefined, setBacks: setBacks.slice(reversed.length) };
+  const reusesCurrent = stepMs < SHARED_MS_MAX && (stopwatches[current ?? 0]?.countedMs ?? 0) < SHARED_MS_MAX;
+  return {
+    stopwatches,
+    current: reusesCurrent ? current : undefined,
+    setBacks: setBacks.slice(reversed.length),
+  };
 }
 
 /** The return of a clock may be longer than its steps back, by an outage that they have hidden. */
@@ -139,12 +150,12 @@ function sumLengths(setBacks: readonly SetBack[]): number {
  * readings are dates and hold in an export. If all are in use, the one that ends first runs on, and
  * its durations take further steps as if they began now.
  */
-export function chooseStopwatch(set: ClockState): number {
-  const { corrections } = set;
+export function chooseStopwatch(workingSet: ClockState): number {
+  const { corrections } = workingSet;
   const { current, doubtMs, behindMs } = corrections;
   if (current !== undefined) return current;
   const skippedMs = (doubtMs ?? 0) - (behindMs ?? 0);
-  const nowMs = set.logTimeMs + set.wallClockOffsetMs;
+  const nowMs = workingSet.logTimeMs + workingSet.wallClockOffsetMs;
   const candidates = [...corrections.stopwatches, UNUSED].slice(0, STOPWATCHES_MAX);
   const leftMs = candidates.map((one) => Math.max(0, one.endMs + Math.max(one.skippedMs, skippedMs) - nowMs));
   const at = leftMs.indexOf(Math.min(...leftMs));
@@ -158,16 +169,16 @@ export function chooseStopwatch(set: ClockState): number {
     lengthMs,
     followers: followers.filter((one) => one !== at),
   }));
-  save(set, { ...corrections, stopwatches, current: at, setBacks });
+  save(workingSet, { ...corrections, stopwatches, current: at, setBacks });
   return at;
 }
 
 /** Keeps a stopwatch in use until it shows that time. */
-export function reserveStopwatch(set: ClockState, at: number, untilMs: number): void {
-  const { corrections } = set;
+export function reserveStopwatch(workingSet: ClockState, at: number, untilMs: number): void {
+  const { corrections } = workingSet;
   if (untilMs <= (corrections.stopwatches[at]?.endMs ?? -1)) return;
   const stopwatches = [...corrections.stopwatches];
   while (stopwatches.length < at) stopwatches.push(UNUSED);
   stopwatches[at] = { ...(stopwatches[at] ?? UNUSED), endMs: Math.ceil(untilMs / END_STEP_MS) * END_STEP_MS };
-  save(set, { ...corrections, stopwatches });
+  save(workingSet, { ...corrections, stopwatches });
 }

@@ -111,19 +111,21 @@ export function deadlineAt(date: number): number {
 }
 
 /** The end of a wait that begins now. Unlike a time to live, it counts outages. */
-export function deadlineAfter(durationMs: number, set: ClockState): number {
+export function deadlineAfter(durationMs: number, workingSet: ClockState): number {
   if (durationMs === Infinity) return 0;
-  const stopwatch = supports(set.format, 'corrections') ? STOPWATCHES[chooseStopwatch(set)] : undefined;
+  const stopwatch = supports(workingSet.format, 'corrections')
+    ? STOPWATCHES[chooseStopwatch(workingSet)]
+    : undefined;
   const clock = stopwatch ?? CALENDAR;
-  const deadlineMs = -Math.max(1, Math.min(readClock(clock, set) + durationMs, clock.last));
-  reserveClock(deadlineMs, set);
+  const deadlineMs = -Math.max(1, Math.min(readClock(clock, workingSet) + durationMs, clock.last));
+  reserveClock(deadlineMs, workingSet);
   return deadlineMs;
 }
 
 /** Keeps the clock of a deadline in use until then. */
-export function reserveClock(deadlineMs: number, set: ClockState): void {
+export function reserveClock(deadlineMs: number, workingSet: ClockState): void {
   const clock = findClock(deadlineMs);
-  if (clock !== CALENDAR) reserveStopwatch(set, STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
+  if (clock !== CALENDAR) reserveStopwatch(workingSet, STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
 }
 
 /** Undefined for a time to live. A correction moves the date of a duration, so that needs `now`. */

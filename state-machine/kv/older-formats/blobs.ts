@@ -34,22 +34,22 @@ import type { WorkingSet } from '../working-set.js';
  * Drops the key's reference to its value. Returns whether the replacing change should record it as
  * the previous value.
  */
-export function releaseFromKey(set: WorkingSet, before: RecordHeader): boolean {
-  const { previousSince } = set;
+export function releaseFromKey(workingSet: WorkingSet, before: RecordHeader): boolean {
+  const { previousSince } = workingSet;
   const row = blobRowOf(before);
   if (row === undefined) return previousSince > 0;
-  const isInHistory = before.revision > decodeCount(set.get(HISTORY_TRIMMED_ROW));
+  const isInHistory = before.revision > decodeCount(workingSet.get(HISTORY_TRIMMED_ROW));
   if (previousSince > 0 && (before.revision > previousSince || !isInHistory)) return true;
-  if (!isInHistory) set.delete(row);
+  if (!isInHistory) workingSet.delete(row);
   return false;
 }
 
 /** Drops the history's reference to a blob, which stays if the key (`current`) still has it. */
 export function releaseFromHistory(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { revision, changeIndex }: BlobRef,
   current: RecordHeader | undefined,
 ): void {
   if (current?.revision !== revision || current.changeIndex !== changeIndex)
-    set.delete(blobRowAt(revision, changeIndex));
+    workingSet.delete(blobRowAt(revision, changeIndex));
 }

@@ -48,13 +48,13 @@ const FLAG_PREVIOUS = 0x4000_0000;
 const UNKNOWN = 0xffff_ffff;
 const EMPTY = Buffer.alloc(0);
 
-export function appendFormat4(set: WorkingSet, changes: readonly KeyChange[]): void {
-  const isFormat2 = supports(set.format, 'keyMetadata');
-  const record = encodeChanges(changes, isFormat2, isFormat2 && set.previousSince > 0);
+export function appendFormat4(workingSet: WorkingSet, changes: readonly KeyChange[]): void {
+  const isFormat2 = supports(workingSet.format, 'keyMetadata');
+  const record = encodeChanges(changes, isFormat2, isFormat2 && workingSet.previousSince > 0);
   // The hash chain already covers these changes.
-  set.putUnchained(historyRow(set.revision), record);
-  set.count(HISTORY_COUNT_ROW, 1);
-  set.count(HISTORY_BYTES_ROW, historyBytesOf(record));
+  workingSet.putUnchained(historyRow(workingSet.revision), record);
+  workingSet.count(HISTORY_COUNT_ROW, 1);
+  workingSet.count(HISTORY_BYTES_ROW, historyBytesOf(record));
 }
 
 /**
@@ -62,20 +62,23 @@ export function appendFormat4(set: WorkingSet, changes: readonly KeyChange[]): v
  * state of the history: if the first one has been trimmed since, the command is outdated and does
  * nothing.
  */
-export function trimHistory(set: WorkingSet, { revisions, bytes, values }: TrimHistoryCommand): number {
-  if (supports(set.format, 'versionRows')) return 0;
+export function trimHistory(
+  workingSet: WorkingSet,
+  { revisions, bytes, values }: TrimHistoryCommand,
+): number {
+  if (supports(workingSet.format, 'versionRows')) return 0;
   const [first] = revisions;
   const last = revisions.at(-1);
-  if (first === undefined || last === undefined || first <= decodeCount(set.get(HISTORY_TRIMMED_ROW)))
+  if (first === undefined || last === undefined || first <= decodeCount(workingSet.get(HISTORY_TRIMMED_ROW)))
     return 0;
-  for (const revision of revisions) set.delete(historyRow(revision));
+  for (const revision of revisions) workingSet.delete(historyRow(revision));
   for (const blob of values) {
-    const record = set.get(set.order.keyRow(blob.key));
-    releaseFromHistory(set, blob, record && decodeHeader(record));
+    const record = workingSet.get(workingSet.order.keyRow(blob.key));
+    releaseFromHistory(workingSet, blob, record && decodeHeader(record));
   }
-  set.count(HISTORY_COUNT_ROW, -revisions.length);
-  set.count(HISTORY_BYTES_ROW, -bytes);
-  set.put(HISTORY_TRIMMED_ROW, encodeCount(last));
+  workingSet.count(HISTORY_COUNT_ROW, -revisions.length);
+  workingSet.count(HISTORY_BYTES_ROW, -bytes);
+  workingSet.put(HISTORY_TRIMMED_ROW, encodeCount(last));
   return revisions.length;
 }
 

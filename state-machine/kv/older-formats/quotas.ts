@@ -8,13 +8,13 @@ import type { WorkingSet } from '../working-set.js';
 
 export const SHARED_ROW_QUOTAS_MAX = 100;
 
-export function readSharedRow(set: WorkingSet): readonly Quota[] {
-  return decodeQuotas(set.get(QUOTAS_ROW));
+export function readSharedRow(workingSet: WorkingSet): readonly Quota[] {
+  return decodeQuotas(workingSet.get(QUOTAS_ROW));
 }
 
-export function writeSharedRow(set: WorkingSet, quotas: readonly Quota[]): void {
-  if (quotas.length === 0) set.delete(QUOTAS_ROW);
-  else set.put(QUOTAS_ROW, encodeQuotas(quotas));
+export function writeSharedRow(workingSet: WorkingSet, quotas: readonly Quota[]): void {
+  if (quotas.length === 0) workingSet.delete(QUOTAS_ROW);
+  else workingSet.put(QUOTAS_ROW, encodeQuotas(quotas));
 }
 
 /** Offsets within one quota of the row. */
@@ -27,13 +27,13 @@ const PREFIX_LENGTH_AT = 4 * INTEGER_BYTES;
  * changes the numbers in a copy of the record, without decoding it.
  */
 export function addToSharedRow(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   key: string,
   keys: number,
   bytes: number,
-  order = set.order,
+  order = workingSet.order,
 ): void {
-  const record = set.get(QUOTAS_ROW);
+  const record = workingSet.get(QUOTAS_ROW);
   if (record === undefined) return;
   const keyBytes = Buffer.from(key);
   // The record has the UTF-8 of each prefix, which is not its bytes if it has escaped ones.
@@ -52,5 +52,5 @@ export function addToSharedRow(
     }
     at = start + length;
   }
-  if (updated !== undefined) set.put(QUOTAS_ROW, updated);
+  if (updated !== undefined) workingSet.put(QUOTAS_ROW, updated);
 }

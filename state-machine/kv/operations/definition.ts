@@ -2,7 +2,7 @@
 
 import type { Field, VariantOf } from '../codec/fields.js';
 import type { LeaseFailure } from '../keys/leases.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import type { StateFeature } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import { type ReadonlyWorkingSet } from '../working-set.js';
@@ -45,17 +45,20 @@ export interface OperationDefinition<Op extends NamedOp, Refusal = OpRefusal, Ou
   /** Whether it may read values of any size. */
   readsValues?(op: Op): boolean;
   /** Converts what an older format has stored. This takes effect even if the command is refused. */
-  convert?(set: WorkingSet, op: Op): Reading;
+  convert?(workingSet: WorkingSet, op: Op): RowReads;
   /** Why its command must not run at all. Like `holds`, it sees the state before the command. */
   findRefusal?(
     view: PlanningView,
     op: Op,
     ops: readonly NamedOp[],
-  ): Reading<Refusal | CheckFailed | undefined>;
+  ): RowReads<Refusal | CheckFailed | undefined>;
   /** Whether its conditions hold. */
-  holds?(set: ReadonlyWorkingSet, op: Op): boolean;
+  holds?(workingSet: ReadonlyWorkingSet, op: Op): boolean;
   /** Decides what it does after the earlier operations, and tells the view. Changes nothing. */
-  prepare(view: PlanningView, op: Op): PreparedOp<Outcome> | Refusal | Reading<PreparedOp<Outcome> | Refusal>;
+  prepare(
+    view: PlanningView,
+    op: Op,
+  ): PreparedOp<Outcome> | Refusal | RowReads<PreparedOp<Outcome> | Refusal>;
 }
 
 /** An operation of this folder. */
@@ -70,14 +73,14 @@ export interface PlainOperation<Op extends PlainOp, Refusal = OpRefusal> extends
 /** An operation whose effect is decided. */
 export interface PreparedOp<Outcome = OpOutcome> {
   /** It lacks a key or a lease. Any other refusal of the command is reported before this one. */
-  readonly lack?: KeyMissing | LeaseFailure | undefined;
+  readonly missingPrecondition?: KeyMissing | LeaseFailure | undefined;
   /** Can't fail. Only here does an operation get the means to write. */
-  execute(txn: Pick<TxnView, 'set'>): Outcome | Reading<Outcome>;
+  execute(txn: Pick<TxnView, 'workingSet'>): Outcome | RowReads<Outcome>;
 }
 
 /** The operations that a command may have. `Refusal` has those beyond `OpRefusal`. */
 export interface OperationTable<Op extends NamedOp, Refusal, Outcome = OpOutcome> {
   definitionOf(op: Op): Omit<OperationDefinition<Op, Refusal | OpRefusal, Outcome>, 'codec'>;
   /** Fetches the keys that the operations with `runsLast` are likely to write. */
-  fetchLastKeys(set: WorkingSet, ops: readonly Op[]): Reading;
+  fetchLastKeys(workingSet: WorkingSet, ops: readonly Op[]): RowReads;
 }

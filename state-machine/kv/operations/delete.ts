@@ -19,7 +19,7 @@ export const DELETE: PlainOperation<DeleteOp> = {
   plan: (op, known) =>
     'key' in op || known === undefined ? [op] : known.takeRange(op).map((key) => ({ op: 'delete', key })),
   readsValues: ({ previous }) => previous === true,
-  holds: (set, op) => !('key' in op) || meetsConditions(set, op.key, op),
+  holds: (workingSet, op) => !('key' in op) || meetsConditions(workingSet, op.key, op),
   *prepare(view, op) {
     const { previous = false } = op;
     const found = yield* view.findAll(op, previous);
@@ -28,9 +28,9 @@ export const DELETE: PlainOperation<DeleteOp> = {
     if (previous) view.willReturn(live);
     for (const row of rows) view.write(row, undefined);
     return {
-      execute({ set }) {
+      execute({ workingSet }) {
         const entries = previous ? view.readEntries(live) : [];
-        for (const row of rows) removeKey(set, findKey(set, set.order.keyOfRow(row)));
+        for (const row of rows) removeKey(workingSet, findKey(workingSet, workingSet.order.keyOfRow(row)));
         return { count: count - (rows.length - live.length), entries, ...pickDeferredExpired(found) };
       },
     };

@@ -6,7 +6,7 @@
 import { countBelow } from '../key-order.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { decodeHeader } from '../layout/records.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import type { Row, RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import { CompareSweep, type RangeCompare } from './compare-sweep.js';
@@ -26,8 +26,8 @@ export function* findFailedTxns(
   view: PlanningView,
   txns: readonly { readonly compares: readonly Compare[] }[],
   budget: ValueBudget,
-): Reading<ReadonlySet<number> | undefined> {
-  const { format, order } = view.set;
+): RowReads<ReadonlySet<number> | undefined> {
+  const { format, order } = view.workingSet;
   const isTooLarge = (): boolean => budget.bytes < 0 || view.isTooLarge;
   const failed = new Set<number>();
   const ranges: RangeCompare[] = [];
@@ -47,29 +47,30 @@ export function* findFailedTxns(
   if (isTooLarge()) return undefined;
   yield* view.fetchValues(rows);
   const sweep = new CompareSweep(ofValues, (txn) => failed.add(txn));
-  for (const row of rows) sweep.visit(row, () => valueOf(view.set, row));
+  for (const row of rows) sweep.visit(row, () => valueOf(view.workingSet, row));
   sweep.finish();
   const ofNumbers = ranges.filter(({ compare, txn }) => compare.target !== 'value' && !failed.has(txn));
   yield* checkNumbers(view, ofNumbers, failed);
   return failed;
 }
 
-function* holdsAlone(view: PlanningView, compare: Compare, budget: ValueBudget): Reading<boolean> {
-  const { set } = view;
+function* holdsAlone(view: PlanningView, compare: Compare, budget: ValueBudget): RowReads<boolean> {
+  const { workingSet } = view;
   if (compare.target === 'value') {
     const { rows } = yield* view.findFirst(compare);
-    for (const row of rows) budget.bytes -= decodeHeader(recordOf(set, row)).valueBytes;
+    for (const row of rows) budget.bytes -= decodeHeader(recordOf(workingSet, row)).valueBytes;
     if (budget.bytes < 0 || view.isTooLarge) return false;
     yield* view.fetchValues(rows);
-    return rows.length > 0 && rows.every((row) => holdsFor(compare, valueOf(set, row)));
+    return rows.length > 0 && rows.every((row) => holdsFor(compare, valueOf(workingSet, row)));
   }
   let holds: boolean | undefined;
   const visit = (_row: Row, record: Buffer): boolean => {
     holds = holds !== false && holdsFor(compare, NUMBER_READERS[compare.target](record));
     return true;
   };
-  if ('key' in compare) for (const row of view.findKey(compare.key).rows) visit(row, recordOf(set, row));
-  else yield* view.scan(set.order.rangeRows(compare), visit);
+  if ('key' in compare)
+    for (const row of view.findKey(compare.key).rows) visit(row, recordOf(workingSet, row));
+  else yield* view.scan(workingSet.order.rangeRows(compare), visit);
   return holds ?? holdsForMissingKey(compare);
 }
 
@@ -90,7 +91,7 @@ function* keepKeysOfValues(
   view: PlanningView,
   compares: readonly RangeCompare[],
   budget: ValueBudget,
-): Reading<Row[]> {
+): RowReads<Row[]> {
   const rows: Row[] = [];
   // At each position, the sum over the rows before it.
   const [valueBytes, entryBytes] = [[0], [0]];
@@ -98,7 +99,7 @@ function* keepKeysOfValues(
     if (gte >= lt) continue;
     for (const row of part.gte < part.lt ? yield* view.keepRange(part) : []) {
       rows.push(row);
-      valueBytes.push((valueBytes.at(-1) ?? 0) + decodeHeader(recordOf(view.set, row)).valueBytes);
+      valueBytes.push((valueBytes.at(-1) ?? 0) + decodeHeader(recordOf(view.workingSet, row)).valueBytes);
       entryBytes.push((entryBytes.at(-1) ?? 0) + view.measureEntry(row));
     }
     const sum = (sums: number[]): number =>
@@ -111,7 +112,7 @@ function* keepKeysOfValues(
 }
 
 /** Adds to `failed`. It stops reading once all transactions of these compares have failed. */
-function* checkNumbers(view: PlanningView, compares: readonly RangeCompare[], failed: Set<number>): Reading {
+function* checkNumbers(view: PlanningView, compares: readonly RangeCompare[], failed: Set<number>): RowReads {
   const undecided = new Set(compares.map(({ txn }) => txn));
   const sweep = new CompareSweep(compares, (txn) => {
     failed.add(txn);

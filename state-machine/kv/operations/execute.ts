@@ -5,7 +5,7 @@
 
 import { invariant } from '../invariant.js';
 import { findKey } from '../keys/keys.js';
-import { isReading, type Reading } from '../reading.js';
+import { isRowReads, type RowReads } from '../row-reads.js';
 import type { WorkingSet } from '../working-set.js';
 import type { PreparedOp, OperationTable } from './definition.js';
 import {
@@ -33,57 +33,61 @@ export function* executeOps<Op extends NamedOp, Refusal extends object, Outcome 
   view: TxnView,
   ops: readonly Op[],
   checks: readonly Check[] = [],
-): Reading<Execution<Refusal, Outcome>> {
-  const { set } = view;
+): RowReads<Execution<Refusal, Outcome>> {
+  const { workingSet } = view;
   for (const op of ops) {
     const definition = table.definitionOf(op);
-    if (definition.convert !== undefined) yield* definition.convert(set, op);
+    if (definition.convert !== undefined) yield* definition.convert(workingSet, op);
     const refusal = definition.findRefusal && (yield* definition.findRefusal(view, op, ops));
     if (refusal === undefined) continue;
     return isCheckFailed(refusal)
       ? { ...refusal, failed: refusal.failed.map((at) => checks.length + at) }
       : { status: 'refused', refusal };
   }
-  const failed = findFailedChecks(set, checks);
+  const failed = findFailedChecks(workingSet, checks);
   ops.forEach((op, at) => {
-    if (table.definitionOf(op).holds?.(set, op) === false) failed.push(checks.length + at);
+    if (table.definitionOf(op).holds?.(workingSet, op) === false) failed.push(checks.length + at);
   });
   if (failed.length > 0) return { status: 'check-failed', failed };
 
   // The delete of a range may leave keys to continuations, but never those that are fetched.
-  if (ops.some(isRange)) yield* table.fetchLastKeys(set, ops);
+  if (ops.some(isRange)) yield* table.fetchLastKeys(workingSet, ops);
   const plan: { readonly prepared: PreparedOp<Outcome>; readonly at: number; readonly isLast: boolean }[] =
     [];
-  const { keyChangeCount } = set;
-  let lack: PreparedOp['lack'];
+  const { keyChangeCount } = workingSet;
+  let missingPrecondition: PreparedOp['missingPrecondition'];
   for (const op of ops) {
     const definition = table.definitionOf(op);
     const preparing = definition.prepare(view, op);
-    const prepared = isReading<PreparedOp<Outcome> | Refusal | OpRefusal>(preparing)
+    const prepared = isRowReads<PreparedOp<Outcome> | Refusal | OpRefusal>(preparing)
       ? yield* preparing
       : preparing;
     if (!isPrepared<Outcome>(prepared)) return { status: 'refused', refusal: prepared };
     if (view.isTooLarge) return { status: 'refused', refusal: { status: 'too-large' } };
-    if (lack === undefined || prepared.lack?.status === 'key-missing') lack = prepared.lack;
+    if (missingPrecondition === undefined || prepared.missingPrecondition?.status === 'key-missing')
+      missingPrecondition = prepared.missingPrecondition;
     plan.push({ prepared, at: plan.length, isLast: definition.runsLast === true });
   }
-  invariant(set.keyChangeCount === keyChangeCount, 'a key has changed while a transaction was planned');
-  if (lack !== undefined) return { status: 'refused', refusal: lack };
+  invariant(
+    workingSet.keyChangeCount === keyChangeCount,
+    'a key has changed while a transaction was planned',
+  );
+  if (missingPrecondition !== undefined) return { status: 'refused', refusal: missingPrecondition };
 
   yield* view.commit();
   const firstOfLast = plan.find(({ isLast }) => isLast)?.prepared;
   if (firstOfLast !== undefined) plan.sort((a, b) => Number(a.isLast) - Number(b.isLast));
   const outcomes: Outcome[] = [];
   for (const { prepared, at } of plan) {
-    if (prepared === firstOfLast) yield* table.fetchLastKeys(set, ops);
+    if (prepared === firstOfLast) yield* table.fetchLastKeys(workingSet, ops);
     const executed = prepared.execute(view);
-    outcomes[at] = isReading(executed) ? yield* executed : executed;
+    outcomes[at] = isRowReads(executed) ? yield* executed : executed;
   }
   return { status: 'executed', outcomes };
 }
 
-function findFailedChecks(set: WorkingSet, checks: readonly Check[]): number[] {
+function findFailedChecks(workingSet: WorkingSet, checks: readonly Check[]): number[] {
   return checks.flatMap(({ key, revision }, at) =>
-    (findKey(set, key).header?.revision ?? 0) === revision ? [] : at,
+    (findKey(workingSet, key).header?.revision ?? 0) === revision ? [] : at,
   );
 }

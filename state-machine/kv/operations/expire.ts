@@ -21,26 +21,26 @@ export const EXPIRE: PlainOperation<ExpireOp> = {
   access: (keys) => [{ right: 'write', keys }],
   plan: ({ key }) => [{ op: 'set', key }],
   prepare(view, op) {
-    const row = view.set.order.keyRow(op.key);
+    const row = view.workingSet.order.keyRow(op.key);
     if (!view.exists(row)) return { execute: () => MISSING };
     // Whether a key survives must not depend on how soon the leader finds that its time is up. It
     // is deleted here, so that no later read finds what this answer has called missing.
     if (view.isOverdue(row)) {
       view.write(row, undefined);
       return {
-        *execute({ set }) {
-          yield* removeExpiredKeys(set, [op.key]);
+        *execute({ workingSet }) {
+          yield* removeExpiredKeys(workingSet, [op.key]);
           return MISSING;
         },
       };
     }
     view.willCopy(row);
     return {
-      execute({ set }) {
-        putClientKey(set, op.key, {
+      execute({ workingSet }) {
+        putClientKey(workingSet, op.key, {
           ...op,
-          value: valueOf(set, row),
-          lease: leaseOf(recordOf(set, row)),
+          value: valueOf(workingSet, row),
+          lease: leaseOf(recordOf(workingSet, row)),
         });
         return { count: 1, entries: [] };
       },

@@ -36,16 +36,18 @@ export const INCREMENT: PlainOperation<Increment> = {
     return [{ op: 'set', key, value: LONGEST_COUNTER.subarray(0, length), isOptional: true }];
   },
   prepare(view, op) {
-    const found = findKey(view.set, op.key);
+    const found = findKey(view.workingSet, op.key);
     const { row } = found;
-    const stored = view.exists(row) ? (view.writtenValue(row) ?? readCounter(view.set, found)) : undefined;
+    const stored = view.exists(row)
+      ? (view.writtenValue(row) ?? readCounter(view.workingSet, found))
+      : undefined;
     const counter = addToCounter(stored, op);
     if (typeof counter !== 'number') return counter;
     const value = encodeCounter(counter);
     view.write(row, value);
     return {
-      execute({ set }) {
-        putCounter(set, findKey(set, op.key, row), op, value);
+      execute({ workingSet }) {
+        putCounter(workingSet, findKey(workingSet, op.key, row), op, value);
         return { count: 1, entries: view.readEntries([row]) };
       },
     };
@@ -73,13 +75,13 @@ export function readIncremented(
  * The record of a key, unless its deadline has passed: a counter starts over on time, however late
  * the leader deletes it.
  */
-function liveRecord(set: ReadonlyWorkingSet, { record, header }: KeyState): Buffer | undefined {
-  return header && timeLeftMs(header.deadlineMs, set) !== 0 ? record : undefined;
+function liveRecord(workingSet: ReadonlyWorkingSet, { record, header }: KeyState): Buffer | undefined {
+  return header && timeLeftMs(header.deadlineMs, workingSet) !== 0 ? record : undefined;
 }
 
 /** Undefined for a missing key. A blob is too long for an integer, and is returned as empty. */
-function readCounter(set: ReadonlyWorkingSet, found: KeyState): Uint8Array | undefined {
-  const record = liveRecord(set, found);
+function readCounter(workingSet: ReadonlyWorkingSet, found: KeyState): Uint8Array | undefined {
+  const record = liveRecord(workingSet, found);
   return record && inlineValue(record);
 }
 
@@ -94,14 +96,19 @@ function addToCounter(
   return value >= min && value <= max ? value : { status: 'out-of-bounds', key, current };
 }
 
-function putCounter(set: WorkingSet, found: KeyState, { ttlMs, expiresAt }: Increment, value: Buffer): void {
-  const record = liveRecord(set, found);
+function putCounter(
+  workingSet: WorkingSet,
+  found: KeyState,
+  { ttlMs, expiresAt }: Increment,
+  value: Buffer,
+): void {
+  const record = liveRecord(workingSet, found);
   const deadlineMs = record === undefined ? 0 : decodeHeader(record).deadlineMs;
-  putKey(set, found, {
+  putKey(workingSet, found, {
     value,
     // Not `keepTtl`: this may round the last bit of the deadline, which is part of the hash chain.
-    ttlMs: deadlineMs === 0 ? ttlMs : deadlineMs - set.logTimeMs,
-    expiresAt: deadlineMs === 0 ? expiresAt : dateOfDeadline(deadlineMs, set),
+    ttlMs: deadlineMs === 0 ? ttlMs : deadlineMs - workingSet.logTimeMs,
+    expiresAt: deadlineMs === 0 ? expiresAt : dateOfDeadline(deadlineMs, workingSet),
     lease: record && leaseOf(record),
   });
 }

@@ -30,36 +30,36 @@ export const SET: PlainOperation<SetOp> = {
   access: (keys) => [{ right: 'write', keys }],
   plan: (op) => [op],
   readsValues,
-  holds: (set, op) => meetsConditions(set, op.key, op),
+  holds: (workingSet, op) => meetsConditions(workingSet, op.key, op),
   prepare: prepareSet,
   result: (outcome, { previous }) =>
     previous === true ? { status: 'found', ...outcome } : { status: 'set' },
 };
 
 export function prepareSet(view: PlanningView, op: SetOp): PreparedOp {
-  const row = view.set.order.keyRow(op.key);
+  const row = view.workingSet.order.keyRow(op.key);
   const rows = view.exists(row) ? [row] : [];
   if (readsValues(op)) view.willReturn(rows);
   if (op.value !== undefined || rows.length === 0) view.write(row, op.value ?? EMPTY);
   return {
-    lack: findLack(view.set, op, rows.length > 0),
-    execute({ set }) {
+    missingPrecondition: findMissingPrecondition(view.workingSet, op, rows.length > 0),
+    execute({ workingSet }) {
       const entries = op.previous === true ? view.readEntries(rows) : [];
-      const value = op.value ?? valueOf(set, row);
-      const lease = op.lease === 'kept' ? leaseOf(recordOf(set, row)) : op.lease;
-      putClientKey(set, op.key, keepsNothing(op) ? op : { ...op, value, lease }, row);
+      const value = op.value ?? valueOf(workingSet, row);
+      const lease = op.lease === 'kept' ? leaseOf(recordOf(workingSet, row)) : op.lease;
+      putClientKey(workingSet, op.key, keepsNothing(op) ? op : { ...op, value, lease }, row);
       return { count: rows.length, entries };
     },
   };
 }
 
 export function meetsConditions(
-  set: ReadonlyWorkingSet,
+  workingSet: ReadonlyWorkingSet,
   key: string,
   { ifRevision, ifAbsent = false, ifExists = false }: Pick<SetOp, 'ifRevision' | 'ifAbsent' | 'ifExists'>,
 ): boolean {
   if (ifRevision === undefined && !ifAbsent && !ifExists) return true;
-  const revision = findKey(set, key).header?.revision ?? 0;
+  const revision = findKey(workingSet, key).header?.revision ?? 0;
   return (ifRevision ?? revision) === revision && (revision === 0 ? !ifExists : !ifAbsent);
 }
 
@@ -72,8 +72,14 @@ function keepsNothing(op: SetOp): op is SetOp & Options<'set'> & { readonly valu
 }
 
 /** The keys that the same transaction attaches don't count toward the limit of a lease. */
-function findLack(set: ReadonlyWorkingSet, op: SetOp, exists: boolean): PreparedOp['lack'] {
+function findMissingPrecondition(
+  workingSet: ReadonlyWorkingSet,
+  op: SetOp,
+  exists: boolean,
+): PreparedOp['missingPrecondition'] {
   const { key, lease = 0 } = op;
   if (!exists && !keepsNothing(op)) return { status: 'key-missing' };
-  return lease === 0 || lease === 'kept' ? undefined : checkAttach(set, lease, findKey(set, key).record);
+  return lease === 0 || lease === 'kept'
+    ? undefined
+    : checkAttach(workingSet, lease, findKey(workingSet, key).record);
 }

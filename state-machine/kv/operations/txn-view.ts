@@ -4,7 +4,7 @@
  */
 
 import { countBelow } from '../key-order.js';
-import { findDueKeys, isGone } from '../keys/expiry.js';
+import { findDueKeys, isExpired } from '../keys/expiry.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { findCountStart, measureKeys } from '../keys/measure.js';
 import { keepKey, scanKeys, fetchValues, fetchKeys, readHeaders } from '../keys/reads.js';
@@ -12,7 +12,7 @@ import { DeferredDeletes } from '../large-entries/deferred-deletes.js';
 import { timeLeftMs } from '../layout/deadlines.js';
 import { findDelete } from '../layout/pending-deletes.js';
 import { decodeHeader, decodeMetadata } from '../layout/records.js';
-import type { Reading, Visitor } from '../reading.js';
+import type { RowReads, Visitor } from '../row-reads.js';
 import type { Row, RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet, ReadonlyWorkingSet } from '../working-set.js';
@@ -45,12 +45,12 @@ export interface FoundKeys {
 type RangeUse = 'read' | 'delete' | 'take';
 
 /** What operations get until all of them are decided. Nothing in it can change a key. */
-export interface PlanningView extends Omit<TxnView, 'set' | 'commit'> {
-  readonly set: ReadonlyWorkingSet;
+export interface PlanningView extends Omit<TxnView, 'workingSet' | 'commit'> {
+  readonly workingSet: ReadonlyWorkingSet;
 }
 
 export class TxnView {
-  readonly set: WorkingSet;
+  readonly workingSet: WorkingSet;
   /** The keys that the first batch leaves out. Only a command with a range has some. */
   #deferred: DeferredDeletes | undefined;
   readonly #limit: ReadLimit;
@@ -67,8 +67,8 @@ export class TxnView {
   #copiedBytes = 0;
   #isTooLarge = false;
 
-  constructor(set: WorkingSet, limit = NO_READS) {
-    this.set = set;
+  constructor(workingSet: WorkingSet, limit = NO_READS) {
+    this.workingSet = workingSet;
     this.#limit = limit;
   }
 
@@ -79,7 +79,7 @@ export class TxnView {
 
   /** @param value undefined deletes the key */
   write(row: Row, value: Uint8Array | undefined): void {
-    if (this.set.get(row) === undefined && this.exists(row) !== (value !== undefined)) {
+    if (this.workingSet.get(row) === undefined && this.exists(row) !== (value !== undefined)) {
       const at = countBelow(this.#added, row);
       if (value === undefined) this.#added.splice(at, 1);
       else this.#added.splice(at, 0, row);
@@ -88,7 +88,7 @@ export class TxnView {
   }
 
   exists(row: Row): boolean {
-    return (this.#written.has(row) ? this.#written.get(row) : this.set.get(row)) !== undefined;
+    return (this.#written.has(row) ? this.#written.get(row) : this.workingSet.get(row)) !== undefined;
   }
 
   /** The value that an earlier operation has set. */
@@ -99,32 +99,32 @@ export class TxnView {
   /** Whether the deadline of an existing key has passed, and no operation has written it since. */
   isOverdue(row: Row): boolean {
     if (this.#written.has(row)) return false;
-    const { set } = this;
-    if (timeLeftMs(decodeHeader(recordOf(set, row)).deadlineMs, set) !== 0) return false;
+    const { workingSet } = this;
+    if (timeLeftMs(decodeHeader(recordOf(workingSet, row)).deadlineMs, workingSet) !== 0) return false;
     // The hooks take care of other keys only in their turn, which changes keys unknown to this
     // view.
-    return set.hooks.endsAtDeadline(set.order.keyOfRow(row));
+    return workingSet.hooks.endsAtDeadline(workingSet.order.keyOfRow(row));
   }
 
   /** Whether readers must not see a key that a scan has found. */
-  isExpired(row: Row, record = this.set.get(row)): boolean {
-    const { set } = this;
+  isExpired(row: Row, record = this.workingSet.get(row)): boolean {
+    const { workingSet } = this;
     if (record === undefined || this.#written.has(row)) return false;
     const { deadlineMs } = decodeHeader(record);
     return (
       deadlineMs !== 0 &&
-      supports(set.format, 'liveRanges') &&
-      isGone(set, set.order.keyOfRow(row), deadlineMs)
+      supports(workingSet.format, 'liveRanges') &&
+      isExpired(workingSet, workingSet.order.keyOfRow(row), deadlineMs)
     );
   }
 
   /** Opens a reader of a layer above, which must not change any key. */
-  openReader<Reader>(open: (set: WorkingSet) => Reader): Reader {
-    return open(this.set);
+  openReader<Reader>(open: (workingSet: WorkingSet) => Reader): Reader {
+    return open(this.workingSet);
   }
 
-  fetchValues(rows: readonly Row[]): Reading {
-    return fetchValues(this.set, rows);
+  fetchValues(rows: readonly Row[]): RowReads {
+    return fetchValues(this.workingSet, rows);
   }
 
   /** These existing keys will be part of the result. */
@@ -144,19 +144,20 @@ export class TxnView {
   }
 
   /** Call once it is certain that the operations are executed, and before the first one is. */
-  *commit(): Reading {
-    if (this.#stored.length > 0) yield* fetchValues(this.set, this.#stored);
+  *commit(): RowReads {
+    if (this.#stored.length > 0) yield* fetchValues(this.workingSet, this.#stored);
     if (this.#deferred !== undefined) yield* this.#deferred.schedule();
   }
 
   /** For an operation that is being executed: the keys as they are now. */
   readEntries(rows: readonly Row[]): TxnEntry[] {
-    return rows.map((row) => readEntry(this.set, row));
+    return rows.map((row) => readEntry(this.workingSet, row));
   }
 
   /** What an existing key counts against the limit. */
   measureEntry(row: Row): number {
-    const valueBytes = this.#written.get(row)?.length ?? decodeHeader(recordOf(this.set, row)).valueBytes;
+    const valueBytes =
+      this.#written.get(row)?.length ?? decodeHeader(recordOf(this.workingSet, row)).valueBytes;
     return valueBytes + (this.#limit.countsKeys ? ENTRY_BYTES + row.length : 0);
   }
 
@@ -166,28 +167,29 @@ export class TxnView {
   }
 
   /** Finds the keys to delete. Unless they are returned, most of them may be deferred. */
-  *findAll(keys: KeyOrRange, areReturned: boolean): Reading<FoundKeys> {
+  *findAll(keys: KeyOrRange, areReturned: boolean): RowReads<FoundKeys> {
     if ('key' in keys) return this.findKey(keys.key);
-    const bounds = this.set.order.rangeRows(keys);
+    const bounds = this.workingSet.order.rangeRows(keys);
     const found = yield* this.#findInRange(bounds, Infinity, areReturned ? 'take' : 'delete');
-    yield* fetchKeys(this.set, found.rows);
+    yield* fetchKeys(this.workingSet, found.rows);
     return found;
   }
 
   /** Finds the first keys, to read their values, and counts the others without keeping them. */
-  *findFirst(keys: KeyOrRange, limit = Infinity): Reading<FoundKeys> {
-    if (!('key' in keys)) return yield* this.#findInRange(this.set.order.rangeRows(keys), limit, 'read');
+  *findFirst(keys: KeyOrRange, limit = Infinity): RowReads<FoundKeys> {
+    if (!('key' in keys))
+      return yield* this.#findInRange(this.workingSet.order.rangeRows(keys), limit, 'read');
     const { count, rows } = this.findKey(keys.key);
     return { count, rows: rows.slice(0, limit) };
   }
 
   /** Finds all keys of a range, to read their values. */
-  *keepRange(bounds: RowBounds): Reading<readonly Row[]> {
+  *keepRange(bounds: RowBounds): RowReads<readonly Row[]> {
     return (yield* this.#findInRange(bounds, Infinity, 'read')).rows;
   }
 
   findKey(key: string): FoundKeys {
-    const row = this.set.order.keyRow(key);
+    const row = this.workingSet.order.keyRow(key);
     return this.exists(row) ? { count: 1, rows: [row] } : { count: 0, rows: [] };
   }
 
@@ -195,10 +197,10 @@ export class TxnView {
    * Visits the keys that the store has in a range, while `visit` returns true. Before state format
    * 5, all of them count against the bounds of one entry.
    */
-  *scan(bounds: RowBounds, visit: Visitor, use: RangeUse = 'read'): Reading {
+  *scan(bounds: RowBounds, visit: Visitor, use: RangeUse = 'read'): RowReads {
     if (this.isTooLarge) return;
-    const isCharged = use === 'take' || !supports(this.set.format, 'largeReads');
-    yield* scanKeys(this.set, bounds, (row, record) => {
+    const isCharged = use === 'take' || !supports(this.workingSet.format, 'largeReads');
+    yield* scanKeys(this.workingSet, bounds, (row, record) => {
       if (this.#isHidden(row, record, use)) return true;
       if (isCharged) this.#budget.charge(row, record);
       return visit(row, record) && !this.isTooLarge;
@@ -206,15 +208,16 @@ export class TxnView {
   }
 
   #isHidden(row: Row, record: Buffer, use: RangeUse): boolean {
-    const { set } = this;
+    const { workingSet } = this;
     // The command has deleted the expired keys that it names.
-    if (supports(set.format, 'liveRanges') && set.has(row) && set.get(row) === undefined) return true;
+    if (supports(workingSet.format, 'liveRanges') && workingSet.has(row) && workingSet.get(row) === undefined)
+      return true;
     return use === 'read' && this.isExpired(row, record);
   }
 
   /** @param use `take` deletes the keys and returns them, so they are bounded like one batch */
-  *#findInRange({ gte, lt }: RowBounds, limit: number, use: RangeUse): Reading<FoundKeys> {
-    const deferred = (this.#deferred ??= new DeferredDeletes(this.set));
+  *#findInRange({ gte, lt }: RowBounds, limit: number, use: RangeUse): RowReads<FoundKeys> {
+    const deferred = (this.#deferred ??= new DeferredDeletes(this.workingSet));
     const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
     const stored: Row[] = [];
     let count = added.length;
@@ -228,17 +231,18 @@ export class TxnView {
         return false;
       }
       // The store still has what an operation's `convert` has removed. Format 7 counts such a key.
-      if (use !== 'delete' && stored.length < limit && this.set.has(row) && !this.exists(row)) return true;
+      if (use !== 'delete' && stored.length < limit && this.workingSet.has(row) && !this.exists(row))
+        return true;
       count += 1;
       if (stored.length >= limit) return true;
-      keepKey(this.set, row, record);
+      keepKey(this.workingSet, row, record);
       stored.push(row);
-      if (use !== 'read' || !supports(this.set.format, 'largeReads')) return true;
+      if (use !== 'read' || !supports(this.workingSet.format, 'largeReads')) return true;
       keptBytes += this.measureEntry(row);
       this.checkRangeSize(keptBytes);
       return true;
     };
-    const middle = use === 'read' ? findCountStart(this.set, { gte, lt }, limit) : lt;
+    const middle = use === 'read' ? findCountStart(this.workingSet, { gte, lt }, limit) : lt;
     yield* this.scan({ gte, lt: middle }, visit, use);
     if (middle < lt) {
       const rest = { gte: middle, lt };
@@ -249,7 +253,7 @@ export class TxnView {
     }
     if (firstDeferred !== undefined) {
       const rest = { gte: firstDeferred, lt };
-      const fetched = this.set.recordsIn(rest).flatMap(([row]) => (this.exists(row) ? row : []));
+      const fetched = this.workingSet.recordsIn(rest).flatMap(([row]) => (this.exists(row) ? row : []));
       for (const row of fetched.sort()) stored.push(row);
       const later = yield* deferred.add(rest);
       deferredExpired = later.expired;
@@ -264,34 +268,34 @@ export class TxnView {
    * command deletes. Undefined if there are too many of those. The stretches differ between nodes,
    * so nothing but the cost may depend on whether this is used.
    */
-  *#countByStretches(bounds: RowBounds): Reading<number | undefined> {
-    const { set } = this;
-    if (!supports(set.format, 'liveRanges')) return undefined;
-    this.#due ??= yield* findDueKeys(set, LOOKUPS_MAX);
+  *#countByStretches(bounds: RowBounds): RowReads<number | undefined> {
+    const { workingSet } = this;
+    if (!supports(workingSet.format, 'liveRanges')) return undefined;
+    this.#due ??= yield* findDueKeys(workingSet, LOOKUPS_MAX);
     if (this.#due === 'too-many') return undefined;
     // An operation's `convert` may have removed keys too.
-    const suspects = new Set(set.changesIn(bounds).keys());
+    const suspects = new Set(workingSet.changesIn(bounds).keys());
     const isWithin = (row: Row): boolean => row >= bounds.gte && row < bounds.lt;
     for (const row of this.#due) if (isWithin(row)) suspects.add(row);
     for (const [row, value] of this.#written) if (value === undefined && isWithin(row)) suspects.add(row);
     if (suspects.size > LOOKUPS_MAX) return undefined;
     const gone = (suspects.size === 0 ? [] : yield* readHeaders([...suspects])).filter(
       ([row, record]) =>
-        findDelete(set.pendingDeletes, row, record) === undefined &&
+        findDelete(workingSet.pendingDeletes, row, record) === undefined &&
         (this.#isHidden(row, record, 'read') || (this.#written.has(row) && !this.exists(row))),
     );
-    return (yield* measureKeys(set, bounds)).keys - gone.length;
+    return (yield* measureKeys(workingSet, bounds)).keys - gone.length;
   }
 }
 
-function readEntry(set: WorkingSet, row: Row): TxnEntry {
-  const record = recordOf(set, row);
+function readEntry(workingSet: WorkingSet, row: Row): TxnEntry {
+  const record = recordOf(workingSet, row);
   const { revision, deadlineMs } = decodeHeader(record);
-  const ttlMs = timeLeftMs(deadlineMs, set);
+  const ttlMs = timeLeftMs(deadlineMs, workingSet);
   const { commandIndex, created, version, lease } = decodeMetadata(record);
   const entry = {
-    key: set.order.keyOfRow(row),
-    value: valueOf(set, row),
+    key: workingSet.order.keyOfRow(row),
+    value: valueOf(workingSet, row),
     revision,
     commandIndex,
     created,

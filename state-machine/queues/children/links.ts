@@ -10,7 +10,7 @@
 import type { ChildEnd, JobRef } from '../../../api/types/queues.js';
 import { integerToLatin1 } from '../../kv/codec/integers.js';
 import { fetchRows } from '../../kv/keys/reads.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import { rowsUnder, toLatin1, type Row, type RowBounds } from '../../kv/rows.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { encodeJson } from '../checks.js';
@@ -53,15 +53,15 @@ export const LINK_ROWS: RowBounds = rowsUnder('ql');
 export const linkRows = (parent: Parent): RowBounds => rowsUnder(LINK_ROWS.gte + encodeParent(parent));
 export const linkRow = (link: Link): Row => LINK_ROWS.gte + encodeLink(link);
 
-export function putTask(set: WorkingSet, task: LinkTask): void {
-  set.putUnchained(LINK_TASK_ROWS.gte + nameTask(task) + task.task, encodeJson(task));
+export function putTask(workingSet: WorkingSet, task: LinkTask): void {
+  workingSet.putUnchained(LINK_TASK_ROWS.gte + nameTask(task) + task.task, encodeJson(task));
 }
 
 /** Whether the child has ended, and its report waits for `follow-links`. */
-export function* isReportDeferred(set: WorkingSet, link: Link): Reading<boolean> {
+export function* isReportDeferred(workingSet: WorkingSet, link: Link): RowReads<boolean> {
   const row = `${LINK_TASK_ROWS.gte}${encodeLink(link)}tell`;
-  yield* fetchRows(set, [row]);
-  return set.get(row) !== undefined;
+  yield* fetchRows(workingSet, [row]);
+  return workingSet.get(row) !== undefined;
 }
 
 /** Sweeps sort after the tasks that jobs wait for, and in the order in which they were caused. */
@@ -91,33 +91,37 @@ export const isSameLink = (one: Link | undefined, other: Link): boolean =>
 
 /** The parent is told only after the command, which may still hold a copy of its record. */
 export function noteChildEnd(
-  { set, key, isFull }: { readonly set: WorkingSet; readonly key: string; readonly isFull: boolean },
+  {
+    workingSet,
+    key,
+    isFull,
+  }: { readonly workingSet: WorkingSet; readonly key: string; readonly isFull: boolean },
   job: StoredJob,
   end: ChildEnd,
   value?: Uint8Array,
 ): void {
   const link = toOpenLink(key, job);
   if (link === undefined) return;
-  batchOf(set).reportedLinks.add(linkRow(link));
-  batchOf(set).childEnds.push({ ...link, end, value, isFull });
+  batchOf(workingSet).reportedLinks.add(linkRow(link));
+  batchOf(workingSet).childEnds.push({ ...link, end, value, isFull });
 }
 
 /** Follows one change of a record in the queue `key`. */
 export function updateLinks(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   key: string,
   before: StoredJob | undefined,
   after: StoredJob | undefined,
 ): void {
   const parent = toParent(key, before);
   if (parent !== undefined && parent.since !== toParent(key, after)?.since)
-    putTask(set, { task: 'cancel', parent });
+    putTask(workingSet, { task: 'cancel', parent });
   const [old, link] = [toOpenLink(key, before), toOpenLink(key, after)];
   if (old !== undefined) {
     if (isSameLink(link, old)) return;
     const row = linkRow(old);
-    if (!batchOf(set).reportedLinks.has(row)) putTask(set, { task: 'report', ...old });
-    set.putUnchained(row, undefined);
+    if (!batchOf(workingSet).reportedLinks.has(row)) putTask(workingSet, { task: 'report', ...old });
+    workingSet.putUnchained(row, undefined);
   }
-  if (link !== undefined) set.putUnchained(linkRow(link), encodeJson(link));
+  if (link !== undefined) workingSet.putUnchained(linkRow(link), encodeJson(link));
 }

@@ -3,7 +3,7 @@
 import { CHILD_WAKE_MS, JOB_STEPS_BYTES_MAX } from '../../../api/queues.js';
 import { findRoom } from '../../kv/keys/quotas.js';
 import { deadlineAfter, timeLeftMs } from '../../kv/layout/deadlines.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import { supports } from '../../kv/state-format.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { batchOf, type ChildReport } from '../queue-batch.js';
@@ -15,31 +15,35 @@ import { findStep, measureStep, writeStep } from '../steps/steps.js';
 import { encodeParent, isSameJob, putTask, toParent } from './links.js';
 
 /** The parent, unless it has ended, or another job has its id. */
-export function* findParent(queue: Queue, { id, since }: Parent): Reading<StoredJob | undefined> {
+export function* findParent(queue: Queue, { id, since }: Parent): RowReads<StoredJob | undefined> {
   const job = yield* queue.findJob(id);
   return job?.journal !== undefined && toParent(queue.key, job)?.since === since ? job : undefined;
 }
 
-export function* findReport(queue: Queue, job: StoredJob, name: string): Reading<StepRecord | undefined> {
+export function* findReport(queue: Queue, job: StoredJob, name: string): RowReads<StepRecord | undefined> {
   const message = yield* findStep(queue, job, name, true);
   return message?.end === undefined || isVoid(message, job) ? undefined : message;
 }
 
-export function* reportChildEnds(set: WorkingSet): Reading {
+export function* reportChildEnds(workingSet: WorkingSet): RowReads {
   const byParent = new Map<string, [ChildReport, ...ChildReport[]]>();
-  for (const report of batchOf(set).childEnds.splice(0)) {
+  for (const report of batchOf(workingSet).childEnds.splice(0)) {
     const name = encodeParent(report.parent);
     if (byParent.get(name)?.push(report) === undefined) byParent.set(name, [report]);
   }
   for (const reports of byParent.values())
-    if (hasPutsLeft(set)) yield* tellParent(set, reports[0].parent, reports);
+    if (hasPutsLeft(workingSet)) yield* tellParent(workingSet, reports[0].parent, reports);
     else
       for (const { value, ...report } of reports)
-        putTask(set, { ...report, task: 'tell', value: value && Buffer.from(value).toString('base64') });
+        putTask(workingSet, {
+          ...report,
+          task: 'tell',
+          value: value && Buffer.from(value).toString('base64'),
+        });
 }
 
 /** Returns the job as it must be saved then, or undefined if the report does not count. */
-function* addReport(queue: Queue, job: StoredJob, report: ChildReport): Reading<StoredJob | undefined> {
+function* addReport(queue: Queue, job: StoredJob, report: ChildReport): RowReads<StoredJob | undefined> {
   const { name } = report.parent;
   if (!isSameJob((yield* findStep(queue, job, name, false))?.child, report.child)) return undefined;
   const { end, value } = fitReport(queue, job, report);
@@ -57,8 +61,8 @@ function* addReport(queue: Queue, job: StoredJob, report: ChildReport): Reading<
   });
 }
 
-function* tellParent(set: WorkingSet, parent: Parent, reports: readonly ChildReport[]): Reading {
-  const queue = new Queue(set, parent.key);
+function* tellParent(workingSet: WorkingSet, parent: Parent, reports: readonly ChildReport[]): RowReads {
+  const queue = new Queue(workingSet, parent.key);
   const job = yield* findParent(queue, parent);
   if (job === undefined) return;
   yield* fetchNames(
@@ -73,11 +77,11 @@ function* tellParent(set: WorkingSet, parent: Parent, reports: readonly ChildRep
       [updated, wakeMs] = [next, Math.min(wakeMs, calculateWake(next, report.parent.name))];
   }
   if (updated === job) return;
-  batchOf(set).reportKeys.add(queue.keyIn('records', job.id)).add(queue.keyIn('steps', job.id));
+  batchOf(workingSet).reportKeys.add(queue.keyIn('records', job.id)).add(queue.keyIn('steps', job.id));
   const { header } = yield* queue.find(queue.keyIn('records', job.id));
-  const isSooner = wakeMs < (timeLeftMs(header?.deadlineMs ?? 0, queue.set) ?? Infinity);
+  const isSooner = wakeMs < (timeLeftMs(header?.deadlineMs ?? 0, queue.workingSet) ?? Infinity);
   if (wakeMs === 0) yield* queue.append(updated);
-  else if (isSooner) yield* queue.appendAt(updated, deadlineAfter(wakeMs, queue.set));
+  else if (isSooner) yield* queue.appendAt(updated, deadlineAfter(wakeMs, queue.workingSet));
   else yield* queue.save(updated, { keepTtl: true });
 }
 
@@ -85,7 +89,7 @@ function* tellParent(set: WorkingSet, parent: Parent, reports: readonly ChildRep
 function fitReport(queue: Queue, job: StoredJob, report: ChildReport): Pick<ChildReport, 'end' | 'value'> {
   if (hasRoom(queue, job, report)) return report;
   if (report.end === 'completed') return { end: 'dropped', value: undefined };
-  if (report.value === undefined || !supports(queue.set.format, 'reportRoom')) return report;
+  if (report.value === undefined || !supports(queue.workingSet.format, 'reportRoom')) return report;
   return {
     end: report.end,
     value: Buffer.from(cutText(Buffer.from(report.value).toString(), FIELD_BYTES_MIN)),
@@ -99,8 +103,8 @@ function hasRoom(queue: Queue, job: StoredJob, { parent: { name }, value, isFull
   const bytes = measureStep({ name, value }) + (job.inlineSteps?.length ?? 0);
   if (isFull || (job.stepBytes ?? 0) + bytes > JOB_STEPS_BYTES_MAX) return false;
   if (bytes <= INLINE_STEPS_BYTES_MAX)
-    return bytes <= findRoom(queue.set, queue.keyIn('records', job.id)).bytes;
-  const room = findRoom(queue.set, queue.keyIn('steps', job.id));
+    return bytes <= findRoom(queue.workingSet, queue.keyIn('records', job.id)).bytes;
+  const room = findRoom(queue.workingSet, queue.keyIn('steps', job.id));
   return room.keys >= 2 && room.bytes >= bytes + INDEX_GROWTH_BYTES;
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { scanCurrent } from '../../kv/keys/reads.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { LINK_TASK_ROWS } from '../indexes/indexes.js';
 import { batchOf } from '../queue-batch.js';
@@ -26,58 +26,63 @@ const WORK_BYTES = 4096;
 const SLICE_WORK = 12;
 
 /** Returns the work that it has done. */
-export function* followLinks(set: WorkingSet): Reading<number> {
+export function* followLinks(workingSet: WorkingSet): RowReads<number> {
   let work = 0;
-  for (const [row, record] of yield* scanCurrent(set, LINK_TASK_ROWS, LINK_WORK_MAX, true)) {
+  for (const [row, record] of yield* scanCurrent(workingSet, LINK_TASK_ROWS, LINK_WORK_MAX, true)) {
     const task = JSON.parse(record.toString()) as LinkTask;
-    set.putUnchained(row, undefined);
-    if (task.task === 'report') yield* reportIfGone(set, task);
+    workingSet.putUnchained(row, undefined);
+    if (task.task === 'report') yield* reportIfGone(workingSet, task);
     else if (task.task === 'tell') {
       const value = task.value === undefined ? undefined : Buffer.from(task.value, 'base64');
-      batchOf(set).childEnds.push({ ...task, value });
-    } else if (task.task === 'sweep') work += yield* sweepJournal(set, task, LINK_WORK_MAX - work);
-    else if (task.task === 'cancel') work += yield* cancelChildren(set, task.parent, LINK_WORK_MAX - work);
-    else work += yield* auditCalls(set, task, LINK_WORK_MAX - work);
+      batchOf(workingSet).childEnds.push({ ...task, value });
+    } else if (task.task === 'sweep') work += yield* sweepJournal(workingSet, task, LINK_WORK_MAX - work);
+    else if (task.task === 'cancel')
+      work += yield* cancelChildren(workingSet, task.parent, LINK_WORK_MAX - work);
+    else work += yield* auditCalls(workingSet, task, LINK_WORK_MAX - work);
     if ((work += 1) >= LINK_WORK_MAX) break;
   }
   return work;
 }
 
-function* sweepJournal(set: WorkingSet, task: SweepTask, workMax: number): Reading<number> {
-  const queue = new Queue(set, task.key);
+function* sweepJournal(workingSet: WorkingSet, task: SweepTask, workMax: number): RowReads<number> {
+  const queue = new Queue(workingSet, task.key);
   let left: SweepTask | undefined = task;
   let work = 0;
   for (; left !== undefined && work < workMax; work += SLICE_WORK) left = yield* sweepSlice(queue, left);
-  if (left !== undefined) putTask(set, left);
+  if (left !== undefined) putTask(workingSet, left);
   return work;
 }
 
-function* reportIfGone(set: WorkingSet, { parent, child }: Link): Reading {
-  const job = yield* findChild(set, { parent, child });
+function* reportIfGone(workingSet: WorkingSet, { parent, child }: Link): RowReads {
+  const job = yield* findChild(workingSet, { parent, child });
   if (job !== undefined && job.state !== 'dead') return;
   const value = job?.error === undefined ? undefined : Buffer.from(job.error);
-  batchOf(set).childEnds.push({ parent, child, end: job ? 'dead' : 'removed', value, isFull: false });
+  batchOf(workingSet).childEnds.push({ parent, child, end: job ? 'dead' : 'removed', value, isFull: false });
 }
 
-function* cancelChildren(set: WorkingSet, parent: Parent, workMax: number): Reading<number> {
+function* cancelChildren(workingSet: WorkingSet, parent: Parent, workMax: number): RowReads<number> {
   // A restore may have brought it back.
-  if ((yield* findParent(new Queue(set, parent.key), parent)) !== undefined) return 0;
+  if ((yield* findParent(new Queue(workingSet, parent.key), parent)) !== undefined) return 0;
   let work = 0;
-  for (const [row, record] of yield* scanCurrent(set, linkRows(parent), workMax)) {
+  for (const [row, record] of yield* scanCurrent(workingSet, linkRows(parent), workMax)) {
     const link = JSON.parse(record.toString()) as Link;
-    const job = yield* findChild(set, link);
-    set.putUnchained(row, undefined);
-    if (job !== undefined) yield* new Queue(set, link.child.key).cancel(job.id);
+    const job = yield* findChild(workingSet, link);
+    workingSet.putUnchained(row, undefined);
+    if (job !== undefined) yield* new Queue(workingSet, link.child.key).cancel(job.id);
     work += 1 + (job?.journal?.pages ?? 0);
     if (work >= workMax) break;
   }
-  if (work >= workMax) putTask(set, { task: 'cancel', parent });
+  if (work >= workMax) putTask(workingSet, { task: 'cancel', parent });
   return work;
 }
 
 /** An import or a restore may bring a parent without its children, which no change then tells. */
-function* auditCalls(set: WorkingSet, task: LinkTask & { task: 'audit' }, workMax: number): Reading<number> {
-  const queue = new Queue(set, task.parent.key);
+function* auditCalls(
+  workingSet: WorkingSet,
+  task: LinkTask & { task: 'audit' },
+  workMax: number,
+): RowReads<number> {
+  const queue = new Queue(workingSet, task.parent.key);
   const job = yield* findParent(queue, task.parent);
   if (job?.journal === undefined) return 0;
   const { pages } = job.journal;
@@ -86,14 +91,14 @@ function* auditCalls(set: WorkingSet, task: LinkTask & { task: 'audit' }, workMa
     const bytes =
       page === pages ? job.inlineSteps : yield* queue.read(pageKey(queue.key, job.id, page), PAGE_BYTES_MAX);
     work += 1 + Math.floor((bytes?.length ?? 0) / WORK_BYTES);
-    for (const { name, child, finishedAt } of decodeSteps(bytes, limitPageRecords(set.format))) {
+    for (const { name, child, finishedAt } of decodeSteps(bytes, limitPageRecords(workingSet.format))) {
       if (child === undefined || finishedAt !== undefined) continue;
       // A failure that a retry has voided is followed by a new call, once the handler gets there.
       const { end, value } = (yield* findStep(queue, job, name, true)) ?? {};
       work += 1 + Math.floor((value?.length ?? 0) / WORK_BYTES);
-      if (end === undefined) yield* reportIfGone(set, { parent: { ...task.parent, name }, child });
+      if (end === undefined) yield* reportIfGone(workingSet, { parent: { ...task.parent, name }, child });
     }
   }
-  if (page <= pages) putTask(set, { ...task, page });
+  if (page <= pages) putTask(workingSet, { ...task, page });
   return work;
 }

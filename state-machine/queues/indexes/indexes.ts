@@ -60,27 +60,27 @@ export function decodeScheduleRow(row: Row): { readonly nextAt: number; readonly
 
 /** @param before the record of the key; it and `after` are undefined where the key is missing */
 export function updateQueueIndexes(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   key: string,
   before: Buffer | undefined,
   after: Buffer | undefined,
 ): void {
-  if (!key.includes('queues/') || !supports(set.format, 'queues')) return;
+  if (!key.includes('queues/') || !supports(workingSet.format, 'queues')) return;
   const oldRow = before && indexRowOf(key, before);
   const newRow = after && indexRowOf(key, after);
-  if (oldRow !== undefined && oldRow !== newRow) set.delete(oldRow);
-  if (newRow !== undefined) set.put(newRow, MARK);
-  if (supports(set.format, 'jobRecords')) noteChange(set, key, before, after);
+  if (oldRow !== undefined && oldRow !== newRow) workingSet.delete(oldRow);
+  if (newRow !== undefined) workingSet.put(newRow, MARK);
+  if (supports(workingSet.format, 'jobRecords')) noteChange(workingSet, key, before, after);
 }
 
 /** The indexes of jobs need rows that may not be fetched, so they follow after the command. */
 function noteChange(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   key: string,
   before: Buffer | undefined,
   after: Buffer | undefined,
 ): void {
-  const { changes } = batchOf(set);
+  const { changes } = batchOf(workingSet);
   if (isQueueKey(key)) changes.push({ queue: key, kind: 'queue', name: '', before, after });
   const parts = splitKey(key);
   if (parts === undefined) return;

@@ -9,7 +9,7 @@ import { DATE_MS_MAX } from '../../../api/write-options.js';
 import { invariant } from '../../kv/invariant.js';
 import { fetchRows, readRows, scanCurrent } from '../../kv/keys/reads.js';
 import { blobRowOf, decodeHeader, inlineValue } from '../../kv/layout/records.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import type { Row } from '../../kv/rows.js';
 import { supports } from '../../kv/state-format.js';
 import type { WorkingSet } from '../../kv/working-set.js';
@@ -44,13 +44,13 @@ import {
 } from './summary.js';
 
 /** The summary may be changed, until the next `updateJobIndexes`. */
-export function* loadSummary(set: WorkingSet, queue: string): Reading<QueueSummary> {
-  const { summaries, used } = batchOf(set);
+export function* loadSummary(workingSet: WorkingSet, queue: string): RowReads<QueueSummary> {
+  const { summaries, used } = batchOf(workingSet);
   let summary = summaries.get(queue);
   if (summary === undefined) {
     const row = summaryRow(queue);
-    if (!set.has(row)) yield* readRows(set, [row]);
-    summary = decodeSummary(set.get(row), set.revision);
+    if (!workingSet.has(row)) yield* readRows(workingSet, [row]);
+    summary = decodeSummary(workingSet.get(row), workingSet.revision);
     summaries.set(queue, summary);
   }
   used.set(queue, summary);
@@ -58,33 +58,40 @@ export function* loadSummary(set: WorkingSet, queue: string): Reading<QueueSumma
 }
 
 /** Call at the end of a batch. */
-export function storeSummaries(set: WorkingSet): void {
-  for (const [queue, summary] of batchOf(set).summaries)
-    set.putUnchained(summaryRow(queue), encodeJson(summary));
+export function storeSummaries(workingSet: WorkingSet): void {
+  for (const [queue, summary] of batchOf(workingSet).summaries)
+    workingSet.putUnchained(summaryRow(queue), encodeJson(summary));
 }
 
 /** The job in a record that its key has, or has had in this batch. */
-export function* readStoredJob(set: WorkingSet, id: string, record: Buffer): Reading<StoredJob | undefined> {
-  const known = batchOf(set).jobs.get(record);
+export function* readStoredJob(
+  workingSet: WorkingSet,
+  id: string,
+  record: Buffer,
+): RowReads<StoredJob | undefined> {
+  const known = batchOf(workingSet).jobs.get(record);
   if (known !== undefined) return known;
   const header = decodeHeader(record);
   if (header.valueBytes > JOB_RECORD_BYTES_MAX) return undefined;
   const blobRow = blobRowOf(header);
-  if (blobRow !== undefined) yield* fetchRows(set, [blobRow]);
-  const bytes = blobRow === undefined ? inlineValue(record) : set.get(blobRow);
+  if (blobRow !== undefined) yield* fetchRows(workingSet, [blobRow]);
+  const bytes = blobRow === undefined ? inlineValue(record) : workingSet.get(blobRow);
   let job =
-    bytes && decodeStoredJob(id, supports(set.format, 'checkedRecords') ? bytes : dropNewerFields(bytes));
-  if (job?.rank !== undefined && !supports(set.format, 'lowPriorities')) job = { ...job, rank: undefined };
-  batchOf(set).jobs.set(record, job);
+    bytes &&
+    decodeStoredJob(id, supports(workingSet.format, 'checkedRecords') ? bytes : dropNewerFields(bytes));
+  if (job?.rank !== undefined && !supports(workingSet.format, 'lowPriorities'))
+    job = { ...job, rank: undefined };
+  batchOf(workingSet).jobs.set(record, job);
   return job;
 }
 
-export function* updateJobIndexes(set: WorkingSet): Reading {
-  const { changes, summaries, used, reportedLinks } = batchOf(set);
+export function* updateJobIndexes(workingSet: WorkingSet): RowReads {
+  const { changes, summaries, used, reportedLinks } = batchOf(workingSet);
   const indexes = new Map<string, QueueIndex>();
   for (const change of changes.splice(0)) {
     const { queue } = change;
-    const index = indexes.get(queue) ?? new QueueIndex(set, queue, yield* loadSummary(set, queue));
+    const index =
+      indexes.get(queue) ?? new QueueIndex(workingSet, queue, yield* loadSummary(workingSet, queue));
     indexes.set(queue, index);
     yield* index.follow(change);
   }
@@ -95,8 +102,8 @@ export function* updateJobIndexes(set: WorkingSet): Reading {
     if (summary.hasKey || summary.hasOlderKeys || hasJobs(summary.counts)) continue;
     summaries.delete(queue);
     // A claim on a queue that does not exist writes nothing.
-    if (set.get(summaryRow(queue)) !== undefined || set.has(minutesRow(queue)))
-      for (const row of [summaryRow(queue), minutesRow(queue)]) set.putUnchained(row, undefined);
+    if (workingSet.get(summaryRow(queue)) !== undefined || workingSet.has(minutesRow(queue)))
+      for (const row of [summaryRow(queue), minutesRow(queue)]) workingSet.putUnchained(row, undefined);
   }
   used.clear();
   if (reportedLinks.size > 0) reportedLinks.clear();
@@ -115,32 +122,32 @@ interface Group {
 type Move = readonly [job: IndexedJob, sign: 1 | -1];
 
 class QueueIndex {
-  readonly #set: WorkingSet;
+  readonly #workingSet: WorkingSet;
   readonly #queue: string;
   readonly #summary: QueueSummary;
   readonly #moves: Move[] = [];
   readonly #movesByGroup = new Map<string, Move[]>();
 
-  constructor(set: WorkingSet, queue: string, summary: QueueSummary) {
-    this.#set = set;
+  constructor(workingSet: WorkingSet, queue: string, summary: QueueSummary) {
+    this.#workingSet = workingSet;
     this.#queue = queue;
     this.#summary = summary;
-    if (summary.lowSince === undefined && supports(set.format, 'lowPriorities'))
-      joinLowLevels(summary, set.revision);
+    if (summary.lowSince === undefined && supports(workingSet.format, 'lowPriorities'))
+      joinLowLevels(summary, workingSet.revision);
   }
 
-  *follow({ kind, name, before, after }: QueueChange): Reading {
+  *follow({ kind, name, before, after }: QueueChange): RowReads {
     if (kind === 'queue') this.#followQueueKey(after);
     else if (kind === 'older') {
       this.#summary.hasOlderKeys = true;
-      this.#set.putUnchained(conversionRow(this.#queue), encodeJson({}));
+      this.#workingSet.putUnchained(conversionRow(this.#queue), encodeJson({}));
     } else {
-      const old = before && (yield* readStoredJob(this.#set, name, before));
-      const job = after && (yield* readStoredJob(this.#set, name, after));
+      const old = before && (yield* readStoredJob(this.#workingSet, name, before));
+      const job = after && (yield* readStoredJob(this.#workingSet, name, after));
       if (before !== undefined) this.#move(old, before, -1);
       if (after !== undefined) this.#move(job, after, 1);
       if ((old?.calls ?? old?.parent ?? job?.parent) !== undefined)
-        updateLinks(this.#set, this.#queue, old, job);
+        updateLinks(this.#workingSet, this.#queue, old, job);
     }
   }
 
@@ -151,9 +158,9 @@ class QueueIndex {
     if (summary.settings.rate === undefined) summary.starts = [];
     if (summary.hasKey) return;
     const { lastSequence, counts } = summary;
-    summary.deleted = { revision: this.#set.revision, lastSequence, counts: { ...counts } };
+    summary.deleted = { revision: this.#workingSet.revision, lastSequence, counts: { ...counts } };
     Object.assign(summary, { completed: 0, failed: 0, minute: null });
-    this.#set.putUnchained(minutesRow(this.#queue), undefined);
+    this.#workingSet.putUnchained(minutesRow(this.#queue), undefined);
   }
 
   #move(stored: StoredJob | undefined, record: Buffer, sign: Move[1]): void {
@@ -179,11 +186,11 @@ class QueueIndex {
    * the groups are blocked first, then all jobs move in order, and the new heads are unblocked
    * last.
    */
-  *writeRows(): Reading {
+  *writeRows(): RowReads {
     const names = [...this.#movesByGroup.keys()];
     if (names.length > 0)
       yield* fetchRows(
-        this.#set,
+        this.#workingSet,
         names.map((name) => groupRow(this.#queue, name)),
       );
     const groups = new Map(names.map((name) => [name, this.#readGroup(name)]));
@@ -194,18 +201,18 @@ class QueueIndex {
     for (const [name, moves] of this.#movesByGroup) {
       const after = yield* this.#reorder(name, groups.get(name), moves);
       if (after !== undefined) this.#unblockHead(after, 1);
-      this.#set.putUnchained(groupRow(this.#queue, name), after && encodeJson(after));
+      this.#workingSet.putUnchained(groupRow(this.#queue, name), after && encodeJson(after));
     }
   }
 
   #readGroup(name: string): Group | undefined {
-    const record = this.#set.get(groupRow(this.#queue, name));
+    const record = this.#workingSet.get(groupRow(this.#queue, name));
     return record && (JSON.parse(record.toString()) as Group);
   }
 
   /** Returns undefined if the group is empty then. It scans only if its head has left. */
-  *#reorder(name: string, before: Group | undefined, moves: Move[]): Reading<Group | undefined> {
-    const set = this.#set;
+  *#reorder(name: string, before: Group | undefined, moves: Move[]): RowReads<Group | undefined> {
+    const workingSet = this.#workingSet;
     const members = memberRows(this.#queue, name);
     const headRow = before && memberRow(members, before.head);
     let { size = 0, active = 0, head, turn } = before ?? {};
@@ -220,12 +227,12 @@ class QueueIndex {
       if (row === headRow) isNextTurn = sign < 0 || job.queuedAt !== before?.head.queuedAt;
     }
     if (head === undefined && size > 0) {
-      const [first] = yield* scanCurrent(set, { gte: `${firstRow}\0`, lt: members.lt }, 1);
+      const [first] = yield* scanCurrent(workingSet, { gte: `${firstRow}\0`, lt: members.lt }, 1);
       head = first && (JSON.parse(first[1].toString()) as IndexedJob);
     }
     invariant(active >= 0 && active <= size, 'a group has miscounted its active jobs');
     invariant((head === undefined) === (size === 0), 'a group has members without a head, or the reverse');
-    if (isNextTurn) turn = { sequence: this.#summary.lastSequence, revision: set.revision };
+    if (isNextTurn) turn = { sequence: this.#summary.lastSequence, revision: workingSet.revision };
     return head && { size, active, head, turn };
   }
 
@@ -238,7 +245,7 @@ class QueueIndex {
 
   #listEnded(job: StoredJob, sign: Move[1]): void {
     const { id, enqueuedAt: queuedAt, keepResultMs = 0 } = job;
-    if (keepResultMs > 0 && supports(this.#set.format, 'jobEnds'))
+    if (keepResultMs > 0 && supports(this.#workingSet.format, 'jobEnds'))
       this.#write(endedRow(this.#queue, job), sign > 0 ? encodeListed({ id, queuedAt }) : undefined);
   }
 
@@ -249,7 +256,7 @@ class QueueIndex {
   #listReady([job, sign]: Move, turn?: Turn): void {
     const record = sign > 0 ? encodeListed(job) : undefined;
     this.#write(readyRow(this.#queue, job, turn), record);
-    if (job.priority !== 0 && supports(this.#set.format, 'ageIndex'))
+    if (job.priority !== 0 && supports(this.#workingSet.format, 'ageIndex'))
       this.#write(ageRow(this.#queue, job), record);
     addReady(this.#summary, job.priority, sign);
   }
@@ -259,8 +266,8 @@ class QueueIndex {
    * new leaves no tombstone if it is deleted soon.
    */
   #write(row: Row, record: Buffer | undefined): void {
-    if (record !== undefined && !this.#set.has(row)) this.#set.addFetched(row, undefined);
-    this.#set.putUnchained(row, record);
+    if (record !== undefined && !this.#workingSet.has(row)) this.#workingSet.addFetched(row, undefined);
+    this.#workingSet.putUnchained(row, record);
   }
 }
 

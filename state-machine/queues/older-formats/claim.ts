@@ -2,7 +2,7 @@
 
 import { CLAIM_BYTES_MAX, JOB_ERROR_LENGTH_MAX } from '../../../api/queues.js';
 import { keepKey, scanHead } from '../../kv/keys/reads.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import type { ClaimCommand, ClaimResult } from '../command.js';
 import { folderPrefix } from '../layout.js';
@@ -17,10 +17,13 @@ interface Waiting {
   readonly job: JobRecord | undefined;
 }
 
-export function* applyClaim(set: WorkingSet, { key, limit, ttlMs }: ClaimCommand): Reading<ClaimResult> {
-  const { revision } = set;
-  const queue = new Queue(set, key);
-  const { waiting, more } = yield* readHead(set, queue, limit);
+export function* applyClaim(
+  workingSet: WorkingSet,
+  { key, limit, ttlMs }: ClaimCommand,
+): RowReads<ClaimResult> {
+  const { revision } = workingSet;
+  const queue = new Queue(workingSet, key);
+  const { waiting, more } = yield* readHead(workingSet, queue, limit);
   const jobs: ClaimResult['jobs'][number][] = [];
   let bytes = 0;
   for (const [at, { key: waitingKey, job }] of waiting.entries()) {
@@ -45,17 +48,17 @@ export function* applyClaim(set: WorkingSet, { key, limit, ttlMs }: ClaimCommand
 }
 
 function* readHead(
-  set: WorkingSet,
+  workingSet: WorkingSet,
   queue: Queue,
   limit: number,
-): Reading<{ readonly waiting: readonly Waiting[]; readonly more: boolean }> {
+): RowReads<{ readonly waiting: readonly Waiting[]; readonly more: boolean }> {
   const { entries, more } = yield* scanHead(
-    set,
-    set.order.prefixRows(folderPrefix(queue.key, 'waiting')),
+    workingSet,
+    workingSet.order.prefixRows(folderPrefix(queue.key, 'waiting')),
     limit,
   );
-  for (const [row, record] of entries) keepKey(set, row, record);
-  const keys = entries.map(([row]) => set.order.keyOfRow(row));
+  for (const [row, record] of entries) keepKey(workingSet, row, record);
+  const keys = entries.map(([row]) => workingSet.order.keyOfRow(row));
   // For the leases that these keys may have.
   yield* queue.prefetch(keys);
   const waiting: Waiting[] = [];
@@ -66,7 +69,7 @@ function* readHead(
 }
 
 /** What is no job must not block the queue, nor get lost. It becomes the value of a dead job. */
-function* keepAsDead(queue: Queue, key: string, value: Buffer): Reading {
+function* keepAsDead(queue: Queue, key: string, value: Buffer): RowReads {
   const { id } = yield* queue.takeSlot();
   const error = `this was no job, but the value of the key ${key}`;
   const options = { maxAttempts: 1, backoffMs: 0, backoffMaxMs: 0, keepIdMs: 0 };

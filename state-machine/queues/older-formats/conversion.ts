@@ -8,7 +8,7 @@ import { JOB_STATES } from '../../../api/queues.js';
 import type { JobState } from '../../../api/types.js';
 import { fetchRows, keepKey, scanHead, scanRows } from '../../kv/keys/reads.js';
 import { dateOfDeadline, timeLeftMs } from '../../kv/layout/deadlines.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import type { Row } from '../../kv/rows.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { encodeJson } from '../checks.js';
@@ -30,37 +30,37 @@ const SLOTS_MAX = 4096;
 type Progress = Partial<Record<JobState, Row>>;
 
 /** At the upgrade, every queue gets a summary, and is marked for conversion. */
-export function* beginConversion(set: WorkingSet): Reading {
+export function* beginConversion(workingSet: WorkingSet): RowReads {
   const queues: string[] = [];
   yield* scanRows(queueRows(''), (row) => queues.push(queueOfRow(row)) > 0);
   for (const queue of queues) {
-    set.addFetched(summaryRow(queue), undefined);
-    (yield* loadSummary(set, queue)).hasKey = true;
-    batchOf(set).changes.push({ queue, kind: 'older', name: '', before: undefined, after: undefined });
+    workingSet.addFetched(summaryRow(queue), undefined);
+    (yield* loadSummary(workingSet, queue)).hasKey = true;
+    batchOf(workingSet).changes.push({ queue, kind: 'older', name: '', before: undefined, after: undefined });
   }
 }
 
 /** One step, of at least `keysMin` keys. It scans keys, so its command must run alone. */
-export function* convertNextJobs(queue: QueueKeys, keysMin = 0): Reading<number> {
-  const { set } = queue;
+export function* convertNextJobs(queue: QueueKeys, keysMin = 0): RowReads<number> {
+  const { workingSet } = queue;
   const marker = conversionRow(queue.key);
-  yield* fetchRows(set, [marker]);
-  const stored = set.get(marker);
+  yield* fetchRows(workingSet, [marker]);
+  const stored = workingSet.get(marker);
   if (stored === undefined) return 0;
   const progress = JSON.parse(stored.toString()) as Progress;
   let [count, hasMore] = [0, false];
   for (const state of JOB_STATES) {
-    const { gte, lt } = set.order.prefixRows(folderPrefix(queue.key, state));
+    const { gte, lt } = workingSet.order.prefixRows(folderPrefix(queue.key, state));
     const { entries, more } = yield* scanHead(
-      set,
+      workingSet,
       { gte: `${progress[state] ?? gte}\0`, lt },
       Math.max(STEP_KEYS, keysMin + 1),
     );
     for (const [row, record] of entries) {
-      keepKey(set, row, record);
+      keepKey(workingSet, row, record);
       progress[state] = row;
     }
-    const keys = entries.map(([row]) => set.order.keyOfRow(row));
+    const keys = entries.map(([row]) => workingSet.order.keyOfRow(row));
     yield* queue.fetch(keys);
     const targets: string[] = [];
     for (const key of keys) {
@@ -71,21 +71,21 @@ export function* convertNextJobs(queue: QueueKeys, keysMin = 0): Reading<number>
     for (const key of keys) if (yield* convertKey(queue, state, key)) count += 1;
     hasMore ||= more;
   }
-  set.putUnchained(marker, hasMore ? encodeJson(progress) : undefined);
-  (yield* loadSummary(set, queue.key)).hasOlderKeys = hasMore;
+  workingSet.putUnchained(marker, hasMore ? encodeJson(progress) : undefined);
+  (yield* loadSummary(workingSet, queue.key)).hasOlderKeys = hasMore;
   return count;
 }
 
 /** A waiting job can't be found by its id. */
 const STATES_BY_ID = ['active', 'delayed', 'dead'] as const;
 
-export function* convertJob(queue: QueueKeys, id: string): Reading {
+export function* convertJob(queue: QueueKeys, id: string): RowReads {
   yield* queue.fetch(STATES_BY_ID.map((state) => queue.keyIn(state, id)));
   for (const state of STATES_BY_ID) yield* convertKey(queue, state, queue.keyIn(state, id));
 }
 
 /** The job that `convertJob` would store. */
-export function* previewJob(queue: QueueKeys, id: string): Reading<StoredJob | undefined> {
+export function* previewJob(queue: QueueKeys, id: string): RowReads<StoredJob | undefined> {
   for (const state of STATES_BY_ID) {
     const job = yield* readOlderJob(queue, queue.keyIn(state, id));
     if (job?.id === id) return convertRecord(job, state);
@@ -97,25 +97,25 @@ function convertRecord(job: JobRecord, state: JobState): StoredJob {
   return { ...keepKnownFields(job), state, sequence: toSequence(job.position), hasValueKey: true };
 }
 
-function* readOlderJob(queue: QueueKeys, key: string): Reading<ReturnType<typeof decodeJob>> {
+function* readOlderJob(queue: QueueKeys, key: string): RowReads<ReturnType<typeof decodeJob>> {
   const value = yield* queue.read(key, JOB_RECORD_BYTES_MAX);
   return value && decodeJob(value);
 }
 
 /** Returns whether the key has become a job. A second record of a job is dropped. */
-export function* convertKey(queue: QueueKeys, state: JobState, key: string): Reading<boolean> {
+export function* convertKey(queue: QueueKeys, state: JobState, key: string): RowReads<boolean> {
   const job = yield* readOlderJob(queue, key);
   if (job === undefined || (state !== 'waiting' && key !== queue.keyIn(state, job.id))) return false;
   const deadlineMs = (yield* queue.find(key)).header?.deadlineMs ?? 0;
   yield* queue.remove(key);
   const target = yield* queue.find(queue.keyIn('records', job.id));
-  const other = target.record && (yield* readStoredJob(queue.set, job.id, target.record));
+  const other = target.record && (yield* readStoredJob(queue.workingSet, job.id, target.record));
   // A kept id gives way, as it does when an export of the present layout is imported.
   if (other !== undefined && (other.hasValueKey === true || other.value !== undefined)) {
     if (other.hasValueKey !== true) yield* queue.remove(queue.keyIn('jobs', job.id));
     return false;
   }
-  const ttlMs = timeLeftMs(deadlineMs, queue.set);
+  const ttlMs = timeLeftMs(deadlineMs, queue.workingSet);
   const expiresAt =
     dateOfDeadline(deadlineMs) ?? (state === 'delayed' ? queue.nowMs + (ttlMs ?? 0) : undefined);
   const record = convertRecord(job, state);

@@ -3,7 +3,7 @@
 import type { EnqueuedJob } from '../../../api/types.js';
 import type { PlainOp } from '../../kv/operations/operation.js';
 import type { KnownKeys, PlannedOp } from '../../kv/operations/plan.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import type { JobInput, EnqueueOp, JobOp } from '../command.js';
 import { keyIn } from '../layout.js';
 import type { Queue } from './queue.js';
@@ -40,7 +40,7 @@ function groupByQueue(ops: readonly (PlainOp | JobOp)[]): ReadonlyMap<string, re
   return byQueue;
 }
 
-export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob> {
+export function* enqueueJob(queue: Queue, input: JobInput): RowReads<EnqueuedJob> {
   const { id: givenId, value, delayMs } = input;
   if (givenId !== undefined && (yield* queue.isIdTaken(givenId))) return { id: givenId, duplicate: true };
   const slot = yield* queue.takeSlot();

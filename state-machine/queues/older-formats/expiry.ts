@@ -4,7 +4,7 @@
  */
 
 import { findKey, removeKey } from '../../kv/keys/keys.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import { supports } from '../../kv/state-format.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { splitKey } from '../layout.js';
@@ -14,19 +14,19 @@ import type { JobRecord } from './records.js';
 const CLAIM_ENDED = 'the claim ended before the job was completed: its worker has died, or stalled';
 
 /** The keys must be in the working set. Returns how many of them existed. */
-export function* removeExpiredKeys(set: WorkingSet, keys: readonly string[]): Reading<number> {
-  const queues = new Queues(set);
+export function* removeExpiredKeys(workingSet: WorkingSet, keys: readonly string[]): RowReads<number> {
+  const queues = new Queues(workingSet);
   const moving: { queue: Queue; state: 'delayed' | 'active'; job: JobRecord }[] = [];
   let count = 0;
   for (const key of keys) {
-    const parts = supports(set.format, 'queues') ? splitKey(key) : undefined;
+    const parts = supports(workingSet.format, 'queues') ? splitKey(key) : undefined;
     const state = parts?.folder;
     if (parts !== undefined && (state === 'delayed' || state === 'active')) {
       const queue = queues.get(parts.queue);
       const job = yield* queue.readJob(key);
       if (job?.id === parts.name) moving.push({ queue, state, job });
     }
-    if (removeKey(set, findKey(set, key), 'expired')) count += 1;
+    if (removeKey(workingSet, findKey(workingSet, key), 'expired')) count += 1;
   }
   for (const queue of new Set(moving.map((one) => one.queue))) {
     const own = moving.filter((one) => one.queue === queue);
@@ -40,7 +40,7 @@ export function* removeExpiredKeys(set: WorkingSet, keys: readonly string[]): Re
 }
 
 /** The attempt counts, so that a job which kills its workers ends up dead. */
-function endClaim(queue: Queue, job: JobRecord): Reading<unknown> {
+function endClaim(queue: Queue, job: JobRecord): RowReads<unknown> {
   if (job.attempt >= job.maxAttempts) return queue.fail(job, { error: CLAIM_ENDED });
   return queue.putBack({ ...job, error: CLAIM_ENDED, failedAt: queue.nowMs });
 }

@@ -2,7 +2,7 @@
 
 import type { SettledJob, SettledState } from '../../../api/types.js';
 import type { KnownKeys, PlannedOp } from '../../kv/operations/plan.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import type { ClaimRef, JobAction, SettleCommand, SettleResult, CompleteOp } from '../command.js';
 import { CHOSEN_ID_PREFIX, keyIn, type Folder } from '../layout.js';
@@ -49,8 +49,8 @@ export function planCompletion({ key: queue, id }: CompleteOp, known: KnownKeys 
     : freed;
 }
 
-export function* applySettle(set: WorkingSet, { key, jobs }: SettleCommand): Reading<SettleResult> {
-  const queue = new Queue(set, key);
+export function* applySettle(workingSet: WorkingSet, { key, jobs }: SettleCommand): RowReads<SettleResult> {
+  const queue = new Queue(workingSet, key);
   const keys = jobs.flatMap((job) => keysOfAction(key, job));
   yield* queue.prefetch(keys, jobs.filter(({ action }) => action === 'retry').length);
   const results: SettledJob[] = [];
@@ -58,10 +58,10 @@ export function* applySettle(set: WorkingSet, { key, jobs }: SettleCommand): Rea
     const state = yield* 'claim' in job ? settleClaimed(queue, job) : settleUnclaimed(queue, job);
     results.push({ id: job.id, state });
   }
-  return { status: 'settled', revision: set.revision, jobs: results };
+  return { status: 'settled', revision: workingSet.revision, jobs: results };
 }
 
-function* settleClaimed(queue: Queue, settlement: Extract<JobAction, ClaimRef>): Reading<SettledState> {
+function* settleClaimed(queue: Queue, settlement: Extract<JobAction, ClaimRef>): RowReads<SettledState> {
   const job = yield* queue.findClaimed(settlement);
   if (job === undefined) return 'lost';
   const activeKey = queue.keyIn('active', job.id);
@@ -88,7 +88,10 @@ function* settleClaimed(queue: Queue, settlement: Extract<JobAction, ClaimRef>):
   }
 }
 
-function* settleUnclaimed(queue: Queue, { action, id }: Exclude<JobAction, ClaimRef>): Reading<SettledState> {
+function* settleUnclaimed(
+  queue: Queue,
+  { action, id }: Exclude<JobAction, ClaimRef>,
+): RowReads<SettledState> {
   for (const state of ['dead', 'delayed'] as const) {
     const job = yield* queue.findJob(state, id);
     if (job === undefined) continue;

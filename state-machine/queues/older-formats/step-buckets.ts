@@ -3,7 +3,7 @@
  * key are spread over 16 buckets, by the hash of their names. The job keeps them until its end.
  */
 
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import { supports } from '../../kv/state-format.js';
 import type { QueueKeys } from '../queue-keys.js';
 import { INLINE_STEPS_BYTES_MAX, type StoredJob } from '../records.js';
@@ -22,7 +22,7 @@ import {
 /** Each step may rewrite all others, so `rewrittenBytes` bounds the steps of one transaction. */
 export const BUCKET_LIMITS = { steps: 1000, bytes: 1024 * 1024, rewrittenBytes: 16 * 1024 * 1024 };
 
-function* readBucket(queue: KeyReader, job: StoredJob, bucket: number): Reading<readonly StepRecord[]> {
+function* readBucket(queue: KeyReader, job: StoredJob, bucket: number): RowReads<readonly StepRecord[]> {
   if (!hasBucket(job, bucket)) return [];
   const bytes = yield* queue.read(bucketKey(queue.key, job.id, bucket), BUCKET_LIMITS.bytes);
   const recordsMax = supports(queue.format, 'boundedWork') ? BUCKET_LIMITS.steps : Infinity;
@@ -33,7 +33,7 @@ function* readBucket(queue: KeyReader, job: StoredJob, bucket: number): Reading<
  * The stored size of the bucket that holds the step `name`. The job's record may count fewer bytes,
  * since a client can write to the bucket directly.
  */
-export function* measureBucket(queue: KeyReader, job: StoredJob, name: string): Reading<number> {
+export function* measureBucket(queue: KeyReader, job: StoredJob, name: string): RowReads<number> {
   const bucket = chooseBucket(name);
   if (!hasBucket(job, bucket) || !supports(queue.format, 'boundedWork')) return 0;
   return (yield* queue.read(bucketKey(queue.key, job.id, bucket), BUCKET_LIMITS.bytes))?.length ?? 0;
@@ -44,7 +44,7 @@ export function* findInBuckets(
   job: StoredJob,
   name: string,
   isMessage: boolean,
-): Reading<StepRecord | undefined> {
+): RowReads<StepRecord | undefined> {
   const isWanted = isNamed(name, isMessage);
   return (
     decodeSteps(job.inlineSteps).find(isWanted) ??
@@ -57,7 +57,7 @@ export function* writeToBuckets(
   queue: QueueKeys,
   job: StoredJob,
   step: Omit<StepRecord, 'number'>,
-): Reading<StoredJob> {
+): RowReads<StoredJob> {
   const { id, steps = 0, stepBytes = 0, stepBuckets = 0 } = job;
   const bucket = chooseBucket(step.name);
   const isSame = isNamed(step.name, step.kind === 'message');

@@ -4,7 +4,7 @@
  */
 
 import { scanRows } from '../../kv/keys/reads.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import { rowsUnder, type Row } from '../../kv/rows.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import { batchOf } from '../queue-batch.js';
@@ -12,17 +12,20 @@ import type { QueueKeys } from '../queue-keys.js';
 import type { JobRecord } from '../records.js';
 import { countIndexKeys, indexKey, pageKey } from '../steps/step-records.js';
 
-export function* searchJournalKeys({ set, key }: QueueKeys, { id, journal }: JobRecord): Reading<string[]> {
-  const firstRow = set.order.keyRow(pageKey(key, id, 0));
+export function* searchJournalKeys(
+  { workingSet, key }: QueueKeys,
+  { id, journal }: JobRecord,
+): RowReads<string[]> {
+  const firstRow = workingSet.order.keyRow(pageKey(key, id, 0));
   const folder = firstRow.slice(0, firstRow.lastIndexOf('/') + 1);
   const suffix = firstRow.slice(folder.length + 'p0'.length);
-  const rows = new Set((yield* listFolder(set, folder)).get(suffix));
-  for (const row of set.changesIn(rowsUnder(folder)).keys()) if (row.endsWith(suffix)) rows.add(row);
+  const rows = new Set((yield* listFolder(workingSet, folder)).get(suffix));
+  for (const row of workingSet.changesIn(rowsUnder(folder)).keys()) if (row.endsWith(suffix)) rows.add(row);
   const select = (toKey: typeof pageKey, count: number): string[] =>
     [...rows]
       .flatMap((row) => {
         const number = Number.parseInt(row.slice(folder.length + 1), 10);
-        return number >= 0 && number < count && row === set.order.keyRow(toKey(key, id, number))
+        return number >= 0 && number < count && row === workingSet.order.keyRow(toKey(key, id, number))
           ? number
           : [];
       })
@@ -33,8 +36,8 @@ export function* searchJournalKeys({ set, key }: QueueKeys, { id, journal }: Job
 }
 
 /** The rows in a folder `steps/`, grouped by their suffix, which is a dash and the id of a job. */
-function* listFolder(set: WorkingSet, folder: Row): Reading<ReadonlyMap<string, readonly Row[]>> {
-  const known = batchOf(set).stepFolders.get(folder);
+function* listFolder(workingSet: WorkingSet, folder: Row): RowReads<ReadonlyMap<string, readonly Row[]>> {
+  const known = batchOf(workingSet).stepFolders.get(folder);
   if (known !== undefined) return known;
   const bySuffix = new Map<string, Row[]>();
   yield* scanRows(rowsUnder(folder), (row) => {
@@ -42,6 +45,6 @@ function* listFolder(set: WorkingSet, folder: Row): Reading<ReadonlyMap<string, 
     if (bySuffix.get(suffix)?.push(row) === undefined) bySuffix.set(suffix, [row]);
     return true;
   });
-  batchOf(set).stepFolders.set(folder, bySuffix);
+  batchOf(workingSet).stepFolders.set(folder, bySuffix);
   return bySuffix;
 }

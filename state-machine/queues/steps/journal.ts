@@ -6,7 +6,7 @@
 
 import { asBuffer } from '../../kv/codec/cursor.js';
 import { hashString } from '../../kv/hash-chain.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import { supports } from '../../kv/state-format.js';
 import type { ReadonlyWorkingSet } from '../../kv/working-set.js';
 import type { QueueKeys } from '../queue-keys.js';
@@ -49,8 +49,8 @@ const INDEX_ENTRIES_MAX = 2048;
 const PAGE_PUTS_MAX = 40_000;
 
 /** Whether the entry may still add to journals, with so many further puts. */
-export function hasPutsLeft(set: ReadonlyWorkingSet, puts = 0): boolean {
-  return set.putCount + puts <= PAGE_PUTS_MAX || !supports(set.format, 'boundedWork');
+export function hasPutsLeft(workingSet: ReadonlyWorkingSet, puts = 0): boolean {
+  return workingSet.putCount + puts <= PAGE_PUTS_MAX || !supports(workingSet.format, 'boundedWork');
 }
 
 /** The keys of the index that change for the present tail, once that becomes a page. */
@@ -79,7 +79,7 @@ function chooseIndex(entry: Buffer, count: number): number {
   return index < count ? index : index - half;
 }
 
-function* readIndex(queue: KeyReader, id: string, index: number): Reading<Buffer> {
+function* readIndex(queue: KeyReader, id: string, index: number): RowReads<Buffer> {
   return (yield* queue.read(indexKey(queue.key, id, index), INDEX_BYTES_MAX)) ?? Buffer.alloc(0);
 }
 
@@ -120,7 +120,7 @@ function locateEntry(queue: KeyReader, { id, journal = EMPTY_JOURNAL }: StoredJo
 }
 
 /** The keys of the pages that may have the name of this entry, the latest first. */
-function* findPages(queue: KeyReader, job: StoredJob, wanted: Buffer): Reading<string[]> {
+function* findPages(queue: KeyReader, job: StoredJob, wanted: Buffer): RowReads<string[]> {
   const bytes = (yield* queue.read(locateEntry(queue, job, wanted), INDEX_BYTES_MAX)) ?? Buffer.alloc(0);
   const entries = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const [high, low] = [wanted.readInt32BE(), wanted.readUInt16BE(4)];
@@ -138,7 +138,7 @@ export function* fetchNames(
   queue: KeyReader & Pick<QueueKeys, 'fetch'>,
   job: StoredJob,
   names: readonly string[],
-): Reading {
+): RowReads {
   if (names.length < 2 || (job.journal?.pages ?? 0) === 0) return;
   const entries = names.flatMap((name) => [encodeEntry(name, false), encodeEntry(name, true)]);
   yield* queue.fetch(entries.map((entry) => locateEntry(queue, job, entry)));
@@ -149,7 +149,7 @@ export function* findInJournal(
   job: StoredJob,
   name: string,
   isMessage: boolean,
-): Reading<StepRecord | undefined> {
+): RowReads<StepRecord | undefined> {
   const { pages } = job.journal ?? EMPTY_JOURNAL;
   let found = findIn(queue, job.inlineSteps, name, isMessage);
   if (found !== undefined || pages === 0) return found;
@@ -159,7 +159,7 @@ export function* findInJournal(
 }
 
 /** Returns the job as it must be saved then. */
-export function* appendToJournal(queue: QueueKeys, job: StoredJob, step: StepRecord): Reading<StoredJob> {
+export function* appendToJournal(queue: QueueKeys, job: StoredJob, step: StepRecord): RowReads<StoredJob> {
   const { pages, records, outcomes, messages, timers } = job.journal ?? EMPTY_JOURNAL;
   const added = encodeSteps([step]);
   const tail = job.inlineSteps === undefined ? added : Buffer.concat([job.inlineSteps, added]);
@@ -171,7 +171,7 @@ export function* appendToJournal(queue: QueueKeys, job: StoredJob, step: StepRec
     records: Math.min(Math.max(records, step.number + 1), JOURNAL_MAX.records),
     outcomes: Math.min(outcomes + Number(step.position !== undefined), JOURNAL_MAX.records),
     messages: Math.min(messages + Number(step.kind === 'message'), JOURNAL_MAX.records),
-    timers: supports(queue.set.format, 'timerOrder') ? timers : undefined,
+    timers: supports(queue.workingSet.format, 'timerOrder') ? timers : undefined,
   };
   return {
     ...job,
@@ -181,7 +181,7 @@ export function* appendToJournal(queue: QueueKeys, job: StoredJob, step: StepRec
   };
 }
 
-function* writePage(queue: QueueKeys, id: string, page: number, bytes: Buffer): Reading {
+function* writePage(queue: QueueKeys, id: string, page: number, bytes: Buffer): RowReads {
   const [before, count] = [countIndexKeys(page), countIndexKeys(page + 1)];
   const added = decodeSteps(bytes).map(({ name, kind }) => encodeEntry(name, kind === 'message', page));
   const changed = new Set(added.map((entry) => chooseIndex(entry, count)));

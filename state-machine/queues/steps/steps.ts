@@ -9,7 +9,7 @@ import {
   hasPassed,
   timeLeftMs,
 } from '../../kv/layout/deadlines.js';
-import type { Reading } from '../../kv/reading.js';
+import type { RowReads } from '../../kv/row-reads.js';
 import { supports } from '../../kv/state-format.js';
 import type { CallOp, JobOpResult, SendOp, StepOp } from '../command.js';
 import {
@@ -48,7 +48,7 @@ export function findStep(
   job: StoredJob,
   name: string,
   isMessage: boolean,
-): Reading<StepRecord | undefined> {
+): RowReads<StepRecord | undefined> {
   return (job.journal === undefined ? findInBuckets : findInJournal)(queue, job, name, isMessage);
 }
 
@@ -58,7 +58,7 @@ export function* checkStep(
   op: StepOp | SendOp,
   own: readonly (StepOp | SendOp | CallOp)[],
   format: number,
-): Reading<'job-lost' | 'job-full' | 'finished' | undefined> {
+): RowReads<'job-lost' | 'job-full' | 'finished' | undefined> {
   const found = yield* op.op === 'step' ? queue.findClaimed(op) : queue.findJob(op.id);
   if (found === undefined && op.op === 'step') return 'job-lost';
   // The same transaction may enqueue the job to which it sends.
@@ -90,7 +90,7 @@ function* findPartner(
   job: StoredJob,
   name: string,
   kind?: StepRecord['kind'],
-): Reading<StepRecord | undefined> {
+): RowReads<StepRecord | undefined> {
   if (job.journal === undefined || (kind !== 'message' && kind !== 'receive')) return undefined;
   const other = yield* findStep(queue, job, name, kind === 'receive');
   return other?.kind === 'message' || other?.kind === 'receive' ? other : undefined;
@@ -101,12 +101,12 @@ export function* storeStep(
   queue: Queue,
   op: StepOp & Pick<StepRecord, 'child'>,
   calls?: Calls,
-): Reading<JobOpResult> {
+): RowReads<JobOpResult> {
   const { id, name, kind = 'step', durationMs = 0, waitMs, value } = op;
   const job = yield* queue.findClaimed(op);
   // An earlier operation has completed, cancelled or deleted it.
   if (job === undefined) return { status: 'stored', id };
-  const { nowMs, set } = queue;
+  const { nowMs, workingSet } = queue;
   const before = yield* findStep(queue, job, name, false);
   const startedAt = before?.startedAt ?? Math.max(0, nowMs - durationMs);
   const finishedAt = op.pending === true ? undefined : nowMs;
@@ -114,7 +114,7 @@ export function* storeStep(
   const step: NewRecord = {
     ...{ name, kind, attempt: job.attempt, startedAt, finishedAt, value, child: op.child ?? before?.child },
     ...(op.holdMs !== undefined && { holdMs: op.holdMs }),
-    ...(usesJournal(set.format, job)
+    ...(usesJournal(workingSet.format, job)
       ? yield* numberStep(queue, job, op, before)
       : { until: date && Math.min(date, DATE_MS_MAX) }),
   };
@@ -123,8 +123,8 @@ export function* storeStep(
   yield* queue.save(yield* writeStep(queue, calls ? { ...resumed, calls } : resumed, step, before), {
     keepTtl: true,
   });
-  const { deadline = 0, until = dateOfDeadline(deadline, set), position } = step;
-  const ttlMs = timeLeftMs(deadline, set);
+  const { deadline = 0, until = dateOfDeadline(deadline, workingSet), position } = step;
+  const ttlMs = timeLeftMs(deadline, workingSet);
   return {
     ...{ status: 'stored', id },
     ...(until !== undefined && { until }),
@@ -139,13 +139,13 @@ function* numberStep(
   job: StoredJob,
   op: StepOp,
   before: StepRecord | undefined,
-): Reading<Partial<StepRecord>> {
+): RowReads<Partial<StepRecord>> {
   const { mark, until, waitMs, value } = op;
   const own =
     until === undefined
       ? waitMs === undefined
         ? undefined
-        : deadlineAfter(waitMs, queue.set)
+        : deadlineAfter(waitMs, queue.workingSet)
       : deadlineAt(until);
   if (mark === 'retry') return { mark, deadline: own, failedAttempts: (before?.failedAttempts ?? 0) + 1 };
   const hasOutcome = op.pending !== true || value !== undefined;
@@ -160,14 +160,14 @@ function* numberStep(
 export function* sendMessage(
   queue: Queue,
   { id, name, value }: Pick<SendOp, 'id' | 'name' | 'value'>,
-): Reading<JobOpResult> {
+): RowReads<JobOpResult> {
   const job = yield* queue.findJob(id);
   if (job === undefined || hasEnded(job)) return { status: 'sent', id, state: 'missing' };
   if ((yield* findStep(queue, job, name, true)) !== undefined)
     return { status: 'sent', id, state: 'duplicate' };
   const { nowMs } = queue;
   const { deadline = 0 } = (yield* findPartner(queue, job, name, 'message')) ?? {};
-  const mark = hasPassed(deadline, queue.set) ? 'late' : undefined;
+  const mark = hasPassed(deadline, queue.workingSet) ? 'late' : undefined;
   const calls = job.calls && { ...job.calls, sent: (job.journal?.messages ?? 0) + 1 };
   const updated = yield* writeStep(
     queue,
@@ -187,7 +187,11 @@ export function* sendMessage(
 }
 
 /** Drops the failures of pending steps. Returns the job as it must be saved then. */
-export function* resetSteps(queue: Queue, job: StoredJob, names: readonly string[] = []): Reading<StoredJob> {
+export function* resetSteps(
+  queue: Queue,
+  job: StoredJob,
+  names: readonly string[] = [],
+): RowReads<StoredJob> {
   let updated = job;
   for (const name of names) {
     const step = yield* findStep(queue, updated, name, false);
@@ -204,18 +208,18 @@ export function* writeStep(
   job: StoredJob,
   step: NewRecord,
   before?: StepRecord,
-): Reading<StoredJob> {
-  if (!usesJournal(queue.set.format, job)) return yield* writeToBuckets(queue, job, step);
+): RowReads<StoredJob> {
+  if (!usesJournal(queue.workingSet.format, job)) return yield* writeToBuckets(queue, job, step);
   const isNew = (before ?? (yield* findPartner(queue, job, step.name, step.kind))) === undefined;
   const number = before?.number ?? job.journal?.records ?? 0;
   // The handler has got further, so its next suspension is at another place.
   const suspension = step.position === undefined ? job.suspension : undefined;
-  const after = step.kind === 'message' ? listDueTimers(job, queue.set) : undefined;
+  const after = step.kind === 'message' ? listDueTimers(job, queue.workingSet) : undefined;
   const record = { ...step, number, after };
   const appended = yield* appendToJournal(
     queue,
     { ...job, steps: (job.steps ?? 0) + Number(isNew), suspension },
     record,
   );
-  return updateTimers(appended, record, queue.set);
+  return updateTimers(appended, record, queue.workingSet);
 }

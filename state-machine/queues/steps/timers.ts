@@ -13,21 +13,21 @@ import type { StepRecord } from './step-records.js';
 export const TIMER_BYTES = 40;
 
 /** The numbers of the steps whose timers are due. */
-export function listDueTimers(job: StoredJob, set: WorkingSet): number[] | undefined {
-  if (!supports(set.format, 'timerOrder')) return undefined;
-  const due = job.journal?.timers?.filter(([, deadline]) => hasPassed(deadline, set)) ?? [];
+export function listDueTimers(job: StoredJob, workingSet: WorkingSet): number[] | undefined {
+  if (!supports(workingSet.format, 'timerOrder')) return undefined;
+  const due = job.journal?.timers?.filter(([, deadline]) => hasPassed(deadline, workingSet)) ?? [];
   return due.map(([number]) => number);
 }
 
 /** Starts the timer of a wait that is pending, and drops the timers that the record ends. */
-export function updateTimers(job: StoredJob, step: StepRecord, set: WorkingSet): StoredJob {
+export function updateTimers(job: StoredJob, step: StepRecord, workingSet: WorkingSet): StoredJob {
   const { journal } = job;
   const { kind, number, deadline = 0, finishedAt, after = [] } = step;
-  if (journal === undefined || kind === 'step' || !supports(set.format, 'timerOrder')) return job;
+  if (journal === undefined || kind === 'step' || !supports(workingSet.format, 'timerOrder')) return job;
   let timers = (journal.timers ?? []).filter(([other]) => other !== number && !after.includes(other));
   if (deadline !== 0 && finishedAt === undefined) {
     // Each change of a job writes them all, so only the earliest stay beside the new one.
-    const leftMs = (timer: Timer): number => timeLeftMs(timer[1], set) ?? 0;
+    const leftMs = (timer: Timer): number => timeLeftMs(timer[1], workingSet) ?? 0;
     const earliest = timers.sort((a, b) => leftMs(a) - leftMs(b)).slice(0, JOURNAL_MAX.timers - 1);
     timers = [...earliest, [number, deadline]];
   }

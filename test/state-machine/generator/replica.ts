@@ -1,4 +1,4 @@
-import type { Reading, RowPage } from '../../../state-machine/kv/reading.js';
+import type { RowReads, RowPage } from '../../../state-machine/kv/row-reads.js';
 import { MACHINE } from '../../../state-machine/machine.js';
 import assert from 'node:assert/strict';
 import { factsOf, finishEntry, readFrom } from '../../../apps/testing/invariants/apply-to-rows.js';
@@ -58,11 +58,11 @@ export class Replica {
   applyBatch(entries: readonly CommandEntry[]): readonly (readonly CommandResult[])[] {
     const { rows } = this;
     const facts = { ...factsOf(rows), metadata: this.#metadata };
-    const { set, results, metadata } = readFrom(
+    const { workingSet, results, metadata } = readFrom(
       rows,
       this.#count(applyBatch(MACHINE, takeBatch(MACHINE, entries), facts)),
     );
-    const { puts, deletes } = set.changes();
+    const { puts, deletes } = workingSet.changes();
     this.work.writtenBytes = puts.reduce((sum, [, { length }]) => sum + length, 0);
     for (const [row, record, isNew] of puts) {
       // The store would drop a later delete of it, unless it has flushed in between.
@@ -71,8 +71,8 @@ export class Replica {
     }
     for (const row of deletes) rows.delete(row);
     const continuations = finishEntry(rows);
-    this.changes = [{ set }, ...continuations].flatMap((one) =>
-      one.set.entryChanges.flatMap(({ changes }) => changes),
+    this.changes = [{ workingSet }, ...continuations].flatMap((one) =>
+      one.workingSet.entryChanges.flatMap(({ changes }) => changes),
     );
     this.#metadata = continuations.at(-1)?.metadata ?? metadata;
     this.index += results.length;
@@ -80,7 +80,7 @@ export class Replica {
     return results;
   }
 
-  *#count<T>(reading: Reading<T>): Reading<T> {
+  *#count<T>(reading: RowReads<T>): RowReads<T> {
     const { work } = this;
     work.rows = 0;
     for (let step = reading.next(); ; step = reading.next()) {

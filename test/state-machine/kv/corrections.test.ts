@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { Random } from '../../../apps/testing/random.js';
-import type { Doubt } from '../../../state-machine/kv/doubt.js';
+import type { ClockUncertainty } from '../../../state-machine/kv/clock-uncertainty.js';
 import {
   NO_CORRECTIONS,
   STOPWATCHES_MAX,
@@ -32,7 +32,7 @@ class Time implements ClockState {
     this.corrections = decodeCorrections(record);
   }
 
-  step(hours: number, doubt?: Doubt): void {
+  step(hours: number, doubt?: ClockUncertainty): void {
     setWallClock(this, { offsetMs: this.wallClockOffsetMs + hours * HOUR_MS, ...doubt });
   }
 

@@ -11,7 +11,7 @@ import {
   encodeStoredJob,
 } from '../../../state-machine/queues/records.js';
 import { decodeSteps, encodeSteps } from '../../../state-machine/queues/steps/step-records.js';
-import type { Reading } from '../../../state-machine/kv/reading.js';
+import type { RowReads } from '../../../state-machine/kv/row-reads.js';
 import { FIRST_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { factsOf, readFrom } from '../../../apps/testing/invariants/apply-to-rows.js';
 import { TestQueue, job, key, set } from './test-queue.js';
@@ -31,7 +31,7 @@ test('a record from before the upgrade, which is in no index, is taken off no co
 /** Applies the command, and returns the number of rows that it asks for and writes. */
 function countRows({ machine }: TestQueue, command: Command): number {
   let count = 0;
-  function* observe(): Reading {
+  function* observe(): RowReads {
     const reading = applyBatch(
       MACHINE,
       [{ commands: [command], index: machine.index + 1, stampMs: 0 }],
@@ -42,7 +42,7 @@ function countRows({ machine }: TestQueue, command: Command): number {
       count += 'rows' in step.value ? step.value.rows.length : step.value.range.limit;
       yield step.value;
     }
-    count += Object.values(step.value.set.changes()).flat().length;
+    count += Object.values(step.value.workingSet.changes()).flat().length;
   }
   readFrom(machine.rows, observe());
   machine.apply(0, command);

@@ -5,7 +5,7 @@
 
 import type { Consistency } from '../../../../api/types.js';
 import type { KeyRange } from '../../../../state-machine/kv/key-order.js';
-import { inTurnIfLarge } from '../../../http/turns.js';
+import { timeSlicedIfLarge } from '../../../http/time-slices.js';
 import type { ListQuery, Moment, StoredEntry } from '../../../../store/queries.js';
 import { ServiceError } from '../../../../api/service-error.js';
 import type { Call } from '../../protocol/call.js';
@@ -183,7 +183,7 @@ class Response {
 function encodePage(page: readonly StoredEntry[], request: RangeRequest): Uint8Array | Promise<Uint8Array> {
   const kvs = page.map((entry) => keyValueOf(entry, request.keys_only));
   const work = sumBytes(page) + page.length * ENTRY_OVERHEAD_BYTES;
-  return inTurnIfLarge(work, () => encode('RangeResponse', { kvs }));
+  return timeSlicedIfLarge(work, () => encode('RangeResponse', { kvs }));
 }
 
 const COPIED_BYTES_MAX = 2048;

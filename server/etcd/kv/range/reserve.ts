@@ -1,6 +1,6 @@
 /** Charges a `Range` response to its connection while it grows. */
 
-import { isLarge } from '../../../http/turns.js';
+import { isLarge } from '../../../http/time-slices.js';
 import type { Call } from '../../protocol/call.js';
 import { tooManyRequests } from '../../protocol/request-size.js';
 import { EtcdError } from '../../protocol/status.js';

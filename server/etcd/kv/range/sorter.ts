@@ -1,6 +1,6 @@
 /** A stable merge sort of entries that arrive in pages, in steps that leave the event loop free. */
 
-import { inTurn } from '../../../http/turns.js';
+import { timeSliced } from '../../../http/time-slices.js';
 import type { StoredEntry } from '../../../../store/queries.js';
 import type { Order } from './options.js';
 
@@ -56,7 +56,7 @@ export class Sorter {
         } else if (other !== undefined) merged.push(other);
       }
     };
-    while (merged.length < length) await inTurn(step);
+    while (merged.length < length) await timeSliced(step);
     return merged;
   }
 }

@@ -7,7 +7,7 @@ import { Charge } from '../../../common/memory-budget.js';
 import type { CrossSiteCheck } from '../../../http/cross-site.js';
 import { ClientGone } from '../../../http/errors.js';
 import { findCharge, reserveAnswer } from '../../../http/memory/charges.js';
-import { beginInTurn, inTurn, inTurnIfLarge, isLarge } from '../../../http/turns.js';
+import { timeSlicedStart, timeSliced, timeSlicedIfLarge, isLarge } from '../../../http/time-slices.js';
 import type { TransportOptions } from '../call-runner.js';
 import { decode } from '../../../../api/etcd/codec.js';
 import { parseRequest, toJson } from './json.js';
@@ -126,7 +126,7 @@ function exchangeOf(
       const body = await read();
       // Like etcd, this ignores what follows the first object.
       const parseFirst = (): object => parse(splitJsonObjects(body).next().value ?? body);
-      const parsed = await inTurnIfLarge(body.length, parseFirst);
+      const parsed = await timeSlicedIfLarge(body.length, parseFirst);
       if (response.writableEnded) throw new ClientGone('the call ended before it began');
       return parsed;
     },
@@ -142,7 +142,7 @@ function exchangeOf(
       // Parsed one by one, and in turns: a body may hold millions.
       for (const json of splitJsonObjects(body)) {
         if (isOver(response)) return;
-        yield await (isLarge(json.length) ? inTurn : beginInTurn)(() => parse(json));
+        yield await (isLarge(json.length) ? timeSliced : timeSlicedStart)(() => parse(json));
       }
     },
     send: (message) => send(response, method, message),
@@ -196,7 +196,7 @@ async function respond(
   response.writeHead(200, { 'Content-Type': 'application/json' });
   response.write(`${JSON.stringify({ ...fields, [list]: [] }).slice(0, -2)}${text}`);
   for (const piece of pieces) {
-    text = await inTurn(() => withoutBrackets(toJson(name, decode(name, piece))[list]));
+    text = await timeSliced(() => withoutBrackets(toJson(name, decode(name, piece))[list]));
     if (isOver(response)) return;
     if (text === '') continue;
     if (!response.write(keepOffHeap(`${separator}${text}`))) await waitForDrain(response);

@@ -1,7 +1,7 @@
 /** From the bytes of a gRPC message to a request. */
 
 import { gunzipSync } from 'node:zlib';
-import { inTurn, inTurnIfLarge } from '../../../http/turns.js';
+import { timeSliced, timeSlicedIfLarge } from '../../../http/time-slices.js';
 import type { FramedMessage } from '../frames.js';
 import type { MessageName } from '../../../../api/etcd/messages.js';
 import { decodeBounded, requestTooLarge } from '../request-size.js';
@@ -21,10 +21,10 @@ export function decodeRequest(
   bytesMax: number,
   onInflated: (bytes: number) => void,
 ): object | Promise<object> {
-  if (!isCompressed) return inTurnIfLarge(bytes.length, () => decodeMessage(name, bytes));
+  if (!isCompressed) return timeSlicedIfLarge(bytes.length, () => decodeMessage(name, bytes));
   if (!isGzip) throw new EtcdError('UNIMPLEMENTED', 'quorumkv: a message may only be compressed with gzip');
   // Even a short one may become large.
-  return inTurn(() => {
+  return timeSliced(() => {
     const inflated = gunzip(bytes, bytesMax);
     onInflated(inflated.length);
     return decodeMessage(name, inflated);

@@ -6,7 +6,7 @@ import { unshare } from '../../../../raft/unshare.js';
 import { BUFFER_OVERHEAD_BYTES, Charge } from '../../../common/memory-budget.js';
 import { limitArrival } from '../../../http/arrival.js';
 import { ClientGone } from '../../../http/errors.js';
-import { beginInTurn } from '../../../http/turns.js';
+import { timeSlicedStart } from '../../../http/time-slices.js';
 import { encodeInPieces } from '../../../../api/etcd/codec.js';
 import { chargeResponse, parseMetadata, type Exchange, type Metadata } from '../exchange.js';
 import { MessageReader, PREFIX_BYTES, encodePrefix } from '../frames.js';
@@ -139,7 +139,7 @@ export class GrpcExchange implements Exchange, StreamListener {
         this.#takenBytes = 0;
         this.#chargeRequests();
         // A window holds 200,000 empty requests, which must not be handled in one turn.
-        await beginInTurn(() => undefined);
+        await timeSlicedStart(() => undefined);
       } else if (this.#expectsRequests) await this.#nextData();
       else return;
     }

@@ -8,7 +8,7 @@ import { digestReadable } from '../../../access/principal.js';
 import { answerBody, answerValues, wireEntry, wireMetadata } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
-import { inTurnIfLarge, isLarge } from '../../turns.js';
+import { timeSlicedIfLarge, isLarge } from '../../time-slices.js';
 import { previewEntries } from '../inspection/previews.js';
 import { disconnectSignal } from '../request.js';
 import { route } from '../route.js';
@@ -76,7 +76,7 @@ export const listRoute = route('list', {
     return answerBody(
       ctx,
       200,
-      await inTurnIfLarge(bytes, () => Buffer.from(JSON.stringify(body())), ctx.state.inTurn),
+      await timeSlicedIfLarge(bytes, () => Buffer.from(JSON.stringify(body())), ctx.state.timeSliced),
     );
   },
 });

@@ -8,7 +8,7 @@ import type { ClientService } from '../../../service/service.js';
 import { answerValues } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { anyTxnBody, params } from '../../schema/requests.js';
-import { inTurn } from '../../turns.js';
+import { timeSliced } from '../../time-slices.js';
 import { refuseConditions } from './conditions.js';
 import { pathParam, readJson, refuseBody, refuseOctetStream, sessionOf } from '../request.js';
 import { route } from '../route.js';
@@ -42,7 +42,7 @@ export const manyKeysRoutes = [
       refuseConditions(ctx.req.headers);
       const session = sessionOf(ctx.req.headers);
       const body = await readJson(ctx, batchBodyBytesMax(valueBytesMax));
-      const queue = ctx.state.inTurn ?? inTurn;
+      const queue = ctx.state.timeSliced ?? timeSliced;
       const txn = await queue(() => parseTxn(body, { valueBytesMax }));
       const result = await runTxn(ctx.state.service, { ...txn.command, ...session }, revision);
       if ('revision' in result) ctx.state.revision = result.revision;

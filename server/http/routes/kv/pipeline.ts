@@ -12,7 +12,7 @@ import { ANSWERED, answerBody, answerValues } from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
 import { badField, problemFor, errorWithinField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
-import { type InTurn, inTurn, inTurnIfLarge, isLarge } from '../../turns.js';
+import { type TimeSlicer, timeSliced, timeSlicedIfLarge, isLarge } from '../../time-slices.js';
 import { refuseConditions } from './conditions.js';
 import {
   type CheckedOp,
@@ -58,8 +58,8 @@ export const pipelineRoute = route('pipeline', {
     const isBinary = isOctetStream(req);
     const body = await readBody(req, batchBodyBytesMax(valueBytesMax));
     const parse = isBinary ? binaryOps : jsonOps;
-    const ops = await inTurnIfLarge(body.length, () => parse(body, { valueBytesMax }), state.inTurn);
-    const opsOrErrors = await checkAll(ops, body.length, state.inTurn);
+    const ops = await timeSlicedIfLarge(body.length, () => parse(body, { valueBytesMax }), state.timeSliced);
+    const opsOrErrors = await checkAll(ops, body.length, state.timeSliced);
     const valid = opsOrErrors
       .filter((op): op is CheckedOp => !(op instanceof ServiceError))
       .map(({ op }) => op);
@@ -96,7 +96,7 @@ export const pipelineRoute = route('pipeline', {
     // A large answer is serialized from the generator, one result at a time.
     const answer = () =>
       answerValues(ctx, bytes, () => ({ results: isLarge(bytes) ? responses : [...responses] }));
-    await (results.length > STEP_OPS ? (state.inTurn ?? inTurn)(answer) : answer());
+    await (results.length > STEP_OPS ? (state.timeSliced ?? timeSliced)(answer) : answer());
     return ANSWERED;
   },
 });
@@ -108,7 +108,7 @@ export const pipelineRoute = route('pipeline', {
 async function checkAll(
   ops: readonly UncheckedOp[],
   bodyBytes: number,
-  queue: InTurn = inTurn,
+  queue: TimeSlicer = timeSliced,
 ): Promise<(CheckedOp | ServiceError)[]> {
   const failed = new FailedKeys<ServiceError>();
   const checkOne = (op: UncheckedOp, at: number): CheckedOp | ServiceError => {

@@ -6,7 +6,7 @@ import { progressComment, SWITCH_EVENT } from '../../../../api/watch-stream.js';
 import type { ChangeEvent } from '../../../../store/changes.js';
 import type { WatchItem } from '../../../service/service.js';
 import { wireEntry, wireValue } from '../../answer.js';
-import { inTurn, isLarge, jsonInTurns } from '../../turns.js';
+import { timeSliced, isLarge, stringifyInSlices } from '../../time-slices.js';
 
 export function encodeWatchItem(item: WatchItem): string {
   switch (item.type) {
@@ -48,8 +48,8 @@ export function encodeOnce(event: ChangeEvent): Promise<readonly (string | Buffe
 async function encodeEvent(event: ChangeEvent): Promise<readonly (string | Buffer)[]> {
   const { value, replaced } = event.change;
   if (isLarge((value?.length ?? 0) + (replaced?.value.length ?? 0)))
-    return [headOfChange(event), await jsonInTurns(() => eventOf(event)), END];
-  return [await inTurn(() => toBytes(encodeWatchItem(event)))];
+    return [headOfChange(event), await stringifyInSlices(() => eventOf(event)), END];
+  return [await timeSliced(() => toBytes(encodeWatchItem(event)))];
 }
 
 /** The id that resumes after everything that the client has received. */

@@ -21,7 +21,7 @@ export class WatchStream {
   /** Defined while the buffer is full. */
   #room: Promise<void> | undefined;
   #onRoom: (() => void) | undefined;
-  #lastTurn = Promise.resolve();
+  #lastSlot = Promise.resolve();
   #isEnded = false;
 
   /** @param service checks the rights for each watch; the request ends if they change */
@@ -43,7 +43,7 @@ export class WatchStream {
     const end = new AbortController();
     this.#watches.set(id, end);
     try {
-      const items = await this.#service.watch(query, from, end.signal, () => this.#takeTurn());
+      const items = await this.#service.watch(query, from, end.signal, () => this.#acquireSlot());
       this.#forward(id, items, end.signal).then(
         () => this.#forget(id),
         (error: unknown) => this.body.destroy(error as Error),
@@ -87,10 +87,10 @@ export class WatchStream {
    * One watch at a time reads events and writes them. So a client that does not read holds the
    * events of one read, however many watches it has, and a busy watch can't starve the others.
    */
-  #takeTurn(): Promise<() => void> {
-    const before = this.#lastTurn;
+  #acquireSlot(): Promise<() => void> {
+    const before = this.#lastSlot;
     let release = (): void => undefined;
-    this.#lastTurn = new Promise((resolve) => (release = resolve));
+    this.#lastSlot = new Promise((resolve) => (release = resolve));
     return before.then(() => release);
   }
 
@@ -117,7 +117,7 @@ const WRITE_BYTES = 2048;
 let turnBytes = 0;
 let nextTurn: Promise<void> = Promise.resolve();
 
-/** The writes themselves happen later, so `inTurn` could not measure their time. */
+/** The writes themselves happen later, so `timeSliced` could not measure their time. */
 function untilWritable(bytes: number): Promise<void> | undefined {
   if (turnBytes === 0) nextTurn = setImmediate().then(() => void (turnBytes = 0));
   if (turnBytes >= TURN_BYTES_MAX) return nextTurn.then(() => untilWritable(bytes));

@@ -93,8 +93,8 @@ const LARGE_ENTRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'continuation-deletes-a-newer-key',
     breaks: 'a key that a transaction sets after deleting its range stays',
-    original: '.revision < set.revision',
-    replacement: '.revision <= set.revision',
+    original: '.revision < workingSet.revision',
+    replacement: '.revision <= workingSet.revision',
   },
   {
     name: 'read-dated-before-a-large-delete',
@@ -120,7 +120,7 @@ const PENDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'write-meets-a-deleted-record',
     breaks: 'a deleted key is purged before a command uses it',
-    original: 'purgeKey(set, set.order.keyRow(key));',
+    original: 'purgeKey(workingSet, workingSet.order.keyRow(key));',
     replacement: ';',
   },
   {
@@ -138,8 +138,8 @@ const PENDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'refill-not-listed',
     breaks: 'a listing finds the keys that were set in the range of a pending delete',
-    original: 'markRefilled(set.pendingDeletes, row)',
-    replacement: 'set.pendingDeletes',
+    original: 'markRefilled(workingSet.pendingDeletes, row)',
+    replacement: 'workingSet.pendingDeletes',
   },
   {
     name: 'unpurged-keys-counted',

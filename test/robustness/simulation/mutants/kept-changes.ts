@@ -6,14 +6,14 @@ export const KEPT_MUTANTS: readonly Mutant[] = [
   {
     name: 'entry-has-one-author',
     breaks: 'each command has its own author, also in a shared batch',
-    original: 'set.author = command.author;',
-    replacement: 'set.author ??= command.author;',
+    original: 'workingSet.author = command.author;',
+    replacement: 'workingSet.author ??= command.author;',
     features: ['editors', 'users'],
   },
   {
     name: 'kept-blob-is-not-copied',
     breaks: 'a kept change has the value that it replaced, also if that is a blob',
-    original: 'yield* readValue(set, previous)',
+    original: 'yield* readValue(workingSet, previous)',
     replacement: 'inlineValue(previous)',
     features: ['editors'],
   },

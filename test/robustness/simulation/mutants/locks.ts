@@ -30,13 +30,13 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'release-hands-nothing-over',
     breaks: 'the release itself gives the lock to the next waiter',
-    original: 'handOver(set, keys, others);',
+    original: 'handOver(workingSet, keys, others);',
     replacement: '',
   },
   {
     name: 'handover-shortens-the-lock',
     breaks: "a lock that is handed over lasts as long as its waiter's place",
-    original: 'next.deadlineMs - set.logTimeMs',
+    original: 'next.deadlineMs - workingSet.logTimeMs',
     replacement: '1',
   },
   {

@@ -69,8 +69,8 @@ const MODEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'rate-counts-claims',
     breaks: 'each job of a claim counts against the rate',
-    original: 'set.logTimeMs, jobs.length)',
-    replacement: 'set.logTimeMs, Math.min(1, jobs.length))',
+    original: 'workingSet.logTimeMs, jobs.length)',
+    replacement: 'workingSet.logTimeMs, Math.min(1, jobs.length))',
   },
   {
     name: 'running-job-deduped',
@@ -81,7 +81,7 @@ const MODEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'ends-of-an-entry-lost',
     breaks: 'every end of a job is announced',
-    original: 'batchOf(set).ends.get(key) ?? []',
+    original: 'batchOf(workingSet).ends.get(key) ?? []',
     replacement: '[]',
   },
   {
@@ -117,8 +117,8 @@ const MODEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'child-end-unreported',
     breaks: 'a parent learns of every end of a child',
-    original: 'batchOf(set).childEnds.push({ ...link',
-    replacement: "if (end !== 'removed') batchOf(set).childEnds.push({ ...link",
+    original: 'batchOf(workingSet).childEnds.push({ ...link',
+    replacement: "if (end !== 'removed') batchOf(workingSet).childEnds.push({ ...link",
   },
   {
     name: 'report-wakes-nobody',

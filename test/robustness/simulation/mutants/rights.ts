@@ -6,7 +6,7 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'rights-not-compared',
     breaks: 'a command is refused if rights have changed since they were checked',
-    original: 'decodeCount(set.get(AUTH_REVISION_ROW)) > authRevision',
+    original: 'decodeCount(workingSet.get(AUTH_REVISION_ROW)) > authRevision',
     replacement: 'false',
   },
   {

@@ -26,9 +26,9 @@ const LOOP_MUTANTS: readonly Mutant[] = [
     name: 'applied-before-written',
     breaks: 'a write is answered, and visible to reads, once it is in the store',
     original:
-      'this.#state.write(this.#countBatch(set, applied), () => {\n            this.#applied = applied;',
+      'this.#state.write(this.#countBatch(workingSet, applied), () => {\n            this.#applied = applied;',
     replacement:
-      'this.#applied = applied;\n        this.#state.write(this.#countBatch(set, applied), () => {',
+      'this.#applied = applied;\n        this.#state.write(this.#countBatch(workingSet, applied), () => {',
     faults: ['disk-stall-leader'],
   },
   {
@@ -127,7 +127,7 @@ const SESSION_MUTANTS: readonly Mutant[] = [
     name: 'session-result-not-kept',
     breaks:
       'a write that comes again under its session gets its first result, and changes nothing (thesis §6.3)',
-    original: 'set.putResult(clientId, seq, { fingerprint, result }, lowestPending);',
+    original: 'workingSet.putResult(clientId, seq, { fingerprint, result }, lowestPending);',
     replacement: '',
   },
   {

@@ -173,8 +173,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'changes-of-a-batch-as-one',
     breaks: 'the recorded changes depend only on the entries, not on their batching',
-    original: 'appendHistory(set);\n        if (set.pendingDeletes',
-    replacement: 'if (entry === entries.at(-1)) appendHistory(set); if (set.pendingDeletes',
+    original: 'appendHistory(workingSet);\n        if (workingSet.pendingDeletes',
+    replacement: 'if (entry === entries.at(-1)) appendHistory(workingSet); if (workingSet.pendingDeletes',
   },
   {
     name: 'watch-ahead-of-its-page',
@@ -225,14 +225,14 @@ const KEY_MUTANTS: readonly Mutant[] = [
     breaks: 'each operation of a branch is executed once',
     original: 'const outcome = yield* executeOps(',
     replacement:
-      "if (!succeeded) yield* executeOps(new TxnView(set), ops.filter((op) => op.op === 'set'));\n" +
+      "if (!succeeded) yield* executeOps(new TxnView(workingSet), ops.filter((op) => op.op === 'set'));\n" +
       '    const outcome = yield* executeOps(',
   },
   {
     name: 'lease-ends-though-kept-alive',
     breaks: 'the keys of a lease stay as long as it is kept alive',
     original: 'Math.min(ttlMs, ttlLeftMs)',
-    replacement: 'deadlineMs - set.logTimeMs',
+    replacement: 'deadlineMs - workingSet.logTimeMs',
   },
   {
     name: 'prefix-delete-among-others',

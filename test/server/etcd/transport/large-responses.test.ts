@@ -3,7 +3,7 @@
 import { PassThrough } from 'node:stream';
 import test from 'ava';
 import { Charge, MemoryBudget } from '../../../../server/common/memory-budget.js';
-import { respondInTurn, type Exchange } from '../../../../server/etcd/protocol/exchange.js';
+import { respondTimeSliced, type Exchange } from '../../../../server/etcd/protocol/exchange.js';
 import type { Method } from '../../../../server/etcd/protocol/methods.js';
 
 const MIB = 1024 * 1024;
@@ -16,7 +16,7 @@ test('responses that leave at once close no connection, although together they e
   for (const connection of connections) {
     const responseCharge = new Charge(budget.open(connection));
     const exchange = { responseCharge, respond: () => responseCharge.release() } as unknown as Exchange;
-    t.is(respondInTurn(exchange, TXN, RESPONSE), undefined, 'it does not wait');
+    t.is(respondTimeSliced(exchange, TXN, RESPONSE), undefined, 'it does not wait');
   }
   t.false(connections.some(({ destroyed }) => destroyed));
 });

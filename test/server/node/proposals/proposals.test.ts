@@ -69,7 +69,7 @@ function harness(max = 100): {
 function turns(proposals: Proposals): number {
   for (let count = 1; ; count += 1) {
     if (count > 100) throw new Error('turns are wanted for ever');
-    if (!proposals.turn(true)) return count;
+    if (!proposals.proposeBatch(true)) return count;
   }
 }
 
@@ -78,9 +78,9 @@ test('a large batch is appended at once', async (t) => {
   add('first');
   await settled();
   add(...Array.from({ length: 126 }, (_, at) => `k${at}`));
-  t.true(proposals.turn(true), 'a few more are worth a wait');
+  t.true(proposals.proposeBatch(true), 'a few more are worth a wait');
   add('last');
-  t.false(proposals.turn(true));
+  t.false(proposals.proposeBatch(true));
   t.is(proposals.appended.added, 128);
 });
 
@@ -106,7 +106,7 @@ test('with several requests, a few turns pass in which more may join', async (t)
   add('a');
   await settled();
   add('b');
-  t.true(proposals.turn(true));
+  t.true(proposals.proposeBatch(true));
   add('c');
   t.true(turns(proposals) > 1);
   t.deepEqual(appended, [['a', 'b', 'c']]);
@@ -115,7 +115,7 @@ test('with several requests, a few turns pass in which more may join', async (t)
 test('nothing is appended while the disk writes, however long that takes', (t) => {
   const { proposals, add, appended } = harness();
   add('a', 'b');
-  for (let turn = 0; turn < 50; turn += 1) t.false(proposals.turn(false));
+  for (let turn = 0; turn < 50; turn += 1) t.false(proposals.proposeBatch(false));
   t.deepEqual(appended, []);
   turns(proposals);
   t.deepEqual(appended, [['a', 'b']]);
@@ -138,7 +138,7 @@ test('if the node no longer leads, all queued commands are refused, even while t
   const { proposals, add, appended, core, settled } = harness();
   const outcomes = add('a', 'b');
   core.refusal = 'not-leader';
-  t.false(proposals.turn(false));
+  t.false(proposals.proposeBatch(false));
   await settled();
   const refused = { status: 'refused', why: 'not-leader' } as const;
   t.deepEqual(outcomes, [refused, refused]);
@@ -198,11 +198,11 @@ test('a limited number of bytes is appended at a time, and the rest waits for th
   turns(proposals);
   t.deepEqual(appended, [['a'], ['b']]);
   t.is(proposals.size, 6);
-  t.false(proposals.turn(false));
+  t.false(proposals.proposeBatch(false));
   turns(proposals);
   t.deepEqual(appended, [['a'], ['b'], ['c'], ['d']]);
   core.refusal = 'not-leader';
-  proposals.turn(true);
+  proposals.proposeBatch(true);
   await settled();
   t.deepEqual(last, [{ status: 'refused', why: 'not-leader' }]);
   t.is(proposals.size, 4);

@@ -11,7 +11,7 @@
 
 import type { Socket } from 'node:net';
 import { type Account, Charge } from '../../../../common/memory-budget.js';
-import { anonymousInTurn, beginInTurn } from '../../../../http/turns.js';
+import { timeSlicedAnonymous, timeSlicedStart } from '../../../../http/time-slices.js';
 import {
   CONNECTION_WINDOW_BYTES,
   STREAMS_MAX,
@@ -104,8 +104,8 @@ class FastConnection implements Http2Connection {
 
   /** False: the chunk has further frames. */
   #step(chunk?: Buffer): boolean | Promise<boolean> {
-    const inTurn = this.#charge.account.isAnonymous ? anonymousInTurn : beginInTurn;
-    const isDone = inTurn(() => this.#read(chunk));
+    const timeSliced = this.#charge.account.isAnonymous ? timeSlicedAnonymous : timeSlicedStart;
+    const isDone = timeSliced(() => this.#read(chunk));
     if (isDone instanceof Promise && chunk !== undefined) this.#charge.set(this.#charge.bytes + chunk.length);
     return isDone;
   }

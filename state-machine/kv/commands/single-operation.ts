@@ -16,7 +16,7 @@ import {
   type NamedOp,
 } from '../operations/operation.js';
 import { TxnView } from '../operations/txn-view.js';
-import type { Reading } from '../reading.js';
+import type { RowReads } from '../row-reads.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import type {
@@ -31,17 +31,20 @@ import type {
 
 export function* applyWrite<Refusal extends object>(
   table: OperationTable<Write, Refusal>,
-  set: WorkingSet,
+  workingSet: WorkingSet,
   write: Write,
-): Reading<WriteResult | Refusal | OpRefusal> {
-  const result = yield* executeOps(table, new TxnView(set), [write]);
+): RowReads<WriteResult | Refusal | OpRefusal> {
+  const result = yield* executeOps(table, new TxnView(workingSet), [write]);
   if (result.status === 'check-failed')
-    return { status: 'revision-mismatch', currentRevision: findKey(set, write.key).header?.revision ?? 0 };
+    return {
+      status: 'revision-mismatch',
+      currentRevision: findKey(workingSet, write.key).header?.revision ?? 0,
+    };
   if (result.status === 'refused') return result.refusal;
-  const { revision, commandIndex } = set;
+  const { revision, commandIndex } = workingSet;
   if (write.op === 'delete' && result.outcomes[0]?.count === 0) return { status: 'not-found', revision };
   const status = write.op === 'set' ? 'set' : 'deleted';
-  return commandIndex === 0 || !supports(set.format, 'keyMetadata')
+  return commandIndex === 0 || !supports(workingSet.format, 'keyMetadata')
     ? { status, revision }
     : { status, revision, commandIndex };
 }
@@ -59,38 +62,43 @@ export function condenseWrite<Result extends object>(_set: WorkingSet, result: R
 
 export function applyIncrement<Refusal extends object>(
   table: OperationTable<Increment, Refusal>,
-  set: WorkingSet,
+  workingSet: WorkingSet,
   op: Increment,
-): Reading<IncrementResult | Refusal | OpRefusal> {
-  return executeAlone(table, set, [op], ([outcome]) => ({
+): RowReads<IncrementResult | Refusal | OpRefusal> {
+  return executeAlone(table, workingSet, [op], ([outcome]) => ({
     status: 'incremented',
-    revision: set.revision,
-    ...readIncremented(outcome, set.format),
+    revision: workingSet.revision,
+    ...readIncremented(outcome, workingSet.format),
   }));
 }
 
 export function applyExpire<Refusal extends object>(
   table: OperationTable<ExpireOp, Refusal>,
-  set: WorkingSet,
+  workingSet: WorkingSet,
   op: ExpireOp,
-): Reading<ExpireResult | Refusal | OpRefusal> {
-  return executeAlone(table, set, [op], ([outcome]) => ({
+): RowReads<ExpireResult | Refusal | OpRefusal> {
+  return executeAlone(table, workingSet, [op], ([outcome]) => ({
     status: outcome?.count === 0 ? 'not-found' : 'set',
-    revision: set.revision,
+    revision: workingSet.revision,
   }));
 }
 
 export function applyDeletePrefix<Refusal extends object>(
   table: OperationTable<DeleteOp, Refusal>,
-  set: WorkingSet,
+  workingSet: WorkingSet,
   { prefix }: DeletePrefixCommand,
-): Reading<DeletePrefixResult | Refusal | OpRefusal> {
-  return executeAlone(table, set, [{ op: 'delete', ...set.order.rangeOfPrefix(prefix) }], ([outcome]) => ({
-    status: 'prefix-deleted',
-    revision: set.revision,
-    deleted: outcome?.count ?? 0,
-    ...pickDeferredExpired(outcome),
-  }));
+): RowReads<DeletePrefixResult | Refusal | OpRefusal> {
+  return executeAlone(
+    table,
+    workingSet,
+    [{ op: 'delete', ...workingSet.order.rangeOfPrefix(prefix) }],
+    ([outcome]) => ({
+      status: 'prefix-deleted',
+      revision: workingSet.revision,
+      deleted: outcome?.count ?? 0,
+      ...pickDeferredExpired(outcome),
+    }),
+  );
 }
 
 /** Executes operations that have no conditions, and return no values. */
@@ -101,11 +109,11 @@ export function* executeAlone<
   const Result,
 >(
   table: OperationTable<Op, Refusal, Outcome>,
-  set: WorkingSet,
+  workingSet: WorkingSet,
   ops: readonly Op[],
   toResult: (outcomes: readonly Outcome[]) => Result,
-): Reading<Result | Refusal | OpRefusal> {
-  const result = yield* executeOps(table, new TxnView(set), ops);
+): RowReads<Result | Refusal | OpRefusal> {
+  const result = yield* executeOps(table, new TxnView(workingSet), ops);
   invariant(result.status !== 'check-failed', 'an operation without conditions has failed one');
   return result.status === 'executed' ? toResult(result.outcomes) : result.refusal;
 }

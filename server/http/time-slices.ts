@@ -4,49 +4,49 @@
  */
 
 /** A turn starts no more of this work after this time. */
-const TURN_MS_MAX = 10;
+const SLICE_MS_MAX = 10;
 /** The same while tenants share the node, since the small call of another takes several turns. */
-const SHARED_TURN_MS_MAX = 1;
+const SHARED_SLICE_MS_MAX = 1;
 /** Smaller payloads are handled at once. */
 const LARGE_BYTES = 64 * 1024;
 
 /** Runs the work now, or in a later turn. */
-export type InTurn = <T>(work: () => T) => T | Promise<T>;
+export type TimeSlicer = <T>(work: () => T) => T | Promise<T>;
 
 /** For work on large payloads. */
-export const inTurn = turnQueue();
+export const timeSliced = createTimeSlicer();
 
-/** Like `inTurn`, on a shared node. */
-export const inSharedTurn = turnQueue(SHARED_TURN_MS_MAX);
+/** Like `timeSliced`, on a shared node. */
+export const timeSlicedShared = createTimeSlicer(SHARED_SLICE_MS_MAX);
 
 /**
  * For starting requests and connections, many of which may arrive at once. A queue of its own, so
  * that small requests don't wait for large payloads.
  */
-export const beginInTurn = turnQueue();
+export const timeSlicedStart = createTimeSlicer();
 
 /**
- * Like `beginInTurn` for requests of HTTP/1.1. Only the first of a turn starts at once. The others
- * start together after all sockets are read, since code runs faster without system calls in
+ * Like `timeSlicedStart` for requests of HTTP/1.1. Only the first of a turn starts at once. The
+ * others start together after all sockets are read, since code runs faster without system calls in
  * between. On 64 connections, that gives about a tenth more requests a second.
  */
-export const requestInTurn = turnQueue(TURN_MS_MAX, { gathers: true });
+export const timeSlicedRequest = createTimeSlicer(SLICE_MS_MAX, { gathers: true });
 
-/** Like `beginInTurn` for anonymous callers, so that clients don't wait for them. */
-export const anonymousInTurn = turnQueue();
+/** Like `timeSlicedStart` for anonymous callers, so that clients don't wait for them. */
+export const timeSlicedAnonymous = createTimeSlicer();
 
-/** Whether this many bytes or characters are to be handled with `inTurn`. */
+/** Whether this many bytes or characters are to be handled with `timeSliced`. */
 export function isLarge(length: number): boolean {
   return length > LARGE_BYTES;
 }
 
-/** Runs the work on a payload of this length: now, or with `inTurn` if it is large. */
-export function inTurnIfLarge<T>(length: number, work: () => T, queue = inTurn): T | Promise<T> {
+/** Runs the work on a payload of this length: now, or with `timeSliced` if it is large. */
+export function timeSlicedIfLarge<T>(length: number, work: () => T, queue = timeSliced): T | Promise<T> {
   return isLarge(length) ? queue(work) : work();
 }
 
 /** A queue that runs work in order: now, or in a later turn if this one has used up its time. */
-function turnQueue(turnMsMax = TURN_MS_MAX, { gathers = false } = {}): InTurn {
+function createTimeSlicer(sliceMsMax = SLICE_MS_MAX, { gathers = false } = {}): TimeSlicer {
   const waiting: (() => void)[] = [];
   /** The end of this turn's time; undefined before its first work. */
   let endMs: number | undefined;
@@ -54,13 +54,13 @@ function turnQueue(turnMsMax = TURN_MS_MAX, { gathers = false } = {}): InTurn {
   function hasTime(): boolean {
     const nowMs = performance.now();
     if (endMs === undefined) {
-      endMs = nowMs + turnMsMax;
-      setImmediate(beginTurn);
+      endMs = nowMs + sliceMsMax;
+      setImmediate(beginSlice);
     }
     return nowMs < endMs;
   }
 
-  function beginTurn(): void {
+  function beginSlice(): void {
     endMs = undefined;
     while (waiting.length > 0 && hasTime()) waiting.shift()?.();
   }
@@ -87,7 +87,7 @@ const CHUNK_CHARS = 64 * 1024;
  * Like `JSON.stringify(build())`, but over several turns. Any iterable becomes an array, whose
  * elements are requested one by one.
  */
-export async function jsonInTurns(build: () => object | string, queue = inTurn): Promise<Buffer> {
+export async function stringifyInSlices(build: () => object | string, queue = timeSliced): Promise<Buffer> {
   const texts = textsOf(await queue(build));
   const chunks: Buffer[] = [];
   const nextChunk = (): Buffer => {

@@ -1,10 +1,14 @@
 /** How far the time of day may be off; see `WallClockCommand`. */
-export interface Doubt {
+export interface ClockUncertainty {
   readonly doubtMs?: number | undefined;
   readonly behindMs?: number | undefined;
 }
 
-export function isSameDoubt(one: Doubt, other: Doubt, toleranceMs: number): boolean {
+export function isSameUncertainty(
+  one: ClockUncertainty,
+  other: ClockUncertainty,
+  toleranceMs: number,
+): boolean {
   const isSame = (a?: number, b?: number): boolean =>
     a === undefined || b === undefined ? a === b : Math.abs(a - b) <= toleranceMs;
   return isSame(one.doubtMs, other.doubtMs) && isSame(one.behindMs, other.behindMs);

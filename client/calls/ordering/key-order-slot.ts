@@ -6,11 +6,11 @@ import { admit } from '../call.js';
 import type { CallLimits, ClientContext } from '../context.js';
 import { stopError } from '../stop-error.js';
 import type { RegisteredCall } from '../call-registry.js';
-import { type Claimant, CallOrder, Place } from './call-order.js';
+import { type PlaceOwner, CallOrder, Place } from './call-order.js';
 
 const EVERY_KEY = [{ access: 'write', key: '', isPrefix: true }] as const;
 
-export class Turn implements RegisteredCall, Claimant {
+export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
   index = 0;
   number = 0;
   deadlineMs: number;

@@ -1,7 +1,7 @@
 import type { RequestListener } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import { inTurn, jsonInTurns } from '../../../../server/http/turns.js';
+import { timeSliced, stringifyInSlices } from '../../../../server/http/time-slices.js';
 import { waitFor } from '../../../support/wait-for.js';
 import { rawConnection, startNode } from '../harness.js';
 
@@ -15,7 +15,7 @@ test.serial('long tasks alternate with other events, in order', async (t) => {
   const seen: (number | string)[] = [];
   const timer = setInterval(() => seen.push('timer'), 1);
   const all = Array.from({ length: 10 }, (_, at) =>
-    inTurn(() => {
+    timeSliced(() => {
       work(12);
       seen.push(at);
       return at;
@@ -29,12 +29,14 @@ test.serial('long tasks alternate with other events, in order', async (t) => {
   );
   t.true(seen.filter((one) => one === 'timer').length >= 7, seen.join(' '));
   await nextTurn();
-  t.is(await inTurn(() => 'again'), 'again');
+  t.is(await timeSliced(() => 'again'), 'again');
 });
 
 test('a failure in a later turn rejects', async (t) => {
-  const busy = inTurn(() => work(12));
-  await t.throwsAsync(Promise.resolve(inTurn((): unknown => JSON.parse('{'))), { instanceOf: SyntaxError });
+  const busy = timeSliced(() => work(12));
+  await t.throwsAsync(Promise.resolve(timeSliced((): unknown => JSON.parse('{'))), {
+    instanceOf: SyntaxError,
+  });
   await busy;
 });
 
@@ -47,7 +49,7 @@ test('JSON encoded in turns equals JSON.stringify', async (t) => {
     [long]: true,
     e: 'short',
   };
-  const made = await jsonInTurns(() => ({ ...body, b: body.b.values() }));
+  const made = await stringifyInSlices(() => ({ ...body, b: body.b.values() }));
   t.deepEqual(JSON.parse(made.toString()), JSON.parse(JSON.stringify(body)));
 });
 

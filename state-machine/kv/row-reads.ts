@@ -35,9 +35,9 @@ export interface RowPage {
 }
 
 /** A computation that reads from the store. It is resumed after `take` has been called. */
-export type Reading<T = void> = Generator<GetRequest | ScanRequest, T, void>;
+export type RowReads<T = void> = Generator<GetRequest | ScanRequest, T, void>;
 
 /** Tells a computation that has yet to read from a result that needed no read. */
-export function isReading<T extends object>(value: T | Reading<T>): value is Reading<T> {
+export function isRowReads<T extends object>(value: T | RowReads<T>): value is RowReads<T> {
   return 'next' in value;
 }

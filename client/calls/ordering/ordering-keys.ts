@@ -10,7 +10,7 @@
  */
 export type Access = 'write' | 'read' | 'append' | 'follow';
 
-export interface KeyClaim {
+export interface OrderingKey {
   readonly access: Access;
   readonly key: string;
   /** It stands for all keys that begin with `key`. */
@@ -20,10 +20,10 @@ export interface KeyClaim {
 }
 
 /** Claims the keys of a range, and possibly more: those with the prefix that all of them share. */
-export function claimRange(
+export function orderByRange(
   access: Access,
   { prefix = '', start = '', end = '' }: Partial<Record<'prefix' | 'start' | 'end', string | undefined>>,
-): KeyClaim {
+): OrderingKey {
   let shared = 0;
   while (shared < start.length && start[shared] === end[shared]) shared += 1;
   return { access, key: shared > prefix.length ? start.slice(0, shared) : prefix, isPrefix: true };
@@ -33,12 +33,12 @@ export function claimRange(
  * Orders the calls on one lease, whatever their keys. If a user's key has the same name as this
  * made-up key, the calls on it only wait longer.
  */
-export function claimLease(access: Access, id: string): KeyClaim {
+export function orderByLease(access: Access, id: string): OrderingKey {
   return { access, key: `\0lease ${id}`, passesPrefixes: true };
 }
 
 /** Whether a call with the `later` claims has to wait for one with the `earlier` ones. */
-export function mustWait(later: readonly KeyClaim[], earlier: readonly KeyClaim[]): boolean {
+export function mustWait(later: readonly OrderingKey[], earlier: readonly OrderingKey[]): boolean {
   for (const one of later)
     for (const other of earlier) {
       if (one.passesPrefixes === true && other.isPrefix === true) continue;
@@ -49,6 +49,6 @@ export function mustWait(later: readonly KeyClaim[], earlier: readonly KeyClaim[
   return false;
 }
 
-function covers({ key, isPrefix = false }: KeyClaim, other: KeyClaim): boolean {
+function covers({ key, isPrefix = false }: OrderingKey, other: OrderingKey): boolean {
   return isPrefix ? other.key.startsWith(key) : other.key === key;
 }
