@@ -22,7 +22,7 @@ export interface Member {
   readonly promote?: true;
   /** To be removed when the joint configuration is left. */
   readonly leaving?: true;
-  /** Being removed so that another disk can join under its id. */
+  /** The member is being removed so that another disk can join under its id. */
   readonly replaced?: true;
 }
 
@@ -38,7 +38,7 @@ export interface DepartedMember {
 export const DEPARTED_MAX = 64;
 
 export interface Configuration {
-  /** Created with the cluster; calls with another one are refused. */
+  /** The id is created with the cluster. Calls that carry a different cluster id are refused. */
   readonly clusterId: string;
   /** Invariant: ids are unique, sorted. */
   readonly members: readonly Member[];
@@ -98,10 +98,10 @@ export function awaitsReplacement(config: Configuration, id: NodeId): boolean {
   );
 }
 
-/** How a disk has left: with its node, or for another disk under the same id. */
+/** Why a disk left: its node was removed, or another disk replaces it under the same id. */
 export type Departure = 'removed' | 'replaced';
 
-/** For a disk of `id` that has departed. */
+/** Tells why the former disk of node `id` left the cluster. */
 export function classifyDeparture(config: Configuration, id: NodeId): Departure {
   return memberOf(config, id) !== undefined || awaitsReplacement(config, id) ? 'replaced' : 'removed';
 }

@@ -2,11 +2,10 @@
  * Elections: pre-votes (thesis §9.6), votes (§5.2, §5.4.1), and when they are ignored (thesis
  * §4.2.3).
  *
- * An election takes several syncs on the candidate and then on the voters, which may be much longer
- * than the election timeout. New terms therefore back off until those writes are done: a node that
- * is writing a vote neither asks for pre-votes nor grants any, and nor does a candidate whose
- * voters may still be writing. A candidate keeps counting votes until it has won the pre-vote for
- * another term.
+ * On slow disks, the fsyncs of an election may take much longer than the election timeout, and each
+ * new term would abort the previous election. So a node neither requests nor grants pre-votes while
+ * it is writing a vote, or while it is a candidate whose voters may still be writing. A candidate
+ * keeps counting votes until it has won the pre-vote for another term.
  */
 
 import { electorate, electors, isElector, type NodeId } from '../membership/configuration.js';
@@ -31,7 +30,8 @@ import {
 import { ownVote, traceReceived, traceSent } from './trace.js';
 
 /**
- * The limit of a candidate's backoff, in longest election timeouts, in case its disk had stalled.
+ * Caps a candidate's backoff, which grows with the duration of its own fsync and would be very long
+ * after a disk stall. The unit is the maximum election timeout.
  */
 const BACKOFF_TIMEOUTS_MAX = 25;
 
@@ -64,8 +64,8 @@ function mayCampaign(state: RaftState): boolean {
   if (state.log.lacksState || state.lostEnd !== undefined || state.pendingSnapshot !== undefined)
     return false;
   if (state.stalled) return false;
-  // A node that an uncommitted configuration removes may have the only log that can commit that
-  // configuration (thesis §4.2.2).
+  // If an uncommitted configuration removes this node, the node may still campaign: it may have the
+  // only log that can commit that configuration (thesis §4.2.2).
   return [state.configuration, committedConfiguration(state)].some((one) => hasOwnVote(one, state.options));
 }
 
@@ -103,7 +103,7 @@ function requestVotes(state: RaftState, transfer: boolean): void {
 export function onOwnVoteDurable(state: RaftState, hardState: HardState): void {
   if (state.current.role !== 'candidate') return;
   if (hardState.term !== state.term || hardState.vote !== state.id) return;
-  // A voter may have to finish another write first, so it gets twice the time of this one.
+  // A voter may have to finish another write first, so wait twice as long as our own write took.
   const ticksMax = BACKOFF_TIMEOUTS_MAX * state.options.electionTicks[1];
   state.current.backoffTick = state.now + Math.min(2 * (state.now - state.current.sinceTick), ticksMax);
   traceReceived(state, ownVote(state));
@@ -143,7 +143,10 @@ function inLease(state: RaftState): boolean {
   return state.leaderTick !== undefined && state.now - state.leaderTick < min;
 }
 
-/** §5.4.1, counting the entries that this node's disk has lost from the end of its log. */
+/**
+ * The election restriction (§5.4.1). If this node's disk lost the end of its log, the candidate
+ * must have the lost entries too.
+ */
 function isUpToDate({ log, lostEnd }: RaftState, { lastIndex, lastTerm }: PreVote | RequestVote): boolean {
   const coversLostEnd =
     lostEnd === undefined ||
@@ -152,7 +155,7 @@ function isUpToDate({ log, lostEnd }: RaftState, { lastIndex, lastTerm }: PreVot
   return coversLostEnd && log.isUpToDate(lastIndex, lastTerm);
 }
 
-/** Handles a request with any term; changes nothing. */
+/** Answers a pre-vote request of any term, without changing this node's term or vote. */
 export function onPreVote(state: RaftState, message: PreVote): void {
   const granted =
     message.term > state.term && !inLease(state) && !isBackingOff(state) && isUpToDate(state, message);
@@ -179,10 +182,10 @@ export function onPreVoteResponse(state: RaftState, message: PreVoteResponse): v
 
 /** Whether the request is ignored completely, including its term. */
 export function ignoresVoteRequest(state: RaftState, message: RequestVote): boolean {
-  // A leader that transfers leadership releases its followers, but not from the grace period after
-  // a restart, which is owed to an earlier leader.
+  // A leadership transfer overrides the current leader's lease. It doesn't override the grace
+  // period after a restart, which protects the lease of whichever node led before the restart.
   if (state.now < state.graceTick || (inLease(state) && !message.transfer)) return true;
-  // A node that knows the leader of a term grants no vote in it, except for repeating the same one.
+  // Once a node knows a term's leader, it grants no new vote in that term, but may repeat its vote.
   return message.term === state.term && state.vote !== message.from && leaderOf(state) !== undefined;
 }
 

@@ -19,7 +19,9 @@ export interface Entry {
   readonly index: Index;
   readonly term: Term;
   readonly type: EntryType;
-  /** The payload; empty for a `noop`. The core reads only that of a `configuration`. */
+  /**
+   * The payload; empty for a `noop`. The core decodes only the payloads of `configuration` entries.
+   */
   readonly data: Uint8Array;
 }
 

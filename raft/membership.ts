@@ -14,10 +14,10 @@ import { becomeFollower, hasOwnVote, type LeaderState, type RaftState } from './
 import { traceConfiguration } from './trace.js';
 
 /**
- * Why a change was refused; nothing was appended. `unsettled`: no entry of this term is committed
- * yet, so an earlier change may be incomplete. `no-quorum`: `missing` did not respond within an
- * election timeout, and without some of them the joint configuration could not be left again.
- * `behind`: the learner `id` has not caught up (thesis §4.2.1).
+ * Why a change was refused; nothing was appended.
+ * - `unsettled`: no entry of this term is committed yet, so an earlier change may be incomplete.
+ * - `no-quorum`: the `missing` nodes are unavailable, so the joint configuration could not commit.
+ * - `behind`: the learner `id` has not caught up (thesis §4.2.1).
  */
 export type ChangeRefusal =
   | { readonly why: 'not-leader' | 'transferring' | 'unsettled' | ChangeError }
@@ -31,8 +31,8 @@ export function proposeChange(state: RaftState, change: MembershipChange): Posit
   const { current, log, configuration } = state;
   if (current.role !== 'leader') return { why: 'not-leader' };
   if (current.transfer !== undefined) return { why: 'transferring' };
-  // Until then, a leader does not know whether its configuration is committed (the known bug of
-  // single-server changes, thesis §4.1).
+  // Until a leader commits an entry of its own term, it doesn't know whether its configuration is
+  // committed (the known bug of single-server changes, thesis §4.1).
   if (log.commit < current.firstIndex) return { why: 'unsettled' };
   if (isChangePending(state)) return { why: 'under-way' };
   const next = configurationAfter(configuration, change);
@@ -60,7 +60,7 @@ function jointRefusal(
     return behind;
   const missing = missingVoters(state, lead, next);
   if (missing.length > 0) return { why: 'no-quorum', missing };
-  // Having caught up earlier does not count if it is unreachable now.
+  // A learner that caught up earlier but is unreachable now must not be promoted.
   return promoted !== undefined && isInactive(state, lead, promoted) ? behind : undefined;
 }
 
@@ -99,12 +99,12 @@ export function advanceMembership(state: RaftState, lead: LeaderState): void {
 }
 
 /**
- * A leader that is no longer a voter has completed its change: it asks another node to take over,
- * sends the commit index, and resigns (§6). In this order, since nodes that know about its removal
- * ignore it.
+ * Steps down after the leader has committed its own removal from the voters (§6). It asks a
+ * successor to take over before it sends the commit index, because nodes that know about the
+ * removal ignore its messages.
  */
 function resign(state: RaftState, lead: LeaderState): void {
-  // Two candidates would split the votes.
+  // If a transfer has already asked a node to campaign, a second candidate would split the vote.
   const to = lead.transfer?.asked === true ? undefined : successor(state, lead);
   if (to !== undefined) state.outbox.push({ type: 'timeoutNow', from: state.id, to, term: state.term });
   lead.transfer = undefined;

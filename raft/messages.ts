@@ -12,8 +12,8 @@ interface Envelope {
 }
 
 /**
- * Asks whether the sender would win an election (thesis §9.6). `term` is that of the possible
- * campaign; nobody adopts it.
+ * Asks whether the sender would win an election (thesis §9.6). `term` is the term in which the
+ * sender would campaign; no node adopts it.
  */
 export interface PreVote extends Envelope {
   readonly type: 'preVote';
@@ -51,7 +51,7 @@ export interface AppendEntries extends Envelope {
   readonly prevTerm: Term;
   readonly entries: readonly Entry[];
   readonly commit: Index;
-  /** Other followers are spares, and get these entries later (`replication/thrifty.ts`). */
+  /** Set if the leader is delaying these entries for other followers (`replication/thrifty.ts`). */
   readonly ahead?: true;
 }
 
@@ -75,7 +75,7 @@ export interface AppendEntriesResponse extends Envelope {
 
 /**
  * Prevents elections, carries the commit index, and confirms the leadership for reads that wait for
- * `round` (thesis §6.4). It says nothing about the log beyond what the follower has acknowledged.
+ * `round` (thesis §6.4). `commit` never exceeds the last index that the follower has acknowledged.
  */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
@@ -95,7 +95,10 @@ export interface HeartbeatResponse extends Envelope {
   readonly needsSnapshot: Index;
   /** As in `AppendEntriesResponse`: the follower has lost the end of its log. */
   readonly lostEnd?: true;
-  /** A follower with clients must not be a spare. Absent: the sender is not thrifty. */
+  /**
+   * Whether the follower has clients, in which case a thrifty leader must not delay its entries.
+   * Absent if the follower isn't thrifty (`replication/thrifty.ts`).
+   */
   readonly hasClients?: boolean;
 }
 
@@ -109,7 +112,7 @@ export interface SnapshotChunk {
   readonly bytesTotal: number;
   /** Its offset in the file. */
   readonly offset: number;
-  /** Empty: the file is offered, and the response contains the offset to start from. */
+  /** An empty chunk offers the file. The response then gives the offset to start from. */
   readonly data: Uint8Array;
   /** CRC-32 of `data`. */
   readonly checksum: number;
@@ -136,8 +139,8 @@ export interface InstallSnapshotResponse extends Envelope {
   readonly offset: number;
   readonly refusal?: SnapshotRefusal;
   /**
-   * The chunk is of an earlier term than the response, which only reports the later term: `offset`
-   * and `index` are 0.
+   * The chunk came from an earlier term. The response only reports the current term, and its
+   * `offset` and `index` are 0.
    */
   readonly stale?: true;
   /** Log and state match the leader's up to here, durably; 0 until the snapshot is installed. */

@@ -104,8 +104,8 @@ export class Raft {
   }
 
   /**
-   * Why nothing can be proposed now, if so. `bytesWaiting` is the size of the commands that the
-   * caller has collected.
+   * Returns why proposals are refused now, or undefined if they are accepted. `bytesWaiting` is the
+   * size of the commands that the caller has collected but not yet proposed.
    */
   refusal(bytesWaiting = 0): Refusal | undefined {
     const { current, log, options } = this.#state;
@@ -139,8 +139,8 @@ export class Raft {
 
   /**
    * Requests an index at which a linearizable read can be served. `id` later appears in
-   * `Ready.reads` or `Ready.failedReads`. With `lease`, no round is needed while the leader's lease
-   * is valid. Nor is one needed if the `sender` of the request and the leader are a majority.
+   * `Ready.reads` or `Ready.failedReads`. The heartbeat round is skipped if `lease` is set and the
+   * leader's lease is valid, or if the request's `sender` and the leader form a majority.
    */
   readIndex(id: number, lease = false, sender?: ReadSender): 'taken' | Refusal {
     const { current, options, log } = this.#state;
@@ -169,8 +169,8 @@ export class Raft {
   }
 
   /**
-   * Tells a follower the commit index with the next `ready()`. Otherwise it learns it with the next
-   * entries, or after a tick.
+   * Sends the commit index to a follower with the next `ready()`. Otherwise the follower learns the
+   * index with the next entries, or after a tick.
    */
   sendCommit(to: NodeId): void {
     const { current, log } = this.#state;
@@ -178,14 +178,14 @@ export class Raft {
     if (progress !== undefined) progress.awaitedCommit = log.commit;
   }
 
-  /** A request of a follower's client has arrived, so that follower must not be a spare. */
+  /** Records that a follower has clients, so a thrifty leader must not delay its entries. */
   noteClientsOf(follower: NodeId): void {
     const { current } = this.#state;
     const progress = current.role === 'leader' ? current.progress.get(follower) : undefined;
     if (progress !== undefined) noteClients(this.#state, progress);
   }
 
-  /** Sets what this node's answers to heartbeats say about its clients. */
+  /** Sets whether this node's heartbeat responses report that it has clients. */
   reportClients(hasClients: boolean): void {
     if (this.#state.options.thrifty === true) this.#state.hasClients = hasClients;
   }
@@ -213,8 +213,8 @@ export class Raft {
     if (pendingAppend.hardState !== undefined) state.hardStateDurable = pendingAppend.hardState;
     state.log.durableTo(pendingAppend.last);
     if (state.lostEnd !== undefined && state.log.isDurableTo(state.lostEnd)) state.lostEnd = undefined;
-    // Entries that were removed and added again while they were being written are already on disk
-    // (ABA).
+    // An entry may be truncated and appended again while it is being written. It is then already on
+    // disk, and needs no second write.
     state.offsetInProgress = Math.max(state.offsetInProgress, state.log.durable);
     traceReady(state);
     traceResponses(state, pendingAppend.messages);
@@ -225,7 +225,10 @@ export class Raft {
     advanceCommit(state);
   }
 
-  /** Adds those committed since to entries from `ready()`, of which none must be applied yet. */
+  /**
+   * Extends `committed`, which came from `ready()`, with the entries committed since then. The
+   * caller must not have applied any of them yet.
+   */
   extendCommitted(committed: CommittedEntries): CommittedEntries {
     return takeCommitted(this.#state) ?? committed;
   }
@@ -266,16 +269,14 @@ export class Raft {
     return base;
   }
 
-  /**
-   * The result for one of `Ready.chunks`: everything before `offset` is on disk, or it was refused.
-   */
+  /** Reports that one of `Ready.chunks` is stored up to `result.offset`, or was refused. */
   chunkStored(chunk: InstallSnapshot, result: ChunkResult): void {
     respondToChunk(this.#state, chunk, result, 0);
   }
 
   /**
-   * The snapshot that `lastChunk` completes was received and verified; `Ready.install` follows.
-   * False: it is not needed, or not yet.
+   * Reports that the snapshot ending with `lastChunk` was received and verified. If this returns
+   * true, `Ready.install` follows. Otherwise the snapshot isn't needed, or can't be installed yet.
    */
   install(snapshot: Snapshot, lastChunk: InstallSnapshot): boolean {
     return install(this.#state, snapshot, lastChunk);

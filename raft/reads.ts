@@ -16,7 +16,7 @@ export interface ConfirmedRead {
   readonly index: Index;
 }
 
-/** The member that asks for a read index, and its term after its reads had arrived. */
+/** The member that requests a read index. It read `term` after its clients' reads had arrived. */
 export interface ReadSender {
   readonly id: NodeId;
   readonly incarnation: string;
@@ -82,8 +82,9 @@ export function pendingReads(reads: LeaderReads): number {
 }
 
 /**
- * Whether there are reads that the next round could confirm. They wait for a commit in this term,
- * since only then does the commit index include everything that was acknowledged before (§8).
+ * Whether there are reads that the next round could confirm. Reads wait until the leader has
+ * committed an entry of its own term, because only then does its commit index cover all
+ * acknowledged writes (§8).
  */
 function canJoinRound(state: RaftState, lead: LeaderState): boolean {
   const servable = state.log.commit >= lead.firstIndex;
@@ -121,8 +122,8 @@ function confirmRounds(state: RaftState, lead: LeaderState): void {
     id === state.id ? reads.lastRound : (reads.acks.get(id) ?? 0),
   );
   while (reads.sent.length > 0 && (reads.sent[0]?.round ?? Infinity) <= confirmed) {
-    // Counted from when the heartbeat was sent, not from its response: the followers' timeouts
-    // started in between.
+    // The lease starts when the heartbeat was sent, because the followers restarted their election
+    // timers at some point between then and the response.
     const sentMs = reads.sent.shift()?.sentMs ?? -Infinity;
     reads.leaseUntilMs = Math.max(reads.leaseUntilMs, sentMs + state.options.leaseMs);
   }
@@ -142,21 +143,22 @@ export function holdsLease(state: Pick<RaftState, 'log' | 'clockMs'>, lead: Lead
 }
 
 /**
- * Whether the request for a read index is itself the confirmation that a round would bring. Its
- * sender was in this term after the reads had arrived, and so is the leader now. If the two are a
- * majority, as of three voters, no later leader had been elected when the reads arrived.
+ * Whether a follower's request for a read index confirms the leadership without a heartbeat round.
+ * The follower was in this term after the reads had arrived, and the leader is in it now. If the
+ * two form a majority, as in a cluster of three, no later leader existed when the reads arrived.
  */
 export function isConfirmedBySender(state: RaftState, lead: LeaderState, sender: ReadSender): boolean {
   if (sender.term !== state.term || lead.firstIndex > state.log.commit) return false;
-  // Another disk under the same id knows nothing of the votes of the member.
+  // A replacement disk under the same id doesn't know how the member has voted, so it can't
+  // confirm.
   if (memberOf(state.configuration, sender.id)?.incarnation !== sender.incarnation) return false;
   return isMajority(state, (id) => id === state.id || id === sender.id);
 }
 
 /**
  * Check-quorum (thesis §6.2): whether a majority of the voters, including this one, has answered
- * within one maximum election timeout or is merely slow. A leader without one can't commit
- * anything, and should not keep clients waiting.
+ * within one maximum election timeout or is probably alive. A leader without a majority can't
+ * commit anything, and should not keep clients waiting.
  */
 export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
   // `isProbablyAlive` may start a probe, which is needless while a majority answers.
@@ -167,7 +169,9 @@ export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
   );
 }
 
-/** Whether the voters for which `holds` is true are a majority, in both parts of a joint one. */
+/**
+ * Whether `holds` is true for a majority of the voters, in both groups of a joint configuration.
+ */
 export function isMajority(state: Readonly<RaftState>, holds: (id: NodeId) => boolean): boolean {
   return electorate(state.configuration).every((ids) => ids.filter(holds).length >= majority(ids.length));
 }

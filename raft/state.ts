@@ -13,7 +13,10 @@ import { traceSkipped, traceStep, type Trace } from './trace.js';
 
 export interface RaftOptions {
   readonly id: NodeId;
-  /** The incarnation of its disk. A configuration may contain an earlier one under the same id. */
+  /**
+   * The id of this node's disk. A configuration may still list an earlier disk under the same node
+   * id.
+   */
   readonly incarnation: string;
   /** The range of the election timeout in ticks, inclusive; its start is above `heartbeatTicks`. */
   readonly electionTicks: readonly [min: number, max: number];
@@ -76,19 +79,19 @@ export interface LeaderState {
   readonly firstIndex: Index;
   readonly reads: LeaderReads;
   commitAtTick: Index;
-  /** The last entry and the last round that are meant for spares too (`replication/thrifty.ts`). */
+  /** Entries and heartbeat rounds up to these go to the spares too (`replication/thrifty.ts`). */
   releasedIndex: Index;
   releasedRound: number;
   /**
-   * What was sent only to the majority: the last such entry and the round, or 0 for none. The
-   * spares get both at `untilMs`, unless the majority has answered by then.
+   * The last entry and heartbeat round that were sent only to the quickest majority; 0 for none.
+   * The spares get both at `untilMs`, unless the majority has answered by then.
    */
   majorityWait: { readonly index: Index; readonly round: number; readonly untilMs: number } | undefined;
   /** The round of the last regular heartbeat. */
   dueRound: number;
   /**
-   * Whether another node was ever asked to start an election in this term. That message may be
-   * delayed, so there is no lease any more.
+   * Whether this leader has ever sent TimeoutNow in this term. The message may arrive late and
+   * start an election at any time, so the leader can no longer rely on its lease.
    */
   timeoutNowSent: boolean;
   /** Invariant: while set, proposals are refused (thesis §3.10). */
@@ -115,8 +118,8 @@ export interface RaftState {
   /** The latest configuration in the log, committed or not (§6). */
   configuration: Configuration;
   /**
-   * The configuration in use, as the last one, and earlier ones that may be needed again if the log
-   * is truncated. Ordered as in `RaftInitialState`.
+   * The configuration in use comes last. Earlier ones are kept in case the log is truncated.
+   * Ordered as in `RaftInitialState`.
    */
   readonly configurations: ConfigurationAt[];
   readonly log: RaftLog;
@@ -137,7 +140,7 @@ export interface RaftState {
   hardStateDurable: HardState;
   current: RoleState;
 
-  /** In ticks since the start, like all other ticks here. */
+  /** The current time, in ticks since startup. All `…Tick` fields use this scale. */
   now: number;
   /** The monotonic clock at the last call of `Raft.clock`. Used only for leases. */
   clockMs: number;
@@ -157,13 +160,16 @@ export interface RaftState {
   readonly graceTick: number;
 
   /**
-   * This node's disk has stalled: it can neither vote nor lead, starts no elections, and its
-   * followers do not wait for it.
+   * This node's disk has stalled. The node starts no elections, and as a leader it sends entries to
+   * its followers without waiting for its own disk.
    */
   stalled: boolean;
   /** What this node tells its leader in `HeartbeatResponse`. */
   hasClients: boolean | undefined;
-  /** The last tick at which this node got entries that the spares did not get. */
+  /**
+   * The last tick at which this node got entries that a thrifty leader withheld from other
+   * followers.
+   */
   aheadTick: number;
   /**
    * See `RaftInitialState`. Until the leader has restored the log up to there, this node neither
@@ -222,7 +228,8 @@ export function newState(options: RaftOptions, initial: RaftInitialState): RaftS
   const log = new RaftLog({ ...initial.log, commit: initial.hardState.commit }, options.entryCacheBytes);
   invariant(initial.hardState.term >= log.lastTerm, 'the term is at least that of the last entry');
   const { configuration } = latestOf(initial.configurations);
-  // Includes earlier configurations: a leader that has left since may still rely on a lease.
+  // Earlier configurations count too: a leader that has since been removed may still rely on a
+  // lease.
   const alone = initial.configurations.every((known) => hasNoOtherElector(known.configuration, options));
   const state: RaftState = {
     options,
@@ -260,7 +267,7 @@ export function newState(options: RaftOptions, initial: RaftInitialState): RaftS
     refusals: [],
   };
   resetElectionTimer(state);
-  // There is no other leader, and no node that an election would disrupt.
+  // A sole voter campaigns immediately, since there is no other leader that it could disrupt.
   if (alone) state.electionTick = 1;
   traceStep(state, 'InitState');
   return state;
@@ -285,10 +292,10 @@ export function resetElectionTimer(state: RaftState): void {
 }
 
 /**
- * A spare that lacks entries can't win an election, so only half of the followers may. To make up
- * for that, those draw their timeouts from the first half of the range. While they wait for a
- * leader that is merely slow, the shortest timeout has passed already, and they don't wait for it
- * again.
+ * Returns the range of the next election timeout. Under a thrifty leader, the spares lack entries
+ * and can't win, so the followers that do have the entries draw from the first half of the range to
+ * keep failover fast. If such a follower is waiting for a slow leader, the minimum timeout has
+ * already passed, and it doesn't wait that long again.
  */
 function chooseElectionTicks(state: RaftState): readonly [min: number, max: number] {
   const { current, now, leaderTick = Infinity, aheadTick, options } = state;

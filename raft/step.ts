@@ -115,8 +115,8 @@ function stepStale(state: RaftState, message: Message): void {
       return;
     }
     case 'heartbeat':
-      // The response carries the current term, in which the sender may lead by now, with new round
-      // numbers.
+      // The sender may have become the leader of the current term by now. `NO_ROUND` keeps it from
+      // counting this response for a round of that term.
       state.messagesAfterAppend.push({
         type: 'heartbeatResponse',
         round: NO_ROUND,

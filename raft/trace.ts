@@ -128,7 +128,7 @@ export function traceResponses(state: RaftState, messages: readonly Message[]): 
 export function traceReceived(state: RaftState, message: Message): void {
   if (state.options.trace === undefined) return;
   const { pendingSnapshot, term } = state;
-  // The last moment at which the specification accepts the snapshot.
+  // The term is about to change, after which the specification would reject the pending snapshot.
   if (pendingSnapshot?.lastChunk.term === term && message.term > term)
     traceSnapshotReceived(state, pendingSnapshot.lastChunk);
   if (kindOf(message) === undefined) return;
@@ -167,7 +167,7 @@ export function ownVote({ id, term }: RaftState): RequestVoteResponse {
   return { type: 'requestVoteResponse', from: id, to: id, term, granted: true };
 }
 
-/** So is the acknowledgement of a leader's own disk. */
+/** In the specification, a leader's acknowledgement of its own disk write is a message. */
 export function ownAck({ id, term }: RaftState, index: Index): AppendEntriesResponse {
   const ack = { from: id, to: id, term, success: true, index, hintIndex: 0, hintTerm: 0 };
   return { type: 'appendEntriesResponse', ...ack };
@@ -180,8 +180,8 @@ export function isTraced(message: Message): boolean {
 /** @param termNext the term of the received message, if it is later than the node's */
 function eventOf(state: RaftState, name: TraceEvent['name'], termNext = state.term): TraceEvent {
   const { id, term, vote, log, current, configuration, pendingSnapshot } = state;
-  // A snapshot that is still being installed when its term ends was received before that, according
-  // to the trace (`traceReceived`).
+  // If the term ends while a snapshot is being installed, `traceReceived` has already recorded the
+  // snapshot as received, so later events must include its effect.
   const received =
     pendingSnapshot !== undefined && pendingSnapshot.lastChunk.term < termNext ? pendingSnapshot : undefined;
   return {

@@ -3,7 +3,7 @@
  * pool of Node.js, which has 64 KiB in Node.js 24. See "Slices" in `docs/internals/bounds.md`.
  */
 
-/** A slice may keep this many times its own size. */
+/** A slice may pin a buffer of at most this many times its own size. */
 const KEPT_FACTOR_MAX = 4;
 
 /** For bytes that outlive their request: copies them if they are a small part of their buffer. */

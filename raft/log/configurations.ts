@@ -1,6 +1,7 @@
 /**
- * Changes the log together with its configurations (§6). A configuration takes effect as soon as
- * its entry is in the log, and is reverted if that is removed; so the log only changes here.
+ * Changes the log and its list of configurations together (§6). A configuration takes effect as
+ * soon as its entry is appended, and is reverted if the entry is truncated, so every change to the
+ * log must go through this file.
  */
 
 import { isJoint } from '../../membership/change.js';
@@ -22,8 +23,8 @@ export function committedConfiguration({ configurations, configuration, log }: R
 }
 
 /**
- * A configuration is used as soon as it is in the log, but the next one must wait until it is
- * committed, and left if it is joint.
+ * Whether a membership change is still in progress: the latest configuration is uncommitted or
+ * joint. The next change must wait until then.
  */
 export function isChangePending({ configurations, configuration, log }: RaftState): boolean {
   return isJoint(configuration) || (configurations.at(-1)?.index ?? 0) > log.commit;
@@ -53,8 +54,8 @@ function useLatestConfiguration(state: RaftState): void {
     if (memberOf(configuration, peer) === undefined) current.progress.delete(peer);
   for (const member of configuration.members) {
     if (member.id === id || current.progress.has(member.id)) continue;
-    // Starts at the entry that adds the member, so that there is something to probe its log with
-    // even if no other entries follow.
+    // Replication starts at the entry that adds the member, so the leader has an entry to probe the
+    // member's log with even if no other entries follow.
     current.progress.set(member.id, new Progress(log.lastIndex, now, options.window));
   }
   current.reads.leaseUntilMs = -Infinity;

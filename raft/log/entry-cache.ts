@@ -4,8 +4,9 @@ import { entryBytes, ORIGIN, toNoop, type Entry, type Index } from '../entry.js'
 import { unshare } from '../unshare.js';
 
 /**
- * A larger payload is a quarter of Node.js's pool or more, or shares its buffer with the entries
- * that arrived with it, which are kept as well.
+ * Payloads below this size are copied, so that they don't pin a much larger buffer. A larger
+ * payload fills at least a quarter of Node.js's buffer pool, or shares its buffer with entries that
+ * arrived with it and are cached too.
  */
 const COPIED_BYTES_MAX = 16 * 1024;
 
@@ -32,7 +33,7 @@ export class EntryCache {
     return this.#bytes;
   }
 
-  /** The length of the array, with the slots of evicted entries. At most twice those in use. */
+  /** The array's length, including the slots of evicted entries. At most twice the slots in use. */
   get slots(): number {
     return this.#entries.length;
   }
@@ -58,7 +59,7 @@ export class EntryCache {
     }
   }
 
-  /** Evicts the oldest entries down to the limit, but none after `through`, not yet on disk. */
+  /** Evicts the oldest entries down to `bytesMax`. Entries after `through` are always kept. */
   evict(through: Index, bytesMax = this.#bytesMax): void {
     while (this.#bytes > bytesMax) {
       const oldest = this.#entries[this.#head];

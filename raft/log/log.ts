@@ -10,8 +10,9 @@ import { EntryCache } from './entry-cache.js';
 import { TermRuns } from './term-runs.js';
 
 /**
- * A follower can't know what the others lack, and keeps this much for the case that it becomes the
- * leader. Anything more would live long enough to reach V8's old generation.
+ * How many bytes of applied entries stay cached after a release. A follower doesn't know which
+ * entries its peers lack, and may have to send them if it becomes the leader. A larger amount would
+ * live long enough to reach V8's old generation.
  */
 export const RELEASED_BYTES_KEPT = 256 * 1024;
 
@@ -71,8 +72,8 @@ export class RaftLog {
   }
 
   /**
-   * The state machine was lost, and the log starts too late to restore it: nothing is applied
-   * before a snapshot is installed.
+   * True if the state machine was lost and the log starts too late to rebuild it. Nothing is
+   * applied until a snapshot is installed.
    */
   get lacksState(): boolean {
     return this.#applied < this.#base.index;
@@ -130,8 +131,8 @@ export class RaftLog {
   }
 
   /**
-   * The largest index <= `index` whose term is <= `term`: up to there, this log may match one that
-   * has `term` at `index`.
+   * The largest index <= `index` whose term is <= `term`. If another log has `term` at `index`, the
+   * two logs can match only up to the returned index.
    */
   lastIndexOfTermAtMost(index: Index, term: Term): Index {
     const within = Math.min(index, this.#lastIndex);
@@ -176,7 +177,8 @@ export class RaftLog {
   }
 
   /**
-   * The entry at `position` is durable. Ignored if the log has another entry there by now (ABA).
+   * Marks the log as durable up to `position`. Does nothing if that entry was replaced while it was
+   * being written (the ABA problem).
    */
   durableTo(position: Position): void {
     if (position.index <= this.#durable || !this.holds(position)) return;
@@ -197,7 +199,10 @@ export class RaftLog {
     this.#base = { index, term };
   }
 
-  /** A snapshot replaces the log (§7): it is durable, committed and applied, the rest unknown. */
+  /**
+   * Replaces the log with a snapshot (§7). The log is then empty, and durable, committed and
+   * applied up to the snapshot's index.
+   */
   replaceBy({ index, term }: Position): void {
     invariant(index >= this.#commit, `a snapshot at ${index} is before the commit index ${this.#commit}`);
     this.#base = { index, term };

@@ -30,9 +30,10 @@ export function sendHeartbeats(state: RaftState, lead: LeaderState, omitsSpares 
 }
 
 /**
- * Whether a follower has entries that were committed by the last tick, and does not know that they
- * are. During writes, the next append contains the commit index; after the last write, this tick
- * sends it instead of the next heartbeat. A spare can wait for that heartbeat.
+ * Whether a follower has entries that were committed by the last tick, but hasn't been told so.
+ * During writes, the next append carries the commit index. After the last write, the next tick
+ * sends it, so that the follower needn't wait for a regular heartbeat. Spares (`thrifty.ts`) do
+ * wait.
  */
 export function hasUnsentCommit(lead: LeaderState): boolean {
   for (const progress of lead.progress.values()) {

@@ -16,9 +16,9 @@ export interface InflightLimits {
 }
 
 /**
- * A late response may refuse entries that were acknowledged since, but hardly this many times in a
- * row. So the follower's disk must have lost them unnoticed, and the same request would be refused
- * forever.
+ * After this many consecutive refusals of entries that the follower has acknowledged, the leader
+ * concludes that the follower's disk lost them. A few such refusals may just be late responses.
+ * Without this limit, the leader would repeat the same append forever.
  */
 const MATCH_REFUSALS_MAX = 8;
 
@@ -58,9 +58,9 @@ export class Progress {
   #uselessTransfers = 0;
   #nextTransferTick = 0;
   sentCommit: Index = 0;
-  /** Clients of the follower wait until it knows that this index is committed. */
+  /** The follower's clients are waiting for the follower to learn that this index is committed. */
   awaitedCommit: Index = 0;
-  /** The tick of its last message. */
+  /** The tick at which the member's last message arrived. */
   contactTick: number;
   /** Whether an acknowledgement has arrived since the last heartbeat. */
   recentlyAcked = true;
@@ -70,21 +70,18 @@ export class Progress {
    */
   catchUpRound: { readonly target: Index; readonly startTick: number };
   /**
-   * The last round took no longer than an election timeout: as a voter, the member would not delay
-   * commits for longer.
+   * True if the last round took at most an election timeout, so the member can become a voter
+   * without delaying commits for longer than that.
    */
   caughtUp = false;
   /** See `thrifty.ts`. */
   readonly thrift = {
     spareFor: { entries: false, reads: false },
-    /** The follower's last answer to a heartbeat has said whether it has clients. */
+    /** Whether the follower's last heartbeat response included `hasClients`. */
     reportsClients: false,
     clientsUntilTick: 0,
     lateUntilTick: 0,
-    /**
-     * The last entry that the follower was sent before the last tick. It is late if it lacks that
-     * entry.
-     */
+    /** The last entry sent before the last tick. The follower is late until it acknowledges it. */
     dueIndex: 0,
   };
   /** Unacknowledged appends, oldest first. */
@@ -154,7 +151,7 @@ export class Progress {
     if (advanced) this.match = index;
     this.next = Math.max(this.next, this.match + 1);
     if (this.mode === 'probe') this.#enter('replicate', this.match + 1);
-    // The log has the next entries, with or without the snapshot.
+    // The leader's log has the entries that the follower needs next, so replication can resume.
     if (this.mode === 'snapshot' && this.match >= base) this.#enter('replicate', this.match + 1);
     return advanced;
   }
@@ -165,7 +162,7 @@ export class Progress {
    */
   refused(refused: Index, hint: Index): boolean {
     if (this.mode === 'replicate') {
-      // The response to a message from before the latest acknowledgement.
+      // Ignore a late response to an append that was sent before the latest acknowledgement.
       if (refused <= this.match) return false;
       this.#enter('probe', this.match + 1);
       return true;
@@ -178,8 +175,8 @@ export class Progress {
   }
 
   /**
-   * The follower's disk has lost acknowledged entries: its log may match at `hint`, and nothing
-   * more is known.
+   * Moves `match` back after the follower's disk has lost acknowledged entries. The logs may match
+   * at `hint`, so probing restarts there.
    */
   rewind(refused: Index, hint: Index): void {
     const next = Math.max(1, Math.min(refused, hint + 1));
@@ -187,7 +184,7 @@ export class Progress {
     if (this.mode !== 'snapshot') this.#enter('probe', next);
   }
 
-  /** The log does not have the next entries. */
+  /** Called when the entries that the follower needs next have been compacted. */
   awaitSnapshot(): void {
     this.#enter('snapshot', this.match + 1);
   }
@@ -216,7 +213,8 @@ export class Progress {
     if (this.mode === 'snapshot' || this.needsSnapshot > 0) {
       const isActive = now - this.contactTick <= timeoutTicks;
       const timeouts = this.#uselessTransfers === 0 ? 0 : 2 ** (this.#uselessTransfers - 1);
-      // An unreachable follower could not use the snapshot, and must not wait long when it returns.
+      // A transfer to an unreachable follower doesn't add to the backoff, so that the follower gets
+      // a snapshot soon after it returns.
       this.#nextTransferTick = now + (isActive ? Math.min(timeouts, TRANSFER_BACKOFF_MAX) : 1) * timeoutTicks;
       if (isActive) this.#uselessTransfers += 1;
     }
@@ -225,7 +223,7 @@ export class Progress {
     this.probeSent = true;
   }
 
-  /** Unacknowledged messages may be lost. */
+  /** Called when unacknowledged appends may have been lost. Probing restarts after `match`. */
   lost(): void {
     this.fetchIndex = undefined;
     this.#enter('probe', this.match + 1);

@@ -18,9 +18,9 @@ import { traceSent, traceStep } from '../trace.js';
 
 /**
  * Sends as many entries as the followers' windows allow. Entries are sent when they are passed to
- * this node's own disk, so everything that arrived during its last write goes out as one message. A
- * stalled disk is not waited for, so that leadership can be transferred. Entries that are only on
- * disk are added to `fetches`.
+ * this node's own disk, so everything that arrived during its last write goes out as one message.
+ * If the disk has stalled, entries are sent anyway, so that leadership can be transferred. Entries
+ * that are only on disk are added to `fetches`.
  */
 export function sendAppends(state: RaftState, lead: LeaderState, fetches: Fetch[]): void {
   const through = state.stalled ? state.log.lastIndex : state.offsetInProgress;
@@ -113,7 +113,8 @@ export function onAppendResponse(state: RaftState, lead: LeaderState, message: A
   progress.contactTick = state.now;
   if (!message.success) {
     const hint = state.log.lastIndexOfTermAtMost(message.hintIndex, message.hintTerm);
-    // Committed entries stay committed: this node will not vote for a candidate without them.
+    // Lowering `match` can't undo a commit: the follower won't vote for a candidate that lacks the
+    // entries it has lost.
     if (message.lostEnd === true) progress.rewind(message.index, hint);
     else progress.refused(message.index, hint);
     return;
@@ -131,7 +132,7 @@ export function onHeartbeatResponse(state: RaftState, lead: LeaderState, message
   progress.needsSnapshot = message.needsSnapshot;
   progress.thrift.reportsClients = message.hasClients !== undefined;
   if (message.hasClients === true) noteClients(state, progress);
-  // It has lost acknowledged entries; its refusal of an empty append shows how many (§5.3).
+  // The follower has lost acknowledged entries. Its refusal of an empty append will show how many.
   if (message.lostEnd === true && progress.mode === 'replicate' && progress.inflightAppends === 0)
     sendAppend(state, message.from, progress, []);
   recordHeartbeatAck(state, lead, message);
@@ -152,7 +153,9 @@ export function advanceCommit(state: RaftState): void {
   if (advanced) advanceMembership(state, current);
 }
 
-/** The target of a transfer has the whole log, and may start its election now (thesis §3.10). */
+/**
+ * Once the target of a transfer has the whole log, tells it to start an election (thesis §3.10).
+ */
 export function maybeSendTimeoutNow(state: RaftState, lead: LeaderState): void {
   const { transfer } = lead;
   if (transfer === undefined || transfer.asked) return;
@@ -197,7 +200,7 @@ export function onAppendEntries(state: RaftState, message: AppendEntries): void 
   respondToAppend(state, message, true, last);
 }
 
-/** Why no correct leader sends this message; undefined if it is valid. */
+/** Returns a description of the problem if no correct leader could have sent this message. */
 function validateAppend(state: RaftState, message: AppendEntries): string | undefined {
   const { log } = state;
   let { prevIndex: index, prevTerm: term } = message;
@@ -230,8 +233,8 @@ function respondToAppend(state: RaftState, message: AppendEntries, success: bool
 }
 
 export function onHeartbeat(state: RaftState, message: Heartbeat): void {
-  // A log that lost its end may lack acknowledged entries; the appends that restore it will commit
-  // it.
+  // If this log has lost its end, the leader's commit index may point at a lost entry. Ignore it:
+  // the appends that restore the entries carry a commit index too.
   const commit = state.lostEnd === undefined ? message.commit : 0;
   if (commit > state.log.lastIndex) {
     refuse(state, message, `it commits up to ${message.commit}, the log ends at ${state.log.lastIndex}`);

@@ -94,8 +94,8 @@ function isNeeded({ log }: RaftState, snapshot: Position): boolean {
 export type ChunkResult = Pick<InstallSnapshotResponse, 'offset' | 'refusal'>;
 
 /**
- * The response is sent after the append, since its index must be durable. If the term has changed,
- * it only contains the new one.
+ * The response is sent after the append, since its index must be durable. If the term has changed
+ * since the chunk was sent, the response only reports the new term.
  */
 export function respondToChunk(
   state: RaftState,
@@ -114,15 +114,15 @@ export function respondToChunk(
 }
 
 /**
- * The snapshot that `lastChunk` completes was received and verified. False: it is not needed, or
- * not yet.
+ * Schedules the installation of a received and verified snapshot. Returns false if the snapshot
+ * isn't needed, or can't be installed yet.
  */
 export function install(state: RaftState, snapshot: Snapshot, lastChunk: InstallSnapshot): boolean {
   const { log } = state;
   if (state.pendingSnapshot !== undefined || state.current.role !== 'follower') return false;
   if (!isNeeded(state, snapshot)) return false;
   const replacesLog = !log.holds(snapshot);
-  // If the log is kept, it must have on disk what the new state will have applied.
+  // If the log is kept, it must be durable up to the snapshot, since applied <= durable must hold.
   if (!replacesLog && log.durable < snapshot.index) return false;
   state.pendingSnapshot = { snapshot, replacesLog, lastChunk, inProgress: false };
   return true;
@@ -146,7 +146,7 @@ export function onInstallFailed(state: RaftState): void {
   const { pendingSnapshot } = state;
   invariant(pendingSnapshot !== undefined, 'nothing is being installed');
   state.pendingSnapshot = undefined;
-  // Otherwise the leader would continue the transfer.
+  // Report the failure, or the leader would continue the transfer.
   const { lastChunk } = pendingSnapshot;
   if (lastChunk.term === state.term) respondToChunk(state, lastChunk, { offset: 0, refusal: 'failed' }, 0);
 }

@@ -13,10 +13,11 @@ import type { LeaderState, RaftState } from '../state.js';
 import type { Progress } from './progress.js';
 
 /**
- * The spares get what the majority has not answered within this time. With the delay of a timer, a
- * follower that stalls then costs a lone call a tick at most. One wait runs at a time, so a call
- * that is sent during another's wait may lose two. It is not counted in ticks, since nearly every
- * tick of a busy leader finds a call that has only just been sent.
+ * If the majority hasn't answered within this time, the leader sends to the spares too. Including
+ * timer delay, a stalled follower then delays a sequential call by at most one tick. Only one wait
+ * runs at a time, so a call sent during another call's wait may lose two ticks. The wait is
+ * measured in milliseconds, because at nearly every tick a busy leader has a call that was only
+ * just sent.
  */
 export const MAJORITY_WAIT_MS = 8;
 
@@ -36,7 +37,7 @@ export function hasSpares(lead: LeaderState, traffic: Traffic): boolean {
   return false;
 }
 
-/** To be called before anything is sent, so also after each answer. */
+/** Chooses the spares. Must run before the leader sends anything, and so after every response. */
 export function chooseSpares(state: RaftState, lead: LeaderState): void {
   if (state.options.thrifty !== true) return;
   const ids = voters(state.configuration);
@@ -45,7 +46,8 @@ export function chooseSpares(state: RaftState, lead: LeaderState): void {
     ? [...lead.progress].filter(([id, progress]) => ids.includes(id) && isResponsive(state, progress))
     : [];
   const choose = (traffic: Traffic, answered: (id: string, progress: Progress) => number): void => {
-    // Whoever has answered first is further for a moment, and then keeps its place in a tie.
+    // Rank the followers by how much they have acknowledged. In a tie, a follower that isn't a
+    // spare stays ahead, so the follower that answered first keeps its place.
     const ranked = candidates.toSorted(
       (one, other) =>
         answered(...other) - answered(...one) ||
@@ -59,7 +61,10 @@ export function chooseSpares(state: RaftState, lead: LeaderState): void {
   choose('reads', (id) => lead.reads.acks.get(id) ?? 0);
 }
 
-/** A member of an earlier release, or one that is not thrifty, does not report its clients. */
+/**
+ * Whether the leader may have spares at all. Every member must report whether it has clients, which
+ * members of an earlier release and members that aren't thrifty don't do.
+ */
 function canDeferFollowers(state: RaftState, lead: LeaderState): boolean {
   if (state.stalled || lead.transfer !== undefined || isChangePending(state)) return false;
   for (const { thrift } of lead.progress.values()) if (!thrift.reportsClients) return false;
@@ -67,31 +72,31 @@ function canDeferFollowers(state: RaftState, lead: LeaderState): boolean {
 }
 
 /**
- * Only followers that answer within a tick are relied on, or left behind. A far or slow one would
- * take too long to catch up when it is needed.
+ * Whether the follower answers within a tick. Only such a follower can be in the quick majority or
+ * be a spare: a distant or slow spare would take too long to catch up when it is needed.
  */
 function isResponsive({ now }: RaftState, { mode, thrift }: Progress): boolean {
   return mode === 'replicate' && now >= thrift.lateUntilTick;
 }
 
-/** Clients wait on this follower, so it is no spare for a while. */
+/** Keeps a follower that has clients from being a spare for one election timeout. */
 export function noteClients({ now, options }: RaftState, { thrift }: Progress): void {
   thrift.clientsUntilTick = now + options.electionTicks[1];
 }
 
-/** Whether an entry waits for its commit, and the spares don't get it yet. */
+/** Whether an uncommitted entry is being withheld from the spares. */
 function withholdsEntries({ log }: RaftState, lead: LeaderState): boolean {
   return Math.max(log.commit, lead.releasedIndex) < log.lastIndex && hasSpares(lead, 'entries');
 }
 
-/** Whether a read waits for a round that the spares have not got. */
+/** Whether a read is waiting for a heartbeat round that was not sent to the spares. */
 export function withholdsRound(lead: LeaderState): boolean {
   return (lead.reads.rounds.at(-1)?.round ?? 0) > lead.releasedRound;
 }
 
 /**
- * To be called after everything is sent. Begins to wait for the majority's answer to what the
- * spares lack, unless an earlier wait goes on.
+ * Starts the timer for the majority to acknowledge what was withheld from the spares, unless the
+ * timer is already running. Must run after the leader has sent everything.
  */
 export function awaitMajority(state: RaftState, lead: LeaderState): void {
   if (isMajorityAwaited(state, lead)) return;
@@ -118,7 +123,7 @@ export function tickThrift(state: RaftState, lead: LeaderState, isHeartbeatDue: 
   if (isHeartbeatDue) lead.releasedIndex = state.log.lastIndex;
   for (const [id, { match, next, thrift }] of lead.progress) {
     const isLate = match < thrift.dueIndex || (lead.reads.acks.get(id) ?? 0) < lead.dueRound;
-    // The follower counts as late until the next heartbeat has shown whether it still is.
+    // The follower counts as late until after the next heartbeat, which tests it again.
     if (isLate) thrift.lateUntilTick = state.now + state.options.heartbeatTicks + 1;
     thrift.dueIndex = next - 1;
   }

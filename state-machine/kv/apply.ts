@@ -1,6 +1,6 @@
 /**
- * Applies commands, as their definitions say. The outcome depends only on the state and the entry,
- * never on a clock, randomness or a node's settings, so that all nodes reach the same state and
+ * Applies commands according to their definitions. The outcome depends only on the state and the
+ * entry, never on a clock, randomness or a node's settings, so all nodes reach the same state and
  * results.
  */
 
@@ -43,10 +43,10 @@ import { findAnswer, recordResult } from './sessions.js';
 import { FORMAT_ROW, STATE_FORMAT, keyOrderOf } from './state-format.js';
 import { WorkingSet } from './working-set.js';
 
-/** The commands that there are, and the hooks. `state-machine/machine.ts` has the only one. */
+/** The table of commands, and the hooks. `state-machine/machine.ts` has the only instance. */
 export interface StateMachine<C extends NamedCommand, Result> {
   definitionOf(command: C): CommandDefinition<C, Result>;
-  /** Tells two commands apart that a client has sent under one number of its session. */
+  /** A hash that detects when a client reuses a session's sequence number for another command. */
   fingerprintOf(command: C): number;
   encodeResult(result: Result): Buffer;
   decodeResult(bytes: Buffer): Result;
@@ -55,9 +55,9 @@ export interface StateMachine<C extends NamedCommand, Result> {
 
 /** A command as it is in the log. */
 export type Logged<C> = C & {
-  /** The revision at which its client's rights were checked; absent for a command of a node. */
+  /** The revision at which the client's rights were checked; absent for a node's own commands. */
   readonly authRevision?: number;
-  /** Present only if the command may make a change that a rule keeps. */
+  /** Who sent the command. Present only if a keep rule may record one of the command's changes. */
   readonly author?: Author;
 };
 
@@ -76,7 +76,7 @@ export interface StateFacts {
   readonly stateFormat: number;
   /** See `PREVIOUS_SINCE_ROW`; 0: there is none. */
   readonly previousSince: number;
-  /** Without them, a count reads every row. */
+  /** Key counts by range, which speed up counting. Without them, a count reads every row. */
   readonly stretches?: readonly Stretch[];
   /**
    * The `metadata` that the previous batch has returned; undefined if the state was replaced since.
@@ -86,7 +86,7 @@ export interface StateFacts {
   readonly onEntry?: (index: number) => void;
 }
 
-/** What passes from one batch to the next in memory. Only that next batch may use it. */
+/** Metadata that one batch hands to the next in memory. No other batch may use it. */
 export interface Metadata {
   /** The records of `METADATA_ROWS`. */
   readonly records: readonly (Buffer | undefined)[];
@@ -96,25 +96,28 @@ export interface Metadata {
 export interface AppliedChanges {
   /** Has the changes to write. */
   readonly workingSet: WorkingSet;
-  /**
-   * Set if the entry is not finished: once the changes are written, `applyContinuation` goes on.
-   */
+  /** Set if a large entry is unfinished. After writing the changes, call `applyContinuation`. */
   readonly remainder: Remainder | undefined;
   readonly metadata: Metadata;
 }
 
 export interface AppliedBatch<Result = unknown> extends AppliedChanges {
-  /** The results of each entry's commands. Entries without any are left to the next batch. */
+  /**
+   * The results of each applied entry's commands. A batch may end early, in which case the
+   * remaining entries have no results and belong in the next batch.
+   */
   readonly results: readonly (readonly (Result | CommandRefusal)[])[];
 }
 
 /**
- * A batch ends early once its entries have read and written this much. Their own size is no
- * measure of that: a short `expire` writes a value of any size again.
+ * A batch ends early once its entries have read and written this many bytes. The size of the
+ * entries doesn't predict that: a short `expire` command rewrites a value of any size.
  */
 export const BATCH_RECORD_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Any entry may read these, and nothing but entries changes them. */
+/**
+ * Rows that any entry may read. Only entries change them, so they can be cached between batches.
+ */
 export const METADATA_ROWS: readonly Row[] = [
   KEY_COUNT_ROW,
   DATA_BYTES_ROW,
@@ -139,7 +142,7 @@ export function rowsToFetch<C extends NamedCommand>(
   format = STATE_FORMAT,
 ): Row[] {
   const order = keyOrderOf(format);
-  // Not among the metadata, since each node also changes it as it prunes its history.
+  // This row can't be cached with the metadata, since a node also changes it when pruning history.
   const rows = new Set<Row>([HISTORY_TRIMMED_ROW]);
   const clients = new Set<number>();
   for (const { commands, index: revision } of entries) {
@@ -184,7 +187,7 @@ function* fetchWorkingSet<C extends NamedCommand>(
   return workingSet;
 }
 
-/** The rows in which sessions may have results of the commands. */
+/** The rows that may hold stored results of these commands, in case the commands are retries. */
 function resultRowsToFetch(workingSet: WorkingSet, entries: readonly EntryOf<NamedCommand>[]): Row[] {
   const rows: Row[] = [];
   let last: SessionTag | undefined;
@@ -203,7 +206,7 @@ function resultRowsToFetch(workingSet: WorkingSet, entries: readonly EntryOf<Nam
   return rows;
 }
 
-/** The first of these entries that `applyBatch` may get together. */
+/** Returns the leading entries that may be passed to `applyBatch` together. */
 export function takeBatch<C extends NamedCommand, Entry extends Pick<EntryOf<C>, 'commands'>>(
   machine: StateMachine<C, unknown>,
   entries: readonly Entry[],
@@ -286,7 +289,8 @@ export function* applyContinuation<C extends NamedCommand>(
   workingSet.hooks.afterBatch();
   appendHistory(workingSet);
   workingSet.endContinuation();
-  // Outside the hash chain and without trimming, so that nothing depends on where this batch ends.
+  // Kept changes are stored outside the hash chain and without trimming, so that the state doesn't
+  // depend on where this batch ends.
   yield* storeChanges(workingSet);
   workingSet.endEntry();
   workingSet.putUnchained(CHAIN_ROW, encodeChain(chain));
@@ -312,13 +316,13 @@ function* applyCommands<C extends NamedCommand, Result extends object>(
   for (const command of commands) {
     workingSet.commandIndex = results.length;
     workingSet.author = command.author;
-    // Before the session is asked, since a stored result may contain values.
+    // Check the rights before looking for a stored result, since that result may contain values.
     if (command.authRevision !== undefined && haveRightsChanged(workingSet, command.authRevision)) {
       results.push({ status: 'rights-changed' });
       continue;
     }
     const definition = machine.definitionOf(command);
-    // So no command meets a record that a pending delete has ended.
+    // First purge the keys that a pending range delete covers, so the command never sees them.
     if (workingSet.pendingDeletes.length > 0)
       for (const key of definition.keys?.(command, workingSet.format) ?? [])
         purgeKey(workingSet, workingSet.order.keyRow(key));

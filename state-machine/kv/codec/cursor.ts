@@ -100,7 +100,7 @@ export class Cursor {
     if (length > this.remaining) throw new CommandFormatError('a command ends within its key');
     const at = this.#skip(length);
     const text = this.#input.toString('utf8', at, at + length);
-    // Whatever is invalid has become U+FFFD.
+    // `toString` turns invalid UTF-8 into U+FFFD, so only text with that character needs a check.
     if (text.includes('\ufffd') && !isUtf8(this.#input.subarray(at, at + length)))
       throw new CommandFormatError('a key is not UTF-8');
     return text;

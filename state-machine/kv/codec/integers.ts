@@ -47,14 +47,12 @@ export function toInt64(value: bigint): Int64 {
   return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
-/**
- * Whether `writeInteger` can write it. Commands have other integers only from state format 5 on.
- */
+/** Whether `writeInteger` can write the value. Other integers need state format 5 or later. */
 export function isPlainInteger(value: Int64): boolean {
   return typeof value === 'number' && value >= 0;
 }
 
-/** In two's complement, which is the layout of `writeInteger` for the values of that. */
+/** Writes two's complement. For non-negative safe integers, the bytes match `writeInteger`'s. */
 export function writeInt64(out: Buffer, value: Int64, at: number): number {
   return isPlainInteger(value)
     ? writeInteger(out, Number(value), at)

@@ -1,6 +1,6 @@
 /** Writes the fields of a command or record in sequence: the counterpart of `Cursor`. */
 
-/** More than the longest key. */
+/** Large enough for the longest key. */
 const BUFFER_BYTES = 16 * 1024;
 
 /**
@@ -10,7 +10,7 @@ const BUFFER_BYTES = 16 * 1024;
 export class Writer {
   readonly buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   #length = 0;
-  /** What precedes the content of `buffer`. */
+  /** Bytes that were written before the current content of `buffer`. */
   #parts: Uint8Array[] = [];
 
   /** Returns the offset in `buffer` at which the caller must write a field of this size now. */
@@ -51,7 +51,7 @@ export class Writer {
   }
 }
 
-/** Undefined while it is in use. One whose `write` has thrown is never used again. */
+/** The shared writer; undefined while in use. If `write` throws, the writer is discarded. */
 let idleWriter: Writer | undefined;
 
 /** The bytes that `write` writes. */

@@ -2,8 +2,8 @@
  * Users, roles and auth settings. To the state machine they are named, opaque records, each
  * replaced as a whole if its revision matches. `server/access/` interprets them.
  *
- * So the state machine can't check rights. It makes sure that the node which did was up to date: a
- * client's command carries the revision of that check, and is refused if rights have changed since.
+ * The state machine therefore can't check rights itself. Instead, a client's command carries the
+ * revision at which a node checked them, and is refused if rights have changed since.
  */
 
 import { CommandFormatError } from '../codec/cursor.js';

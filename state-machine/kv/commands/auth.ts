@@ -20,7 +20,9 @@ export type AuthResult =
   | { readonly status: 'deleted'; readonly revision: number }
   | { readonly status: 'revision-mismatch'; readonly currentRevision: number };
 
-/** Only a new user certainly takes nothing away: even a new role may deny a key. */
+/**
+ * Whether the command may take a right away. Only creating a user can't: a new role may deny keys.
+ */
 export function mayRevoke({ kind, ifRevision }: AuthCommand): boolean {
   return kind !== 'user' || ifRevision !== 0;
 }

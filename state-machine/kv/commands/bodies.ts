@@ -27,7 +27,9 @@ const FORMAT: Field<number> = {
   },
 };
 
-/** The doubt has no flag, since the command is older than it. */
+/**
+ * `doubtMs` and `behindMs` were added to this command later, so they are optional trailing fields.
+ */
 export const WALL_CLOCK: Field<Omit<WallClockCommand, 'op'>> = {
   write({ offsetMs, doubtMs, behindMs }, out) {
     INTEGER.write(offsetMs, out);
@@ -45,7 +47,9 @@ export const WALL_CLOCK: Field<Omit<WallClockCommand, 'op'>> = {
   },
 };
 
-/** The offset has no flag, since the command is older than it. */
+/**
+ * The offset was added to this command later, so it is an optional trailing field without a flag.
+ */
 export const UPGRADE: Field<Omit<UpgradeCommand, 'op'>> = {
   write({ format, wallClockOffsetMs }, out) {
     FORMAT.write(format, out);

@@ -55,7 +55,7 @@ export interface LockCommand extends LockRequest {
   readonly session?: SessionTag;
 }
 
-/** Without an `id`, it only drops the waiters whose time is up. */
+/** Releases a lock. Without an `id`, the command only drops the waiters that have timed out. */
 export interface UnlockCommand extends Omit<UnlockRequest, 'id'> {
   readonly op: 'unlock';
   readonly id?: string;
@@ -63,8 +63,8 @@ export interface UnlockCommand extends Omit<UnlockRequest, 'id'> {
 }
 
 /**
- * Deletes those of the given keys that have expired, and before format 6 are still at the given
- * revision. Without keys, it only advances log time.
+ * Deletes the listed keys that have expired. Before format 6, a key must also still be at the
+ * listed revision. With an empty list, the command only advances log time.
  */
 export interface ExpireKeysCommand {
   readonly op: 'expire-keys';
@@ -87,7 +87,9 @@ export interface AttestCommand {
 export interface UpgradeCommand {
   readonly op: 'upgrade';
   readonly format: number;
-  /** From format 5 on; as in `wall-clock`, so that even the first write has a time. */
+  /**
+   * Sets the time of day like `wall-clock`, so even the first write has a time. Format 5 and later.
+   */
   readonly wallClockOffsetMs?: number;
 }
 
@@ -96,9 +98,11 @@ export interface WallClockCommand {
   readonly op: 'wall-clock';
   /** The time of day minus log time. */
   readonly offsetMs: number;
-  /** Present while that time is in doubt: how far it may be ahead. With 0, it may be behind. */
+  /**
+   * Present while the time of day is uncertain: how far ahead it may be. 0 means it may be behind.
+   */
   readonly doubtMs?: number | undefined;
-  /** Only in doubt: how far that time may be behind, if the wall clocks tell. */
+  /** Only with `doubtMs`: how far behind the time of day may be, if the wall clocks show that. */
   readonly behindMs?: number | undefined;
 }
 
@@ -116,7 +120,7 @@ export type StoreCommand =
     }
   /** Ends a session before it expires. */
   | { readonly op: 'close-session'; readonly clientId: number }
-  /** Takes the place of an entry that no node can apply, and ends the sessions of its writes. */
+  /** Replaces an entry that no node can apply, and closes the sessions that had writes in it. */
   | { readonly op: 'close-sessions'; readonly clientIds: readonly number[] }
   /** Removes those of the given sessions that have expired. */
   | { readonly op: 'expire-sessions'; readonly clientIds: readonly number[] }
@@ -174,7 +178,7 @@ export type LockResult =
   /** `token` is the revision that created the key. */
   | { readonly status: 'locked'; readonly revision: number; readonly key: string; readonly token: number }
   | LockRefusal<'not-locked'>
-  /** No key of the lock has the value of a lock. */
+  /** The lock's keys hold ordinary data instead of lock values. */
   | LockRefusal<'holds-data'>;
 
 interface LockRefusal<Status> {
@@ -182,7 +186,7 @@ interface LockRefusal<Status> {
   readonly revision: number;
   /** The place in the queue, from 1; 0 for none. */
   readonly position: number;
-  /** That of the first key; 0 if it is missing. */
+  /** The revision of the lock's first key; 0 if that key is missing. */
   readonly currentRevision: number;
 }
 

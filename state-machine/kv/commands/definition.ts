@@ -12,22 +12,24 @@ import type { Row } from '../rows.js';
 import type { StateFeature } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 
-/** What the store knows of a command, which may also be one of a layer above. */
+/**
+ * What the store needs to know about any command, including those of higher layers such as queues.
+ */
 export interface NamedCommand {
   readonly op: string;
   readonly session?: SessionTag;
 }
 
-/** Where a command is applied. The ids that it chooses for new keys depend on that. */
+/** The log position at which a command is applied, which determines the ids of its new keys. */
 export interface ApplyPoint {
   readonly revision: number;
   readonly order: KeyOrder;
   readonly format: number;
-  /** The ids that earlier commands of the entry are likely to choose. `rowsOfOps` adds to it. */
+  /** How many ids the entry's earlier commands are likely to use. `rowsOfOps` increases it. */
   idCount: number;
 }
 
-/** How a command is encoded. Some also have a first, shorter layout. */
+/** How a command is encoded. Some commands also have an older, shorter layout. */
 export interface Layout<C extends NamedCommand> {
   /**
    * The feature (`state-format.ts`) that introduced it. A new command needs a new feature, so that
@@ -43,29 +45,36 @@ export interface Layout<C extends NamedCommand> {
 export interface CommandDefinition<C extends NamedCommand, Result> extends Layout<C> {
   /** Its `op` byte. 8 and 12 were used by earlier releases; 11 is a batch of writes. */
   readonly code: number;
-  /** The keys that it names. Their records are fetched beforehand, perhaps without the values. */
+  /** The keys that the command names. Their records are prefetched, possibly without values. */
   keys?(command: C, format?: number): readonly string[];
   /** Further rows to fetch beforehand. Before format 5, only their first bytes may be fetched. */
   rows?(command: C, at: ApplyPoint): readonly Row[];
-  /** The keys and ranges that it looks at. Named keys that have expired are deleted beforehand. */
+  /** The keys and ranges that the command reads. Named keys that have expired are deleted first. */
   inspects?(command: C, format: number): readonly KeyOrRange[];
-  /** If it sets keys: its writes, for limits and quotas. Only one of the branches is executed. */
+  /** The command's writes, for checking limits and quotas. Only one of the branches is executed. */
   branches?(command: C, known?: KnownKeys): readonly (readonly PlannedOp[])[];
-  /** It needs a batch of its own: it scans, or changes how rows are read. */
+  /** Whether the command needs its own batch, because it scans or changes how rows are read. */
   isAlone?(command: C): boolean;
   /** An exception to `isAlone`: the command may be part of the batch that has this working set. */
   mayShare?(workingSet: WorkingSet, command: C): boolean;
-  /** What it does. If it reads more than `keys` and `rows`, it is a generator (`row-reads.ts`). */
+  /**
+   * Applies the command. It is a generator (`row-reads.ts`) if it needs rows beyond `keys` and
+   * `rows`.
+   */
   apply(workingSet: WorkingSet, command: C): Result | RowReads<Result>;
-  /** What a session keeps of its result, if not all. */
+  /**
+   * Reduces a result to the part that the session stores for retries. By default, all is stored.
+   */
   condense?(workingSet: WorkingSet, result: Result): Result;
-  /** The answer to a retry, from what the session has kept. */
+  /** Rebuilds the answer to a retry from the condensed result that the session has stored. */
   restore?(workingSet: WorkingSet, command: C, kept: Result): RowReads<Result>;
 }
 
 /** A command that clients send to change keys. */
 export interface UpdateDefinition<C extends NamedCommand, Result> extends CommandDefinition<C, Result> {
-  /** What it reads and writes, and so the rights that its client needs. */
+  /**
+   * The keys that the command reads and writes, which determine the rights that its client needs.
+   */
   access(command: C): Access;
 }
 
