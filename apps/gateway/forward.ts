@@ -140,7 +140,8 @@ async function forward(
       const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
       const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
       const needsAnswer = policy === 'at-most-once' || sequence?.session.mayHaveExpired(sentMs) === true;
-      const exchange = await send(channel, upstream, sent, needsAnswer);
+      const mayEndEarly = kind.isBatch === true || (!needsAnswer && isPrompt(sent));
+      const exchange = await send(channel, upstream, sent, mayEndEarly);
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);
@@ -177,12 +178,14 @@ function sendGuarded(
   channel: Channel,
   upstream: Upstream,
   request: UpstreamRequest & Pick<ForwardRequest, 'signal'>,
-  needsAnswer: boolean,
+  isRepeatable: boolean,
 ): Promise<Exchange | Streaming> {
-  // A watch gets its headers at once, unlike a long poll.
-  const isPrompt = !request.isStream || request.path.startsWith(`${PATHS.watch}?`);
-  const isRepeatable = !needsAnswer && isPrompt && !isLargeUpload(request.body?.length);
   return channel.silence.guard({ isRepeatable, ...request }, (guarded) => upstream.send(guarded));
+}
+
+/** Whether a healthy node responds at once. A watch gets its headers early, unlike a long poll. */
+function isPrompt({ isStream, path, body }: UpstreamRequest): boolean {
+  return (!isStream || path.startsWith(`${PATHS.watch}?`)) && !isLargeUpload(body?.length);
 }
 
 /**

@@ -45,6 +45,12 @@ const PROBE_TIMEOUT_MS = 2000;
  */
 const DISCARDED_BYTES_MAX = 32 * 1024 * 1024;
 
+/**
+ * The SDK in a browser probes `/livez`. The gateway doesn't know the nodes' `http.cors`, and the
+ * response holds no data, so any page may read it. Tracing libraries add headers to the probe.
+ */
+const ANY_ORIGIN = { 'access-control-allow-origin': '*', 'access-control-allow-headers': '*' };
+
 const OVERLOADED = problem('overloaded', `this gateway has ${REQUESTS_MAX} pending requests`);
 const BAD_TIMEOUT = problem('bad-request', `${HEADERS.timeout} must be a whole number of milliseconds`);
 
@@ -128,7 +134,7 @@ async function answerOwnRoute(
   { metrics, localRoutes }: Pick<ListenerOptions, 'metrics' | 'localRoutes'>,
 ): Promise<Reply | undefined> {
   const { pathname } = target;
-  if (pathname === PATHS.livez) return textReply(200, 'application/json', '{"status":"alive"}');
+  if (pathname === PATHS.livez) return textReply(200, 'application/json', '{"status":"alive"}', ANY_ORIGIN);
   if (pathname === PATHS.metrics) return textReply(200, metrics.contentType, await metrics.text());
   const localReply = await localRoutes?.(target, request);
   if (localReply !== undefined || pathname !== PATHS.rpc) return localReply;

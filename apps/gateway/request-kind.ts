@@ -28,6 +28,11 @@ export interface RequestKind {
   readonly isStream: boolean;
   /** Its answer begins only when the node has taken a snapshot. */
   readonly isBackup?: boolean;
+  /**
+   * A batch of the SDK's calls. Only the SDK can tell which of them to repeat, so the gateway
+   * doesn't. But it leaves a silent node early, because each write in a batch has a session.
+   */
+  readonly isBatch?: boolean;
   /** In a browser the SDK has no user agent of its own, but it names its cluster. */
   readonly isFromSdk: boolean;
 }
@@ -70,6 +75,10 @@ export function kindOf(operation: OperationSpec | undefined, request: Request): 
     takesSession,
     isFromSdk,
     isStream: operation?.isLongPoll === true,
+    isBatch:
+      isFromSdk &&
+      operation?.path === PATHS.pipeline &&
+      headers['content-type'] === 'application/octet-stream',
   };
 }
 

@@ -195,6 +195,19 @@ test('requests that the gateway answers itself', async (t) => {
   t.deepEqual(node.requests, []);
 });
 
+test('a page of any origin can probe the gateway, but cannot read its metrics', async (t) => {
+  const node = await fakeNode(t, (_, response) => response.end(OK));
+  const url = await gatewayFor(t, [node.address]);
+  const headers = { origin: 'https://app.example.com' };
+  for (const method of ['GET', 'OPTIONS']) {
+    const response = await fetch(`${url}/livez`, { method, headers });
+    t.is(response.status, 200);
+    t.is(response.headers.get('access-control-allow-origin'), '*');
+    t.is(response.headers.get('access-control-allow-headers'), '*');
+  }
+  t.false((await fetch(`${url}/metrics`, { headers })).headers.has('access-control-allow-origin'));
+});
+
 test('a keep-alive whose answer is lost is retried', async (t) => {
   const node = await fakeNode(t, (_, response, attempt) => {
     if (attempt === 1) response.destroy();
