@@ -77,7 +77,7 @@ export const LONG = [
   ...['manual', 'console', 'terminal', 'kept-changes', 'configuration'],
   // The answers of etcd, and of BullMQ on Valkey.
   ...['differential', 'etcd-conformance', 'etcd-watch', 'etcd-wire-format'],
-  ...['bullmq/differential', 'alert-rules', 'helm/chart', 'workflows', 'ci-run'],
+  ...['bullmq/differential', 'alert-rules', 'load-balancer', 'helm/chart', 'workflows', 'ci-run'],
 ];
 
 /**

@@ -85,6 +85,7 @@ export function createEtcdListener(options: EtcdListenerOptions) {
   const grpc = createGrpcServer({
     ...shared,
     serveHttp2: config.etcd.fastPath ? serveWithFastPath : serveWithNodeHttp2,
+    isLeaderless: () => options.service.isLeaderless(),
     keepAliveTimeoutMs: limits.keepAliveTimeoutMs,
     requestTimeoutMs: limits.requestTimeoutMs,
   });

@@ -9,6 +9,8 @@ export interface RaftStatus {
   readonly term: Term;
   readonly role: Role;
   readonly leader: NodeId | undefined;
+  /** The tick since which this node has known no leader; undefined while it knows one. */
+  readonly leaderlessSinceTick: number | undefined;
   /** The latest committed configuration. */
   readonly configuration: Configuration;
 }
@@ -25,5 +27,7 @@ export function raftStatusOf(
     before.role === role &&
     before.leader === leader &&
     before.configuration === committedConfiguration;
-  return isSame ? before : { term, role, leader, configuration: committedConfiguration };
+  if (isSame) return before;
+  const leaderlessSinceTick = leader === undefined ? (before?.leaderlessSinceTick ?? state.now) : undefined;
+  return { term, role, leader, leaderlessSinceTick, configuration: committedConfiguration };
 }

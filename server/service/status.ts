@@ -56,6 +56,9 @@ export interface StatusOptions {
   readonly explainUnreachable?: () => string | undefined;
 }
 
+/** An ordinary election takes at most this many maximum election timeouts, with a split vote. */
+const ELECTION_TIMEOUTS_MAX = 3;
+
 export class StatusReport {
   readonly #node: Node;
   readonly #clock: Clock;
@@ -80,6 +83,12 @@ export class StatusReport {
   isCutOff(): boolean {
     const { stalled, current } = this.#node.state;
     return hasLostLeader(this.#node) || (stalled && current.role !== 'leader');
+  }
+
+  isLeaderless(): boolean {
+    const { now, options } = this.#node.state;
+    const { leaderlessSinceTick = now } = this.#node.raftStatus;
+    return now - leaderlessSinceTick > ELECTION_TIMEOUTS_MAX * options.electionTicks[1];
   }
 
   membersIndex(): Index | undefined {

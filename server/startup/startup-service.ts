@@ -101,6 +101,7 @@ function delegateStatus(
     stateFormat: () => stage.serving?.stateFormat(),
     isLeader: () => stage.serving?.isLeader() ?? false,
     isCutOff: () => stage.serving?.isCutOff() ?? true,
+    isLeaderless: () => stage.serving?.isLeaderless() ?? false,
     hasClusterState: () => stage.running?.hasClusterState() ?? false,
     sessionTtlMsMin: () => stage.running?.sessionTtlMsMin() ?? 0,
     catchUp: async (timeoutMs) => stage.serving?.catchUp(timeoutMs) ?? 'cut-off',

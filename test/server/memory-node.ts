@@ -113,7 +113,7 @@ export async function startMemoryNode(): Promise<MemoryNode> {
 const STATUS_METHODS: Record<keyof Service, true> = {
   ...{ status: true, clusterStatus: true, leaderMembers: true, health: true, notReady: true },
   ...{ leader: true, membersIndex: true, isLeader: true, term: true, serving: true },
-  ...{ revision: true, etcdRevision: true, sessionTtlMsMin: true, isCutOff: true },
+  ...{ revision: true, etcdRevision: true, sessionTtlMsMin: true, isCutOff: true, isLeaderless: true },
   ...{ hasClusterState: true, catchUp: true, clusterId: true, stateFormat: true, admission: true },
 };
 

@@ -13,7 +13,12 @@ export function nodeHeaders(service: Service): Middleware {
     res.setHeader('Cache-Control', 'no-store');
     await next();
     // Koa itself ends the response if its connection fails.
-    if (!res.headersSent) setNodeHeaders(res, service, state.requestId, state.revision);
+    if (res.headersSent) return;
+    setNodeHeaders(res, service, state.requestId, state.revision);
+    // A TCP balancer takes a node without a leader out of rotation, but leaves connections open.
+    // Stale reads still work here, and would otherwise each pay for a handshake during an outage.
+    if (service.isLeaderless() && req.url?.includes('consistency=stale') !== true)
+      res.setHeader('Connection', 'close');
   };
 }
 

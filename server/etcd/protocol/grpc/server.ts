@@ -11,7 +11,7 @@ import type { TransportOptions } from '../call-runner.js';
 import { parseMetadata, toAuthRequest } from '../exchange.js';
 import type { Fields, Http2Connection, Http2Stream, ServeHttp2, StreamListener } from '../http2/http2.js';
 import { tooManyRequests } from '../request-size.js';
-import { EtcdError } from '../status.js';
+import { EtcdError, OK } from '../status.js';
 import { GrpcExchange } from './grpc-exchange.js';
 import { encodeRefusal, measureFields } from './metadata.js';
 
@@ -33,6 +33,8 @@ const WAIT_STEPS = 10;
 
 export interface GrpcOptions extends TransportOptions {
   readonly serveHttp2: ServeHttp2;
+  /** See `Service.isLeaderless`. */
+  readonly isLeaderless: () => boolean;
   /** The time between two pings of a connection. */
   readonly keepAliveTimeoutMs: number;
   /** The time in which a request must arrive. */
@@ -65,7 +67,11 @@ export function createGrpcServer(options: GrpcOptions) {
       return refuse(stream, encodeRefusal(failure), charge);
     }
     const exchange = new GrpcExchange({ socket, stream, headers, method, charge }, options);
-    void runner.run(method, exchange).then(() => exchange.onHandled());
+    void runner.run(method, exchange).then((code) => {
+      exchange.onHandled();
+      // GOAWAY makes the client reconnect, so that a TCP balancer can choose a node with a leader.
+      if (code !== OK && options.isLeaderless()) connections.get(socket)?.close();
+    });
     return exchange;
   }
 

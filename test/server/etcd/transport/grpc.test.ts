@@ -247,6 +247,24 @@ testBoth('calls with hasleader fail without a leader, open streams too', async (
 });
 
 testBoth(
+  'a leaderless node sends GOAWAY after a failed call, and open streams continue',
+  async (t, serve) => {
+    const { open, call, node, session } = await serve({}, { isLeaderless: () => true });
+    const stream = open(KEEP_ALIVE);
+    const outcome = readOutcome(stream);
+    stream.write(LEASE);
+    await once(stream, 'data');
+    for (let calls = 0; calls < 2; calls += 1) t.like(await call(PUT, EMPTY), { code: 0 });
+    const goaway = once(session, 'goaway');
+    node.hasLeader = false;
+    t.like(await call(PUT, EMPTY, { hasleader: 'true' }), { code: 14 });
+    t.is((await goaway)[0], constants.NGHTTP2_NO_ERROR);
+    stream.end(LEASE);
+    t.like(await outcome, { code: 0, messages: { length: 2 } });
+  },
+);
+
+testBoth(
   'a watch with hasleader begins during an election, and fails only if that lasts',
   async (t, serve) => {
     const { open, node } = await serve({

@@ -63,6 +63,7 @@ export async function serveGrpc(
 ) {
   const all = {
     ...(await transportOptions(handlers)),
+    isLeaderless: () => false,
     keepAliveTimeoutMs: 60_000,
     requestTimeoutMs: 60_000,
     ...options,
