@@ -52,8 +52,8 @@ export function appendHistory(workingSet: WorkingSet): void {
 }
 
 /**
- * @param revision that of the current entry, or of a pending delete whose keys it has purged
- * @param changesBefore the changes of that revision that the history has already
+ * @param revision the current entry's revision, or that of a pending delete that the entry purges
+ * @param changesBefore how many changes of that revision are already in the history
  */
 export function appendChanges(
   workingSet: WorkingSet,
@@ -89,7 +89,7 @@ function addUnchained(workingSet: WorkingSet, row: Row, amount: number): void {
   workingSet.putUnchained(row, encodeCount(decodeCount(workingSet.get(row)) + amount));
 }
 
-/** The versions, blobs and deletion marks that live as long as this `h` row of format 5. */
+/** The versions, blobs and deletion marks to delete together with this format 5 history row. */
 export function listOwnedRows(row: Row, record: Buffer): Row[] {
   const revision = revisionOfHistoryRow(row);
   const rows: Row[] = [];
@@ -103,7 +103,10 @@ export function listOwnedRows(row: Row, record: Buffer): Row[] {
   return rows;
 }
 
-/** Raises the floor of every node; false if it was that high already. Needs `COMPACTED_ROW`. */
+/**
+ * Raises the compaction revision on every node. Returns false if it was already that high. Requires
+ * `COMPACTED_ROW` in the working set.
+ */
 export function compactHistory(workingSet: WorkingSet, etcdRevision: number): boolean {
   const floor = Math.min(etcdRevision, etcdRevisionOf({ revision: workingSet.revision, commandIndex: 0 }));
   if (floor <= decodeCount(workingSet.get(COMPACTED_ROW))) return false;

@@ -1,7 +1,7 @@
 /**
- * The places at which the layer above keeps its own rows in step with the keys. The list is fixed,
- * and `state-machine/queues/hooks.ts` is its only implementation. Each working set has hooks of its
- * own.
+ * Callbacks through which the queue layer keeps its own rows consistent with the keys.
+ * `state-machine/queues/hooks.ts` is the only implementation. Each working set gets its own
+ * instance.
  */
 
 import type { LeaseId } from './codec/integers.js';
@@ -18,23 +18,28 @@ export interface NewValue extends Expiry {
 }
 
 export interface Hooks {
-  /** Returns what a `set` or an `expire` of a client really writes to the key. */
+  /** Called before a client's `set` or `expire`. Returns the value and options to write instead. */
   beforeWrite(key: string, write: NewValue): NewValue;
-  /** Follows every change of a key. A record is undefined where the key is missing. */
+  /** Called after every change of a key. `before` or `after` is undefined if the key is missing. */
   afterChange(key: string, before: Buffer | undefined, after: Buffer | undefined): void;
-  /** False for a key whose changes no rule keeps. */
+  /** Returns false if keep rules must never record this key's changes. */
   mayKeepChanges(key: string): boolean;
-  /** False for a key that stays visible past its deadline, until `expire` takes care of it. */
+  /**
+   * Returns false if the key stays visible after its deadline, until the `expire` hook handles it.
+   */
   endsAtDeadline(key: string): boolean;
-  /** May take care of expired keys in an order of its own. Returns their number, and the others. */
+  /**
+   * Lets the queue layer handle some of the expired keys first, in its own order. Returns how many
+   * it handled, and the remaining keys.
+   */
   beforeExpiry(
     keys: readonly string[],
   ): RowReads<{ readonly count: number; readonly others: readonly string[] }>;
-  /** Returns true if it has taken care of the expired key, which is otherwise deleted. */
+  /** Returns true if the hook has handled the expired key. Otherwise the caller deletes the key. */
   expire(key: string): RowReads<boolean>;
-  /** The state has now a newer format than `before`. */
+  /** Called after the state was upgraded from the format `before`. */
   afterUpgrade(before: number): RowReads;
-  /** Also called after each continuation. Undefined if there is nothing to do, as is usual. */
+  /** Called after each command and each continuation. Usually returns undefined: nothing to do. */
   afterCommand(): RowReads | undefined;
   afterEntry(): RowReads | undefined;
   afterBatch(): void;

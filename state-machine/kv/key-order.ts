@@ -67,7 +67,10 @@ export function characterAtOrAfter(codePoint: number): string {
   return String.fromCodePoint(codePoint < 0xd800 ? codePoint : Math.max(codePoint, 0xe000));
 }
 
-/** For comparisons in memory. The rows of a state that may be older need `keyOrderOf`. */
+/**
+ * Helpers for comparing keys in memory. For stored rows, use `keyOrderOf`, since older state
+ * formats have a different order.
+ */
 export const { encodeKey, decodeKey, keyRow, keyOfRow, rangeRows, prefixRows, rangeOfPrefix } = BYTE_ORDER;
 
 /** In byte order: negative, 0, or positive. */

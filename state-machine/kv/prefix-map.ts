@@ -1,11 +1,11 @@
-/** Finds what belongs to the prefixes of a key, at a cost that does not follow their number. */
+/** Finds the items whose prefixes cover a key, at a cost independent of the number of items. */
 
 import { encodeKey } from './key-order.js';
 
 export class PrefixMap<T extends { readonly prefix: string }> {
-  /** By the bytes of their prefixes. */
+  /** Keyed by the bytes of each item's prefix. */
   readonly #items = new Map<string, T>();
-  /** The lengths that prefixes have had, the longest first. A search tries each of them. */
+  /** Every prefix length used so far, longest first. A search tries each length. */
   #lengths: number[] = [];
 
   constructor(items: Iterable<T> = []) {
@@ -31,7 +31,7 @@ export class PrefixMap<T extends { readonly prefix: string }> {
     this.#items.delete(encodeKey(prefix));
   }
 
-  /** The items with a prefix of this key, the longest prefix first. */
+  /** The items whose prefixes cover this key, longest prefix first. */
   covering(key: string): T[] {
     const found: T[] = [];
     if (this.#items.size === 0) return found;

@@ -37,7 +37,7 @@ export interface RowPage {
 /** A computation that reads from the store. It is resumed after `take` has been called. */
 export type RowReads<T = void> = Generator<GetRequest | ScanRequest, T, void>;
 
-/** Tells a computation that has yet to read from a result that needed no read. */
+/** Distinguishes a generator that still has to read rows from an immediate result. */
 export function isRowReads<T extends object>(value: T | RowReads<T>): value is RowReads<T> {
   return 'next' in value;
 }

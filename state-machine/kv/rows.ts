@@ -45,7 +45,9 @@ const KEY_PREFIX = 'k';
 const EXPIRY_PREFIX = 'x';
 const BLOB_PREFIX = 'v';
 
-/** Holds the number of keys. Like the next one, it counts a deleted key until that is purged. */
+/**
+ * Holds the number of keys. Like `DATA_BYTES_ROW`, it counts a deleted key until the key is purged.
+ */
 export const KEY_COUNT_ROW: Row = 'mkeys';
 
 /** Holds the total size of all keys and values. */
@@ -70,8 +72,8 @@ export const PREVIOUS_SINCE_ROW: Row = 'mprevious';
 export const ARCHIVE_ROW: Row = 'marchive';
 
 /**
- * The prefix of a record that suffices to apply commands: the longest header of a key. Only session
- * results and the values that a transaction reads are fetched in full.
+ * How many bytes of a record are needed to apply commands: the longest possible header. Only
+ * session results and the values that a transaction reads are fetched in full.
  */
 export const RECORD_HEADER_BYTES_MAX = 6 * INTEGER_BYTES;
 
@@ -80,7 +82,7 @@ export interface RowBounds {
   readonly lt: Row;
 }
 
-/** It is empty if `gte` is not below `lt`. */
+/** The overlap of two ranges. The result is empty if its `gte` isn't below its `lt`. */
 export function intersect(one: RowBounds, other: RowBounds): RowBounds {
   return { gte: one.gte > other.gte ? one.gte : other.gte, lt: one.lt < other.lt ? one.lt : other.lt };
 }

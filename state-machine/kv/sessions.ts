@@ -45,8 +45,9 @@ export function openSession(workingSet: WorkingSet, ttlMs: number, sessionsMax: 
 }
 
 /**
- * The answer to a tagged update that must not be applied: its first result, encoded, or why the
- * session refuses it. Undefined for a new update, whose result is then passed to `recordResult`.
+ * Looks up an update in its session. Returns the encoded first result if the update is a retry, or
+ * the session's refusal. Returns undefined for a new update, whose result the caller must then pass
+ * to `recordResult`.
  */
 export function findAnswer(
   workingSet: WorkingSet,

@@ -11,9 +11,9 @@ import { decodeCount, type Row } from './rows.js';
 export const FORMAT_ROW: Row = 'mformat';
 
 /**
- * What each format brought. No other code knows a format by its number. Once a format is released,
- * its features are final: every member of a cluster with that format is known to have them. So a
- * new feature gets the number after that of the last release.
+ * The format that introduced each feature. No other code refers to a format by number. Once a
+ * format is released its features are final, since every member of a cluster with that format is
+ * assumed to have them. A new feature therefore gets the number after the last released format.
  */
 export const FIRST_FORMAT = {
   /** Keys with expiry, transactions, sessions, a history of changes, and the hash chain. */
@@ -59,12 +59,12 @@ export const FIRST_FORMAT = {
   rangeRules: 5,
   /** The cursor of a listing may hold a revision. */
   cursorRevision: 5,
-  /** Nodes exchange results in their binary encoding, and not as JSON. */
+  /** Nodes exchange results in their binary encoding instead of JSON. */
   encodedResults: 5,
 
-  /** The state knows that the cluster has an archive of automatic backups. */
+  /** The state records that the cluster has an archive of automatic backups. */
   archiveRecord: 6,
-  /** Every node that may lead finds the segments in the folder `merged/` of the archive. */
+  /** Every possible leader can read the segments in the archive's `merged/` folder. */
   mergedSegments: 6,
   /**
    * A command may carry the revision at which its rights were checked (`commands/auth-rows.ts`).
@@ -83,7 +83,9 @@ export const FIRST_FORMAT = {
   tokenLabels: 6,
   /** A large delete takes effect at once, and later entries purge its rows. */
   pendingDeletes: 6,
-  /** Each node stores its stretches. An older release would leave them outdated. */
+  /**
+   * Each node stores its key counts by range (stretches), which an older release wouldn't update.
+   */
   stretchRows: 6,
   /** A prefix may get a quota however many keys it has. */
   largeQuotas: 6,
@@ -94,9 +96,9 @@ export const FIRST_FORMAT = {
 
   /** Every operation has one encoding, and both forms of a transaction take all of them. */
   operations: 7,
-  /** The handover of a lock and the error of a job take only the room that quotas have left. */
+  /** A lock's handover and a job's error use only as much space as the quotas have left. */
   quotaRoom: 7,
-  /** A session keeps the ids of the jobs that it has claimed, and no copies of them. */
+  /** A session stores only the ids of the jobs that it claimed, instead of copies of the jobs. */
   condensedClaims: 7,
   /** Deadlines may be dates (`layout/deadlines.ts`), as those of delayed jobs are. */
   dates: 7,
@@ -105,13 +107,18 @@ export const FIRST_FORMAT = {
 
   /** Locks and the ranges of a transaction don't see expired keys. */
   liveRanges: 8,
-  /** A request for a lock learns that its key holds other data. */
+  /** A lock request is told if the lock's key holds ordinary data. */
   lockOnData: 8,
-  /** Durations are measured without the corrections of the time of day, which may be in doubt. */
+  /**
+   * Durations ignore corrections of the time of day, and the time of day may be marked as
+   * uncertain.
+   */
   corrections: 8,
   /** Transactions and increments may share an entry (`state-machine/codec/batch-keys.ts`). */
   batchedTxns: 8,
-  /** The hash chain takes each result of a session once, and not its whole bucket again. */
+  /**
+   * The hash chain covers each session result once, instead of rehashing the result's whole bucket.
+   */
   chainedResults: 8,
   /** Delayed jobs that are due together join their queue in the order of their enqueues. */
   delayOrder: 8,
@@ -119,28 +126,30 @@ export const FIRST_FORMAT = {
   lateConversion: 8,
   /** A plain write can't damage the record of a job (`state-machine/queues/plain-writes.ts`). */
   checkedRecords: 8,
-  /** Steps are in a numbered journal, and a job is a suspect only after its second loss. */
+  /** Steps are stored in a numbered journal, and a job is a suspect only after two lost claims. */
   stepJournal: 8,
   /** The ids that the cluster chooses differ between queues. */
   uniqueJobIds: 8,
-  /** The ends of jobs are announced and listed, dead jobs may expire, and results hold no ids. */
+  /** Finished jobs are announced and listed, dead jobs may expire, and results hold no ids. */
   jobEnds: 8,
   dedupe: 8,
   drain: 8,
   /** Ready jobs with a priority are also indexed by their age. */
   ageIndex: 8,
-  /** Every node that may lead runs schedules with `@every`. */
+  /** Every possible leader can run schedules with `@every`. */
   intervals: 8,
   /** A new job may go to the front of its queue. */
   lifo: 8,
-  /** A job may call others, and wait for their ends (`state-machine/queues/children/`). */
+  /** A job may start child jobs and wait for them to finish (`state-machine/queues/children/`). */
   children: 8,
 
   /**
    * A message names the timers that were due before it (`state-machine/queues/steps/timers.ts`).
    */
   timerOrder: 9,
-  /** A child is refused the groups of all its ancestors, and not only that of its parent. */
+  /**
+   * A child job can't use the group of any of its ancestors, instead of only its parent's group.
+   */
   ancestorGroups: 9,
   /** A retry may name steps that run again. */
   retrySteps: 9,
@@ -149,9 +158,11 @@ export const FIRST_FORMAT = {
   userLimits: 10,
   /** Each quota has a row of its own, so there may be thousands (`layout/quota-rows.ts`). */
   quotaRows: 10,
-  /** The failures of children take only the room that the quotas of their parent have left. */
+  /** Children's failure reports use only as much space as the parent's quotas have left. */
   reportRoom: 10,
-  /** The work for a job has a bound, whatever its keys hold. Later entries delete its journal. */
+  /**
+   * The work per job is bounded whatever its keys contain, and later entries delete its journal.
+   */
   boundedWork: 10,
   /** An entry that is skipped closes the sessions of its writes. */
   closeSessions: 10,

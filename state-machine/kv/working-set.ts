@@ -72,7 +72,7 @@ interface Cell {
   readonly row: Row;
   /** Undefined if the row does not exist, or was deleted. */
   record: Buffer | undefined;
-  /** The row was fetched, and is not in the store. */
+  /** The row was fetched and found to be missing from the store. */
   readonly isNew: boolean;
   isChanged: boolean;
 }
@@ -122,13 +122,15 @@ export class WorkingSet {
   commandIndex = 0;
   /** The author of the current command, if it names one. */
   author: Author | undefined;
-  /** What the current entry has yet to store (`kept/store-changes.ts`). */
+  /** The kept changes that the current entry hasn't stored yet (`kept/store-changes.ts`). */
   readonly changesToKeep: ChangeToKeep[] = [];
   /**
    * The position of the newest change in this batch, from state format 2 on; 0 if there is none.
    */
   readonly newestChange = { revision: 0, commandIndex: 0 };
-  /** What the entry leaves to continuations; it must be applied alone then. */
+  /**
+   * The work that the entry leaves to continuations. An entry with tasks must have its own batch.
+   */
   readonly tasks: Task[] = [];
   /** The keys that the current entry has purged, with the revisions of their deletes. */
   readonly purged: { readonly revision: number; readonly change: KeyChange }[] = [];
@@ -139,9 +141,9 @@ export class WorkingSet {
   /** Where this batch has changed the number or size of the keys, for the node's stretches. */
   readonly usageChanges: UsageChange[] = [];
   readonly hooks: Hooks;
-  /** All quotas that have rows of their own. Whoever changes one also writes its row. */
+  /** All quotas that have their own rows. Code that changes a quota must also write its row. */
   quotas = new PrefixMap<Quota>();
-  /** The stretches of the store, which spare `measureKeys` most rows. */
+  /** The store's key counts by range, which let `measureKeys` skip most rows. */
   stretches: readonly Stretch[] = [];
 
   /** `values` are the stored records of `rows`, in order. */
@@ -160,7 +162,7 @@ export class WorkingSet {
     this.#recordBytes += record?.length ?? 0;
   }
 
-  /** The size of all records that it has fetched or written. */
+  /** The total size of the records fetched or written so far. */
   get recordBytes(): number {
     return this.#recordBytes;
   }
@@ -170,14 +172,14 @@ export class WorkingSet {
     return this.#cells.has(row);
   }
 
-  /** The rows within the bounds that it has, with their records. */
+  /** The working set's existing rows within the bounds, with their records. */
   recordsIn({ gte, lt }: RowBounds): (readonly [row: Row, record: Buffer])[] {
     return [...this.#cells.values()].flatMap(({ row, record }) =>
       record !== undefined && row >= gte && row < lt ? [[row, record] as const] : [],
     );
   }
 
-  /** The rows within the bounds that it has changed. A deleted one has no record. */
+  /** The changed rows within the bounds. A deleted row maps to undefined. */
   changesIn({ gte, lt }: RowBounds): Map<Row, Buffer | undefined> {
     const changes = new Map<Row, Buffer | undefined>();
     for (const { row, record } of this.#changed) if (row >= gte && row < lt) changes.set(row, record);
@@ -225,13 +227,16 @@ export class WorkingSet {
     return this.#format;
   }
 
-  /** For reads outside of the log. The node may use an offset that it has not logged yet. */
+  /**
+   * Sets the time for a read-only transaction, which has no log entry. The node's clock offset may
+   * be newer than the one in the log.
+   */
   setReadTime(now: ClusterTime): void {
     this.logTimeMs = now.logTimeMs;
     this.#readTime = now;
   }
 
-  /** With `logTimeMs`, it makes this the `ClusterTime` of the current entry. */
+  /** Together with `logTimeMs`, this lets the working set serve as the entry's `ClusterTime`. */
   get wallClockOffsetMs(): number {
     return this.#readTime?.wallClockOffsetMs ?? decodeTime(this.get(WALL_CLOCK_ROW));
   }
@@ -248,7 +253,8 @@ export class WorkingSet {
   raiseFormat(format: number): void {
     if (format <= this.format) return;
     this.#format = format;
-    // Not in the chain: a state that was only upgraded counts as unused (`unused-cluster.ts`).
+    // Left out of the hash chain, so a cluster that was only upgraded counts as unused
+    // (`unused-cluster.ts`).
     this.putUnchained(FORMAT_ROW, encodeCount(format));
   }
 
@@ -262,7 +268,7 @@ export class WorkingSet {
   keepPrevious(): void {
     if (this.previousSince > 0) return;
     this.#previousSince = this.revision;
-    // Not in the chain, for the same reason as the format.
+    // Left out of the hash chain, so that a cluster with no other writes still counts as unused.
     this.putUnchained(PREVIOUS_SINCE_ROW, encodeCount(this.revision));
   }
 

@@ -1,6 +1,6 @@
 /**
- * A condition must not depend on how soon the leader deletes an expired key. So a command deletes
- * the expired keys that it names, before it looks at them.
+ * A condition must not depend on how soon the leader deletes an expired key. So before a command
+ * reads the keys that it names, it deletes those that have expired.
  */
 
 import { rangeContains } from '../key-order.js';
@@ -27,7 +27,10 @@ export function findExpiredKeys(
   return keys;
 }
 
-/** Whether a scan, which reads the store, would find the expired key even after its deletion. */
+/**
+ * Whether a scan of `part` would still return the expired key after this command deleted it. Before
+ * the feature `liveRanges`, scans read only the store and miss the working set's deletions.
+ */
 function scanWouldReturn(part: KeyOrRange, key: string, format: number): boolean {
   return !supports(format, 'liveRanges') && !('key' in part) && rangeContains(part, key);
 }

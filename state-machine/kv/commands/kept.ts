@@ -1,4 +1,4 @@
-/** The commands for kept changes: they set and remove rules, trim them, and erase values. */
+/** The commands for kept changes: set or remove a keep rule, trim its changes, and erase values. */
 
 import { HISTORY_RULES_MAX, HISTORY_RULE_DEFAULTS } from '../../../api/types/history.js';
 import { decode, encode } from '../codec/fields.js';
@@ -22,7 +22,7 @@ import { encodeCount } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { AUTH_REVISION_ROW } from './auth-rows.js';
 
-/** An absent limit stays as it is, or has its default in a new rule. */
+/** An omitted limit keeps its current value, or gets its default if the rule is new. */
 export interface KeepLimits {
   readonly prefix: string;
   readonly changesMax?: number | undefined;
@@ -38,7 +38,7 @@ export type KeptCommand =
 
 export type KeepRuleResult =
   | { readonly status: 'set'; readonly revision: number }
-  /** `prefix` is that of the other rule. */
+  /** `prefix` is the prefix of the existing rule that the new one would overlap. */
   | { readonly status: 'rule-overlaps'; readonly prefix: string }
   | { readonly status: 'rules-full' };
 
@@ -57,12 +57,15 @@ export function setKeepRule(workingSet: WorkingSet, limits: KeepLimits): KeepRul
     return { status: 'rules-full' };
   const rule = { id: revision, prefixRow, changesMax, bytesMax, changes: 0, bytes: 0, first: 0, next: 0 };
   workingSet.keepRules = [...keepRules, rule];
-  // A node that lacks the rule names no authors. This has its writes refused, and proposed again.
+  // A node that hasn't applied the rule yet sends writes without an author. Raising the auth
+  // revision makes the state machine refuse those writes, so the node proposes them again.
   workingSet.put(AUTH_REVISION_ROW, encodeCount(revision));
   return { status: 'set', revision };
 }
 
-/** Its changes are hidden at once, and `trimKept` drops their rows. */
+/**
+ * Removes a rule. Its kept changes are hidden immediately, and `trimKept` deletes their rows later.
+ */
 export function removeKeepRule(workingSet: WorkingSet, prefix: string): RemovalResult {
   const rule = findKeepRule(workingSet.keepRules, keyRow(prefix));
   if (rule?.prefixRow !== keyRow(prefix)) return { status: 'expired', count: 0 };
@@ -76,11 +79,12 @@ export function* trimKept(workingSet: WorkingSet, changesMax: number): RowReads<
   return { status: 'expired', count };
 }
 
-/** Deletes the kept values of a key, and notes in each of their changes who did that. */
+/** Deletes a key's kept values, and records in each affected change who erased the value. */
 export function* eraseKept(workingSet: WorkingSet, key: string): RowReads<RemovalResult> {
   const rule = findKeepRule(workingSet.keepRules, keyRow(key));
   if (rule === undefined) return { status: 'expired', count: 0 };
-  // If the key had expired or awaited its purge, this entry has just removed its last value.
+  // If the key had expired or was waiting to be purged, this entry has just removed it. Store that
+  // change first, so that its value is erased too.
   yield* storeChanges(workingSet);
   yield* fetchRows(workingSet, [keptRefsRow(rule, key)]);
   const refs = [...readRefs(workingSet, rule, key)];

@@ -1,7 +1,7 @@
 /**
  * `lock` and `unlock`. A permit is a key with a deadline, whose value names its holder. A lock has
- * one permit, and a semaphore several. These commands take a permit only while its key is missing,
- * so they exclude whoever takes it by a plain `set` with `ifAbsent`, and are excluded by them.
+ * one permit, and a semaphore several. These commands take a permit only if its key is missing, so
+ * they interoperate with clients that take the lock with a plain `set` and `ifAbsent`.
  */
 
 import { keyError } from '../../../api/limits.js';
@@ -33,8 +33,8 @@ import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 
 /**
- * Takes a free permit, unless others wait for it. Otherwise it joins the queue, or keeps its place
- * there. For a client that has a permit already, it restarts the time to live.
+ * Takes a free permit, unless other clients are waiting for it. Otherwise the caller joins the
+ * queue, or keeps its place. If the caller already holds a permit, its time to live restarts.
  */
 export function applyLock(workingSet: WorkingSet, command: LockCommand): LockResult {
   const { id, holder, ttlMs, wait = false } = command;
@@ -56,7 +56,8 @@ export function applyLock(workingSet: WorkingSet, command: LockCommand): LockRes
   const position = waiters.indexOf(own) + 1;
   const records = keys.map((one) => findKey(workingSet, one).record);
   const holdsData = supports(workingSet.format, 'lockOnData') && records.every(isData);
-  // A value that expires may be the lock of a client that takes it by a plain `set`.
+  // Don't queue behind data that never expires. Data that does expire may be a lock that another
+  // client took with a plain `set`, so it is worth waiting for.
   const isQueued = wait && position <= WAITERS_MAX && !(holdsData && records.every(isPermanent));
   storeWaiters(workingSet, command, isQueued ? waiters : waiters.filter((waiter) => waiter !== own));
   if (key !== undefined) return { status: 'locked', revision, key, token: revision };
@@ -78,7 +79,7 @@ export function applyUnlock(workingSet: WorkingSet, command: UnlockCommand): Unl
   const keys = permitKeys(command);
   const head = command.id === undefined ? undefined : Buffer.from(encodeLockValue(command.id));
   const held = head && findPermit(workingSet, keys, head);
-  // Deleted, not overwritten: the revision that created the key is the token of its holder.
+  // Delete the key instead of overwriting it: the next holder's token is the key's create revision.
   if (held !== undefined) removeKey(workingSet, findKey(workingSet, held.key));
   const waiters = decodeWaiters(workingSet.get(queueRow(command)), workingSet.logTimeMs);
   const others = waiters.filter((waiter) => head === undefined || !waiter.valueStartsWith(head));
@@ -88,11 +89,12 @@ export function applyUnlock(workingSet: WorkingSet, command: UnlockCommand): Unl
 }
 
 /**
- * Gives the free permits to the first waiters, and takes those out of the list. They keep the
- * deadline of their place, so that any number of dead ones delay the others by that time only once.
+ * Gives the free permits to the first waiters, and removes those waiters from the list. A waiter's
+ * permit expires when its place in the queue would have, so several dead waiters together delay the
+ * queue by only one such period.
  *
- * @param caller the waiter that has sent this command, and so is known to be alive
- * @returns the key that the caller has got
+ * @param caller the waiter that sent this command, and so is known to be alive
+ * @returns the key of the permit that the caller got, if any
  */
 function handOver(
   workingSet: WorkingSet,
@@ -107,7 +109,8 @@ function handOver(
     const next = waiters.find(({ permits }) => permit < permits);
     // A waiter that may have lost its rights keeps its place, but must ask again to get the permit.
     if (next === undefined || haveRightsChanged(workingSet, next.revision)) break;
-    // So must one for which a quota has no room. The leader then tells it so.
+    // A waiter whose value doesn't fit in a quota must ask again too, and then gets the quota
+    // error.
     const room = findRoom(workingSet, key);
     if (room.keys < 1 || room.bytes < Buffer.byteLength(key) + next.value.length) break;
     waiters.splice(waiters.indexOf(next), 1);
@@ -121,7 +124,7 @@ function handOver(
   return ownKey;
 }
 
-/** @param head how the values with one id begin */
+/** @param head the prefix of every lock value with the caller's id */
 function findPermit(workingSet: WorkingSet, keys: readonly string[], head: Uint8Array) {
   for (const key of keys) {
     const { record } = findKey(workingSet, key);
@@ -143,12 +146,15 @@ function storeWaiters(workingSet: WorkingSet, target: LockTarget, waiters: reado
 
 const LONGEST_VALUE = Buffer.from(encodeLockValue('x'.repeat(64), '€'.repeat(HOLDER_LENGTH_MAX)));
 
-/** Either command may give any permit to a waiter, whose value the leader does not know. */
+/**
+ * Both commands may hand any permit to a waiter. The leader doesn't know the waiter's value, so the
+ * plan assumes the longest possible value.
+ */
 export function planHandovers(target: LockTarget): PlannedOp[] {
   return permitKeys(target).map((key) => ({ op: 'set', key, value: LONGEST_VALUE, ifRoom: true }));
 }
 
-/** It needs room for one permit at most: the one that it renews, or the first that may be free. */
+/** A `lock` needs room for at most one permit: the caller's own, or the first that may be free. */
 export function planLock(command: LockCommand, known: KnownKeys | undefined): PlannedOp[] {
   const permits = permitKeys(command).map((key) => ({ key, held: known?.valueOf(key) }));
   const head = Buffer.from(encodeLockValue(command.id));
@@ -160,7 +166,7 @@ export function planLock(command: LockCommand, known: KnownKeys | undefined): Pl
   return own === undefined ? handovers : [{ op: 'set', key: own.key, value, isOptional: true }, ...handovers];
 }
 
-/** What both commands have in common in the table of commands. */
+/** The fields that `lock` and `unlock` share in the table of commands. */
 export const LOCK_TRAITS = {
   keys: permitKeys,
   inspects: (target: LockTarget, format: number) =>
@@ -172,7 +178,7 @@ export const LOCK_TRAITS = {
   }),
 };
 
-/** Refuses what would make keys or values that the state can't hold. */
+/** Wraps a codec so that decoding rejects a command that would create an invalid key or value. */
 function checked<T extends Omit<UnlockCommand, 'op'> & { readonly holder?: string }>(
   field: Field<T>,
 ): Field<T> {

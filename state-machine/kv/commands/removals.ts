@@ -1,4 +1,4 @@
-/** The commands that remove several keys, and the measure of a new quota. */
+/** The commands that remove several keys, and the initial usage count of a new quota. */
 
 import type { LeaseId } from '../codec/integers.js';
 import { removeExpiredKeys, type RemovalResult } from '../keys/expiry.js';
@@ -70,8 +70,9 @@ function removeKeys(workingSet: WorkingSet, rows: readonly Row[], kind: 'delete'
 }
 
 /**
- * Checks each key again: it must have expired at the time of this entry. A write since the
- * leader found it saves it only by moving the deadline, or a busy key with `keepTtl` would live on.
+ * Deletes the listed keys that are still expired at this entry's log time. If a key was written
+ * after the leader listed it, the key survives only if the write moved its deadline. Otherwise a
+ * key that is often written with `keepTtl` would never expire.
  */
 export function* expireKeys(workingSet: WorkingSet, { keys }: ExpireKeysCommand): RowReads<RemovalResult> {
   const due = keys.filter(({ key, revision }) => {

@@ -1,4 +1,7 @@
-/** The commands that are one kind of operation alone. They only give its outcome their own form. */
+/**
+ * Commands with a single operation, such as a plain `set`. Each runs as a transaction of one
+ * operation, and converts the outcome to its own result type.
+ */
 
 import { invariant } from '../invariant.js';
 import { findKey } from '../keys/keys.js';
@@ -49,13 +52,15 @@ export function* applyWrite<Refusal extends object>(
     : { status, revision, commandIndex };
 }
 
-/** A set without conditions looks at nothing. */
+/**
+ * The keys that a `set` inspects: its own key if it has a condition or `keepTtl`, otherwise none.
+ */
 export function listConditionalKey(write: SetCommand): readonly KeyOrRange[] {
   const { ifRevision, ifAbsent, ifExists, keepTtl } = write;
   return (ifRevision ?? ifAbsent ?? ifExists ?? keepTtl) === undefined ? [] : [write];
 }
 
-/** A session does not keep the position of a write in its entry. */
+/** Drops `commandIndex` from a result before a session stores it. */
 export function condenseWrite<Result extends object>(_set: WorkingSet, result: Result): Result {
   return 'commandIndex' in result ? { ...result, commandIndex: undefined } : result;
 }

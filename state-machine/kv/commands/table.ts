@@ -1,6 +1,4 @@
-/**
- * The commands of the store that need no operations, one row each. `command.ts` has their types.
- */
+/** The table of store commands that don't consist of operations. `command.ts` has their types. */
 
 import { BOOLEAN, INTEGER, KEY, LEASE_ID, TTL_MS, UINT32, list, rest, struct } from '../codec/fields.js';
 import type { LeaseId } from '../codec/integers.js';
@@ -253,7 +251,7 @@ export const STORE_COMMANDS: Definitions = {
     feature: 'archiveRecord',
     codec: struct({ id: KEY }),
     apply(workingSet, { id }) {
-      // Not in the chain: a state that has only this counts as unused.
+      // Left out of the hash chain, so that a cluster with no other writes still counts as unused.
       workingSet.putUnchained(ARCHIVE_ROW, Buffer.from(id));
       return { status: 'upgraded', format: workingSet.format };
     },

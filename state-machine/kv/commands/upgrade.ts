@@ -11,7 +11,7 @@ import { supports, type StateFeature } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import type { UpgradeCommand, StoreResult } from './command.js';
 
-/** Needs `REVISION_ROW`. A feature that is not named here needs no change of the rows. */
+/** Requires `REVISION_ROW` in the working set. Features not named here need no migration. */
 export function* applyUpgrade(
   workingSet: WorkingSet,
   { format, wallClockOffsetMs }: UpgradeCommand,

@@ -1,6 +1,6 @@
 /**
- * Deleting a key leaves its blob in place, but a rule copies it. So the steps of a large delete
- * also end by the size of those copies.
+ * Deleting a key normally leaves its blob in place, but a keep rule makes a copy of the blob. To
+ * bound memory, each step of a large delete is therefore also limited by the size of those copies.
  */
 
 import { readHeaders } from '../keys/reads.js';
@@ -20,7 +20,7 @@ export function measureCopy(workingSet: WorkingSet, row: Row, record: Buffer): n
   return isBlob(valueBytes) ? valueBytes : 0;
 }
 
-/** How many of the keys of these rows one step may delete, from the first on. */
+/** How many of these keys, counted from the first, one step may delete. */
 export function* countKeysOfStep(workingSet: WorkingSet, rows: readonly Row[]): RowReads<number> {
   const covered = rows.filter((row) => findKeepRule(workingSet.keepRules, row) !== undefined);
   if (covered.length === 0) return rows.length;

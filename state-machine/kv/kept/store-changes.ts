@@ -22,15 +22,22 @@ import type { Row } from '../rows.js';
 import type { ChangeToKeep, WorkingSet } from '../working-set.js';
 
 /**
- * An entry copies no further value once it has copied this much. A transaction can't be split into
- * steps, and its keys could otherwise exhaust the memory of every node. Part of the format.
+ * Once an entry has copied this many bytes of values, it keeps further changes without values. A
+ * transaction can't be split into steps, so it could otherwise exhaust the memory of every node.
+ * Part of the state format.
  */
 export const ENTRY_COPY_BYTES_MAX = 64 * 1024 * 1024;
 
-/** More than one, so that writes never outrun the drops. Part of the format. */
+/**
+ * How many old changes each new change may evict. More than 1, so that eviction outpaces writes.
+ * Part of the state format.
+ */
 const DROPS_PER_CHANGE = 2;
 
-/** Stores the noted changes of an entry, and makes room for them. The leader trims what is left. */
+/**
+ * Stores an entry's kept changes, and evicts a bounded number of old ones. If a rule is still too
+ * large, the leader proposes `trim-kept`.
+ */
 export function* storeAndTrim(workingSet: WorkingSet): RowReads {
   const counts = new Map<number, number>();
   for (const { rule } of workingSet.changesToKeep) counts.set(rule.id, (counts.get(rule.id) ?? 0) + 1);
@@ -39,7 +46,9 @@ export function* storeAndTrim(workingSet: WorkingSet): RowReads {
     yield* trimRule(workingSet, rule, DROPS_PER_CHANGE * (counts.get(rule.id) ?? 0));
 }
 
-/** Stores the noted changes. The rows are the same however these are divided among calls. */
+/**
+ * Stores `changesToKeep`. The resulting rows don't depend on how changes are split across calls.
+ */
 export function* storeChanges(workingSet: WorkingSet): RowReads {
   const noted = workingSet.changesToKeep.splice(0);
   yield* fetchRows(
@@ -59,7 +68,10 @@ export function* storeChanges(workingSet: WorkingSet): RowReads {
   }
 }
 
-/** A blob can't be shared with the history, since each node deletes it at a time of its own. */
+/**
+ * Reads the value to copy. A kept change can't share a blob with the history, since each node
+ * prunes its history at a different time.
+ */
 function* readValue(workingSet: WorkingSet, record: Buffer): RowReads<Buffer> {
   const row = blobRowOf(decodeHeader(record));
   if (row === undefined) return inlineValue(record);
@@ -89,7 +101,8 @@ function addChange(
     bytes: now.bytes + bytes,
   }));
   const refs = [...readRefs(workingSet, rule, key), { number, bytes }];
-  // The versions of a key must have no gap, or a revert would put back the wrong one.
+  // If the replaced value couldn't be kept, drop the key's older changes too. With a gap in a key's
+  // versions, a revert would restore the wrong one.
   const keptCount = previous !== undefined && !hasValue ? 1 : rule.changesMax;
   dropOldest(workingSet, rule, key, refs, Math.max(0, refs.length - keptCount));
 }
@@ -98,7 +111,7 @@ function withoutValue(record: Buffer): Buffer {
   return record.subarray(0, record.length - inlineValue(record).length);
 }
 
-/** A row that is known to be new leaves no tombstone if it is dropped soon. */
+/** Marks the row as new, so that deleting it before it is flushed writes no tombstone. */
 function putNew(workingSet: WorkingSet, row: Row, record: Buffer): void {
   workingSet.addFetched(row, undefined);
   workingSet.put(row, record);
@@ -150,7 +163,7 @@ function dropOldest(
   else workingSet.put(keptRefsRow(rule, key), encode(KEPT_REFS, refs.slice(count)));
 }
 
-/** A removed rule is forgotten with its last change. */
+/** Updates a rule. A removed rule is deleted once its last change is gone. */
 export function updateRule(
   workingSet: WorkingSet,
   { id }: KeepRule,

@@ -17,7 +17,7 @@ import type { WorkingSet } from '../working-set.js';
 import { findKey, removeKey } from './keys.js';
 import { scanKeys, scanPage, scanRows } from './reads.js';
 
-/** The result of a command by which the leader removes what is no longer needed. */
+/** The result of a cleanup command, such as the leader's `expire-keys` or `expire-sessions`. */
 export interface RemovalResult {
   readonly status: 'expired';
   /** The number of sessions, keys or revisions that were removed. */
@@ -29,7 +29,7 @@ export function* removeExpiredKeys(workingSet: WorkingSet, keys: readonly string
   const handled = yield* workingSet.hooks.beforeExpiry(keys);
   let { count } = handled;
   for (const key of handled.others) {
-    // A hook may have written or deleted this key, while it took care of an earlier one.
+    // A hook may have written or deleted this key while it handled an earlier key.
     if (!hasPassed(findKey(workingSet, key).header?.deadlineMs ?? 0, workingSet)) continue;
     count += 1;
     if (!(yield* workingSet.hooks.expire(key))) removeKey(workingSet, findKey(workingSet, key), 'expired');
@@ -37,7 +37,7 @@ export function* removeExpiredKeys(workingSet: WorkingSet, keys: readonly string
   return count;
 }
 
-/** Whether the key counts as gone, though it is still stored. */
+/** Whether the key has expired and must be treated as missing, although it is still stored. */
 export function isExpired(workingSet: WorkingSet, key: string, deadlineMs: number): boolean {
   return hasPassed(deadlineMs, workingSet) && workingSet.hooks.endsAtDeadline(key);
 }
@@ -55,8 +55,8 @@ export function* findDueKeys(workingSet: WorkingSet, limit: number): RowReads<re
 }
 
 /**
- * How many keys of a range are gone, among those that are not in the working set. It reads the
- * index by deadline, unless more keys are due there than the range has.
+ * Counts the expired keys of a range that aren't in the working set. It reads the deadline index,
+ * but scans the range instead if the index has more due keys than the range has keys.
  */
 export function* countExpiredKeys(
   workingSet: WorkingSet,
@@ -74,7 +74,7 @@ export function* countExpiredKeys(
       rowsLeft -= 1;
       return rowsLeft >= 0;
     });
-  // The index lists the keys of a pending delete until they are purged.
+  // The deadline index still lists the keys of a pending delete, which must not count as expired.
   const mayBeDeleted = count > 0 && workingSet.pendingDeletes.some((one) => overlaps(one, range));
   if (rowsLeft >= 0 && !mayBeDeleted) return count;
   count = 0;
@@ -89,7 +89,8 @@ export function* countExpiredKeys(
 
 function listDueBounds(workingSet: WorkingSet): RowBounds[] {
   const indexes = [TTL_ROWS, ...listClocks(workingSet).map(clockRows)];
-  // No deadline should be on a clock that was never in use, but a result must not rest on that.
+  // Also scan the rows of clocks that were never used. They should be empty, but the result must
+  // not depend on that.
   const unused = { gte: indexes.at(-1)?.lt ?? EXPIRY_ROWS.gte, lt: EXPIRY_ROWS.lt };
   return [...indexes.map((index) => dueRows(index, workingSet)), unused];
 }

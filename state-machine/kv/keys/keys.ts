@@ -54,7 +54,8 @@ export function putKey(workingSet: WorkingSet, found: KeyState, write: NewValue)
   const lease = (kept && leaseOf(kept)) || (write.lease ?? 0);
   const previous = releasePrevious(workingSet, found);
   moveLease(workingSet, key, recordBefore, lease);
-  // A record has 16 bits for it, and an entry of format 5 may delete any number of keys.
+  // A record stores the change index in 16 bits. From format 5 on, an entry may delete any number
+  // of keys, so only puts are counted.
   const changeIndex = supports(workingSet.format, 'continuations')
     ? workingSet.putCount
     : workingSet.keyChangeCount;
@@ -79,7 +80,7 @@ export function putKey(workingSet: WorkingSet, found: KeyState, write: NewValue)
   addQuotaUsage(workingSet, key, keys, bytes);
 }
 
-/** Writes a key for a `set` or an `expire` of a client. */
+/** Writes a key for a client's `set` or `expire`, after passing the write through the hooks. */
 export function putClientKey(workingSet: WorkingSet, key: string, write: NewValue, row?: Row): void {
   putKey(workingSet, findKey(workingSet, key, row), workingSet.hooks.beforeWrite(key, write));
 }
@@ -106,8 +107,9 @@ export function removeKey(
 }
 
 /**
- * The store has this row only if the key had the same deadline, and then this batch has deleted it.
- * A row that is known to be new leaves no tombstone if it is deleted soon, as that of a claim is.
+ * Writes a row of the deadline index. If the working set hasn't seen the row, the store can't have
+ * it either, so it is marked as new. Deleting it soon, as for a job's claim, then writes no
+ * tombstone.
  */
 function putExpiryRow(workingSet: WorkingSet, row: Row): void {
   if (!workingSet.has(row)) workingSet.addFetched(row, undefined);
@@ -115,8 +117,8 @@ function putExpiryRow(workingSet: WorkingSet, row: Row): void {
 }
 
 /**
- * Removes the fetched key of that row if a pending delete has ended it. The change belongs to the
- * revision of that delete, which has taken it off the quotas already.
+ * Removes a fetched key if a pending delete covers it. The change is recorded at that delete's
+ * revision. Quotas aren't updated, since the delete has already released their space.
  */
 export function purgeKey(workingSet: WorkingSet, row: Row): void {
   if (workingSet.pendingDeletes.length === 0) return;
@@ -163,7 +165,7 @@ function releasePrevious(workingSet: WorkingSet, { key, header, record }: KeySta
 }
 const NO_RECORD = Buffer.alloc(0);
 
-/** Moves a key from its current lease, if any, to the lease `to`; 0 for none. */
+/** Moves a key from its current lease, if any, to the lease `to`. 0 means no lease. */
 function moveLease(workingSet: WorkingSet, key: string, record: Buffer | undefined, to: LeaseId): void {
   const from = record === undefined ? 0 : leaseOf(record);
   if (from === to) return;
@@ -177,7 +179,7 @@ export function recordOf(workingSet: ReadonlyWorkingSet, row: Row): Buffer {
   return record;
 }
 
-/** The row with the value of a key: its own, or that of a blob. */
+/** The row that holds a key's value: the key's own row, or its blob's row. */
 export function valueRowOf(workingSet: ReadonlyWorkingSet, row: Row): Row {
   return blobRowOf(decodeHeader(recordOf(workingSet, row))) ?? row;
 }

@@ -35,7 +35,7 @@ export const LEASE_DEADLINE_ROWS: RowBounds = rowsUnder(DEADLINE_PREFIX);
 /** Restarts the time to live of a lease. */
 export interface Renewal {
   readonly id: LeaseId;
-  /** The lease has only this long from now on, if that is less than its time to live. */
+  /** If set and less than the lease's time to live, the lease expires after this time instead. */
   readonly ttlLeftMs?: number;
 }
 
@@ -62,7 +62,7 @@ export function leaseRow(id: LeaseId): Row {
   return LEASE_PREFIX + int64ToLatin1(id);
 }
 
-/** Also for an `a` row. */
+/** Also works for the `a` row of an attached key. */
 export function idOfLeaseRow(row: Row): LeaseId {
   return int64FromLatin1(row, 1);
 }

@@ -12,12 +12,15 @@ import type { Row, RowBounds } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { scanKeys } from './reads.js';
 
-/** Stretches must save at least one page of a scan. No result depends on this number. */
+/**
+ * Stretches are used only if they save reading at least this many keys, which is one page of a
+ * scan. No result depends on this number.
+ */
 const SAVED_KEYS_MIN = 1000;
 
 /**
- * The number and size of the keys of a range. Like `scanRows`, it sees the store and not the
- * working set. Every node has stretches of its own, but gets the same sum.
+ * The number and total size of the keys in a range. Like `scanRows`, it reads the store and ignores
+ * the working set. Each node has its own stretches, but all nodes get the same sum.
  */
 export function* measureKeys(workingSet: WorkingSet, bounds: RowBounds): RowReads<Usage> {
   const usage = { keys: 0, bytes: 0 };
@@ -26,7 +29,7 @@ export function* measureKeys(workingSet: WorkingSet, bounds: RowBounds): RowRead
     return true;
   };
   for (const part of splitRange(workingSet.pendingDeletes, bounds)) {
-    // The stretches count the rows of a pending delete until they are purged.
+    // Stretches still count the unpurged keys of a pending delete, so such a part must be scanned.
     const inner = part.isMixed ? [] : stretchesWithin(workingSet.stretches, part);
     addUsage(usage, sumUsage(inner));
     for (const edge of edgesAround(inner, part)) yield* scanKeys(workingSet, edge, add);
@@ -35,8 +38,9 @@ export function* measureKeys(workingSet: WorkingSet, bounds: RowBounds): RowRead
 }
 
 /**
- * For a read of the first `limit` keys of a range that also counts the others: the row from which
- * on the stretches are worth using. It is the end of the range if they would save little.
+ * For a read that returns the first `limit` keys of a range and counts the rest: returns the row
+ * from which to count by stretches instead of scanning. Returns the end of the range if stretches
+ * would save little.
  */
 export function findCountStart({ stretches }: WorkingSet, bounds: RowBounds, limit: number): Row {
   const inner = stretchesWithin(stretches, bounds);

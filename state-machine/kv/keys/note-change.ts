@@ -8,14 +8,14 @@ import type { KeyChange } from '../layout/version-rows.js';
 import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
-/** The origin of what the current command does. */
+/** The time and author of the current command's changes. */
 export function currentOrigin(workingSet: WorkingSet, kind?: KeyChange['kind']): Origin {
   const timeMs = Math.max(0, Math.floor(timeOfDayMs(workingSet)));
-  // A client whose command meets an expired key has not ended it.
+  // An expiry has no author, even if a client's command happened to remove the expired key.
   return { timeMs, author: kind === 'expired' ? undefined : workingSet.author };
 }
 
-/** @param pending the delete that has made the change, if the key is only purged now */
+/** @param pending set if the key is being purged: the earlier delete that caused the change */
 export function noteChange(
   workingSet: WorkingSet,
   row: Row,

@@ -39,14 +39,16 @@ export type QuotaResult =
 
 const hasRows = (workingSet: WorkingSet): boolean => supports(workingSet.format, 'quotaRows');
 
-/** The quotas with a prefix of this key. */
+/** The quotas whose prefixes cover this key. */
 export function findQuotas(workingSet: WorkingSet, key: string): readonly Quota[] {
   return hasRows(workingSet)
     ? workingSet.quotas.covering(key)
     : readSharedRow(workingSet).filter(({ prefix }) => hasPrefix(key, prefix));
 }
 
-/** What may still be added at this key; negative beyond a quota. */
+/**
+ * How many keys and bytes may still be added under this key's quotas; negative if one is exceeded.
+ */
 export function findRoom(workingSet: WorkingSet, key: string): Usage {
   const room = { keys: Infinity, bytes: Infinity };
   if (!supports(workingSet.format, 'quotaRoom')) return room;
@@ -75,8 +77,8 @@ export function addQuotaUsage(workingSet: WorkingSet, key: string, keys: number,
 }
 
 /**
- * Takes many keys off the quotas at once. They lie within the bounds, and `measure` tells how much
- * of them a prefix has.
+ * Subtracts the keys of a large delete from all quotas that overlap its bounds. `measure` returns
+ * the usage of the deleted keys under one prefix.
  */
 export function* releaseQuotaUsage(
   workingSet: WorkingSet,
@@ -96,7 +98,10 @@ export function* releaseQuotaUsage(
   else if (quotas.length > 0) writeSharedRow(workingSet, quotas);
 }
 
-/** A prefix that ends within a character covers other keys by bytes than it did by text. */
+/**
+ * Corrects quota usage for the migration from text order to byte order. If a prefix ends in the
+ * middle of a character, it covers different keys in the two orders.
+ */
 export function countByBytes(workingSet: WorkingSet, key: string, bytes: number): void {
   if (hasRows(workingSet))
     for (const quota of workingSet.quotas.list()) {
@@ -109,7 +114,7 @@ export function countByBytes(workingSet: WorkingSet, key: string, bytes: number)
   }
 }
 
-/** Gives each quota a row of its own, at the upgrade. */
+/** During the upgrade to the feature `quotaRows`, moves each quota into its own row. */
 export function splitSharedRow(workingSet: WorkingSet): void {
   const quotas = readSharedRow(workingSet);
   if (quotas.length === 0) return;

@@ -9,17 +9,19 @@ import type { WorkingSet } from '../working-set.js';
 import { purgeKey } from './keys.js';
 import { leaseKeysRow } from './leases.js';
 
-/** Rows per read, since an engine reads each row whole before it truncates it. */
+/**
+ * Limits the rows per read, and so the memory: an engine loads whole rows before truncating them.
+ */
 const READ_ROWS_MAX = 256;
 /** A page of a scan; small, since it is decoded in one turn of the event loop. */
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
-/** Whether a write of a key stores the record that it replaces, and so needs all of it. */
+/** Whether writes copy the replaced record into the history, and so need more than its header. */
 export function needsWholeRecords(format: number, previousSince: number): boolean {
   return supports(format, 'versionRows') || previousSince > 0;
 }
 
-/** Reads the rows into the working set, in place of what it has of them. */
+/** Reads the rows into the working set, replacing any copies that it already has. */
 export function* readRows(workingSet: WorkingSet, rows: readonly Row[], headBytes?: number): RowReads {
   for (let from = 0; from < rows.length; from += READ_ROWS_MAX) {
     const chunk = rows.slice(from, from + READ_ROWS_MAX);
@@ -36,7 +38,9 @@ export function fetchRows(workingSet: WorkingSet, rows: Iterable<Row>, headBytes
   return readRows(workingSet, missing.length > 1 ? [...new Set(missing)] : missing, headBytes);
 }
 
-/** The headers of those of the keys that the store has. They don't enter the working set. */
+/**
+ * Reads the headers of those keys that exist in the store, without adding them to the working set.
+ */
 export function* readHeaders(rows: readonly Row[]): RowReads<RowWithRecord[]> {
   const found: RowWithRecord[] = [];
   const take: GetRequest['take'] = (records) =>
@@ -46,8 +50,8 @@ export function* readHeaders(rows: readonly Row[]): RowReads<RowWithRecord[]> {
 }
 
 /**
- * Fetches what it takes to overwrite or delete the keys of these rows. Those that a pending delete
- * has ended are purged, so the working set has them as missing.
+ * Fetches everything needed to overwrite or delete these keys. Keys that a pending delete covers
+ * are purged, so the working set has them as missing.
  */
 export function* fetchKeys(workingSet: WorkingSet, rows: readonly Row[]): RowReads {
   const isWhole = needsWholeRecords(workingSet.format, workingSet.previousSince);
@@ -56,7 +60,7 @@ export function* fetchKeys(workingSet: WorkingSet, rows: readonly Row[]): RowRea
   for (const row of rows) purgeKey(workingSet, row);
 }
 
-/** The rows that it takes to detach the keys among the fetched `rows` from their leases. */
+/** The lease counter rows needed to detach the fetched keys in `rows` from their leases. */
 export function leaseCountRows(workingSet: WorkingSet, rows: readonly Row[]): Row[] {
   const counts: Row[] = [];
   for (const row of rows) {
@@ -80,8 +84,8 @@ export function* fetchValues(workingSet: WorkingSet, rows: Iterable<Row>): RowRe
 }
 
 /**
- * Passes on the rows of a range in order, while `visit` returns true, and keeps none. It sees the
- * store, not the working set, so only a command that is applied alone may scan.
+ * Visits the rows of a range in order while `visit` returns true, without adding them to the
+ * working set. It reads only the store, so only a command with its own batch may scan.
  */
 export function* scanRows({ gte, lt }: RowBounds, visit: Visitor, limit = PAGE.limit): RowReads {
   let from: { readonly gte: Row } | { readonly gt: Row } | undefined = gte < lt ? { gte } : undefined;
@@ -93,7 +97,7 @@ export function* scanRows({ gte, lt }: RowBounds, visit: Visitor, limit = PAGE.l
   while (from !== undefined) yield { range: { ...from, lt, ...PAGE, limit }, take };
 }
 
-/** Like `scanRows`, for the keys that exist: it leaves out those of pending deletes. */
+/** Like `scanRows`, but skips the keys that a pending delete covers. */
 export function* scanKeys({ pendingDeletes }: WorkingSet, bounds: RowBounds, visit: Visitor): RowReads {
   const scan = { wantsMore: true };
   const visitLive: Visitor = (row, record) =>
@@ -109,7 +113,10 @@ export function* scanPage({ gte, lt }: RowBounds, limit = PAGE.limit, reverse = 
   return page;
 }
 
-/** The first keys of a range whose first rows are deleted all the time. */
+/**
+ * Reads the first keys of a range that is consumed from the front, like a queue. `isHead` lets the
+ * store skip the tombstones there.
+ */
 export function* scanHead(workingSet: WorkingSet, bounds: RowBounds, limit: number): RowReads<RowPage> {
   const page = { entries: [] as RowWithRecord[], more: false };
   if (workingSet.pendingDeletes.some((one) => overlaps(one, bounds))) {
@@ -125,10 +132,11 @@ export function* scanHead(workingSet: WorkingSet, bounds: RowBounds, limit: numb
 }
 
 /**
- * The first rows of a range with the changes of the working set, so any command may use it.
+ * Reads the first rows of a range, merged with the working set's changes. Unlike `scanRows`, this
+ * is safe in any command.
  *
- * @param isHead as for `scanHead`
- * @param readsAhead the next rows will soon be wanted too
+ * @param isHead the range is consumed from the front; see `scanHead`
+ * @param readsAhead the following rows will soon be read too
  */
 export function* scanCurrent(
   workingSet: WorkingSet,

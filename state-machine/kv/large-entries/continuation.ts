@@ -1,4 +1,7 @@
-/** A continuation is a further batch of a large entry. It takes the next rows of the remainder. */
+/**
+ * A large entry is applied in several batches. Each batch after the first is a continuation, which
+ * processes the next rows of the entry's remainder.
+ */
 
 import { keyOfRow } from '../key-order.js';
 import { findKey, removeKey } from '../keys/keys.js';
@@ -50,7 +53,7 @@ export function* runTasks(
 }
 
 function* deleteOlderKeys(workingSet: WorkingSet, entries: readonly RowWithRecord[]): RowReads {
-  // The others were set by the same transaction, after it had deleted the range.
+  // Skip the keys that the same transaction set after it had deleted the range.
   const older = entries.filter(([, record]) => decodeHeader(record).revision < workingSet.revision);
   for (const [row, record] of older) keepKey(workingSet, row, record);
   yield* removeKeys(
@@ -62,8 +65,8 @@ function* deleteOlderKeys(workingSet: WorkingSet, entries: readonly RowWithRecor
 
 function* removeKeys(workingSet: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): RowReads {
   yield* fetchRows(workingSet, rows);
-  // A purge within a continuation would make the hash chain depend on the size of the
-  // continuations.
+  // Skip keys that a pending delete covers. Purging them here would make the hash chain depend on
+  // the size of continuations.
   const live = rows.filter(
     (row) => findDelete(workingSet.pendingDeletes, row, workingSet.get(row)) === undefined,
   );

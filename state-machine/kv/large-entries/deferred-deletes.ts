@@ -39,8 +39,8 @@ import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 
 /**
- * The keys that the first batch takes from ranges, and the size of their rows. Both are part of the
- * format, since they decide the order of the entry's changes.
+ * The most keys, and bytes of rows, that the first batch deletes from ranges. Both limits are part
+ * of the state format, since they decide the order of the entry's changes.
  */
 export const FIRST_BATCH_KEYS_MAX = 1000;
 const FIRST_BATCH_BYTES_MAX = 1024 * 1024;
@@ -48,7 +48,7 @@ const FIRST_BATCH_BYTES_MAX = 1024 * 1024;
 /** The keys of the ranges that one entry deletes. */
 export class DeferredDeletes {
   readonly #workingSet: WorkingSet;
-  /** Disjoint. */
+  /** The deferred ranges, which never overlap. */
   readonly #ranges: RowBounds[] = [];
   #deferredKeys = 0;
   #keys = 0;
@@ -59,8 +59,8 @@ export class DeferredDeletes {
   }
 
   /**
-   * Whether the first batch has no room for a key that the scan has found. It always has for one
-   * that is in the working set, since other operations of a transaction may use it.
+   * Whether a scanned key must be deferred because the first batch is full. A key in the working
+   * set is never deferred, since other operations of the transaction may use it.
    */
   defers(row: Row, record: Buffer): boolean {
     if (!supports(this.#workingSet.format, 'continuations') || this.#workingSet.has(row)) return false;
@@ -71,8 +71,8 @@ export class DeferredDeletes {
   }
 
   /**
-   * Defers the keys of the range that are not in the working set. Returns how many are new, and how
-   * many of those have expired.
+   * Defers the range's keys that aren't in the working set. Returns how many keys were newly
+   * deferred, and how many of them have expired.
    */
   *add(bounds: RowBounds): RowReads<{ readonly count: number; readonly expired: number }> {
     const added = { count: 0, expired: 0 };
@@ -111,7 +111,8 @@ export class DeferredDeletes {
   *#measure(bounds: RowBounds): RowReads<Usage> {
     const workingSet = this.#workingSet;
     const usage = yield* measureKeys(workingSet, bounds);
-    // The store still has the expired keys that the command has deleted beforehand.
+    // The command may already have deleted expired keys that the store, and so `usage`, still
+    // counts.
     const gone = [...workingSet.changesIn(bounds)].flatMap(([row, record]) =>
       record === undefined ? row : [],
     );
@@ -124,7 +125,7 @@ export class DeferredDeletes {
   }
 }
 
-/** The keys of a lease that its end leaves out of the first batch. */
+/** The keys of an ending lease that don't fit in the first batch. */
 export interface DeferredLeaseKeys {
   readonly lease: LeaseId;
   readonly bounds: RowBounds;
@@ -132,8 +133,8 @@ export interface DeferredLeaseKeys {
 }
 
 /**
- * @param first the row of the first of these keys
- * @param attachedCount the rows that attach keys to the lease from there on
+ * @param first the row of the first deferred key
+ * @param attachedCount how many keys are attached to the lease, from `first` on
  */
 export function* findDeferredLeaseKeys(
   workingSet: WorkingSet,
@@ -172,7 +173,10 @@ export function* scheduleLeaseKeys(
   }
 }
 
-/** The keys of a lease in a range that `deletedBy` has ended; without it, those that exist. */
+/**
+ * Measures a lease's keys in a range: those covered by the pending delete `deletedBy`, or the live
+ * keys if it is omitted.
+ */
 function* measureAttached(
   workingSet: WorkingSet,
   lease: LeaseId,
@@ -196,7 +200,7 @@ function mayBePending(workingSet: WorkingSet, ranges: readonly RowBounds[]): boo
   return supports(workingSet.format, 'pendingDeletes') && count <= PENDING_RANGES_MAX;
 }
 
-/** Quotas get their room back at once, so that the range can be filled again. */
+/** Records a pending delete. Quota space is released immediately, so the range can be refilled. */
 function* addPending(
   workingSet: WorkingSet,
   keys: Pick<PendingDelete, 'kind' | 'lease' | 'keysLeft'>,

@@ -3,8 +3,8 @@
  * upgrade to state format 5. Only keys with escaped bytes move; their names, records and blobs
  * stay.
  *
- * The new row of one key may be the old row of another. So all that move are first staged in a
- * table of their own, and then put in place.
+ * One key's new row may be another key's old row, so all moving keys are first staged in a separate
+ * table, and then written to their new rows.
  */
 
 import { BYTE_ORDER, TEXT_ORDER, type KeyOrder } from '../key-order.js';
@@ -39,7 +39,7 @@ export function unstageKey(workingSet: WorkingSet, [row, record]: RowWithRecord)
   for (const [moved, value] of rowsOfKey(BYTE_ORDER, key, record)) workingSet.put(moved, value);
 }
 
-/** The rows whose names contain the key: its own, that of its deadline, and that of its lease. */
+/** The rows whose names contain the key: its record, its deadline row and its lease attachment. */
 function rowsOfKey(order: KeyOrder, key: string, record: Buffer): RowWithRecord[] {
   const { revision, deadlineMs } = decodeHeader(record);
   const lease = leaseOf(record);

@@ -48,7 +48,7 @@ export function* applyPurge(
   };
   yield* scanRows(lease === undefined ? left : attachedRowsIn(lease, left), visit, rowsMax + 1);
   next = rows.splice(yield* countKeysOfStep(workingSet, rows))[0] ?? next;
-  // This purges those of the keys that have not been set again.
+  // Fetching the keys purges them, except for keys that were set again after the delete.
   yield* fetchKeys(workingSet, rows);
   const ranges = pending.ranges.map((one) => (one === range ? { ...one, next } : one));
   workingSet.pendingDeletes = workingSet.pendingDeletes.map((one) =>
@@ -74,7 +74,9 @@ export function updatePendingDeletes(workingSet: WorkingSet): void {
   if (before.some((one, at) => one !== after[at])) workingSet.pendingDeletes = after;
 }
 
-/** The purged keys follow the other changes of the entry. */
+/**
+ * Records how many changes the deleting entry made itself. Purged keys are numbered after those.
+ */
 function countFirstBatch(workingSet: WorkingSet, pending: PendingDelete): PendingDelete {
   const { revision } = pending;
   Object.assign(workingSet.newestChange, { revision, commandIndex: 0 });
@@ -89,8 +91,8 @@ function recordPurged(
 ): PendingDelete {
   if (changes.length === 0) return pending;
   const { revision, changeCount, keysLeft } = pending;
-  // A node that has started from a snapshot may have a floor beyond the delete. Its pruner would
-  // never find these rows.
+  // A node that started from a snapshot may have trimmed its history past the delete's revision.
+  // Its pruner would never find history rows at that revision, so drop the blobs now instead.
   if (revision < decodeCount(workingSet.get(HISTORY_TRIMMED_ROW))) dropBlobs(workingSet, changes);
   else appendChanges(workingSet, changes, revision, changeCount);
   return { ...pending, changeCount: changeCount + changes.length, keysLeft: keysLeft - changes.length };

@@ -32,7 +32,7 @@ export const CHANGES_PER_ROW = 1000;
 
 export const FLAGS_AT = INTEGER_BYTES;
 const FLAG_FORMAT_5 = 0x2000_0000;
-/** The index of the entry that has purged its keys (8) precedes the changes. */
+/** Marks a row written by a purge. The purging entry's index (8) then precedes the changes. */
 const FLAG_PURGED = 0x1000_0000;
 const COUNT_MASK = 0x0fff_ffff;
 const LOG_TIME_AT = FLAGS_AT + 4;
@@ -41,11 +41,13 @@ const CHANGES_AT = WALL_TIME_AT + 8;
 const RECORD_ID_BYTES = INTEGER_BYTES + 2 + 4;
 /** The size of a change without its key. */
 const CHANGE_BYTES = 5 + 2 * RECORD_ID_BYTES;
-/** About what a version or a deletion mark takes beside its key and value. */
+/** The approximate size of a version or deletion mark, excluding its key and value. */
 const ROW_OVERHEAD_BYTES = 64;
 const NO_RECORD: RecordId = { etcdRevision: 0, changeIndex: 0, valueBytes: 0 };
 
-/** A change as its row holds it. The records are in `k` or in version rows. */
+/**
+ * A change as stored in a history row. It only refers to records, which are in key or version rows.
+ */
 export interface StoredChange {
   readonly kind: KeyChange['kind'];
   readonly keyRow: Row;
@@ -89,7 +91,7 @@ export function isFormat5(record: Buffer): boolean {
   return (record.readUInt32BE(FLAGS_AT) & FLAG_FORMAT_5) !== 0;
 }
 
-/** The entry that has written the row, if it has purged keys of an earlier revision; else 0. */
+/** If a purge wrote this row for an earlier revision, returns the purging entry's index; else 0. */
 export function readPurgedAt(record: Buffer): number {
   return (record.readUInt32BE(FLAGS_AT) & FLAG_PURGED) === 0 ? 0 : readInteger(record, CHANGES_AT);
 }

@@ -1,10 +1,11 @@
 /**
- * A step of the time of day is either time that has passed, as in an outage or a sleep, or the
- * correction of a wrong clock. Which steps a duration must count depends on when it began. So the
- * durations that begin between two steps share a **stopwatch**: the time of day, without the steps
- * that it has skipped. A step changes one row, and no deadline.
+ * Keeps durations, such as a job's delay, correct when the time of day jumps. A jump, or **step**,
+ * is either time that really passed, as in an outage or a sleep, or the correction of a wrong
+ * clock. Which steps a duration must count depends on when it began. So all durations that begin
+ * between two steps share a **stopwatch**: the time of day minus the steps that the stopwatch has
+ * skipped. A step then changes one row instead of every deadline.
  *
- *     step        a stopwatch from before both     one that starts between them
+ *     step        stopwatch started before both    stopwatch started between them
  *     +24 days    counts it, as it would a sleep
  *     -24 days    takes it back                    skips it
  */
@@ -16,26 +17,29 @@ import { WALL_CLOCK_ROW, encodeTime, type Row } from '../rows.js';
 import { supports } from '../state-format.js';
 
 export interface Stopwatch {
-  /** The time of day minus what it shows. */
+  /** The time of day minus the stopwatch's reading. */
   readonly skippedMs: number;
-  /** The sum of the steps that it has counted. */
+  /** The sum of the steps that the stopwatch has counted as elapsed time. */
   readonly countedMs: number;
-  /** How far the time of day may have been behind at its start, until that doubt ends. */
+  /**
+   * How far behind the time of day may have been when the stopwatch started. 0 once that is
+   * settled.
+   */
   readonly behindMs: number;
-  /** When it shows this, all its durations have ended. */
+  /** The reading at which all durations on this stopwatch have ended, so that it can be reused. */
   readonly endMs: number;
 }
 
-/** A step back that may yet be reversed. */
+/** A backward step of the time of day, which a later forward step may undo. */
 interface SetBack {
   readonly lengthMs: number;
-  /** The stopwatches that went back with it. */
+  /** The indexes of the stopwatches that were rewound by this step. This name is stored as JSON. */
   readonly followers: readonly number[];
 }
 
 export interface Corrections extends ClockUncertainty {
   readonly stopwatches: readonly Stopwatch[];
-  /** The stopwatch for new durations, unless the next one must start another. */
+  /** The stopwatch for new durations. Undefined if the next duration must start a new stopwatch. */
   readonly current?: number | undefined;
   /** The latest first. */
   readonly setBacks: readonly SetBack[];
@@ -52,17 +56,25 @@ export interface ClockState {
 
 export const STOPWATCHES_MAX = 32;
 const SET_BACKS_MAX = 8;
-/** A stopwatch takes new durations until it has counted this much, so elections use up none. */
+/**
+ * A stopwatch accepts new durations until its counted steps reach this sum, so the small steps
+ * caused by elections don't use up stopwatches.
+ */
 const SHARED_MS_MAX = 10_000;
-/** `endMs` is rounded up to this, so that few durations have to write it. */
+/**
+ * `endMs` is rounded up to a multiple of this, so that most new durations needn't rewrite the row.
+ */
 const END_STEP_MS = 60_000;
-/** A clock that was ahead may have drifted, so the step back may be longer by this factor. */
+/**
+ * A clock that jumped ahead may also drift, so the step that corrects it may be longer than the
+ * jump by up to this factor.
+ */
 const DRIFT_FACTOR = 1.1;
 
 const UNUSED: Stopwatch = { skippedMs: 0, countedMs: 0, behindMs: 0, endMs: 0 };
 export const NO_CORRECTIONS: Corrections = { stopwatches: [UNUSED], setBacks: [] };
 
-/** Each batch and each deadline reads the row, which seldom changes. */
+/** Caches the decoded row, which every batch and deadline reads but which seldom changes. */
 const decoded = new WeakMap<Buffer, Corrections>();
 
 /** The corrections follow the offset in `WALL_CLOCK_ROW`, as JSON. */
@@ -79,7 +91,7 @@ function save(
   offsetMs = workingSet.wallClockOffsetMs,
 ): void {
   const json = supports(workingSet.format, 'corrections') ? JSON.stringify(corrections) : '';
-  // Not in the chain, like the format: a state that has only this counts as unused.
+  // Left out of the hash chain, so that a cluster with no other writes still counts as unused.
   workingSet.putUnchained(WALL_CLOCK_ROW, Buffer.concat([encodeTime(offsetMs), Buffer.from(json)]));
 }
 
@@ -97,7 +109,9 @@ export function setWallClock(
   save(workingSet, { stopwatches, current, setBacks: after.setBacks, doubtMs, behindMs }, offsetMs);
 }
 
-/** The stopwatch counts that part of the step, and skips the rest. */
+/**
+ * Applies a step to a stopwatch, which counts `partMs` of it as elapsed time and skips the rest.
+ */
 function count(stopwatch: Stopwatch, stepMs: number, partMs: number): Stopwatch {
   return {
     ...stopwatch,
@@ -107,7 +121,11 @@ function count(stopwatch: Stopwatch, stepMs: number, partMs: number): Stopwatch 
   };
 }
 
-/** Time never runs backwards. A stopwatch that has counted as much may have done so wrongly. */
+/**
+ * Handles a backward step, which is always a correction, since real time never runs backwards. If a
+ * stopwatch has counted forward steps of about this length or more, they were probably the error,
+ * so the stopwatch is rewound. The other stopwatches skip the step.
+ */
 function stepBack({ stopwatches, setBacks }: Corrections, lengthMs: number): Corrections {
   const follows = ({ countedMs }: Stopwatch): boolean => lengthMs <= countedMs * DRIFT_FACTOR;
   const followers = stopwatches.flatMap((one, at) => (follows(one) ? [at] : []));
@@ -135,7 +153,11 @@ function stepForward(before: Corrections, stepMs: number): Corrections {
   };
 }
 
-/** The return of a clock may be longer than its steps back, by an outage that they have hidden. */
+/**
+ * Returns the latest backward steps that this forward step undoes. Say that a clock is set back by
+ * a day during a one-hour outage, so the step back is 23 hours. Its later correction is 24 hours. A
+ * forward step therefore counts as an undo if it is less than twice as long as the backward steps.
+ */
 function findReversed(setBacks: readonly SetBack[], stepMs: number): readonly SetBack[] {
   const latest = setBacks.filter((_, at) => sumLengths(setBacks.slice(0, at + 1)) < stepMs + JUMP_MS_MIN);
   return stepMs < 2 * sumLengths(latest) ? latest : [];
@@ -146,9 +168,10 @@ function sumLengths(setBacks: readonly SetBack[]): number {
 }
 
 /**
- * The stopwatch for a duration that begins now. A new one is set by the wall clocks, so that its
- * readings are dates and hold in an export. If all are in use, the one that ends first runs on, and
- * its durations take further steps as if they began now.
+ * Returns the stopwatch for a duration that begins now. A new stopwatch starts at the wall-clock
+ * time, so its readings are dates and stay meaningful in an export. If all stopwatches are in use,
+ * the one that ends first is reused, and its older durations treat later steps like the new
+ * duration does.
  */
 export function chooseStopwatch(workingSet: ClockState): number {
   const { corrections } = workingSet;
@@ -173,7 +196,7 @@ export function chooseStopwatch(workingSet: ClockState): number {
   return at;
 }
 
-/** Keeps a stopwatch in use until it shows that time. */
+/** Prevents a stopwatch from being reused until its reading reaches `untilMs`. */
 export function reserveStopwatch(workingSet: ClockState, at: number, untilMs: number): void {
   const { corrections } = workingSet;
   if (untilMs <= (corrections.stopwatches[at]?.endMs ?? -1)) return;

@@ -1,7 +1,8 @@
 /**
  * When a key expires, or a wait ends. A deadline is one number: 0 for never, a positive log time
- * for a time to live, or a negated reading of one of the `CLOCKS`. The bytes of floats sort by sign
- * and then by magnitude, so the index by deadline has a range for each, with the earliest first.
+ * for a time to live, or a negated reading of one of the `CLOCKS`. Encoded floats sort by sign and
+ * then by magnitude, so the deadline index has a separate range for log time and for each clock,
+ * each with its earliest deadline first.
  */
 
 import { DATE_MS_MAX } from '../../../api/write-options.js';
@@ -18,7 +19,7 @@ import {
   type Corrections,
 } from './corrections.js';
 
-/** One moment, by all clocks of the cluster. */
+/** One moment in time, with everything needed to read any of the cluster's clocks. */
 export interface ClusterTime {
   readonly logTimeMs: number;
   /** The time of day minus log time. */
@@ -34,18 +35,21 @@ export interface Expiry {
   readonly deadlineMs?: number | undefined;
 }
 
-/** A clock that counts outages. Its readings are from `first` to `last`, so they tell the clock. */
+/**
+ * A clock that keeps running during outages, unlike log time. Each clock's readings lie in its own
+ * range, `first` to `last`, so a deadline identifies its clock.
+ */
 export interface DeadlineClock {
   readonly first: number;
   readonly last: number;
-  /** The steps of the time of day that it has left out. */
+  /** The total of the time-of-day steps that this clock has skipped. */
   skippedMs(corrections: Corrections): number;
 }
 
-/** Up to the year 2286. All readings are safe integers. */
+/** The range of each stopwatch: dates up to the year 2286. All readings stay safe integers. */
 const SPAN_MS = 1e13;
 
-/** For dates. While the time of day is in doubt, it shows the earliest time that it may be. */
+/** The clock for dates. While the time of day is uncertain, it shows the earliest possible time. */
 const CALENDAR: DeadlineClock = {
   first: 0,
   last: DATE_MS_MAX,
@@ -60,7 +64,7 @@ const STOPWATCHES = Array.from({ length: STOPWATCHES_MAX }, (_, at): DeadlineClo
 
 const CLOCKS: readonly DeadlineClock[] = [CALENDAR, ...STOPWATCHES];
 
-/** The clocks that have been in use. Further ones join at the end of the list. */
+/** The clocks that have been used so far. New stopwatches are added at the end of the list. */
 export function listClocks({ corrections = NO_CORRECTIONS }: ClusterTime): readonly DeadlineClock[] {
   return CLOCKS.slice(0, 1 + corrections.stopwatches.length);
 }
@@ -83,12 +87,12 @@ export function readClock(clock: DeadlineClock, now: ClusterTime): number {
   return Math.min(clock.first + Math.max(0, timeMs), clock.last);
 }
 
-/** The latest date that has passed, even if the time of day is in doubt. */
+/** The latest date that has certainly passed, even if the time of day is uncertain. */
 export function readCalendar(now: ClusterTime): number {
   return readClock(CALENDAR, now);
 }
 
-/** What to subtract from a reading of the clock, to get the date for which it stands now. */
+/** The amount to subtract from a reading of this clock to convert it to a date, as of now. */
 export function offsetOfClock(clock: DeadlineClock, { corrections = NO_CORRECTIONS }: ClusterTime): number {
   return clock === CALENDAR
     ? 0
@@ -106,7 +110,7 @@ export function toDeadline({ ttlMs, expiresAt, deadlineMs }: Expiry, logTimeMs: 
 }
 
 export function deadlineAt(date: number): number {
-  // The date 0 has passed, too, and must not mean never.
+  // The date 0 is in the past, but the deadline 0 means never, so use 1 instead.
   return -Math.max(1, date);
 }
 
@@ -122,13 +126,16 @@ export function deadlineAfter(durationMs: number, workingSet: ClockState): numbe
   return deadlineMs;
 }
 
-/** Keeps the clock of a deadline in use until then. */
+/** Prevents the deadline's stopwatch from being reused before the deadline. */
 export function reserveClock(deadlineMs: number, workingSet: ClockState): void {
   const clock = findClock(deadlineMs);
   if (clock !== CALENDAR) reserveStopwatch(workingSet, STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
 }
 
-/** Undefined for a time to live. A correction moves the date of a duration, so that needs `now`. */
+/**
+ * Converts a deadline to a date; undefined for a time to live. A deadline on a stopwatch can only
+ * be converted with `now`, since clock corrections move its date.
+ */
 export function dateOfDeadline(deadlineMs: number, now?: ClusterTime): number | undefined {
   if (deadlineMs >= 0) return undefined;
   const clock = findClock(deadlineMs);
@@ -147,7 +154,7 @@ export function hasPassed(deadlineMs: number, now: ClusterTime): boolean {
   return timeLeftMs(deadlineMs, now) === 0;
 }
 
-/** The rows whose deadlines have passed, on the clock with which these rows begin. */
+/** Narrows one clock's range of the deadline index to the rows whose deadlines have passed. */
 export function dueRows({ gte }: RowBounds, now: ClusterTime): RowBounds {
   const deadlineMs = gte === TTL_ROWS.gte ? now.logTimeMs : -readClock(findClock(deadlineOfRow(gte)), now);
   return { gte, lt: rowsUnder(expiryRow(deadlineMs, '')).lt };
@@ -162,7 +169,7 @@ export function keyOfExpiryRow(row: Row, order = BYTE_ORDER): string {
   return order.decodeKey(row.slice(1 + INTEGER_BYTES));
 }
 
-/** For a row of an index by deadline: that of keys, or that of leases. */
+/** Works for rows of both deadline indexes: the keys' and the leases'. */
 export function deadlineOfRow(row: Row): number {
   return decodeTime(Buffer.from(row.slice(1, 1 + INTEGER_BYTES), 'latin1'));
 }

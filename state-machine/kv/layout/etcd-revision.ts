@@ -1,7 +1,7 @@
 /**
  * Revisions as etcd clients see them. A native revision is the index of a log entry, which a batch
- * of writes may share, but etcd clients expect one revision per transaction. So theirs is `index *
- * 1024 + commandIndex`, which fits into etcd's 64 bits.
+ * of writes may share, but etcd clients expect one revision per transaction. So an etcd revision is
+ * `index * 1024 + commandIndex`, which fits into etcd's 64 bits.
  */
 
 import type { Row } from '../rows.js';
@@ -21,7 +21,9 @@ const POSITION_BYTES = 8;
 /** The number of entries per increment of the upper 32 bits. */
 const STEP = 2 ** 32 / COMMANDS_MAX;
 
-/** The result is a safe integer: a restore that would start beyond them is refused. */
+/**
+ * The result is a safe integer, since a restore that would start at too high a revision is refused.
+ */
 export function etcdRevisionOf({ revision, commandIndex }: CommandPosition): number {
   return revision * COMMANDS_MAX + commandIndex;
 }

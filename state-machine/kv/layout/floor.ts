@@ -1,6 +1,6 @@
 /**
- * How far back the history of a node goes, and how large it is. Only the compaction is the same on
- * every node: each deletes old rows by itself (`docs/internals/state-machine.md`).
+ * How far back a node's history goes, and how large it is. Only the compaction revision is the same
+ * on every node; each node prunes old rows independently (`docs/internals/state-machine.md`).
  */
 
 import {
@@ -22,7 +22,10 @@ export const VERSIONS_SINCE_ROW: Row = 'mversions';
 export const HISTORY_COUNT_ROW: Row = 'mhistory';
 export const HISTORY_BYTES_ROW: Row = 'mhistorybytes';
 
-/** Hold the part of those two that this node has deleted. So each row has only one writer. */
+/**
+ * Hold the number and size of the revisions that this node has pruned. They are separate from the
+ * two rows above, so that the state machine and the pruner never write the same row.
+ */
 export const PRUNED_COUNT_ROW: Row = 'mpruned';
 export const PRUNED_BYTES_ROW: Row = 'mprunedbytes';
 

@@ -46,19 +46,19 @@ export interface Origin {
 }
 
 export interface KeepRule {
-  /** The revision that created it. */
+  /** The revision at which the rule was created. */
   readonly id: number;
-  /** What the rows of its keys begin with. */
+  /** The prefix of the rows of the keys that the rule covers. */
   readonly prefixRow: Row;
   /** A removed rule covers no key, and is stored only until its changes are dropped. */
   readonly isRemoved?: boolean | undefined;
-  /** For each key. */
+  /** The most changes kept per key. */
   readonly changesMax: number;
-  /** For all keys together. */
+  /** The most bytes kept for all of the rule's keys together. */
   readonly bytesMax: number;
   readonly changes: number;
   readonly bytes: number;
-  /** The numbers of its changes are at least `first`, and below `next`. */
+  /** The rule's changes are numbered from `first` (inclusive) to `next` (exclusive). */
   readonly first: number;
   readonly next: number;
 }
@@ -70,7 +70,7 @@ export interface KeptChange extends Pick<KeyChange, 'kind' | 'key'> {
   readonly written?: Buffer | undefined;
   /** The header of the record before the change; absent if the key was missing. */
   readonly replaced?: Buffer | undefined;
-  /** The replaced value has a row. It has none if it was erased, or too large to be kept. */
+  /** Whether the replaced value is stored. False if it was erased, or was too large to keep. */
   readonly hasValue?: boolean | undefined;
   /** Who has erased the replaced value. */
   readonly erased?: Origin | undefined;
@@ -136,7 +136,10 @@ export function decodeKeptRefs(record: Buffer | undefined): readonly KeptRef[] {
 
 const NO_RULES: readonly KeepRule[] = [];
 
-/** The record passes from batch to batch, so writes outside the rules never decode it. */
+/**
+ * Caches the decoded rules. The same record is handed from batch to batch, so it is decoded again
+ * only when a rule changes.
+ */
 const decodedRules = new WeakMap<Buffer, readonly KeepRule[]>();
 
 export function decodeKeepRules(record: Buffer | undefined): readonly KeepRule[] {
@@ -166,12 +169,12 @@ export function findOverlappingRules(rules: readonly KeepRule[], prefixRow: Row)
   );
 }
 
-/** The size of the oldest changes that the rule has yet to drop. */
+/** How many bytes of old changes the rule must still drop to be within its limit. */
 export function measureExcess({ isRemoved, bytes, bytesMax }: KeepRule): number {
   return isRemoved === true ? bytes : Math.max(0, bytes - bytesMax);
 }
 
-/** What `limits.dataBytes` limits, from the records of `DATA_BYTES_ROW` and `KEEP_RULES_ROW`. */
+/** The size that `limits.dataBytes` applies to: all keys and values, plus the kept changes. */
 export function decodeStoredBytes(dataBytes: Buffer | undefined, rules: Buffer | undefined): number {
   return decodeKeepRules(rules).reduce((sum, { bytes }) => sum + bytes, decodeCount(dataBytes));
 }

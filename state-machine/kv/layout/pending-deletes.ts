@@ -30,13 +30,13 @@ export interface PendingDelete {
   /** Set if it deletes only the keys of this lease. */
   readonly lease?: LeaseId | undefined;
   readonly kind: 'delete' | 'expired';
-  /** For the rules that keep its changes; absent if there were no rules. */
+  /** The delete's time and author, for keep rules. Absent if there were no rules. */
   readonly origin?: Origin | undefined;
-  /** The changes of that revision that the history has so far. */
+  /** How many changes of the delete's revision are in the history so far. */
   readonly changeCount: number;
   /** The keys that are still stored. Each adds a change when it is purged. */
   readonly keysLeft: number;
-  /** Disjoint. */
+  /** The deleted ranges, which never overlap. */
   readonly ranges: readonly PendingRange[];
 }
 
@@ -65,7 +65,9 @@ export function decodePendingDeletes(record: Buffer | undefined): readonly Pendi
   return record === undefined ? NONE : decode(PENDING_DELETES, record);
 }
 
-/** The delete that has ended this stored record, if any. Its header suffices. */
+/**
+ * The pending delete that covers this stored record, if any. Only the record's header is needed.
+ */
 export function findDelete(
   pending: readonly PendingDelete[],
   row: Row,
@@ -105,13 +107,16 @@ export function countKeysLeft(pending: readonly PendingDelete[]): number {
   return pending.reduce((sum, { keysLeft }) => sum + keysLeft, 0);
 }
 
-/** The changes of that revision, with those still to be purged; undefined if it is not pending. */
+/**
+ * The total number of changes at this revision, including keys not yet purged. Undefined if the
+ * revision has no pending delete.
+ */
 export function countAllChanges(pending: readonly PendingDelete[], revision: number): number | undefined {
   const found = pending.find((one) => one.revision === revision);
   return found && found.changeCount + found.keysLeft;
 }
 
-/** Notes that a key is set. Returns `pending` itself if that changes nothing. */
+/** Records that a key was set inside a deleted range. Returns the same array if nothing changes. */
 export function markRefilled(pending: readonly PendingDelete[], row: Row): readonly PendingDelete[] {
   const isNew = (range: PendingRange): boolean => contains(range, row) && !contains(range.refilled, row);
   const isConcerned = ({ lease, ranges }: PendingDelete): boolean =>
@@ -133,7 +138,7 @@ function contains(bounds: RowBounds | undefined, row: Row): boolean {
 }
 
 export interface RangePart extends RowBounds {
-  /** Deleted keys may still be stored in it, so a count of its rows is no count of its keys. */
+  /** The part may still store deleted keys, so its row count can exceed its key count. */
   readonly isMixed: boolean;
 }
 
@@ -172,7 +177,9 @@ export function subtractRanges(bounds: RowBounds, others: readonly RowBounds[]):
   );
 }
 
-/** Replaces what `part` has within `bounds`, and drops empty ranges. */
+/**
+ * Replaces the overlap of `part` and `bounds` with the result of `replace`, and drops empty ranges.
+ */
 function cut<T extends RowBounds>(part: T, bounds: RowBounds, replace: (inside: T) => T | undefined): T[] {
   const { gte, lt } = intersect(part, bounds);
   if (gte >= lt) return [part];

@@ -7,7 +7,7 @@ import { rowsUnder, type RowBounds, type Row } from '../rows.js';
 const QUOTA_PREFIX = 'o';
 export const QUOTA_ROWS: RowBounds = rowsUnder(QUOTA_PREFIX);
 
-/** Holds the number of those rows. */
+/** Holds the number of quota rows. */
 export const QUOTA_COUNT_ROW: Row = 'mquotacount';
 
 /** Before state format 10, it holds all quotas one after the other; absent if there are none. */
@@ -34,7 +34,7 @@ const QUOTAS: Field<readonly Quota[]> = rest(
   struct({ keysMax: INTEGER, bytesMax: INTEGER, keys: INTEGER, bytes: INTEGER, prefix: KEY }),
 );
 
-/** For either kind of row. */
+/** Encodes one quota's own row, or the row that all quotas share before state format 10. */
 export function encodeQuotas(quotas: readonly Quota[]): Buffer {
   return encode(QUOTAS, quotas);
 }

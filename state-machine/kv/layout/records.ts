@@ -15,7 +15,7 @@ import {
 } from '../codec/integers.js';
 import { RECORD_HEADER_BYTES_MAX, blobRowAt, type Row } from '../rows.js';
 
-/** Part of the format, the same on every node. Below it, a second row costs more than it saves. */
+/** Part of the state format. For smaller values, a separate row would cost more than it saves. */
 export const INLINE_BYTES_MAX = 2048;
 
 const LENGTH_AT = 2 * INTEGER_BYTES;

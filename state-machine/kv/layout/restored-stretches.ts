@@ -11,7 +11,8 @@ type RowWithRecord = readonly [row: Row, record: Buffer];
  * read them all again.
  */
 export class RestoredStretches {
-  // The format comes after the keys, but every format that stores stretches has this order.
+  // A backup's format row comes after its keys, so the order isn't known yet. Byte order is safe to
+  // assume, since every format that stores stretches uses it.
   readonly #cutter = new StretchCutter(KEY_ROWS, BYTE_ORDER);
   #format = decodeFormat(undefined);
 

@@ -4,8 +4,8 @@
  * Results are grouped into buckets of `RESULTS_PER_ROW` sequence numbers, one row each, since a
  * client with many writes in flight has them applied, stored and dropped many at a time. Layout of
  * a result: its index in the bucket (1), the fingerprint of its update (8), its length (4), and the
- * result itself (`state-machine/codec/results.ts`). From state format 5 on, a large result has a
- * row of its own, and the length 0 in its bucket, which is rewritten with every further result.
+ * result itself (`state-machine/codec/results.ts`). From state format 5 on, a large result has its
+ * own row and the length 0 in its bucket, because the bucket is rewritten with every new result.
  */
 
 import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
@@ -119,7 +119,7 @@ export interface StoredResult {
  */
 export class ResultBucket {
   readonly #firstSeq: number;
-  /** Each has whole results. */
+  /** The encoded results. No result is split across parts. */
   #parts: Buffer[];
 
   constructor(bucket: number, record: Buffer | undefined) {

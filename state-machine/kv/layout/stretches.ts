@@ -8,7 +8,10 @@ import type { KeyOrder } from '../key-order.js';
 import { decodeHeader } from './records.js';
 import type { Row, RowBounds } from '../rows.js';
 
-/** The keys of a new stretch. A count reads about as many. No result depends on it. */
+/**
+ * The number of keys in a new stretch, and so roughly how many keys a count must read. No result
+ * depends on it.
+ */
 export const STRETCH_KEYS = 256;
 
 /** A number of keys, and the size of their names and values, as quotas count it. */
@@ -19,7 +22,7 @@ export interface Usage {
 
 export interface Stretch extends RowBounds, Usage {}
 
-/** What a batch has added with the key of `row`. */
+/** How a batch changed the key count and size at `row`. */
 export interface UsageChange extends Readonly<Usage> {
   readonly row: Row;
 }
@@ -43,7 +46,7 @@ export function sumUsage(parts: readonly Readonly<Usage>[]): Usage {
   return total;
 }
 
-/** How many stretches end at or before the row. That is the position of the one that has it. */
+/** How many stretches end at or before the row, which is also the index of the row's stretch. */
 export function countEndedBy(stretches: readonly Stretch[], row: Row): number {
   let low = 0;
   for (let high = stretches.length; low < high;) {
@@ -100,7 +103,7 @@ export class StretchCutter {
     return true;
   };
 
-  /** At least one; the last one ends where the range does. */
+  /** Returns at least one stretch. The last stretch ends at the end of the range. */
   finish(): Stretch[] {
     return [...this.#complete, this.#endAt(this.#bounds.lt)];
   }
@@ -110,7 +113,10 @@ export class StretchCutter {
   }
 }
 
-/** Above `before`, and not above `after`. As in a B-tree, it keeps long keys out of memory. */
+/**
+ * The shortest row above `before` and not above `after`. As in a B-tree, short separators keep long
+ * keys out of memory.
+ */
 function shortestSeparator(before: Row, after: Row): Row {
   let common = 0;
   while (common < before.length && before[common] === after[common]) common += 1;

@@ -21,7 +21,7 @@ const DELETION_PREFIX = 'd';
 export const VERSION_ROWS: RowBounds = rowsUnder(VERSION_PREFIX);
 export const DELETION_ROWS: RowBounds = rowsUnder(DELETION_PREFIX);
 
-/** Ends the key. It sorts before every escaped byte, so a key sorts before those that extend it. */
+/** Terminates the key in a row. It sorts before any escaped byte, so `a` sorts before `ab`. */
 const KEY_END = '\0\0';
 const ESCAPED_ZERO = '\0\x01';
 
@@ -69,7 +69,7 @@ export function versionRow(keyRow: Row, { etcdRevision, changeIndex }: Omit<Reco
   return versionsFrom(keyRow, etcdRevision) + String.fromCharCode(inverse >>> 8, inverse & 0xff);
 }
 
-/** Where the versions of a key begin that were written at or before that revision. */
+/** The first row of the key's versions that were written at or before this revision. */
 export function versionsFrom(keyRow: Row, etcdRevision: number): Row {
   return VERSION_PREFIX + escapeKey(keyRow) + KEY_END + descending(etcdRevision);
 }

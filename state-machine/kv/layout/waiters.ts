@@ -1,6 +1,6 @@
 /**
  * The queue of a lock. Its row, `w` + the key of the first permit, has all waiters in order, and is
- * absent without any. A waiter is no key, so watches, listings and the history see only holders.
+ * absent without any. Waiters aren't keys, so watches, listings and the history see only holders.
  *
  * Layout of a waiter: its length (2), permits (2), deadline (8), revision (8), value (the rest).
  * Every command of a lock reads the whole queue, so waiters stay encoded.
@@ -27,7 +27,7 @@ const DEADLINE_AT = 4;
 const REVISION_AT = 12;
 const VALUE_AT = 20;
 
-/** A part of a record. */
+/** A view of one encoded waiter within a queue's record. */
 export class Waiter {
   readonly record: Buffer;
   readonly start: number;
@@ -49,22 +49,22 @@ export class Waiter {
     return new Waiter(record, 0);
   }
 
-  /** It takes only one of this many first permits. */
+  /** The waiter's number of permits. It only accepts a permit whose index is below this number. */
   get permits(): number {
     return this.record.readUInt16BE(this.start + PERMITS_AT);
   }
 
-  /** When it loses its place, in log time. */
+  /** The log time at which the waiter loses its place. */
   get deadlineMs(): number {
     return this.record.readDoubleBE(this.start + DEADLINE_AT);
   }
 
-  /** The entry in which it has last asked, and so had the right to. */
+  /** The revision of the waiter's latest request, at which its rights were still valid. */
   get revision(): number {
     return readInteger(this.record, this.start + REVISION_AT);
   }
 
-  /** What the key of the lock holds once it has its turn. */
+  /** The value to write to the permit's key when the waiter gets the lock. */
   get value(): Buffer {
     return this.record.subarray(this.start + VALUE_AT, this.end);
   }
@@ -92,7 +92,7 @@ export function decodeWaiters(record: Buffer | undefined, logTimeMs: number): Wa
   return waiters;
 }
 
-/** Neighbours in a record are copied together. */
+/** Encodes a queue. Waiters that are adjacent in the same record are copied as one slice. */
 export function encodeWaiters(waiters: readonly Waiter[]): Buffer {
   const runs: { record: Buffer; start: number; end: number }[] = [];
   for (const { record, start, end } of waiters) {

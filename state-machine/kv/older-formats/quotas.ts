@@ -36,7 +36,8 @@ export function addToSharedRow(
   const record = workingSet.get(QUOTAS_ROW);
   if (record === undefined) return;
   const keyBytes = Buffer.from(key);
-  // The record has the UTF-8 of each prefix, which is not its bytes if it has escaped ones.
+  // The record stores each prefix as UTF-8, which differs from its key bytes if it has escaped
+  // bytes.
   const mayCompareUtf8 = keyBytes.length === key.length || order === TEXT_ORDER;
   let updated: Buffer | undefined;
   for (let at = 0; at < record.length;) {

@@ -10,8 +10,8 @@ export type KeyAccess = { readonly right: 'read' | 'write' } & (
 );
 
 export interface Access {
-  /** Those of all branches, since it is not known beforehand which one is taken. */
+  /** The accesses of all branches, since the branch that will run isn't known in advance. */
   readonly keys: readonly KeyAccess[];
-  /** The leases to which it attaches keys. */
+  /** The leases to which the command attaches keys. */
   readonly leases: readonly LeaseId[];
 }

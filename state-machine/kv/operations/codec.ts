@@ -1,4 +1,4 @@
-/** The fields of which the codecs of operations consist. */
+/** The fields from which the operations' codecs are built. */
 
 import { listOptions, type OptionKind, type WriteName } from '../../../api/write-options.js';
 import { CommandFormatError } from '../codec/cursor.js';
@@ -32,7 +32,9 @@ export function isGiven(options: object, name: string): boolean {
   return value !== undefined && value !== false;
 }
 
-/** A bit for each option that is given (2), then these options. */
+/**
+ * Encodes a write's options: two bytes with a bit per option that is present, then those options.
+ */
 export function optionsField<Name extends WriteName>(write: Name): Field<Options<Name>> {
   const all = listOptions(write).map(([name, { kind }], at) => {
     const field: Field<unknown> = KINDS[kind];

@@ -1,10 +1,10 @@
 /**
- * Checks any number of compares of ranges in one pass over the keys. A compare is *open* from the
- * first key of its range until it fails. The open ones with the same target and operator are sorted
- * by operand, so a key finds those that it fails by a binary search, and never visits the others.
+ * Checks any number of range compares in one pass over the keys. A compare is *open* from the first
+ * key of its range until it fails. Open compares with the same target and operator are sorted by
+ * operand, so a binary search finds the ones that a key fails.
  *
- * For example, `version < 2`, `version < 5` and `version < 9` are open. A key with the version 5
- * closes the first two. Each of them has failed, unless its range has ended before that key.
+ * For example, `version < 2`, `version < 5` and `version < 9` are open. A key with version 5 closes
+ * the first two. Each of those fails, unless its range ended before that key.
  */
 
 import type { Row, RowBounds } from '../rows.js';
@@ -27,7 +27,7 @@ interface Group extends Pick<Compare, 'target' | 'operator'> {
 }
 
 export class CompareSweep {
-  /** Those that no key has reached yet, the next one last. */
+  /** The compares whose ranges the sweep hasn't reached yet, in reverse order. */
   readonly #waiting: RangeCompare[];
   readonly #groups: Group[] = [];
   readonly #fail: (txn: number) => void;

@@ -1,4 +1,4 @@
-/** The compares of a transaction, and what they ask of one key. */
+/** The compares of a transaction, and how to evaluate them for one key. */
 
 import type { Int64 } from '../codec/integers.js';
 import { etcdRevisionOf } from '../layout/etcd-revision.js';
@@ -26,7 +26,7 @@ export type Compare = KeyOrRange & { readonly operator: Operator } & (
     | { readonly target: 'value'; readonly operand: Uint8Array }
   );
 
-/** A number or the value of a key, or what it is compared with. */
+/** Either side of a compare: a number, or the bytes of a value. */
 export type Operand = Compare['operand'];
 
 export const NUMBER_READERS: Readonly<Record<NumberTarget, (record: Buffer) => Int64>> = {

@@ -30,23 +30,26 @@ export interface OperationDefinition<Op extends NamedOp, Refusal = OpRefusal, Ou
   /** Its options, each with the feature of the state that it needs. */
   readonly options?: Readonly<Record<string, { readonly feature: StateFeature }>>;
   readonly codec: Field<VariantOf<Op, 'op', Op['op']>>;
-  /** It writes keys that `prepare` does not tell the view, so it runs after all that rely on it. */
+  /**
+   * Set if the operation writes keys that `prepare` doesn't record in the view. It then runs after
+   * all operations that rely on the view.
+   */
   readonly runsLast?: true;
   /** The keys to fetch beforehand; by default its `key`. */
   keys?(op: Op, format?: number): readonly string[];
-  /** What it reads and writes, and so the rights that its client needs. */
+  /** The keys that the operation reads and writes, which determine the rights its client needs. */
   access(op: Op): readonly KeyAccess[];
   /**
-   * What it adds and frees, for limits and quotas. No value may become longer than it says here.
-   * The state machine knows no settings, so an operation that extends a value has to carry
-   * `limits.valueBytes` in a field, and to refuse a longer result.
+   * The writes that the operation may make, for checking limits and quotas. No value may end up
+   * longer than planned. The state machine can't read settings, so an operation that extends a
+   * value must carry `limits.valueBytes` in a field and refuse a longer result.
    */
   plan(op: Op, known: KnownKeys | undefined): readonly PlannedOp[];
   /** Whether it may read values of any size. */
   readsValues?(op: Op): boolean;
   /** Converts what an older format has stored. This takes effect even if the command is refused. */
   convert?(workingSet: WorkingSet, op: Op): RowReads;
-  /** Why its command must not run at all. Like `holds`, it sees the state before the command. */
+  /** Returns a reason to refuse the whole command, if any. It sees the state before the command. */
   findRefusal?(
     view: PlanningView,
     op: Op,
@@ -54,31 +57,36 @@ export interface OperationDefinition<Op extends NamedOp, Refusal = OpRefusal, Ou
   ): RowReads<Refusal | CheckFailed | undefined>;
   /** Whether its conditions hold. */
   holds?(workingSet: ReadonlyWorkingSet, op: Op): boolean;
-  /** Decides what it does after the earlier operations, and tells the view. Changes nothing. */
+  /**
+   * Decides the operation's effect, given the earlier operations, and records it in the view. It
+   * doesn't change the working set.
+   */
   prepare(
     view: PlanningView,
     op: Op,
   ): PreparedOp<Outcome> | Refusal | RowReads<PreparedOp<Outcome> | Refusal>;
 }
 
-/** An operation of this folder. */
+/** An operation on plain keys, as opposed to a queue operation. */
 export interface PlainOperation<Op extends PlainOp, Refusal = OpRefusal> extends OperationDefinition<
   Op,
   Refusal
 > {
-  /** What a transaction with checks reports of it. */
+  /** Converts the outcome to the result that a transaction with checks returns. */
   result(outcome: OpOutcome, op: Op, format: number): PlainOpResult;
 }
 
 /** An operation whose effect is decided. */
 export interface PreparedOp<Outcome = OpOutcome> {
-  /** It lacks a key or a lease. Any other refusal of the command is reported before this one. */
+  /**
+   * Set if a required key or lease is missing. Any other refusal of the command takes precedence.
+   */
   readonly missingPrecondition?: KeyMissing | LeaseFailure | undefined;
-  /** Can't fail. Only here does an operation get the means to write. */
+  /** Performs the operation, and can't fail. Only this method gets a writable working set. */
   execute(txn: Pick<TxnView, 'workingSet'>): Outcome | RowReads<Outcome>;
 }
 
-/** The operations that a command may have. `Refusal` has those beyond `OpRefusal`. */
+/** The operations that a command may contain. `Refusal` is their refusals beyond `OpRefusal`. */
 export interface OperationTable<Op extends NamedOp, Refusal, Outcome = OpOutcome> {
   definitionOf(op: Op): Omit<OperationDefinition<Op, Refusal | OpRefusal, Outcome>, 'codec'>;
   /** Fetches the keys that the operations with `runsLast` are likely to write. */

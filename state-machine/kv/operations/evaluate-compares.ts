@@ -13,7 +13,7 @@ import { CompareSweep, type RangeCompare } from './compare-sweep.js';
 import { NUMBER_READERS, holdsFor, holdsForMissingKey, type Compare, type NumberTarget } from './compares.js';
 import type { PlanningView } from './txn-view.js';
 
-/** The total size of the values that compares may still read. Each compare counts its own. */
+/** How many bytes of values the compares may still read. A value counts once per compare. */
 export interface ValueBudget {
   bytes: number;
 }
@@ -74,7 +74,7 @@ function* holdsAlone(view: PlanningView, compare: Compare, budget: ValueBudget):
   return holds ?? holdsForMissingKey(compare);
 }
 
-/** Each of the sorted compares, with the part of its range that those before it don't cover. */
+/** Yields each of the sorted compares with the part of its range that no earlier compare covers. */
 function* withNewParts(compares: readonly RangeCompare[]): Generator<readonly [RangeCompare, RowBounds]> {
   let end: Row = '';
   for (const one of compares) {
@@ -93,7 +93,7 @@ function* keepKeysOfValues(
   budget: ValueBudget,
 ): RowReads<Row[]> {
   const rows: Row[] = [];
-  // At each position, the sum over the rows before it.
+  // Prefix sums: element `i` is the total over the first `i` rows.
   const [valueBytes, entryBytes] = [[0], [0]];
   for (const [{ gte, lt }, part] of withNewParts(compares)) {
     if (gte >= lt) continue;

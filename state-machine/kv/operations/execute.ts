@@ -50,7 +50,8 @@ export function* executeOps<Op extends NamedOp, Refusal extends object, Outcome 
   });
   if (failed.length > 0) return { status: 'check-failed', failed };
 
-  // The delete of a range may leave keys to continuations, but never those that are fetched.
+  // A range delete may defer keys to continuations, but never fetched keys. So first fetch the keys
+  // that the `runsLast` operations need.
   if (ops.some(isRange)) yield* table.fetchLastKeys(workingSet, ops);
   const plan: { readonly prepared: PreparedOp<Outcome>; readonly at: number; readonly isLast: boolean }[] =
     [];

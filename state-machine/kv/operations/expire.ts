@@ -23,8 +23,8 @@ export const EXPIRE: PlainOperation<ExpireOp> = {
   prepare(view, op) {
     const row = view.workingSet.order.keyRow(op.key);
     if (!view.exists(row)) return { execute: () => MISSING };
-    // Whether a key survives must not depend on how soon the leader finds that its time is up. It
-    // is deleted here, so that no later read finds what this answer has called missing.
+    // Treat an expired key as missing, however late the leader would remove it. Delete it here too,
+    // so that no later read finds a key that this result reports as missing.
     if (view.isOverdue(row)) {
       view.write(row, undefined);
       return {

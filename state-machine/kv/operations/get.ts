@@ -1,4 +1,4 @@
-/** `get`: reads a key or a range within a transaction. A lone read needs no entry of the log. */
+/** `get`: reads a key or a range within a transaction. A standalone read doesn't use the log. */
 
 import { INTEGER, PRESENT, UINT16, concat, struct } from '../codec/fields.js';
 import { KEYS } from './codec.js';

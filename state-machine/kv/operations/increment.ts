@@ -106,7 +106,8 @@ function putCounter(
   const deadlineMs = record === undefined ? 0 : decodeHeader(record).deadlineMs;
   putKey(workingSet, found, {
     value,
-    // Not `keepTtl`: this may round the last bit of the deadline, which is part of the hash chain.
+    // `keepTtl` would be simpler, but this subtraction may round the deadline's last bit, and the
+    // hash chain depends on that bit.
     ttlMs: deadlineMs === 0 ? ttlMs : deadlineMs - workingSet.logTimeMs,
     expiresAt: deadlineMs === 0 ? expiresAt : dateOfDeadline(deadlineMs, workingSet),
     lease: record && leaseOf(record),

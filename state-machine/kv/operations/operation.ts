@@ -1,4 +1,4 @@
-/** The operations on keys, of which lone writes and both forms of a transaction consist. */
+/** The operations on keys. Standalone writes and both forms of transaction are built from them. */
 
 import type { MapOptions, WriteName } from '../../../api/write-options.js';
 import type { LeaseId } from '../codec/integers.js';
@@ -24,8 +24,9 @@ export interface GetOptions {
   /** Returns only the first entries; all are counted. */
   readonly limit?: number;
   /**
-   * Finds nothing, since the caller reads these keys from the history, on which no result of an
-   * entry may depend. Requires state format 5.
+   * The operation returns nothing, because the proposing node reads these keys from its history. An
+   * entry's result must not depend on the history, which differs between nodes. Requires state
+   * format 5.
    */
   readonly isExternal?: boolean;
   /**
@@ -65,7 +66,7 @@ export interface ExpireOp extends Options<'expire'> {
 
 export type PlainOp = GetOp | SetOp | DeleteOp | Increment | ExpireOp;
 
-/** What the executor knows of an operation, which may also be one of a layer above. */
+/** What the executor needs to know about any operation, including queue operations. */
 export type NamedOp = KeyOrRange & { readonly op: string };
 
 /** Holds if the key is at this revision; 0 requires that the key does not exist. */
@@ -84,13 +85,13 @@ export interface TxnEntry extends KeyMetadata {
 
 export interface DeferredExpired {
   /**
-   * The expired keys that a large delete has left to purges; absent if there are none. Its count
-   * leaves them out, except in the result that a session stores (`state-machine/stored-result.ts`).
+   * How many expired keys a large delete left for later purges; absent if none. The delete's count
+   * excludes them, except in the result stored in a session (`state-machine/stored-result.ts`).
    */
   readonly deferredExpired?: number;
 }
 
-/** What an operation has done. A transaction with compares reports it as it is. */
+/** What an operation did. A transaction with compares returns this unchanged. */
 export interface OpOutcome extends DeferredExpired {
   /** The number of keys that the operation has found. */
   readonly count: number;
@@ -109,7 +110,7 @@ export interface KeyMissing {
 /** Conditions did not hold; nothing changed. */
 export interface CheckFailed {
   readonly status: 'check-failed';
-  /** Their positions, in the checks followed by the operations. */
+  /** The positions of the failed conditions. The checks are numbered first, then the operations. */
   readonly failed: readonly number[];
 }
 
@@ -123,7 +124,7 @@ export type OpRefusal =
   /** See `GetOptions.failureId`. */
   | { readonly status: 'aborted'; readonly failureId: number };
 
-/** What a transaction with checks reports of an operation. */
+/** An operation's result in a transaction with checks. */
 export type PlainOpResult =
   | ({ readonly status: 'prefix-deleted'; readonly deleted: number } & DeferredExpired)
   | { readonly status: 'found'; readonly count: number; readonly entries: readonly TxnEntry[] }

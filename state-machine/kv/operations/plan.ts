@@ -1,6 +1,6 @@
 /**
- * What a command adds and frees, as the leader can tell before it proposes it. A plan assumes the
- * worst about each key that the leader has not read.
+ * Estimates the keys and bytes that a command adds and frees, so that the leader can check limits
+ * before proposing it. The plan assumes the worst case for every key that the leader hasn't read.
  */
 
 import { countBelow, type KeyRange } from '../key-order.js';
@@ -11,9 +11,9 @@ import type { DeleteOp, GetOp, SetOp } from './operation.js';
 
 /** An operation, as limits and quotas see it. */
 export type PlannedOp = (GetOp | SetOp | DeleteOp) & {
-  /** It may or may not be executed with the others of its branch. */
+  /** The operation may be skipped even if its branch runs. */
   readonly isOptional?: boolean;
-  /** The state machine leaves it out if a quota has no room. So it is no reason for a refusal. */
+  /** The state machine skips the write if a quota is full, so the leader needn't refuse it. */
   readonly ifRoom?: boolean;
   /** What the state machine stores besides the value. */
   readonly extraBytes?: number;
@@ -23,7 +23,7 @@ interface ReadKeys {
   /** Undefined for a missing key. */
   readonly records: ReadonlyMap<string, Buffer | undefined>;
   readonly format: number;
-  /** About that which the command will get. */
+  /** The approximate revision that the command will get. */
   readonly revision: number;
 }
 
@@ -32,7 +32,7 @@ export class KnownKeys {
   readonly #read: ReadKeys;
   readonly #parent: KnownKeys | undefined;
   readonly #forgotten = new Set<string>();
-  /** The existing keys that no range has taken yet, in order. */
+  /** The sorted rows of the existing keys that `takeRange` hasn't returned yet. */
   #rows: Row[] | undefined;
 
   constructor(read: ReadKeys, parent?: KnownKeys) {
@@ -69,7 +69,7 @@ export class KnownKeys {
     return record && decodeHeader(record).valueBytes;
   }
 
-  /** The keys of the range that were read. Each is returned once, however ranges overlap. */
+  /** The known keys in the range. Each key is returned only once, even if ranges overlap. */
   takeRange(range: KeyRange): string[] {
     const { records, format } = this.#read;
     const order = keyOrderOf(format);

@@ -71,7 +71,7 @@ function keepsNothing(op: SetOp): op is SetOp & Options<'set'> & { readonly valu
   return op.value !== undefined && op.lease !== 'kept';
 }
 
-/** The keys that the same transaction attaches don't count toward the limit of a lease. */
+/** Keys that the same transaction attaches don't count toward a lease's key limit. */
 function findMissingPrecondition(
   workingSet: ReadonlyWorkingSet,
   op: SetOp,

@@ -44,20 +44,22 @@ export interface FoundKeys {
 
 type RangeUse = 'read' | 'delete' | 'take';
 
-/** What operations get until all of them are decided. Nothing in it can change a key. */
+/** The view that operations get while they are planned. It has no way to change a key. */
 export interface PlanningView extends Omit<TxnView, 'workingSet' | 'commit'> {
   readonly workingSet: ReadonlyWorkingSet;
 }
 
 export class TxnView {
   readonly workingSet: WorkingSet;
-  /** The keys that the first batch leaves out. Only a command with a range has some. */
+  /**
+   * The keys that a range delete defers past the first batch. Unset for commands without a range.
+   */
   #deferred: DeferredDeletes | undefined;
   readonly #limit: ReadLimit;
   readonly #budget = new RangeBudget();
-  /** Undefined for a deleted key. */
+  /** The values written by the operations planned so far; undefined for a deleted key. */
   readonly #written = new Map<Row, Uint8Array | undefined>();
-  /** The keys that exist only through these writes. Sorted, since later ranges search them. */
+  /** The keys that those operations create. Sorted, since later range operations search them. */
   readonly #added: Row[] = [];
   /** The keys whose values are needed, and come from the state. */
   readonly #stored: Row[] = [];
@@ -72,7 +74,9 @@ export class TxnView {
     this.#limit = limit;
   }
 
-  /** Whether the transaction reads more than it may. What was found is incomplete then. */
+  /**
+   * Whether the transaction exceeds its read limits. If so, the keys found so far are incomplete.
+   */
   get isTooLarge(): boolean {
     return this.#isTooLarge || this.#budget.isExceeded || this.#returnedBytes > this.#limit.bytesMax;
   }
@@ -101,8 +105,8 @@ export class TxnView {
     if (this.#written.has(row)) return false;
     const { workingSet } = this;
     if (timeLeftMs(decodeHeader(recordOf(workingSet, row)).deadlineMs, workingSet) !== 0) return false;
-    // The hooks take care of other keys only in their turn, which changes keys unknown to this
-    // view.
+    // A key that the queue hooks expire doesn't count as overdue here: expiring it would change
+    // other keys that this view doesn't know about.
     return workingSet.hooks.endsAtDeadline(workingSet.order.keyOfRow(row));
   }
 
@@ -118,7 +122,9 @@ export class TxnView {
     );
   }
 
-  /** Opens a reader of a layer above, which must not change any key. */
+  /**
+   * Gives a higher layer, such as queues, read access to the working set. It must not change keys.
+   */
   openReader<Reader>(open: (workingSet: WorkingSet) => Reader): Reader {
     return open(this.workingSet);
   }
@@ -135,7 +141,9 @@ export class TxnView {
     }
   }
 
-  /** The value of this existing key will be written again. The first one may have any size. */
+  /**
+   * Records that this key's value will be rewritten. The first such value is exempt from the limit.
+   */
   willCopy(row: Row): void {
     const isFirst = this.#copiedBytes === 0;
     this.#copiedBytes += this.measureEntry(row);
@@ -143,7 +151,7 @@ export class TxnView {
     if (!this.#written.has(row)) this.#stored.push(row);
   }
 
-  /** Call once it is certain that the operations are executed, and before the first one is. */
+  /** Call once it is certain that the operations will run, and before the first one runs. */
   *commit(): RowReads {
     if (this.#stored.length > 0) yield* fetchValues(this.workingSet, this.#stored);
     if (this.#deferred !== undefined) yield* this.#deferred.schedule();
@@ -154,7 +162,7 @@ export class TxnView {
     return rows.map((row) => readEntry(this.workingSet, row));
   }
 
-  /** What an existing key counts against the limit. */
+  /** The size that an existing key counts toward the read limit. */
   measureEntry(row: Row): number {
     const valueBytes =
       this.#written.get(row)?.length ?? decodeHeader(recordOf(this.workingSet, row)).valueBytes;
@@ -209,13 +217,13 @@ export class TxnView {
 
   #isHidden(row: Row, record: Buffer, use: RangeUse): boolean {
     const { workingSet } = this;
-    // The command has deleted the expired keys that it names.
+    // Hide the expired keys that the command has already deleted from the working set.
     if (supports(workingSet.format, 'liveRanges') && workingSet.has(row) && workingSet.get(row) === undefined)
       return true;
     return use === 'read' && this.isExpired(row, record);
   }
 
-  /** @param use `take` deletes the keys and returns them, so they are bounded like one batch */
+  /** @param use `take` deletes the keys and returns them, so they must all fit in one batch */
   *#findInRange({ gte, lt }: RowBounds, limit: number, use: RangeUse): RowReads<FoundKeys> {
     const deferred = (this.#deferred ??= new DeferredDeletes(this.workingSet));
     const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
@@ -230,7 +238,8 @@ export class TxnView {
         firstDeferred = row;
         return false;
       }
-      // The store still has what an operation's `convert` has removed. Format 7 counts such a key.
+      // Skip a key that an operation's `convert` has removed but the store still has. Once `limit`
+      // is reached, format 7 counts such a key.
       if (use !== 'delete' && stored.length < limit && this.workingSet.has(row) && !this.exists(row))
         return true;
       count += 1;
@@ -264,9 +273,9 @@ export class TxnView {
   }
 
   /**
-   * What a scan would count: the keys of the store, less those that are expired, or that this
-   * command deletes. Undefined if there are too many of those. The stretches differ between nodes,
-   * so nothing but the cost may depend on whether this is used.
+   * Computes the count that a scan would give: the stored keys, minus expired keys and keys that
+   * this command deletes. Returns undefined if there are too many of those to look up. Stretches
+   * differ between nodes, so using them may affect only the cost, never the result.
    */
   *#countByStretches(bounds: RowBounds): RowReads<number | undefined> {
     const { workingSet } = this;
