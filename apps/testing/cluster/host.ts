@@ -218,6 +218,11 @@ export class Host {
     this.clockRate = rate;
   }
 
+  /** The clock of the current process. Its timers wait during a pause, and end with the process. */
+  get clock(): Clock {
+    return this.#clock(this.#generation);
+  }
+
   #clock(generation: number): Clock {
     return {
       ...clockOf(

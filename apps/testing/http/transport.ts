@@ -45,7 +45,8 @@ function findNode(cluster: SimulatedCluster, origin: string): Peer | undefined {
   const host = cluster.hostList.find((one) => originOf(one) === origin);
   const service = host?.service;
   if (host === undefined || service === undefined) return undefined;
-  const server = servers.get(service) ?? createServer(host.id, service, (error) => cluster.fail(error));
+  const server =
+    servers.get(service) ?? createServer(host.id, service, (error) => cluster.fail(error), host.clock);
   servers.set(service, server);
   return {
     id: host.id,

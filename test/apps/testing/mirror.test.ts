@@ -235,3 +235,22 @@ test('sync ends with its time limit, its signal, and its mirror', async (t) => {
   const [code] = await cluster.until(() => Promise.all([codeOf(mirror.sync()), mirror.close()]));
   t.deepEqual([code, await codeOf(mirror.sync())], ['closed', 'closed']);
 });
+
+test('a mirror reports within four seconds that a partition has cut off its node', async (t) => {
+  const cluster = simulateCluster({ seed: 1 });
+  const kv = cluster.client();
+  const mirror = await cluster.until(() => kv.mirror('m/'));
+  const connections: boolean[] = [];
+  mirror.onConnectionChange((isConnected) => connections.push(isConnected));
+  await cluster.run('10s');
+  t.deepEqual(connections, []);
+
+  cluster.partition();
+  await cluster.run('4s');
+  t.deepEqual(connections, [false]);
+
+  cluster.heal();
+  await cluster.until(() => kv.set('m/a', 'healed'));
+  await cluster.run('3s');
+  t.deepEqual([connections, mirror.get('m/a')], [[false, true], 'healed']);
+});

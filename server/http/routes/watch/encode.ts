@@ -6,7 +6,7 @@ import { progressComment, SWITCH_EVENT } from '../../../../api/watch-stream.js';
 import type { ChangeEvent } from '../../../../store/changes.js';
 import type { WatchItem } from '../../../service/service.js';
 import { wireEntry, wireValue } from '../../answer.js';
-import { timeSliced, isLarge, stringifyInSlices } from '../../time-slices.js';
+import { type TimeSlicer, isLarge, stringifyInSlices } from '../../time-slices.js';
 
 export function encodeWatchItem(item: WatchItem): string {
   switch (item.type) {
@@ -36,19 +36,25 @@ export function toBytes(text: string): Buffer {
 /** Watches share their events. */
 const encoded = new WeakMap<ChangeEvent, Promise<readonly (string | Buffer)[]>>();
 
-export function encodeOnce(event: ChangeEvent): Promise<readonly (string | Buffer)[]> {
+export function encodeOnce(
+  event: ChangeEvent,
+  timeSliced: TimeSlicer,
+): Promise<readonly (string | Buffer)[]> {
   let parts = encoded.get(event);
   if (parts === undefined) {
-    parts = encodeEvent(event);
+    parts = encodeEvent(event, timeSliced);
     encoded.set(event, parts);
   }
   return parts;
 }
 
-async function encodeEvent(event: ChangeEvent): Promise<readonly (string | Buffer)[]> {
+async function encodeEvent(
+  event: ChangeEvent,
+  timeSliced: TimeSlicer,
+): Promise<readonly (string | Buffer)[]> {
   const { value, replaced } = event.change;
   if (isLarge((value?.length ?? 0) + (replaced?.value.length ?? 0)))
-    return [headOfChange(event), await stringifyInSlices(() => eventOf(event)), END];
+    return [headOfChange(event), await stringifyInSlices(() => eventOf(event), timeSliced), END];
   return [await timeSliced(() => toBytes(encodeWatchItem(event)))];
 }
 

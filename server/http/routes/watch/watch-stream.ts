@@ -1,9 +1,9 @@
 /** The body of `GET /watch`: the events of one or more watches (`api/watch-stream.ts`). */
 
-import { Readable } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
+import type { Readable } from 'node:stream';
 import type { ClientService, WatchItem } from '../../../service/service.js';
 import { encodeOnce, encodeSwitch, encodeWatchItem, toBytes } from './encode.js';
+import { type StreamRuntime, systemRuntime } from './runtime.js';
 
 /** Buffered for one client, unless a single event is larger. */
 const BUFFER_BYTES = 64 * 1024;
@@ -12,8 +12,9 @@ type Start = readonly [Parameters<ClientService['watch']>[0], Parameters<ClientS
 
 export class WatchStream {
   /** Ends with the last watch. */
-  readonly body = new Readable({ highWaterMark: BUFFER_BYTES, read: () => this.#makeRoom() });
+  readonly body: Readable;
   readonly #service: ClientService;
+  readonly #runtime: StreamRuntime;
   /** A watch stays in here until it has stopped writing, so that their number is bounded. */
   readonly #watches = new Map<number, AbortController>();
   /** The watch that the client takes the next event for. */
@@ -25,8 +26,10 @@ export class WatchStream {
   #isEnded = false;
 
   /** @param service checks the rights for each watch; the request ends if they change */
-  constructor(service: ClientService) {
+  constructor(service: ClientService, runtime = systemRuntime) {
     this.#service = service;
+    this.#runtime = runtime;
+    this.body = runtime.createBody({ highWaterMark: BUFFER_BYTES, read: () => this.#makeRoom() });
   }
 
   get size(): number {
@@ -73,8 +76,11 @@ export class WatchStream {
   async #forward(id: number, items: AsyncIterable<WatchItem>, end: AbortSignal): Promise<void> {
     let switchEvent: Buffer | undefined;
     for await (const item of items) {
-      const parts = item.type === 'event' ? await encodeOnce(item) : [toBytes(encodeWatchItem(item))];
-      await untilWritable(parts.reduce((sum, { length }) => sum + length, 0));
+      const parts =
+        item.type === 'event'
+          ? await encodeOnce(item, this.#runtime.timeSliced)
+          : [toBytes(encodeWatchItem(item))];
+      await this.#runtime.untilWritable(parts.reduce((sum, { length }) => sum + length, 0));
       await this.#room;
       if (end.aborted) return;
       if (id !== this.#currentId) this.#push((switchEvent ??= toBytes(encodeSwitch(id))));
@@ -109,18 +115,4 @@ export class WatchStream {
     this.#isEnded = true;
     this.body.push(null);
   }
-}
-
-/** All watches together write this much in one turn of the event loop; each write counts extra. */
-const TURN_BYTES_MAX = 1024 * 1024;
-const WRITE_BYTES = 2048;
-let turnBytes = 0;
-let nextTurn: Promise<void> = Promise.resolve();
-
-/** The writes themselves happen later, so `timeSliced` could not measure their time. */
-function untilWritable(bytes: number): Promise<void> | undefined {
-  if (turnBytes === 0) nextTurn = setImmediate().then(() => void (turnBytes = 0));
-  if (turnBytes >= TURN_BYTES_MAX) return nextTurn.then(() => untilWritable(bytes));
-  turnBytes += bytes + WRITE_BYTES;
-  return undefined;
 }
