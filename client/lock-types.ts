@@ -34,8 +34,11 @@ export interface Lock extends AsyncDisposable {
   readonly signal: AbortSignal;
   /** Whether the lock is certainly still held, according to the local monotonic clock. */
   isHeld(): boolean;
-  /** Releases the lock. Resolves with false if it was already lost. */
+  /**
+   * Releases the lock. Resolves with false if it was already lost. If an outage makes this call
+   * fail, the client finishes the release in the background.
+   */
   release(): Promise<boolean>;
-  /** Calls `release`, but ignores failures, since the lock expires anyway. */
+  /** Calls `release`, but ignores failures, since the client retries in the background. */
   [Symbol.asyncDispose](): Promise<void>;
 }

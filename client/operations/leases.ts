@@ -4,6 +4,7 @@ import type { DeletePrefixResponse, LeaseResponse } from '../../api/types.js';
 import { admit } from '../calls/call.js';
 import { stopError } from '../calls/stop-error.js';
 import { orderByLease } from '../calls/ordering/ordering-keys.js';
+import type { Clock } from '../clock.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { Namespace } from '../namespace.js';
 import type { CallOptions, LeaseOptions } from '../options.js';
@@ -11,8 +12,12 @@ import { checkTtl, checkOptions, toMs } from '../settings.js';
 import type { Lease, Leases } from '../types.js';
 import { bodyWith, fieldOf } from '../transport/response.js';
 import { onAbort, settlesBefore } from '../transport/signals.js';
+import { isTransient, releaseInBackground } from './background-retries.js';
 import { Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
+
+/** Long enough for a healthy cluster to revoke a lost lease before its block is left. */
+const LOST_LEASE_WAIT_MS = 250;
 
 export function createLeases(namespace: Namespace<unknown>): Leases {
   return Object.freeze<Leases>({
@@ -48,7 +53,7 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
 
 function paramsOf(id: unknown): { id: string } {
   if (typeof id !== 'string' || !/^-?[1-9][0-9]*$/.test(id))
-    throw invalidArgument('id', 'id must be the id of a lease: a string of decimal digits');
+    throw invalidArgument('id', 'id must be a lease id, which is a string of decimal digits');
   return { id };
 }
 
@@ -97,6 +102,43 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
     const renewedMs = namespace.clock.nowMs();
     await ignoreKVError(leases.keepAlive(id, { signal, timeoutMs: ttlMs }).then(() => (sentMs = renewedMs)));
   }
+  return holdLease(unpinned, namespace, { id, ttlMs }, sentMs);
+}
+
+/**
+ * Renews a lease that this client has lost, and keeps it alive again. Resolves with undefined if
+ * the cluster no longer has the lease.
+ */
+export async function resumeLease<V>(
+  unpinned: Namespace<V>,
+  lost: Pick<Lease<V>, 'id' | 'ttlMs'>,
+  limits: CallOptions,
+): Promise<Lease<V> | undefined> {
+  const namespace = unpinned.pinned();
+  const sentMs = namespace.clock.nowMs();
+  try {
+    await createLeases(namespace).keepAlive(lost.id, limits);
+  } catch (error) {
+    if (isLeaseNotFound(error)) return undefined;
+    throw error;
+  }
+  return holdLease(unpinned, namespace, lost, sentMs);
+}
+
+export function isLeaseNotFound(error: unknown): boolean {
+  return error instanceof KVError && error.code === 'lease-not-found';
+}
+
+/**
+ * @param namespace pinned to the cluster that has the lease
+ * @param sentMs when the request that last granted or renewed the lease was sent
+ */
+function holdLease<V>(
+  unpinned: Namespace<V>,
+  namespace: Namespace<V>,
+  { id, ttlMs }: Pick<Lease<V>, 'id' | 'ttlMs'>,
+  sentMs: number,
+): Lease<V> {
   const revokeAtClose = (open: Namespace<V>, limits: CallOptions) => createLeases(open).revoke(id, limits);
   let isRevoked = false;
   const renewer = new Renewer(namespace.clock, {
@@ -112,28 +154,64 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
         .request('keepAlive', { params: { id } }, fieldOf<LeaseResponse, 'ttlMs'>('ttlMs'), limits())
         .then(
           () => true,
-          (error: unknown) =>
-            error instanceof KVError && error.code === 'lease-not-found' && 'it has expired or was revoked',
+          (error: unknown) => isLeaseNotFound(error) && 'it has expired or was revoked',
         ),
   });
   const lost = new AbortController();
   onAbort(renewer.lost, () => (isRevoked ? undefined : lost.abort(renewer.lost.reason)));
-  const revoke = async (): Promise<number> => {
+  /** Set once a revocation continues in the background. */
+  let deletedLater: number | undefined;
+  const revokeLater = (): void => {
+    deletedLater = 0;
+    releaseInBackground(unpinned, async (limits) => {
+      deletedLater = await createUnclosedLeases(unpinned).revoke(id, limits);
+    });
+  };
+  const revoke = async (signal?: AbortSignal): Promise<number> => {
     isRevoked = true;
     // A restored cluster may have it too. Its id is random, and so not that of another lease.
-    const revoked = createLeases(unpinned).revoke(id);
+    const revoked = createLeases(unpinned).revoke(id, { signal });
     unpinned.followRelease(revoked, revokeAtClose);
-    // The revocation follows the pending writes of the lease, which need the lease until then.
-    return revoked.finally(() => void renewer.stop());
+    try {
+      return await revoked;
+    } catch (error) {
+      // A program that repeats a failed `revoke` must not fail because the background was faster.
+      if (deletedLater !== undefined && isLeaseNotFound(error)) return deletedLater;
+      if (deletedLater === undefined && (signal?.aborted === true || isTransient(error, unpinned)))
+        revokeLater();
+      throw error;
+    } finally {
+      // The revocation follows the pending writes of the lease, which need the lease until then.
+      void renewer.stop();
+    }
+  };
+  const dispose = async (): Promise<void> => {
+    if (deletedLater === undefined) await waitUnlessLost(namespace.clock, renewer.lost, revoke);
   };
   return {
     id,
     ttlMs,
     signal: lost.signal,
-    revoke,
+    revoke: () => revoke(),
     isAlive: () => !isRevoked && renewer.isHeld(),
     set: async (key, value, setOptions = {}) =>
       namespace.call(setOperation(namespace, key, value, { ...setOptions, lease: id }), setOptions),
-    [Symbol.asyncDispose]: () => ignoreKVError(revoke()),
+    [Symbol.asyncDispose]: dispose,
   };
+}
+
+/** A lease is usually lost because the cluster is down, so its revocation would only time out. */
+async function waitUnlessLost(
+  clock: Clock,
+  lost: AbortSignal,
+  revoke: (signal: AbortSignal) => Promise<unknown>,
+): Promise<void> {
+  const stop = new AbortController();
+  let cancelTimer = (): void => undefined;
+  const removeListener = onAbort(lost, () => {
+    cancelTimer = clock.after(LOST_LEASE_WAIT_MS, () => stop.abort());
+  });
+  await ignoreKVError(revoke(stop.signal));
+  removeListener();
+  cancelTimer();
 }

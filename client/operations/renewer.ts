@@ -73,7 +73,7 @@ export class Renewer {
       target.onClose?.();
     };
     if (target.closed.some(({ aborted }) => aborted)) onClose();
-    const onReplaced = () => this.#lose('its cluster was replaced by another one', 'wrong-cluster');
+    const onReplaced = () => this.#lose('the cluster was restored or replaced', 'wrong-cluster');
     if (target.cluster.isReplaced()) onReplaced();
     if (!this.isHeld()) return;
     this.#onStop.push(onAbort(target.cluster.replaced, onReplaced));
@@ -89,7 +89,7 @@ export class Renewer {
 
   /** Checks the clock itself, since a busy event loop delays timers. */
   isHeld(): boolean {
-    if (this.#remainingMs() <= 0) this.#lose('it could not be kept alive in time');
+    if (this.#remainingMs() <= 0) this.#lose('it could not be renewed in time');
     return !this.#isStopped;
   }
 
@@ -157,7 +157,7 @@ export function ttlMsOf({ ttlMs: given }: Pick<LeaseOptions, 'ttlMs'>): number {
   throw invalidArgument('ttlMs', `ttlMs must be a whole number of at least ${TTL_MS_MIN} milliseconds`);
 }
 
-/** Awaits a release and ignores a `KVError`, since the lock or lease expires anyway. */
+/** Awaits a release and ignores a `KVError`, since the client retries in the background. */
 export async function ignoreKVError(release: Promise<unknown>): Promise<void> {
   await release.catch((error: unknown) => {
     if (!(error instanceof KVError)) throw error;

@@ -9,11 +9,10 @@ import { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import type { KnownCluster } from '../../transport/known-cluster.js';
 import { bodyWith, fieldOf } from '../../transport/response.js';
+import { isTransient, releaseInBackground } from '../background-retries.js';
 import { createLockCheck } from '../checks.js';
 import { keyUpdateOperation, setOperation } from '../keys.js';
 import { findOwnLocks, followReleases } from './own-locks.js';
-
-const ABANDON_PAUSE_MS = 100;
 
 export interface LockSpec {
   readonly key: string;
@@ -55,6 +54,7 @@ export class LockRequests {
   #stray: SequenceNumber | undefined;
   /** The key that it holds or tries to get, and its last known revision. */
   #held: Grant;
+  #isReleasingLater = false;
 
   constructor(namespace: Namespace<unknown>, spec: LockSpec) {
     this.#namespace = this.#previous = this.#unpinned = namespace;
@@ -121,7 +121,7 @@ export class LockRequests {
       if (!(error instanceof KVError) || error.code !== 'revision-mismatch') return false;
       // An earlier renewal may have been applied after all, and have changed the revision.
       return this.#extendIfOwn(limits()).then(
-        (isOwn) => isOwn || 'the key was deleted, or another client has it',
+        (isOwn) => isOwn || 'its key has expired, or another client has deleted or changed it',
         () => false,
       );
     }
@@ -138,7 +138,13 @@ export class LockRequests {
         prefix + this.#spec.key,
         (call) => isPipelined(call) && call.pipelined.name === 'lock',
       );
-    const released = this.#unlock(this.#namespace, isContended ? 'at-once' : undefined, {});
+    const released = this.#unlock(this.#namespace, isContended ? 'at-once' : undefined, {}).catch(
+      (error: unknown) => {
+        if (this.cluster.isReplaced()) return false;
+        if (isTransient(error, this.#unpinned)) this.releaseLater();
+        throw error;
+      },
+    );
     const abandon = () => this.abandon();
     if (this.#stray === undefined) this.#namespace.followRelease(released, abandon);
     else this.#namespace.addCleanup(released.then(abandon, abandon));
@@ -146,24 +152,33 @@ export class LockRequests {
   }
 
   /**
-   * Gives up its place, or a lock that it may have got, even if the client is being closed. False
-   * if they may still exist. A lock does not age in an outage, so the unlock is then repeated for
-   * as long as the lock lasts. The process can end in the pause between two unlocks.
+   * Gives up its place, or a lock that it may have got, even if the client is being closed. Resolves
+   * with false if they may still exist.
    */
-  async abandon(endMs = this.#namespace.clock.nowMs() + this.#spec.ttlMs): Promise<boolean> {
-    const isReplaced = this.cluster.isReplaced();
-    // A restored cluster may have them too, under the id of this attempt.
-    const { settings, context, prefix } = isReplaced ? this.#unpinned.pinned() : this.#namespace;
-    const unclosed = new Namespace(settings, context, prefix);
-    const limits = { signal: context.destroyed.signal };
+  async abandon(): Promise<boolean> {
     try {
-      await this.#unlock(unclosed, this.#stray && 'at-once', limits, this.#stray);
+      await this.#giveUp({ signal: this.#namespace.context.destroyed.signal });
       return true;
     } catch (error) {
-      if (error instanceof KVError && error.retryable && context.clock.nowMs() < endMs)
-        context.clock.after(ABANDON_PAUSE_MS, () => void this.abandon(endMs), true);
+      if (isTransient(error, this.#unpinned)) this.releaseLater();
       return false;
     }
+  }
+
+  /** The unlock names this attempt's id, so it can't release a later holder's lock. */
+  releaseLater(): void {
+    if (this.#isReleasingLater) return;
+    this.#isReleasingLater = true;
+    releaseInBackground(this.#unpinned, (limits) => this.#giveUp(limits));
+  }
+
+  #giveUp(limits: CallOptions): Promise<boolean> {
+    // A restored cluster may have the lock or the place too, under the id of this attempt.
+    const { settings, context, prefix } = this.cluster.isReplaced()
+      ? this.#unpinned.pinned()
+      : this.#namespace;
+    const unclosed = new Namespace(settings, context, prefix);
+    return this.#unlock(unclosed, this.#stray && 'at-once', limits, this.#stray);
   }
 
   async #unlock(
@@ -175,16 +190,11 @@ export class LockRequests {
     const { key, permits } = this.#spec;
     const body = { key, id: this.#id, ...(permits !== undefined && { permits }) };
     const read = fieldOf<UnlockResponse, 'released'>('released');
-    try {
-      const unlock = keyUpdateOperation(namespace, 'unlock', body, read, sending);
-      unlock.undoes = undoes;
-      const released = namespace.call(unlock, limits);
-      if (sending === 'at-once') findOwnLocks(namespace.context).addRelease(namespace.prefix + key, released);
-      return await released;
-    } catch (error) {
-      if (this.cluster.isReplaced()) return false;
-      throw error;
-    }
+    const unlock = keyUpdateOperation(namespace, 'unlock', body, read, sending);
+    unlock.undoes = undoes;
+    const released = namespace.call(unlock, limits);
+    if (sending === 'at-once') findOwnLocks(namespace.context).addRelease(namespace.prefix + key, released);
+    return released;
   }
 
   /** The renewal waits for no other call, since its condition makes it safe in any order. */

@@ -77,7 +77,10 @@ function checkHolder({ holder }: LockOptions): string | undefined {
   // A lone surrogate would be stored as another character, and the lock would not know its own key.
   if (typeof holder === 'string' && holder.length <= HOLDER_LENGTH_MAX && holder.isWellFormed())
     return holder;
-  throw invalidArgument('holder', `holder must be a text of ${HOLDER_LENGTH_MAX} characters at most`);
+  throw invalidArgument(
+    'holder',
+    `holder must be a well-formed string of at most ${HOLDER_LENGTH_MAX} characters`,
+  );
 }
 
 /** One call of `lock` or `acquire`. */
@@ -226,7 +229,7 @@ class Acquisition {
     this.abandoned = abandoned;
     throw createError({
       code: 'timeout',
-      message: `${this.#name} was free, but each response took longer than the lock lasts (ttlMs: ${ttlMs}); give it a longer ttlMs`,
+      message: `${this.#name} was free, but each response took longer than the lock lasts (ttlMs: ${ttlMs}); use a longer ttlMs`,
       key,
       retryable: true,
       outcome: isGone ? 'not-applied' : 'unknown',
@@ -250,7 +253,7 @@ class Acquisition {
 
   #occupied(currentRevision: string | undefined): KVError {
     const { key } = this.#spec;
-    const message = `${this.#name} can't be taken, since its key holds a value that is no lock; give the lock a key of its own, such as ${JSON.stringify(`locks/${key}`)}`;
+    const message = `${this.#name} can't be acquired: the key already holds a value that is not a lock; use a separate key, such as ${JSON.stringify(`locks/${key}`)}`;
     return createError({ code: 'revision-mismatch', message, key, retryable: false, currentRevision });
   }
 
@@ -280,6 +283,9 @@ function createLock(
     void renewer.stop();
     if (wasHeld && (await requests.release())) return true;
     if (requests.cluster.isReplaced()) await requests.abandon();
+    // A lock that was lost in an outage still has its key when the cluster returns.
+    else if (!wasHeld && renewer.lost.aborted && !namespace.closed.some(({ aborted }) => aborted))
+      requests.releaseLater();
     return false;
   };
   const lock = Object.freeze<Lock>({

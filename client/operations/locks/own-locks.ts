@@ -53,7 +53,7 @@ export function followReleases(
     if (stop.signal.aborted) throw stopError({ closed, signal, key });
     stop.abort();
     if (!result.settled) {
-      const message = `this client's release of ${JSON.stringify(key)} has not ended within ${Math.round(limitMs)} ms`;
+      const message = `timed out after ${Math.round(limitMs)} ms waiting for this client's earlier release of ${JSON.stringify(key)}`;
       throw createError({ code: 'timeout', message, key, retryable: true, outcome: 'not-applied' });
     }
     // As in a burst, the client's own time limit starts anew when an earlier call is answered.

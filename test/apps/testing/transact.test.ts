@@ -201,7 +201,7 @@ test('a lock on a key that holds data waits for its deletion, and otherwise name
   const { cluster, kv } = setUp();
   await cluster.until(async () => {
     await kv.atomic().set('users/1', 1).set('busy', 1).set('brief', 1, { ttlMs: '5s' }).commit();
-    const refusal = { name: 'ConflictError', message: /holds a value that is no lock.*"locks\// };
+    const refusal = { name: 'ConflictError', message: /holds a value that is not a lock.*"locks\// };
     t.like(await t.throwsAsync(kv.lock('users/1', { waitMs: '1s' }), refusal), { retryable: false });
     t.is(await kv.get('users/1'), 1);
     await t.throwsAsync(kv.lock('brief', { waitMs: 100 }), refusal);
