@@ -10,7 +10,7 @@ export interface StoreHost {
     after(delayMs: number, task: () => void): unknown;
   };
   logTimeMs(): number;
-  /** The time of day minus log time. Differs from `loggedMs` after a single node's disk stall. */
+  /** The time of day minus log time. Differs from `loggedMs` after commits have stalled. */
   currentOffsetMs?(loggedMs: number): number;
   readTimeOfDay(): Promise<number>;
   /** Undefined if `Store.now` has the time of day. Otherwise it resolves once it may have it. */

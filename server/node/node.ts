@@ -74,7 +74,8 @@ export class Node implements Inbox {
       core: this.#core,
       clock: ports.clock,
       logTimeMs: () => this.#logClock.stamp(),
-      prepareAppend: () => this.timekeeper?.prepareAppend() ?? true,
+      // During a stall, each entry would need a new offset of the time of day, and couldn't commit.
+      prepareAppend: () => !this.#logClock.isStalled && (this.timekeeper?.prepareAppend() ?? true),
       max: options.pendingMax,
       stages: events.stages,
     });
@@ -104,11 +105,7 @@ export class Node implements Inbox {
       logWriter: this.#logWriter,
       logClock: this.#logClock,
       snapshots: this.#snapshots,
-      livenessChanged: () => {
-        // The timekeeper must see even a stall that ends before its task runs.
-        if (this.state.stalled) void this.timekeeper?.prepareRead();
-        this.wakeTasks();
-      },
+      livenessChanged: () => this.wakeTasks(),
       processReady: () => this.#processReady(),
     });
   }
@@ -275,7 +272,7 @@ export class Node implements Inbox {
    * applied (§8). See `Raft.readIndex`.
    */
   readIndex(lease: boolean, sender?: ReadSender): Promise<ReadIndexOutcome> {
-    const hasTime = this.timekeeper?.prepareRead();
+    const hasTime = this.timekeeper?.prepareRead(sender !== undefined);
     if (hasTime === undefined) return this.#readIndex(lease, sender);
     return hasTime.then((has) => (has ? this.#readIndex(lease, sender) : { status: 'lost' }));
   }
@@ -338,9 +335,8 @@ export class Node implements Inbox {
     return this.#logClock.nowMs;
   }
 
-  /** See `LogClock.lagMs`. */
-  get logClockLagMs(): number {
-    return this.#logClock.lagMs;
+  get logClock(): Pick<LogClock, 'lagMs' | 'isStalled' | 'stalledMs'> {
+    return this.#logClock;
   }
 
   /** See `LogClock.starts`. */

@@ -16,7 +16,7 @@ import { hasUnsentCommit } from '../../raft/replication/heartbeats.js';
 import { leaderOf, type RaftState } from '../../raft/state.js';
 import type { Clock } from '../../configs/system/clock.js';
 import type { NodeSnapshots } from '../../snapshot/lifecycle/snapshot-host.js';
-import { hasLiveLeader, isStalledAlone, type LogClock } from './log-clock.js';
+import { hasLiveLeader, type LogClock } from './log-clock.js';
 import type { LogWriter } from './log-writer.js';
 import type { NodeOptions } from './options.js';
 import { CATCH_UP_TICKS_MAX } from './raft-options.js';
@@ -28,7 +28,7 @@ export interface TickerParts {
   readonly clock: Pick<Clock, 'nowMs' | 'background'>;
   readonly watchdog: Pick<Watchdog, 'check'>;
   readonly logWriter: Pick<LogWriter, 'appendingSinceMs'>;
-  readonly logClock: Pick<LogClock, 'run' | 'runLonger'>;
+  readonly logClock: Pick<LogClock, 'run' | 'runLonger' | 'setStalled'>;
   readonly snapshots: Pick<NodeSnapshots, 'tick' | 'nextTickMs' | 'isSending'>;
   /** The node has found a live leader, or has lost it. */
   readonly livenessChanged: () => void;
@@ -41,6 +41,7 @@ export class Ticker {
   readonly #tickMs: number;
   /** Short enough that one sleep is neither an election timeout, nor looks like a stall. */
   readonly #sleepTicksMax: number;
+  readonly #commitStallTicks: number;
   /** `awake`: no timer is set, and the turn that is running will set one. */
   #phase: 'stopped' | 'awake' | 'sleeping' | 'resting' = 'stopped';
   #cancelTimer: (() => void) | undefined;
@@ -49,6 +50,8 @@ export class Ticker {
   /** When the timer was set, at which tick, and for which. */
   #sleep = { sinceMs: 0, fromTick: 0, untilTick: 0 };
   #checkedTick = 0;
+  /** The commit index that has not advanced since this tick, although the log has later entries. */
+  #commitWait: { readonly commit: Index; readonly sinceTick: number } | undefined;
   /** Nothing in the state can expire, as of this index. */
   nothingExpiresAt: Index | undefined;
 
@@ -57,6 +60,7 @@ export class Ticker {
     this.#tickMs = tickMs;
     const stallTicks = Math.min(watchdog.loopStallTimeoutMs, watchdog.diskStallTimeoutMs) / tickMs;
     this.#sleepTicksMax = Math.max(1, Math.floor(Math.min(raft.electionTicks[0] / 2, stallTicks / 10)));
+    this.#commitStallTicks = watchdog.diskStallTimeoutMs / tickMs;
   }
 
   start(): void {
@@ -81,6 +85,7 @@ export class Ticker {
   /** To be called at the start of a turn. */
   beforeReady(nowMs: number): void {
     this.catchUp(nowMs);
+    this.#checkCommits();
     const hasTicked = this.#parts.core.state.now !== this.#checkedTick;
     if (!hasTicked || this.#phase !== 'sleeping' || this.#isOverdue(nowMs)) return;
     this.#checkStalls(nowMs, 0);
@@ -165,10 +170,20 @@ export class Ticker {
     watchdog.check(sleptMs, nowMs - (logWriter.appendingSinceMs ?? nowMs));
   }
 
+  /** Counts ticks, so that a pause of this process isn't taken for a stall. */
+  #checkCommits(): void {
+    const { core, logClock } = this.#parts;
+    const { log, now } = core.state;
+    if (log.commit >= log.lastIndex) this.#commitWait = undefined;
+    else if (this.#commitWait?.commit !== log.commit)
+      this.#commitWait = { commit: log.commit, sinceTick: now };
+    logClock.setStalled(now - (this.#commitWait?.sinceTick ?? now) >= this.#commitStallTicks);
+  }
+
   #afterTicks(nowMs: number): void {
     const { core, logClock, livenessChanged, snapshots } = this.#parts;
     this.#checkedTick = core.state.now;
-    if (logClock.run(hasLiveLeader(core.state) && !isStalledAlone(core.state))) livenessChanged();
+    if (logClock.run(hasLiveLeader(core.state))) livenessChanged();
     snapshots.tick(nowMs);
   }
 

@@ -8,7 +8,6 @@ import { voters, type NodeId } from '../../../membership/configuration.js';
 import type { Raft } from '../../../raft/raft.js';
 import { isInactive } from '../../../raft/reads.js';
 import type { RaftState } from '../../../raft/state.js';
-import { isStalledAlone } from '../log-clock.js';
 import { TICK_MS } from '../raft-options.js';
 import { BlockedCommits } from './blocked-commits.js';
 import { DiskTimes } from './disk-times.js';
@@ -98,7 +97,7 @@ export class Watchdog {
   #leaveStalledDisk(writingMs: number): void {
     const { state } = this.#core;
     // A single node has no successor, and can still serve reads.
-    if (isStalledAlone(state)) return;
+    if (state.configuration.members.length === 1) return;
     // If all disks are this slow, each new leader would give up during its first write.
     if (this.#times.isWriteUsual()) return;
     const to = this.#handedOver ? undefined : successors(state)[0];
