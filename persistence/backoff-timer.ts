@@ -1,8 +1,8 @@
 /**
  * Repeats a check of a database less and less often while nothing is written. An engine works in
  * the background only after writes, but does not say when it has finished. With an interval of 1 s,
- * the pauses after the last write are 1, 2, 4 and 8 s, and so on. So what happens a minute after
- * that write is noticed within another minute, or within a second of the next write.
+ * the pauses after the last write are 1, 2, 4 and 8 s, and so on. A failure one minute after that
+ * write is then noticed within another minute, or within a second of the next write.
  */
 
 /** A timer of Node.js fires at once if its delay is above 24 days. */

@@ -4,7 +4,10 @@ import imported from 'sorted-btree';
 
 type BTreeClass = typeof imported.default;
 
-/** It is a CommonJS module. Node.js and Deno import its exports, but Bun the class itself. */
+/**
+ * `sorted-btree` is CommonJS. Node.js and Deno import its exports object, but Bun imports the
+ * class.
+ */
 const loaded = imported as typeof imported | BTreeClass;
 
 export const BTree: BTreeClass = typeof loaded === 'function' ? loaded : loaded.default;

@@ -47,7 +47,8 @@ export class Lifecycle {
       if (this.#inFlight === 0) this.#idle?.();
     };
     running.then(
-      // An exception of `done` must surface as an uncaught one.
+      // Call `done` outside the promise chain, so that an exception in it is uncaught, not a
+      // rejection.
       (result) => process.nextTick(finish, () => done(result)),
       (error: unknown) => {
         this.fail(error);

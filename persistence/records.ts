@@ -1,9 +1,9 @@
 /**
  * The format of records on disk. Each has its own checksum, because the engine's are not enough: an
- * iterator of RocksDB returns whatever it finds in a damaged block (`docs/internals/storage.md`).
- * A record is `[crc32: 4 bytes][body]`, the checksum computed over the key's length, the key and
- * the body. So a record that appears under another key than its own is detected as well.
- * Numbers are big-endian.
+ * iterator of RocksDB returns whatever it finds in a damaged block (`docs/internals/storage.md`). A
+ * record is `[crc32: 4 bytes][body]`, the checksum computed over the key's length, the key and the
+ * body. So a record that appears under another key than its own is detected as well. Numbers are
+ * big-endian.
  */
 
 import { crc32 } from 'node:zlib';

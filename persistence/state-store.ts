@@ -57,18 +57,18 @@ export interface Range {
    */
   readonly limit: number;
   readonly bytesMax: number;
-  /** A hint that saves work: the range may begin with many deleted rows, and be scanned again. */
+  /** A performance hint: the range may begin with many deleted rows, and will be scanned again. */
   readonly isHead?: boolean;
   /** A hint that saves work: a client reads this range of keys, and may read it again. */
   readonly isListing?: boolean;
   /**
-   * A further hint, for `gte` and `lt` without `reverse` and `visit`: its rows are small, and will
-   * soon be wanted one after the other. `done` may then be called before the scan returns.
+   * A performance hint: the range's rows are small and will soon be read one after another. Only
+   * for `gte` and `lt`, without `reverse` or `visit`. `done` may then be called synchronously.
    */
   readonly readsAhead?: boolean;
   /**
-   * Gets the rows, in order and before `done`, instead of `entries`: so a scan of any length holds
-   * no memory. It must not throw. A result of false refuses the row, and ends the scan with `more`.
+   * If set, receives each row in order instead of `entries`, so a scan of any length needs little
+   * memory. It must not throw. Returning false rejects the row, and ends the scan with `more` set.
    */
   readonly visit?: (row: StateRow) => boolean;
 }
@@ -103,8 +103,8 @@ export interface StateView {
 }
 
 /**
- * Builds new content beside the old one until it is complete. No method may be called before the
- * previous call's `done`.
+ * Builds new content beside the old content. No method may be called before the previous call's
+ * `done`.
  */
 export interface StateRestore {
   /**
@@ -125,8 +125,8 @@ export interface StateRestore {
 export const VIEWS_MAX = 8;
 
 /**
- * Implementations, also of views and restores, have the methods as own properties, since wrappers
- * spread them.
+ * Implementations of stores, views and restores must define their methods as own properties, since
+ * wrappers copy them with the spread operator.
  */
 export interface StateStore {
   /** The position at opening. It is not updated: the node keeps its own. */
@@ -171,8 +171,8 @@ export interface StateStore {
   persist(done: (applied: Position) => void): void;
 
   /**
-   * Gives back the disk space of deleted rows, beside any other operation. `done` gets what had to
-   * stay. Only the layer that has the files offers it.
+   * Frees the disk space of deleted rows, and may run alongside any other operation. `done` gets
+   * the space that couldn't be freed. Only the disk store implements this.
    */
   compact?(done: (leftovers: readonly Leftover[]) => void): void;
 

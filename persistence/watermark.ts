@@ -21,8 +21,8 @@ export const INITIAL_WATERMARK: Watermark = Object.freeze({ term: 0, vote: undef
 export const WATERMARK_LAG_MS_MAX = 100;
 
 /**
- * - `none`: there was none; it now is `INITIAL_WATERMARK`.
- * - `lost`: there was one, but it can't be read.
+ * - `none`: no watermark existed, so `INITIAL_WATERMARK` was written.
+ * - `lost`: a watermark existed, but can't be read.
  */
 export type RecoveredWatermark =
   | { readonly kind: 'none' }

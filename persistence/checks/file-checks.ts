@@ -3,8 +3,8 @@
  * Writes to such a file still succeed, so only the next start would notice. Each open store
  * registers a check, since only the store knows which files it needs.
  *
- * Only a missing name, missing bytes or another inode count as a loss. Times, modes and link counts
- * don't, and neither does a check that fails, as it does without permission.
+ * Only a missing file, missing bytes or a different inode count as a loss. Changed times, modes and
+ * link counts don't, and neither does a check that throws, for example for lack of permission.
  */
 
 import { statSync, type BigIntStats } from 'node:fs';
@@ -18,16 +18,21 @@ export interface LostFile {
 }
 
 export interface Loss extends LostFile {
-  /** A flush of the state makes up for its write-ahead log, but for none of its other files. */
+  /**
+   * The write-ahead log is a separate part, since flushing the state repairs its loss, but not the
+   * loss of the state's other files.
+   */
   readonly part: StoragePart | 'write-ahead log';
 }
 
-/** Ends a store that would otherwise change files which may no longer be its own. */
+/**
+ * The error that stops a store before it changes files that may now belong to another directory.
+ */
 export function lostFileError({ file, how }: LostFile): StorageError {
   return new StorageError('recoverable', `${file} was ${how} while the node ran; start the node again`);
 }
 
-/** Of many files, a `sample` covers only those whose turn it is. */
+/** With `sample`, a check of many files covers only the next few, in rotation. */
 export type Coverage = 'sample' | 'all';
 
 export type FileCheck = (coverage: Coverage) => Promise<LostFile | undefined>;
@@ -41,7 +46,7 @@ export class FileChecks {
     return () => void this.#parts.delete(check);
   }
 
-  /** Makes one system call at a time, which leaves the thread pool to the writes. */
+  /** Makes one system call at a time, so that the thread pool stays free for writes. */
   async findLosses(coverage: Coverage): Promise<readonly Loss[]> {
     const losses: Loss[] = [];
     for (const [check, part] of this.#parts) {
@@ -74,8 +79,8 @@ export async function checkFile(
 }
 
 /**
- * The inode of a file that was just opened for writing, so that overlayfs has copied it up.
- * Undefined on a file system that gives its name and its descriptor different inodes.
+ * Returns the inode of a file that was just opened for writing, by which time overlayfs has copied
+ * it to the upper layer. Undefined if the path and the descriptor report different inodes.
  */
 export async function findStableInode(file: string, handle: FileHandle): Promise<bigint | undefined> {
   const [named, opened] = await Promise.all([statFile(file), handle.stat({ bigint: true })]);
@@ -100,16 +105,16 @@ export function createDirectoryCheck(directory: string): () => LostFile | undefi
   };
 }
 
-/** The least size of each file, by its path. */
+/** The minimum size of each file, by path. */
 export type FileSizes = ReadonlyMap<string, number>;
 
 export const SAMPLE_FILES = 32;
 
 /**
- * Checks files that don't change any more. Their inodes don't matter: a copy is as good, and some
- * file systems renumber files that are not open.
+ * Returns a check of immutable files, by size only. Inodes are ignored, since a copy is as good as
+ * the original, and some file systems renumber closed files.
  *
- * @param list the files that are needed now; a store drops one from it before it deletes that file
+ * @param list returns the files needed now; a store unlists a file before deleting it
  */
 export function createSizeCheck(list: () => FileSizes | Promise<FileSizes>): FileCheck {
   let next = 0;

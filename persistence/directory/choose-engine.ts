@@ -2,8 +2,8 @@
  * Chooses the storage engine of a data directory and the folder of its state. The engine recorded
  * in `identity.json` uses `state`, any other one `state.<engine>`, so no engine ever opens the
  * files of another. Changing the engine starts an empty state in the other folder; snapshots, log
- * and peers fill it, as they do after damage. The previous state is kept until then, and is used
- * again if its engine loads before.
+ * and peers fill it, as they do after damage. The previous state is kept until the new one is
+ * complete, and is used again if its engine becomes loadable in the meantime.
  */
 
 import { readdir } from 'node:fs/promises';
@@ -17,16 +17,16 @@ export type EngineSetting = EngineName | 'auto';
 
 export interface ChosenEngine {
   readonly engine: Engine;
-  /** Why it is not the engine of the existing state; undefined if it is. */
+  /** Why the chosen engine may differ from the existing state's engine, for the log message. */
   readonly reason: string | undefined;
-  /** Why the chosen engine is not the one that `storage.engine` asks for, with the remedy. */
+  /** Why the chosen engine differs from the one that `storage.engine` asks for, with the remedy. */
   readonly warning: string | undefined;
 }
 
 /**
- * The first engine that loads, in this order: the configured one, those that the directory has a
- * state of, the others. A missing engine never keeps a node from starting, since any engine can
- * rebuild the state.
+ * The first engine that loads, in this order: the configured engine, engines that have a state in
+ * the directory, and then the rest. A missing engine never keeps a node from starting, since any
+ * engine can rebuild the state.
  * @throws EngineUnavailableError when none can be loaded
  */
 export async function chooseEngine(

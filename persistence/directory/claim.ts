@@ -67,9 +67,10 @@ export async function claimDirectory(
 }
 
 /**
- * Locks a directory against other threads of this process, until this thread ends. Threads must do
- * so before `claimDirectory`: a file lock belongs to the process, so the engines tell threads apart
- * by the spelling of the path, and LevelDB gives up the lock of the process when it refuses one.
+ * Locks a directory against other threads of this process, until this thread ends. A thread must
+ * call this before `claimDirectory`, which can't exclude threads safely. A file lock belongs to the
+ * whole process, so the engines detect a second thread only by comparing path strings, and LevelDB
+ * releases the process's lock when it refuses a thread.
  *
  * @throws as `claimDirectory`
  */
@@ -98,8 +99,8 @@ async function lock(engine: Engine, directory: string): Promise<EngineDatabase> 
     return await engine.open({ directory, ...SETTINGS });
   } catch (error) {
     if (isInUse(error)) throw error;
-    // An engine takes the lock first, so no other process holds it. The database is damaged or
-    // belongs to another engine; it is empty, so it can be recreated.
+    // The engine takes the lock before it reads anything, so no other process holds the lock. The
+    // database must be damaged or from another engine. Since it is empty, it can be recreated.
     for (const name of await readdir(directory))
       if (name !== LOCK_FILE) await rm(path.join(directory, name), { recursive: true, force: true });
     return engine.open({ directory, ...SETTINGS }).catch((again: unknown) => {

@@ -23,10 +23,12 @@ import { createIncarnation } from './incarnation.js';
  */
 const OLDEST_VERSION = 3;
 const NEWEST_VERSION = OLDEST_VERSION + STATE_FORMAT - 1;
-/** Added if the directory is encrypted, so that earlier releases refuse it as a newer one. */
+/**
+ * Added to the format version of an encrypted directory, so earlier releases refuse it as too new.
+ */
 const ENCRYPTED = 100;
 export const IDENTITY_FILE = 'identity.json';
-/** If any of these exists without the file, its owner is unknown. */
+/** If any of these exists without `identity.json`, the data's owner is unknown. */
 const DATA = ['log', 'state', 'snapshots', 'watermark.0', 'watermark.1'];
 
 const identitySchema = z.strictObject({
@@ -97,7 +99,7 @@ export async function findIdentity(dataDir: string): Promise<Identity | undefine
   }
 }
 
-/** Goes by the content, since the node itself replaces the file. */
+/** Checks the file's content instead of its inode, since the node itself replaces the file. */
 export async function checkIdentityFile(
   dataDir: string,
   { incarnation }: Identity,

@@ -1,4 +1,4 @@
-/** Records which backup a cluster began with. Only the nodes that took part know that. */
+/** Records which backup a cluster was created from. Only the founding nodes have this file. */
 
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';

@@ -13,7 +13,10 @@ import { DATA_KEY_FILES, copyDataKey } from '../encryption/data-key.js';
 import { errorCode, ifExists, replaceFile, syncDirectory } from '../files.js';
 
 const MARKER_FILE = 'rejoin.json';
-/** Which request of the setting `recovery` the node has seen. It must outlast the data. */
+/**
+ * Records which `recovery` request the node has handled. It must survive when the data is set
+ * aside.
+ */
 export const RECOVERY_FILE = 'recovery.json';
 const FOLDER = 'set-aside';
 /**
@@ -40,8 +43,8 @@ const markerSchema = z.strictObject({
 /**
  * Returns the folder that the content was moved to.
  *
- * @param hasMoved a container may have a new address at every start, so only the content from
- *   before its last move is kept
+ * @param hasMoved the node's address has changed. A container may get a new address at every start,
+ *   so only the most recent folder of this kind is kept.
  */
 export async function setAside(
   dataDir: string,

@@ -1,4 +1,4 @@
-/** What a waiting node has seen, and must still know after a restart. */
+/** Notes that a node makes while it waits to start, and that must survive a restart. */
 
 import { readFile, unlink } from 'node:fs/promises';
 import path from 'node:path';
@@ -14,13 +14,18 @@ const movedMemberSchema = z.object({ id: z.string(), from: z.string(), to: z.str
 const notesSchema = z.object({
   /** The cluster that was alive while this node waited for its archive; see `noteOwner`. */
   seenOwner: z.string().optional(),
-  /** The original of this directory has answered at the address that the data records. */
+  /**
+   * This directory is a copy, and its original has answered at the address recorded in the data.
+   */
   hasSeenOriginal: z.boolean().optional(),
   /** The value of `cluster.acceptCopy` that this directory waits for. */
   copyId: z.string().optional(),
   /** The Raft address at which an operator, or the other members, have accepted this directory. */
   acceptedAt: z.string().optional(),
-  /** The others, if all members have moved. Their originals may run at the old addresses. */
+  /**
+   * If all members have new addresses: the other members. Their originals may still be running at
+   * the old addresses.
+   */
   movedWith: z.array(movedMemberSchema).readonly().optional(),
 });
 

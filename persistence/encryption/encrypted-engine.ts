@@ -37,15 +37,16 @@ import { rowIterator } from './row-iterator.js';
 
 /** Covers all pages, since their numbers are safe integers. */
 const ALL_PAGES = { gte: pageKey(0), lt: Buffer.of(0xff), reverse: false, limit: -1 };
-/** Per read at the start; processed within a millisecond or two. */
+/** The size of each read at startup, which takes a millisecond or two to process. */
 const OPEN_READ_BYTES = 256 * 1024;
 /** The engine's block cache is minimal: decrypted pages are cached instead. */
 const INNER_CACHE_BYTES = 64 * 1024;
-/** A compaction on request cleans this much in each of its steps. */
+/** A requested compaction cleans this many bytes of pages per step. */
 const CLEAN_BYTES = 2 * 1024 * 1024;
 /**
- * A pause of the writes ends a run. The log notes a commit only with its next entry, so a follower
- * that crashed long after its last write would otherwise start without it.
+ * Unwritten rows are flushed after this long without a write. The log records a commit index only
+ * with the next entry, so a follower that crashed long after its last write would otherwise restart
+ * without that write in its state.
  */
 const PAUSE_MS = 5000;
 
@@ -100,16 +101,20 @@ function encryptedDatabase(
   table: PageTable,
   directory: string,
 ): EngineDatabase {
-  /** The last write; each waits for the one before, and none follows a failure. */
+  /**
+   * The most recent write. Each write waits for the previous one, and none runs after a failure.
+   */
   let writing: Promise<void> = Promise.resolve();
   const enqueueWrite = (write: () => Promise<void>): Promise<void> => (writing = writing.then(write));
-  // The next batch or sync reports a failure. Without one, it is like a crash: nothing was synced.
+  // A failed flush is reported by the next batch or sync. If none follows, the effect is that of a
+  // crash, which is safe since nothing was synced.
   const flush = (): Promise<void> => enqueueWrite(() => writer.flushAndClean()).catch(() => undefined);
   const { tables } = inner;
-  /** The pages are cleaned in steps, between which writes have their turn. */
+  /** Cleans the pages in steps, so that writes can run in between. */
   const compact = async (files: Tables): Promise<readonly Leftover[]> => {
     await enqueueWrite(() => writer.flushAndClean());
-    // Cleaning all pages copies the live rows, and the compaction of the files does so once more.
+    // Needs room for two copies of the live rows: one from cleaning, and one from compacting the
+    // files.
     const hasRoom = await hasRoomToCopy(directory, 2 * table.liveBytes);
     const last = hasRoom ? writer.lastNumber : 0;
     while (table.oldestPages(1, last).length > 0) await enqueueWrite(() => writer.flushAndCleanUpTo(last));

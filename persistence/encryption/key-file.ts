@@ -7,7 +7,7 @@ import { ConfigError, messageOf } from '../../configs/problem.js';
 import { decodeText } from '../../configs/system/text.js';
 import { wrappingKey, type WrappingKey, type KeyRing } from './key-ring.js';
 
-/** This word instead of the first key means: decrypt the data. */
+/** If this word replaces the first key, the node decrypts its data. */
 const PLAIN = 'plain';
 const KEY = /^[0-9a-f]{64}$/i;
 /** A command may have to contact another machine. */
@@ -33,7 +33,7 @@ export async function readEncryptionKeys({
   return parseKeys(bytes, refuse);
 }
 
-/** Hides a key that was given in the place of the path or of the command. */
+/** Masks anything that looks like a key, in case a user put the key itself in the setting. */
 export function describeReadError(error: unknown): string {
   return messageOf(error).replace(/(?<![\w/\\.-])[0-9a-f]{64}(?![\w/\\.-])/gi, '********');
 }

@@ -6,13 +6,13 @@ import type { PageRows, RowName } from './pages.js';
 export interface Page {
   readonly number: number;
   readonly bytes: number;
-  /** Including those that are no longer current. */
+  /** The number of rows in the page, including outdated ones. */
   readonly rows: number;
   /** Rows whose latest version is here. */
   live: number;
 }
 
-/** The page with the value of a row, or that value itself until it is written. */
+/** The page that holds a row's value, or the value itself if it isn't in a page yet. */
 export type Location = Page | Buffer;
 
 /** A consistent view of the rows, in the order of their names. */
@@ -22,7 +22,7 @@ export interface TableView {
   close(): void;
 }
 
-/** Cleaning starts above this. */
+/** Cleaning starts only above this much garbage. */
 const GARBAGE_BYTES_MIN = 1024 * 1024;
 
 export class PageTable {
@@ -32,7 +32,10 @@ export class PageTable {
   #bytes = 0;
   /** An estimate, as if all rows of a page had the same length. */
   #liveBytes = 0;
-  /** Without current rows, but not removed yet; oldest first. `since`: see `#retirements`. */
+  /**
+   * Pages that have no current rows but aren't deleted yet, oldest first. `since` is the value of
+   * `#retirements` at their retirement, which tells whether an open view still needs them.
+   */
   readonly #retired: { readonly number: number; readonly bytes: number; readonly since: number }[] = [];
   #retirements = 0;
   readonly #views = new Set<{ readonly since: number }>();
@@ -92,15 +95,15 @@ export class PageTable {
   }
 
   /**
-   * The oldest pages, whose current rows are to be written again. They add up to twice the size
-   * that was written, so that outdated rows never take more space than current ones.
+   * The oldest pages to clean, if garbage is at least as large as the live rows. They add up to
+   * twice `writtenBytes`, so that cleaning keeps up with writes.
    */
   pagesToClean(writtenBytes: number): readonly Page[] {
     const isDue = this.garbageBytes >= Math.max(this.#liveBytes, GARBAGE_BYTES_MIN);
     return isDue ? this.oldestPages(2 * writtenBytes) : [];
   }
 
-  /** As many as add up to this size, but none after the page with the number `last`. */
+  /** The oldest pages that add up to `wantedBytes`, but none with a number above `last`. */
   oldestPages(wantedBytes: number, last = Infinity): readonly Page[] {
     const pages: Page[] = [];
     let bytes = 0;

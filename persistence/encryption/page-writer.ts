@@ -1,7 +1,7 @@
 /**
  * Collects rows in memory, and writes them as a **run** of pages in the order of their keys. A scan
- * then finds many consecutive rows in each page that it decrypts. Rows in the order of writing
- * would cost it a page each.
+ * then finds many consecutive rows in each page that it decrypts. If rows were stored in write
+ * order, a scan would have to decrypt one page per row.
  *
  * A run is one batch of the engine, so a crash loses the newest writes as a whole, as it may
  * without encryption.
@@ -15,18 +15,23 @@ import { pageKey, type PageReader } from './page-reader.js';
 import type { Page, PageTable } from './page-table.js';
 import { draftPages, rowsIn, sealPage, type PageDraft, type PageRow, type RowName } from './pages.js';
 
-/** A run is written after this many bytes of writes. After a crash, they come from the log. */
+/**
+ * A run is written after this many bytes of writes. After a crash, unwritten rows are replayed from
+ * the log.
+ */
 const RUN_BYTES = 4 * 1024 * 1024;
-/** Counted for each row, which bounds the time of sorting small ones. */
+/** Added to each row's size, which limits the number of small rows that a run must sort. */
 const ROW_OVERHEAD_BYTES = 128;
-/** Encrypted, or entered in the index, in one turn of the event loop. */
+/** How many pages are encrypted, or added to the index, per turn of the event loop. */
 const PAGES_PER_TURN = 16;
 /** Pages are cleaned in steps of twice this size. */
 const CLEAN_STEP_BYTES = 512 * 1024;
 /** A sync cleans only a state of at most this size, since it may have to write all of it again. */
 const CLEAN_LIVE_BYTES_MAX = 16 * 1024 * 1024;
 const CLEAN_STEPS_MAX = 64;
-/** Changes nothing, but makes a page, which records the number of the first one. */
+/**
+ * A dummy deletion that forces a page to be written, so the number of the first page is recorded.
+ */
 const NO_ROW: PageRow = [ALL_ROWS.gte.toString('latin1'), undefined];
 
 /** The newest page. */
@@ -48,7 +53,7 @@ export class PageWriter {
   /** For the pages of a run; the inner engine copies them. */
   readonly #memory = reusedMemory();
   readonly #unwritten = new Map<RowName, Buffer | undefined>();
-  /** With rows that were overwritten since. */
+  /** The size of all writes since the last run, including rows that were overwritten since. */
   #unwrittenBytes = 0;
   #end: LastPage;
 
@@ -59,8 +64,8 @@ export class PageWriter {
 
   /** Readers see the rows at once. */
   async write(operations: readonly Operation[]): Promise<void> {
-    // A quiet node takes hours to fill a run, so the values must not be slices of Node.js's pool.
-    // One buffer for all is cheaper than `unshare` for each, and they are freed together.
+    // A quiet node takes hours to fill a run, so the values must not pin Node.js's buffer pool. One
+    // shared buffer is cheaper than `unshare` for each value, and the values are freed together.
     const values = Buffer.allocUnsafeSlow(
       operations.reduce((sum, one) => sum + (one.type === 'put' ? one.value.length : 0), 0),
     );
@@ -93,7 +98,8 @@ export class PageWriter {
   }
 
   /**
-   * Also frees the space of deleted rows, which are too small to cause enough cleaning.
+   * Flushes, and also frees the space of deleted rows. Deletions are so small that they would
+   * trigger too little cleaning by themselves.
    *
    * @param extraBytes cleans as if this much more had been written
    */
@@ -106,8 +112,8 @@ export class PageWriter {
   }
 
   /**
-   * Writes the current rows of the oldest pages again. No row may be unwritten: after a crash, its
-   * previous version would be needed.
+   * Rewrites the current rows of the oldest pages. All rows must have been flushed, or cleaning
+   * could drop a row's previous version, which is needed after a crash.
    *
    * @param writtenBytes as for `pagesToClean`
    */
@@ -134,7 +140,8 @@ export class PageWriter {
   async #rewrite(oldest: readonly Page[]): Promise<void> {
     await this.#writeRun([NO_ROW, ...(await this.#readLiveRows(oldest))]);
     this.#parts.table.retire(oldest);
-    // The small pages of a quiet node would fill the cache, and take twice what it counts.
+    // Evict the retired pages. On a quiet node they are small, and would fill the cache with twice
+    // the memory that it accounts for.
     for (const page of oldest) this.#parts.reader.forget(page);
   }
 

@@ -44,7 +44,7 @@ export interface PageLink {
   readonly tag: Uint8Array;
 }
 
-/** Divides the rows into pages. Each is copied into `memory` when its turn has come. */
+/** Divides the rows into pages. Each page is copied into `memory` only when it is requested. */
 export function* draftPages(rows: readonly PageRow[], memory: ReusedMemory): Generator<PageDraft> {
   const pages = splitIntoPages(rows);
   const all = memory(pages.reduce((sum, { bytes }) => sum + bytes + SEAL_BYTES, 0));

@@ -78,7 +78,7 @@ function adapt(level: Level): EngineDatabase {
 }
 
 async function getMany(level: Level, keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
-  // A single key needs no snapshot.
+  // Several keys are read from one snapshot, for consistency. A single key needs no snapshot.
   const snapshot = keys.length > 1 ? level.snapshot() : undefined;
   try {
     const values: (Buffer | undefined)[] = [];
@@ -94,7 +94,10 @@ async function getMany(level: Level, keys: readonly Buffer[]): Promise<(Buffer |
   }
 }
 
-/** Flushes twice, as in `sync`. A failure is reported to the next write. */
+/**
+ * Flushes the memtable, writes `OVERLAP_OPERATIONS`, and compacts the range. LevelDB reports a
+ * failure only on the next write.
+ */
 async function compact(level: Level, { gte, lt }: KeyBounds): Promise<void> {
   await level.compactRange(NO_ROW, NO_ROW);
   await level.batch([...OVERLAP_OPERATIONS]);

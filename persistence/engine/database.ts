@@ -1,9 +1,10 @@
 /**
- * A database of a storage engine that does not rely on the engine's own checks: its files are
- * verified before the engine opens them, and the rows of an iteration must be in order. Values are
- * checksummed records (`records.ts`).
- * RocksDB can acknowledge and then lose synced writes after an ENOSPC. So a store must not use the
- * database any more once one of its methods has rejected.
+ * Wraps an engine's database without relying on the engine's own checks: files are verified before
+ * the engine opens them, and iterations must return rows in order. Values are checksummed records
+ * (`records.ts`).
+ *
+ * After an ENOSPC, RocksDB can acknowledge synced writes and then lose them. So once any method has
+ * rejected, a store must stop using the database.
  */
 
 import { readdir } from 'node:fs/promises';
@@ -29,7 +30,7 @@ export interface Database extends Pick<EngineDatabase, 'getMany' | 'sync'> {
   write: EngineDatabase['batch'];
   /** Iterates over the database as of the call. */
   rows(range: RowRange): RowIterator;
-  /** Drops all deleted and outdated rows, and resolves with what it had to leave. */
+  /** Drops all deleted and outdated rows, and resolves with the space that it couldn't free. */
   compact(): Promise<readonly Leftover[]>;
   /**
    * Must be called after all other operations are done. `removed`: the files are deleted next, so
@@ -47,8 +48,8 @@ export interface DatabaseOptions extends EngineOptions {
 }
 
 /**
- * How much of the tables a start checks, before it opens them and again right afterwards. An engine
- * that verifies each block serves no damaged row, so its start need not wait for more.
+ * How many bytes of table files are verified before opening, and again right after. An engine that
+ * verifies each block never serves a damaged row, so its startup needn't wait for a full check.
  */
 const START_CHECK_BYTES: { readonly [name in EngineName]?: number } = { 'rocksdb-native': 64 * 1024 ** 2 };
 
@@ -82,7 +83,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
       },
     };
   } catch (error) {
-    // LevelDB follows a damaged CURRENT to a missing file.
+    // If the file CURRENT is damaged, LevelDB reports the file that it names as missing.
     if (exists && !(error instanceof StorageError) && /no such file/i.test(oneLine(error)))
       throw damaged(directory, oneLine(error), error);
     throw openError(directory, error);

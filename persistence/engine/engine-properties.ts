@@ -34,8 +34,8 @@ export function withProperties(engine: Engine): {
 }
 
 /**
- * How long the engine must report no work. Operations that were requested but not reported yet are
- * over by then; a healthy database may start its next flush right after the last one.
+ * How long the engine must report no work before it counts as idle. This covers operations that
+ * were requested but aren't reported yet, and the gap between two flushes.
  */
 const QUIET_MS = 100;
 /** Upper bound of the wait: on a disk that hangs, the work never ends. */
@@ -70,8 +70,8 @@ export function awaitIdleEngine(
     try {
       if (isEngineBusy(properties())) quietMs = 0;
     } catch {
-      // When the failure was thrown in a callback of the engine, the engine can't be queried before
-      // that callback returns, which it never does; then only the pause remains.
+      // If the failure was thrown inside an engine callback, the engine can't be queried until that
+      // callback returns, which it never will. The loop then just pauses for `QUIET_MS`.
     }
   }
 }
@@ -94,8 +94,8 @@ interface BackgroundErrors {
 }
 
 /**
- * Notices a failed flush or compaction of RocksDB. It takes a full disk for a passing state: it
- * tries again, accepts writes meanwhile, and only counts the failure.
+ * Detects a failed RocksDB flush or compaction. RocksDB treats a full disk as temporary: it
+ * retries, keeps accepting writes, and only increments an error counter.
  */
 export function watchBackgroundErrors(
   database: WatchedDatabase,
@@ -103,7 +103,7 @@ export function watchBackgroundErrors(
 ): BackgroundErrors {
   const check = async (): Promise<void> => {
     if (!(Number(await database.getProperty('rocksdb.background-errors')) > 0)) return;
-    // After any other failure, RocksDB refuses writes with the cause, which may be a damaged file.
+    // For any failure except a full disk, RocksDB refuses this write and gives the real cause.
     await database.probe();
     throw new Error('IO error: No space left for a compaction');
   };

@@ -16,7 +16,7 @@ export type Operation =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'del'; readonly key: Buffer };
 
-/** The first key, and the one before which the range ends. */
+/** A range from `gte` (inclusive) to `lt` (exclusive). */
 export interface KeyBounds {
   readonly gte: Buffer;
   readonly lt: Buffer;
@@ -46,7 +46,7 @@ export interface RowIterator {
 
 /** The table files of a database. Both methods may run beside any other operation. */
 export interface Tables {
-  /** What the range takes in them, with its tombstones and outdated rows. */
+  /** The range's size in the table files, including tombstones and outdated rows. */
   approximateBytes(range: KeyBounds): Promise<number>;
   /** Drops the tombstones and outdated rows of the range, also those in the memtable. */
   compact(range: KeyBounds): Promise<void>;
@@ -59,12 +59,12 @@ export interface Pages {
   compact(): Promise<readonly Leftover[]>;
 }
 
-/** Disk space that a compaction had to leave. */
+/** Disk space that a compaction couldn't free. */
 export interface Leftover {
   /**
-   * `tables`: the disk has no room for a copy of the tables, which have this size. `values`: it has
-   * no room to copy the live values that share their files with this much garbage. `read`: a read
-   * in progress keeps replaced files of this size.
+   * - `tables`: the disk has no room for a copy of the table files, which take `bytes`.
+   * - `values`: the disk has no room to copy live values out of files that hold `bytes` of garbage.
+   * - `read`: a read in progress still needs `bytes` of replaced files.
    */
   readonly cause: 'tables' | 'values' | 'read';
   readonly bytes: number;
@@ -86,7 +86,7 @@ export interface EngineDatabase {
   readonly tables?: Tables;
   /** An encrypted database has this in place of `tables`. */
   readonly pages?: Pages;
-  /** The table files that it needs now. Absent if the engine does not tell. */
+  /** The table files that the database needs now. Absent if the engine can't list them. */
   readonly listTableFiles?: (() => Promise<readonly TableFile[]>) | undefined;
   /** Statistics by short names. Cheap: they are read from memory. */
   properties(): Readonly<Record<string, number>>;
@@ -104,8 +104,8 @@ export interface EngineOptions {
   /** The most that the memtable may take; once it is full, a table file is written. */
   readonly writeBufferBytes: number;
   /**
-   * Called once if a flush or compaction has failed, by an engine that would go on afterwards.
-   * Other engines write nothing more, and reject the next batch.
+   * Called once if a flush or compaction fails in an engine that would otherwise continue. Other
+   * engines stop writing and reject the next batch.
    */
   readonly onFailure?: (error: unknown) => void;
 }
@@ -128,8 +128,9 @@ export interface Engine {
 export const SYNC_OPERATIONS: readonly Operation[] = [{ type: 'del', key: ALL_ROWS.gte }];
 
 /**
- * Changes no row, but its table file overlaps all others. Without such a file, LevelDB and the
- * older RocksDB move tombstones to their lowest level as they are, and keep them there.
+ * Deletes two unused keys at both ends of the key space, so the resulting table file overlaps all
+ * others. Without an overlap, LevelDB and the older RocksDB move files to the lowest level without
+ * rewriting them, and their tombstones are never dropped.
  */
 export const OVERLAP_OPERATIONS: readonly Operation[] = [
   ...SYNC_OPERATIONS,
@@ -147,7 +148,9 @@ interface ChainedBatch {
   del(key: Buffer): unknown;
 }
 
-/** Adds the operations. Takes a third of the CPU time of an array, whose elements are copied. */
+/**
+ * Adds the operations to a chained batch, which takes a third of the CPU time of an array batch.
+ */
 export function addOperations<Batch extends ChainedBatch>(
   batch: Batch,
   operations: readonly Operation[],
@@ -163,9 +166,9 @@ export function addOperations<Batch extends ChainedBatch>(
 export const LOW_DISK_BYTES = 256 * 1024 * 1024;
 
 /**
- * Deleted rows keep their space until a compaction, which only further writes cause, and a full
- * disk admits none. A compaction that runs out of space ends the node, so a copy of all tables must
- * fit; that also bounds its duration.
+ * Whether to compact because the disk is nearly full. Deleted rows keep their space until a
+ * compaction, which normally only more writes trigger, and a full disk admits no writes. A
+ * compaction that runs out of space stops the node, so a copy of all tables must fit.
  */
 export async function isCompactionDue(
   directory: string,
@@ -181,8 +184,8 @@ export async function readFreeBytes(directory: string): Promise<number> {
   return disk === undefined ? Infinity : disk.bavail * disk.bsize;
 }
 
-/** A compaction that runs out of space ends the node, so it asks this first. */
+/** Checked before a compaction, since a compaction that runs out of space stops the node. */
 export async function hasRoomToCopy(directory: string, bytes: number): Promise<boolean> {
-  // Writes go on meanwhile, and need more room the longer it takes.
+  // Leave a margin for the writes that arrive during the copy, which grows with the copy's size.
   return (await readFreeBytes(directory)) >= bytes + Math.min(bytes, LOW_DISK_BYTES);
 }

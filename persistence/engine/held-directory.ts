@@ -1,7 +1,7 @@
 /**
- * An engine creates and deletes files by their paths, at any time. If another data directory has
- * taken the path, those files belong to another state. So on Linux, the engine gets the path of an
- * open descriptor, which leads to its own directory wherever that is moved.
+ * Say that someone moves the data directory of a running node and puts another in its place. The
+ * engine creates and deletes files by path at any time, and would damage the other directory's
+ * state. So on Linux the engine gets a `/proc/self/fd` path, which follows the original directory.
  */
 
 import { closeSync, openSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { readlink } from 'node:fs/promises';
 import type { Engine } from './engine.js';
 import { findOtherRuntime } from './load-engine.js';
 
-/** Other runtimes have their own rules for descriptors. */
+/** Only on Node.js under Linux, since Bun and Deno handle descriptors differently. */
 export async function canHoldDirectories(): Promise<boolean> {
   if (process.platform !== 'linux' || findOtherRuntime() !== undefined) return false;
   return (await readlink('/proc/self').catch(() => undefined)) !== undefined;
@@ -20,8 +20,8 @@ export function withHeldDirectory(engine: Engine): Engine {
     ...engine,
     async open(options) {
       if (!(await canHoldDirectories())) return engine.open(options);
-      // Its number must not be reused while the database is open. A thread that ends closes a plain
-      // descriptor after its databases, but may close a `FileHandle` before them.
+      // The descriptor's number must not be reused while the database is open. An exiting thread
+      // closes plain descriptors after its databases, but may close a `FileHandle` before them.
       const descriptor = openSync(options.directory, 'r');
       try {
         const database = await engine.open({ ...options, directory: `/proc/self/fd/${descriptor}` });

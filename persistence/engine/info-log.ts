@@ -11,7 +11,7 @@ const LOG_BYTES_MAX = 1024 * 1024;
 /** The unit of `Stats.blocks`. */
 const BLOCK_BYTES = 512;
 
-/** Called before the database is opened, which then keeps only the log of the previous start. */
+/** Call before opening the database. Afterwards, only the previous run's log is left. */
 export async function removeOldInfoLogs(directory: string): Promise<void> {
   for (const name of await readdir(directory))
     if (name.startsWith('LOG.old.')) await rm(path.join(directory, name), { force: true });
@@ -24,8 +24,8 @@ export async function trimInfoLog(directory: string): Promise<void> {
 }
 
 /**
- * The length of a file, less the hole if it is a text log. Other files count in full, since a file
- * system may compress them, or allocate their blocks late.
+ * A file's size, excluding the hole that `trimInfoLog` leaves in a text log. Other files count in
+ * full, since a file system may compress them or allocate their blocks late.
  */
 export function measureWithoutHole(file: string, { size, blocks }: Stats): number {
   const name = path.basename(file);

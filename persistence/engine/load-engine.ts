@@ -25,8 +25,8 @@ const REMEDY: Readonly<Record<EngineName, string>> = {
 };
 
 /**
- * The runtime, if it is not Node.js. Bun and Deno lack functions of libuv that both packages for
- * RocksDB call, and end the process when one does.
+ * The runtime's name, if it isn't Node.js. Both RocksDB packages call libuv functions that Bun and
+ * Deno lack, and such a call kills the process.
  */
 export function findOtherRuntime(): string | undefined {
   const { bun, deno } = process.versions;
@@ -45,7 +45,7 @@ export async function loadEngine(name: EngineName): Promise<Engine> {
   try {
     if (name === 'rocksdb-native') return (await import('./rocksdb-native.js')).rocksdbNativeEngine;
     if (name === 'classic-level') return (await import('./classic-level.js')).classicLevelEngine;
-    // It registers itself once in a process, so a second thread, or a restart, would fail.
+    // The addon can register itself only once per process, so it would fail in a second thread.
     if (!isMainThread) throw new Error('its binary does not support worker threads');
     const isKnown = process.versions.modules === ABI_KNOWN && fileOf(name) !== undefined;
     const fault = isKnown ? undefined : await probe(name);
@@ -58,7 +58,7 @@ export async function loadEngine(name: EngineName): Promise<Engine> {
   }
 }
 
-/** The loader of an addon names only its file. The library that it lacks is in the cause. */
+/** An addon's load error names only the addon's file. The missing library is named in the cause. */
 function describeCause(error: unknown): string {
   if (error instanceof Error && error.cause instanceof Error) return describeCause(error.cause);
   return (error instanceof Error ? error.message : String(error)).split('\n', 1)[0] ?? '';

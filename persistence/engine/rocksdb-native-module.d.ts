@@ -17,7 +17,10 @@ declare module 'rocksdb-native' {
     flush(): Promise<void>;
     /** Merges all table files. */
     compact(): Promise<void>;
-    /** Both take their bounds in the `keyEncoding` of the constructor, even on a session. */
+    /**
+     * These two methods take bounds in the constructor's `keyEncoding`, even when called on a
+     * session.
+     */
     compactRange(start: string, end: string, options: { bottommostLevelCompaction: number }): Promise<void>;
     approximateSize(start: string, end: string): Promise<number | bigint>;
     getProperty(name: string): Promise<string | null | undefined>;
@@ -30,7 +33,7 @@ declare module 'rocksdb-native' {
       maxOpenFiles: number;
       tableBlockSize: number;
       tableCacheIndexAndFilterBlocks: boolean;
-      /** Of 32 MiB. */
+      /** Enables a block cache of 32 MiB. */
       blockCache: boolean;
       keyEncoding: KeyEncoding;
     }

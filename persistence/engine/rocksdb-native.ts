@@ -22,7 +22,10 @@ import type {
 import { removeOldInfoLogs, trimInfoLog } from './info-log.js';
 import { parseTableList } from './table-list.js';
 
-/** If the binary does not fit, an `import` also ends Node.js 20 with an unhandled rejection. */
+/**
+ * Uses `require`, since on Node.js 20 a failed `import` of the binary also causes an unhandled
+ * rejection that kills the process.
+ */
 const Database = createRequire(import.meta.url)('#rocksdb-native') as typeof RocksDB;
 
 const SETTINGS = Object.freeze({
@@ -30,7 +33,7 @@ const SETTINGS = Object.freeze({
   maxBackgroundJobs: 2,
   maxOpenFiles: 1000,
   tableBlockSize: 4096,
-  // The block cache has a fixed size, which the filters of a large state would fill.
+  // Keep filters out of the block cache, which has a fixed size that a large state would fill.
   tableCacheIndexAndFilterBlocks: false,
 });
 /**
@@ -44,20 +47,24 @@ const BLOCK_CACHE_BYTES_MIN = 1024 * 1024;
 
 /** The size that an iteration assumes for rows until it has read some. */
 const FIRST_ROW_BYTES = 2048;
-/** The least size that it assumes later, which bounds a read if the next rows are larger. */
+/**
+ * The smallest row size that an iteration assumes, which bounds a read if later rows are larger.
+ */
 const ROW_BYTES_MIN = 256;
-/** They are processed in one turn of the event loop, in about 3 ms. */
+/** This many rows take about 3 ms to process, in one turn of the event loop. */
 const ROWS_PER_READ_MAX = 512;
 
 /**
- * `compactRange` takes a Buffer for its options, and a string for UTF-8. So the database is opened
- * with this encoding for its bounds, and everything else uses a session without one.
+ * `compactRange` mistakes a Buffer for its options, and encodes a string as UTF-8. So the database
+ * is opened with this encoding for those bounds, and everything else uses a session without one.
  */
 const LATIN1_KEYS: RocksDB.KeyEncoding = {
   preencode: (state, key) => void (state.end += key.length),
   encode: (state, key) => void state.buffer.write(key, 'latin1'),
 };
-/** Otherwise a file of tombstones may just be moved to the lowest level. */
+/**
+ * Forces the lowest level to be rewritten. Otherwise a file of tombstones may only be moved there.
+ */
 const FORCE_LOWEST_LEVEL = { bottommostLevelCompaction: 2 };
 
 /** RocksDB's own names; all values are numbers. */
@@ -93,10 +100,11 @@ export const rocksdbNativeEngine: Engine = {
       properties = await readProperties(database);
       await trimInfoLog(directory);
     };
-    // Neither affects the data, and the next pass tries again.
+    // Errors are ignored: this work doesn't affect the data, and the next pass tries again.
     const timer = new BackoffTimer(SAMPLE_INTERVAL_MS, () => void maintain().catch(() => undefined));
-    // A read takes its view in the thread pool, so a later write waits for it. A snapshot would do
-    // as well, but releasing one waits on the event loop for a lock that compactions take.
+    // A read takes its view only once it runs in the thread pool, so a later write must wait for
+    // it. A snapshot would work too, but releasing one blocks the event loop on a lock that
+    // compactions hold.
     const reads = new Set<Promise<unknown>>();
     const batch: EngineDatabase['batch'] = async (operations) => {
       if (reads.size > 0) await Promise.allSettled(reads);
@@ -170,8 +178,8 @@ async function getMany(database: RocksDB, keys: readonly Buffer[]): Promise<(Buf
 }
 
 /**
- * The binding reads ahead by a fixed number of rows, whatever their size. So each read is an
- * iteration of its own on one snapshot, with as many rows as the last ones suggest.
+ * The binding reads ahead a fixed number of rows, whatever their size. To bound memory, each read
+ * opens a new iterator on the same snapshot, with a limit based on the size of the previous rows.
  */
 function iterate(database: RocksDB, range: RowRange): RowIterator {
   const { reverse, readAheadBytes } = range;
@@ -197,8 +205,8 @@ function iterate(database: RocksDB, range: RowRange): RowIterator {
 }
 
 /**
- * By events, since `for await` takes a promise for each row. It does not wait until the iterator is
- * closed, which takes one more turn of the event loop; the snapshot and the database do.
+ * Uses events, since `for await` costs a promise per row. It doesn't wait for the iterator to
+ * close, which takes another turn of the event loop. Closing the snapshot or database does wait.
  */
 function collectRows(iterator: RocksDB.Iterator): Promise<readonly EngineRow[]> {
   const rows: EngineRow[] = [];
@@ -217,13 +225,13 @@ async function readProperties(database: RocksDB): Promise<Readonly<Record<string
     if (typeof text === 'string') properties[name.replaceAll('-', '_')] = Number(text);
   }
   const { cur_size_all_mem_tables: memtables = 0, block_cache_usage: cache = 0 } = properties;
-  // As LevelDB reports it.
+  // Adds the property that LevelDB reports under this name.
   return { ...properties, approximate_memory_usage: memtables + cache };
 }
 
 /**
- * Restores the prefix of RocksDB's messages. The binding drops it, and has one code for damage and
- * for failed system calls; RocksDB describes the latter as `While <doing something>`.
+ * Restores the `IO error` or `Corruption` prefix of a RocksDB message. The binding drops the prefix
+ * and uses one code for both, but messages of failed system calls start with `While`.
  */
 function throwWithKind(error: unknown): never {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;

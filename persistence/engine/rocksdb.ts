@@ -89,7 +89,10 @@ function adapt(database: rocksdb.RocksDB, options: EngineOptions): EngineDatabas
   };
 }
 
-/** It flushes only for a range with a key in the memtable, so the last step names such a key. */
+/**
+ * RocksDB flushes the memtable only if it has a key in the compacted range, so the last step
+ * compacts a key that `OVERLAP_OPERATIONS` has just written.
+ */
 async function compact(database: rocksdb.RocksDB, { gte, lt }: KeyBounds): Promise<void> {
   await fromCallback((done) => database.compactRange(gte, lt, done));
   await fromCallback((done) => database.batch(OVERLAP_OPERATIONS, UNSYNCED, done));

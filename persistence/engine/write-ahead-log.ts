@@ -16,8 +16,8 @@ import { readError } from '../errors.js';
 
 const BLOCK_BYTES = 32_768;
 /**
- * Checked per turn of the event loop, about a millisecond: a restore opens a database in a running
- * node.
+ * Bytes checked per turn of the event loop, in about 1 ms. The check must yield because a restore
+ * opens a database while the node is running.
  */
 const TURN_BYTES = 8 * BLOCK_BYTES;
 const HEADER_BYTES = 7;
@@ -173,7 +173,7 @@ function mask(checksum: number): number {
   return (((checksum >>> 15) | (checksum << 17)) + 0xa282ead8) >>> 0;
 }
 
-/** The Castagnoli polynomial, reversed. `node:zlib` only has the other one. */
+/** CRC-32C, with the reversed Castagnoli polynomial. `node:zlib` only has plain CRC-32. */
 const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
   let rest = byte;
   for (let bit = 0; bit < 8; bit += 1) rest = (rest >>> 1) ^ ((rest & 1) * 0x82f63b78);

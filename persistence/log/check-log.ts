@@ -6,8 +6,8 @@ import type { RecoveredLog } from '../log-store.js';
 import { endsBefore, INITIAL_WATERMARK, type Watermark, type RecoveredWatermark } from '../watermark.js';
 
 /**
- * - `whole`: the log holds everything that the node acknowledged, except at most the last
- * `WATERMARK_LAG_MS_MAX`.
+ * - `intact`: the log holds everything that the node acknowledged, except at most the last
+ *   `WATERMARK_LAG_MS_MAX`.
  * - `damaged`: it does not. The node must not campaign, and may only vote for a candidate whose
  * last entry is at or above `mark.last`, until its own log reaches that. With `mark` undefined,
  * its votes and acknowledgements are unknown: it is treated like a wiped disk. `what` describes the

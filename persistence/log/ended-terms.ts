@@ -1,7 +1,7 @@
 /**
- * How far the leader of a term had applied the log when its process ended. Only that process can
- * acknowledge the writes of its term, so it is proof that those after this index never were. The
- * state can't give that proof, since it may lose its end, or be rebuilt.
+ * Records how far a term's leader had applied the log when its process exited. Only that process
+ * could acknowledge the term's writes, so this proves that no write after that index was
+ * acknowledged. The state can't prove that, since it may lose its newest writes or be rebuilt.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -15,7 +15,7 @@ export const ENDED_TERMS = z.array(z.object({ term: z.int(), applied: z.int() })
 
 export type EndedTerms = z.infer<typeof ENDED_TERMS>;
 
-/** A damaged file proves nothing, like a missing one. */
+/** A damaged file is treated like a missing one: no terms are known to have ended. */
 export async function readEndedTerms(dataDir: string): Promise<EndedTerms> {
   const text = await ifExists(readFile(path.join(dataDir, FILE), 'utf8'));
   return ENDED_TERMS.safeParse(jsonOf(text ?? '[]')).data ?? [];
@@ -26,6 +26,6 @@ export function writeEndedTerms(dataDir: string, terms: EndedTerms): void {
   try {
     replaceFileSync(path.join(dataDir, FILE), `${JSON.stringify(terms)}\n`);
   } catch {
-    // Without the proof no entry is skipped, which is safe.
+    // Without this file no entry can be skipped, which is safe.
   }
 }

@@ -1,7 +1,7 @@
 /**
- * The entries that all members have agreed to skip. They stay in the files of the log, and are read
- * as no-ops or as their replacements. So that is also how a replay, a new member and the archive
- * get them, in any release.
+ * The entries that all members have agreed to skip. They stay in the log's files, but are read as
+ * no-ops or as their replacement commands. A replay, a new member and the archive therefore all get
+ * the replacements, whatever their release.
  */
 
 import { readFile } from 'node:fs/promises';

@@ -22,7 +22,9 @@ const FILE_BYTES = 512;
 /** Offsets in a record. The vote comes last, after its length, so that padding may follow. */
 const AT = Object.freeze({ sequence: 0, term: 8, lastIndex: 16, lastTerm: 24, hasVote: 32, voteBytes: 33 });
 const HEADER_BYTES = 34;
-/** The rest of `WATERMARK_LAG_MS_MAX` allows for the previous write, which may be in progress. */
+/**
+ * Half of the allowed lag. The other half is for the previous write, which may still be running.
+ */
 const ADVANCE_MS = WATERMARK_LAG_MS_MAX / 2;
 
 export interface WatermarkFileOptions {
@@ -52,8 +54,9 @@ export async function openWatermarkFile(
     const recovered = recoveredOf(paths, found);
     const newest = newestOf(found) ?? { mark: INITIAL_WATERMARK, sequence: 0 };
     for (const [i, file] of paths.entries()) {
-      // Missing or damaged files are repaired at once, so that the next fault again affects only
-      // one of them; and atomically, so that a damaged file is known to have been complete once.
+      // Repair a missing or damaged file now, so that the next fault again leaves one good copy.
+      // The repair is atomic, so a damaged file always means damage rather than an interrupted
+      // repair.
       if (typeof found[i] === 'string' && recovered.kind !== 'lost')
         await replaceFile(file, encodeSlot(keyOf(owner), newest));
     }

@@ -1,6 +1,7 @@
 /**
- * Hides an entry that is applied in several batches. While the gate is closed, reads and views
- * wait; they are bounded by the requests and tasks that wait for them. Writes always pass.
+ * Keeps readers from seeing a half-applied entry, when an entry takes several batches. While the
+ * gate is closed, reads and views wait, but writes always pass. The queue is bounded by the number
+ * of requests and tasks in progress.
  */
 
 import type { RowKey, StateStore } from '../state-store.js';
@@ -9,7 +10,7 @@ type Done<T> = (found: T) => void;
 type RowFilter = (row: RowKey) => boolean;
 
 export class StateGate {
-  /** Reads that pass the closed gate, for the one who has closed it. */
+  /** Reads that ignore the gate, for the applier that has closed it. */
   readonly bypass: Pick<StateStore, 'getMany' | 'getHeads' | 'scan'>;
   /** Undefined while the gate is open. */
   #mayPass: RowFilter | undefined;
@@ -25,7 +26,7 @@ export class StateGate {
     return this.#mayPass === undefined;
   }
 
-  /** Begins a read once it may pass. A scan or a view names no rows. */
+  /** Starts a read once the gate lets it pass. `rows` is undefined for a scan or a view. */
   read<T>(rows: readonly RowKey[] | undefined, begin: Done<Done<T>>, done: Done<T>): void {
     if (this.#mayPass !== undefined && rows?.every(this.#mayPass) !== true) {
       this.#waiting.push(() => this.read(rows, begin, done));
@@ -36,17 +37,18 @@ export class StateGate {
       done(found);
       if (this.#inFlight === 0) this.#onDrained?.();
     });
-    // Not before, since a call that throws never ends.
+    // Counted after `begin`, since a read whose `begin` throws never finishes.
     this.#inFlight += 1;
   }
 
   /**
-   * Calls `done` once the reads in flight have ended, since those could see later writes.
+   * Closes the gate. Calls `done` once the reads in flight have finished, since they could
+   * otherwise see the entry's writes.
    *
-   * @param isUnchanged the rows that can still be read by their keys
+   * @param isUnchanged tells which rows the entry leaves alone, which can still be read by key
    */
   close(isUnchanged: RowFilter, done: () => void): void {
-    // None passes at first, or those in flight might never all end.
+    // Block all reads at first, or the number in flight might never reach zero.
     this.#mayPass = () => false;
     this.#onDrained = () => {
       this.#onDrained = undefined;

@@ -33,7 +33,7 @@ export async function openOrResetState({ dataDir, folder, open }: OpenStateOptio
   const marker = readStateMarker(dataDir);
   if (marker?.kind === 'disputed') throw disputed(dataDir, folder, marker.what);
   if (marker !== undefined && marker.kind !== 'suspect') {
-    // The marker is removed last, so that a crash in between repeats this.
+    // The marker is removed last, so that a crash midway repeats these steps.
     if (marker.kind === 'diverged') {
       await orWriteError('removing the snapshots of a damaged state', remove(dataDir, 'snapshots'));
       await removeOtherStates(dataDir, folder);

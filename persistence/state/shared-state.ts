@@ -1,6 +1,7 @@
 /**
- * The outermost layer of the state, which the applier, the readers, the pruner and the snapshots
- * share. Reads pass its gate, writes take turns, and listeners learn of rows before any reader.
+ * The outermost layer of the state, shared by the applier, the readers, the pruner and the
+ * snapshots. Reads go through its gate, writes run one at a time, and listeners see new rows before
+ * any reader does.
  */
 
 import type { Applied, StateBatch, StateRestore, StateRow, StateStore } from '../state-store.js';
@@ -10,7 +11,7 @@ export type RowChanges = Pick<StateBatch, 'puts' | 'deletes'>;
 
 export interface StateListener {
   beforeWrite(changes: RowChanges): void;
-  /** Writes never overlap, so this ends the one that began last. */
+  /** Called when the latest write is done. Writes never overlap. */
   afterWrite?(): void;
   beforeRestore?(): RestoreListener;
 }
@@ -28,7 +29,9 @@ export class SharedState implements StateStore {
   readonly #store: StateStore;
   readonly #failed: AbortSignal | undefined;
   readonly #listeners: StateListener[] = [];
-  /** At most one call of the applier or of a restore, and one local write. */
+  /**
+   * Writes that wait for the current one: at most one from the applier or a restore, and one local.
+   */
   readonly #waiting: (() => void)[] = [];
   #applied: Applied;
   #isWriting = false;
@@ -37,7 +40,7 @@ export class SharedState implements StateStore {
   #holds = 0;
   #restores = 0;
 
-  /** @param failed a listener that aborts it keeps its rows from being written */
+  /** @param failed if a listener aborts this signal, the rows that it was shown aren't written */
   constructor(store: StateStore, failed?: AbortSignal) {
     this.#store = store;
     this.#failed = failed;
@@ -68,9 +71,10 @@ export class SharedState implements StateStore {
   readonly write: StateStore['write'] = (batch, done) => this.#whenFree(() => this.#write(batch, done));
 
   /**
-   * Changes rows of this node alone, between two entries, as `prepare` computes them from the
-   * state. Resolves with false if a restore has begun meanwhile, or if a view is open: a snapshot
-   * reads blobs and history beside its view, and relies on them to stay. One call at a time.
+   * Writes changes that only this node makes, such as pruning, between two entries. `prepare`
+   * computes them from the state. Resolves with false if a restore has begun meanwhile, or if a
+   * view is open, since a snapshot reads blobs and history outside its view and needs them to stay.
+   * One call at a time.
    */
   async writeLocally(prepare: () => Promise<RowChanges | undefined>): Promise<boolean> {
     const restores = this.#restores;

@@ -132,7 +132,7 @@ export class DatabaseView {
     await Promise.all(this.#parts.map((part) => part.end()));
   }
 
-  /** The next rows, which stay the next ones; none at the end. */
+  /** Returns the next rows without consuming them; none at the end. */
   async #peek(): Promise<readonly EngineRow[]> {
     while (this.#rows.length === 0 && this.#currentPart < this.#parts.length) {
       this.#rows = (await this.#parts[this.#currentPart]?.next()) ?? [];

@@ -7,9 +7,10 @@
  * compact ranges with many deletes ("Implement Queue Service Using RocksDB" in its wiki), but no
  * binding offers that either.
  *
- * Scans trigger this, not deletes. So rows that no scan passes cost nothing, as those of the pruned
- * history, and tombstones from before a restart are found too. A scan may be slow for other
- * reasons, so its time only says where to look, and the size of the range decides.
+ * Scans trigger this, not deletes. So tombstones that no scan passes, such as those of pruned
+ * history, cost nothing, and tombstones from before a restart are found too. A scan may be slow for
+ * other reasons, so a slow scan only selects a range, which is compacted if it is much larger than
+ * its live rows.
  */
 
 import { ALL_ROWS, LOW_DISK_BYTES, readFreeBytes } from '../engine/engine.js';
@@ -25,28 +26,28 @@ import type {
 } from '../engine/engine.js';
 
 export interface CompactionOptions {
-  /** A scan is slow if it takes this much longer than its rows explain. */
+  /** A scan counts as slow if it takes this much longer than expected for its number of rows. */
   readonly slowScanMs: number;
-  /** The least time between two looks at slow scans. */
+  /** The minimum pause between two investigations of slow scans. */
   readonly pauseMsMin: number;
 }
 
 const DEFAULTS: CompactionOptions = { slowScanMs: 1, pauseMsMin: 250 };
-/** What reading a live row may take. */
+/** The expected time to read one live row. */
 const ROW_MS = 0.02;
 /** A pause is this many times as long as the work before it. */
 const PAUSE_FACTOR = 4;
 
-/** A range is compacted if it takes this much more than `SIZE_FACTOR` times its live rows. */
+/** A range is compacted if its size exceeds `SIZE_FACTOR` times its live rows by this much. */
 const GARBAGE_BYTES_MIN = 128 * 1024;
 const SIZE_FACTOR = 4;
 
 /**
- * Not every engine can tell the size of a range in its memtable, so one in this many deleted keys
- * is remembered. A prime, since the deletes of several tables alternate.
+ * Not every engine can report the size of a range in its memtable, so one in this many deleted keys
+ * is sampled. The number is prime, so that alternating deletes in several tables all get sampled.
  */
 const DELETES_PER_SAMPLE = 127;
-/** For about as many tombstones as a memtable holds. */
+/** Enough samples to represent about as many tombstones as a memtable holds. */
 const SAMPLES_MAX = 4096;
 const TOMBSTONE_BYTES = 32;
 
@@ -58,7 +59,7 @@ interface Scan {
   readonly range: RowRange;
   lastKey: Buffer | undefined;
   liveBytes: number;
-  /** The time that its rows do not explain. */
+  /** How much longer the scan took than expected for its number of rows. */
   lostMs: number;
 }
 
@@ -97,7 +98,8 @@ function measure(iterator: RowIterator, range: RowRange, report: (scan: Scan) =>
       return rows;
     },
     async end() {
-      // First, since a compaction keeps whatever an open iteration can see.
+      // End the iterator first, since a compaction can't drop anything that an open iterator can
+      // see.
       await iterator.end();
       report(scan);
     },
@@ -105,7 +107,7 @@ function measure(iterator: RowIterator, range: RowRange, report: (scan: Scan) =>
 }
 
 class Compactor {
-  /** The look at a scan, and its compaction; one at a time. Never rejects. */
+  /** The investigation of a slow scan and its compaction, if one is running. Never rejects. */
   running: Promise<void> | undefined;
   readonly #database: EngineDatabase;
   readonly #tables: Tables;
@@ -133,7 +135,10 @@ class Compactor {
     }
   }
 
-  /** Compactions take no more time than scans have lost, and a fifth of all time at most. */
+  /**
+   * Reports a finished scan, and may start a compaction. Compactions are throttled to the time that
+   * slow scans have lost, and to at most a fifth of all time.
+   */
   report(scan: Scan): void {
     const { slowScanMs, pauseMsMin, onFailure } = this.#options;
     if (scan.lostMs < slowScanMs || this.running !== undefined) return;
@@ -155,7 +160,7 @@ class Compactor {
   }
 
   async #compactIfDue(scan: Scan): Promise<void> {
-    // A failed read is reported by the scan that needs the row.
+    // Ignore a failed read here: a scan that needs the damaged row will report it.
     const range = await this.#findGarbage(scan).catch(() => undefined);
     if (range === undefined) return;
     const isInRange = createFilter(range);
@@ -182,8 +187,9 @@ class Compactor {
   }
 
   /**
-   * An iterator stops only at the live row after its last one. In reverse, it also seeks forward
-   * from the end of its range before it turns around.
+   * The range that the engine's iterator really stepped over. An iterator stops only at the first
+   * live row after its last result. A reverse iterator also seeks forward from the end of its range
+   * first.
    */
   async #findPassedRange({ range: { gte, lt, reverse }, lastKey }: Scan): Promise<KeyBounds> {
     const afterLast = lastKey === undefined ? gte : Buffer.concat([lastKey, Buffer.of(0)]);

@@ -20,7 +20,7 @@ const ENTRY_HEAD_BYTES = 8 + 1 + 4;
 /** Length field of a missing vote. */
 const NO_VOTE = 0xffff;
 
-/** By the number that is stored on disk, which must never change its meaning. */
+/** Indexed by the type's number on disk, which must never change. */
 const TYPES: readonly (EntryType | undefined)[] = [undefined, 'command', 'noop', 'configuration'];
 
 export interface EncodedRecord {
@@ -79,7 +79,7 @@ function writeRecords(
     const first = entries[from]?.index ?? 0;
     const head = start + HEADER_BYTES;
     let at = head + BATCH_HEAD_BYTES;
-    // Only the first record carries it: all records of a write are read together.
+    // Only the first record carries the hard state, since a write's records are replayed together.
     const included = from === 0 ? hardState : undefined;
     if (included !== undefined) at = writeHardState(bytes, at, included, vote);
     const entriesAt = at;

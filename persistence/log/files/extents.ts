@@ -24,7 +24,9 @@ export interface ExtentRange {
 
 export class Extents {
   readonly #extentBytes: number;
-  /** Reads share this array, so entries are only added to it; a removal replaces it by a copy. */
+  /**
+   * Reads in progress share this array, so it is never shortened in place: a removal makes a copy.
+   */
   #all: Extent[] = [];
 
   /**
@@ -54,7 +56,7 @@ export class Extents {
   keep(base: Index, last: Index): void {
     this.#keepBelow(last + 1);
     const dropped = this.#countBelow(base + 1);
-    // A start calls this for each file, and mostly drops nothing.
+    // Startup calls this for every file and usually drops nothing, so avoid the copy.
     if (dropped > 0) this.#all = this.#all.slice(dropped);
   }
 
@@ -78,8 +80,8 @@ export class Extents {
   }
 
   /**
-   * The extents with the existing entries `from`..`to`, which they keep whatever happens later.
-   * They are not copied, since a member asks for all that it lacks, and gets only the beginning.
+   * The extents that hold the entries `from`..`to`, unaffected by later changes to the log. They
+   * aren't copied, since a lagging member may request a huge range but gets only its beginning.
    */
   holding(from: Index, to: Index): ExtentRange {
     return { all: this.#all, start: this.#countBelow(from), end: this.#countBelow(to) + 1 };

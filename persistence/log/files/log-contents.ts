@@ -42,7 +42,7 @@ export class LogContents {
     this.#bytes.keep(dropped, last + 1 - this.#first);
     this.#first += dropped;
     this.#terms.truncateFrom(last + 1);
-    // Later entries need not continue these terms.
+    // If no entries are left, forget the terms too, since later entries may have any term.
     if (this.#bytes.length === 0) this.#terms = new TermRuns([]);
     else this.#terms.compactTo(base);
     const kept = this.#configurations.filter(({ index }) => index > base && index <= last);

@@ -25,10 +25,12 @@ import { SegmentWriter, type WritePosition } from './segment-writer.js';
 
 /** Compaction frees disk space in units of this size. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;
-/** The newest file is never deleted, so a small disk gets smaller files. */
+/** A small disk gets smaller files, since compaction can never delete the newest file. */
 const SEGMENTS_PER_DISK_MIN = 128;
 const SEGMENT_BYTES_MIN = 1024 * 1024;
-/** A minimum, unless entries are larger than a record. */
+/**
+ * Sets the record size, so that a file has at least this many records unless entries are larger.
+ */
 const RECORDS_PER_SEGMENT = 64;
 
 export interface LogFilesOptions {
@@ -77,7 +79,7 @@ async function segmentBytesOn(directory: string): Promise<number> {
   return Math.max(SEGMENT_BYTES_MIN, Math.min(SEGMENT_BYTES, bytes));
 }
 
-/** The same for any `LogDirectory`. */
+/** Like `openLogFiles`, for any `LogDirectory`. */
 export async function openLogIn(directory: LogDirectory, options: LogFilesOptions): Promise<OpenedLog> {
   try {
     return await open(directory, options);
@@ -206,7 +208,7 @@ class FilesLogStore implements LogStore {
     return this.#closing;
   };
 
-  /** @param encode called when the write's turn has come */
+  /** @param encode called once the earlier writes are done */
   #write(encode: () => EncodedWrite, complete: (written: WritePosition) => void, done: () => void): void {
     this.#lifecycle.run(() => {
       this.#writing = this.#writing.then(async () =>
@@ -228,7 +230,10 @@ class FilesLogStore implements LogStore {
     this.#removeUnused();
   }
 
-  /** Deletes the oldest files. What a shutdown leaves is deleted after the next start. */
+  /**
+   * Deletes the oldest files that are no longer needed. Any left at shutdown go after the next
+   * start.
+   */
   #removeUnused(): void {
     if (this.#isRemoving) return;
     this.#isRemoving = true;

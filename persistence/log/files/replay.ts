@@ -65,8 +65,8 @@ export async function replay({ directory, owner, segmentBytes }: LogContext): Pr
     const intactEnd = await replaySegment(bytes, id, log);
     if (intactEnd > 0) log.end = intactEnd;
     if (intactEnd > 0 && isZero(bytes, intactEnd)) continue;
-    // A crash only tears the last write. If that was to start a new file, either an earlier file
-    // exists, or the log never had one.
+    // A crash can tear only the last write. If that write was starting a new file, then an earlier
+    // valid file must exist, unless this is the log's very first file.
     const isFirst = log.writes === undefined && segment.number > 1;
     const isLast = segment === segments.at(-1);
     if (isFirst || !isLast || hasLaterRecord(bytes, intactEnd, id, (log.writes ?? 0) + 1))

@@ -33,7 +33,7 @@ const headerSchema = z.strictObject({
   hardState: z.strictObject({ term: number, vote: z.string().optional(), commit: number }).optional(),
 });
 
-/** Unlike a batch, the result has memory of its own. */
+/** Returns a new buffer, unlike `batchEncoder`, which reuses its memory. */
 export function encodeSegmentHeader({ base, last, hardState }: SegmentHeader): EncodedWrite {
   const stored: z.infer<typeof headerSchema> = {
     base: base && {

@@ -7,15 +7,14 @@ import type { Replayed } from './replay.js';
 import { segmentName, type LogContext, type Segment } from './segments.js';
 
 /**
- * A file is extended in steps: its size is doubled, within these bounds. So most writes go to
- * blocks that are allocated, and the disk need not update the file's metadata as well, for which
- * all processes share the file system's journal.
+ * A file is extended with zeros in steps that double its size, within these bounds. Most writes
+ * then go to allocated blocks and need no metadata update, which would contend with all other
+ * processes for the file system's journal.
  */
 const STEP_BYTES_MIN = 4 * 1024;
 const STEP_BYTES_MAX = ZEROS_MAX;
 /**
- * The step after a write that exceeds the largest one: space for the small writes that often
- * follow.
+ * The step after a write larger than `STEP_BYTES_MAX`: room for the small writes that often follow.
  */
 const STEP_BYTES_AFTER_LARGE = 64 * 1024;
 
@@ -55,8 +54,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Number of the newest file that is valid. The one before it must not be removed earlier: it
-   * would leave no file that describes the log.
+   * The number of the newest file whose header is durable. It must not be deleted, even while the
+   * next file is being started, or no file would describe the log.
    */
   get newest(): number {
     return this.#newest;

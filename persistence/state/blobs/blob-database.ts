@@ -21,7 +21,7 @@ import { BLOB_FILE_BYTES_MIN, isValueKey, type RowOperation } from '../state-row
 import { BlobFiles, decodeReference, encodeReference, type BlobLocation } from './blob-files.js';
 import { BlobGarbage } from './blob-garbage.js';
 
-/** Files that are mostly garbage, and may wait for the rest of their blobs to be deleted. */
+/** How many mostly-garbage files may wait for their remaining blobs to be deleted. */
 const SPARSE_FILES_MAX = 2;
 /** With this many obsolete files, or bytes, the database is synced so that they can be removed. */
 const OBSOLETE_FILES_MAX = 16;
@@ -84,7 +84,7 @@ class BlobDatabase implements Database {
     readonly reads: readonly Promise<unknown>[];
   }[] = [];
   #obsoleteBytes = 0;
-  /** The size of the obsolete files that only wait for their reads. */
+  /** The size of the obsolete files that are kept only because reads are still using them. */
   #pinnedBytes = 0;
   /** Background work, one task at a time. */
   #background: Promise<void> = Promise.resolve();
@@ -221,7 +221,7 @@ class BlobDatabase implements Database {
     return this.#obsolete.length >= OBSOLETE_FILES_MAX || this.#obsoleteBytes >= OBSOLETE_BYTES_MAX;
   }
 
-  /** Also collects the sparse files, which the next sync removes. */
+  /** Also starts collecting the mostly-garbage files, which the next sync then removes. */
   sync(): Promise<void> {
     this.#garbage.expedite();
     this.#collectWhenIdle();
@@ -230,7 +230,7 @@ class BlobDatabase implements Database {
 
   async compact(): Promise<readonly Leftover[]> {
     this.#garbage.expedite();
-    // Each write collects one file. Afterwards, the garbage of every other file is known.
+    // Each write collects one due file. Afterwards, the garbage in every remaining file is known.
     do await this.write([]);
     while (this.#garbage.isDue);
     const garbageBytes = await this.#collectAll();
@@ -244,7 +244,10 @@ class BlobDatabase implements Database {
     ];
   }
 
-  /** Also collects the files that are mostly live. Resolves with the garbage that had to stay. */
+  /**
+   * Collects every file with any garbage. Resolves with the bytes of garbage left for lack of
+   * space.
+   */
   async #collectAll(): Promise<number> {
     let leftBytes = 0;
     for (const { file, bytes, garbageBytes } of this.#garbage.list()) {
@@ -259,9 +262,10 @@ class BlobDatabase implements Database {
 
   /** Resolves with whether the disk has room for a copy of this size. */
   async #makeRoom(bytes: number): Promise<boolean> {
-    // The copies must not run ahead of the removal of the files that they replace.
+    // Wait for pending removals, so that copying doesn't outpace the removal of the replaced files.
     await this.#background;
-    // Earlier copies count until their files are gone, so that they never fill the disk together.
+    // Files that were copied earlier count until they are removed, so the copies never fill the
+    // disk.
     const hasRoom = () => hasRoomToCopy(this.#directory, bytes + this.#obsoleteBytes + this.#pinnedBytes);
     if (await hasRoom()) return true;
     await this.#removeObsoleteAndWait();
@@ -270,7 +274,8 @@ class BlobDatabase implements Database {
 
   async #removeObsoleteAndWait(): Promise<void> {
     if (this.#obsolete.length > 0) await this.#removeObsolete();
-    // By the next turn, each removal that waits for no read is in the background queue.
+    // After one turn of the event loop, every removal that no read blocks is in the background
+    // queue.
     await nextTurn();
     await this.#background;
   }

@@ -50,7 +50,7 @@ export interface BlobIndexEntry {
 const HEADER_BYTES = 8;
 /** A larger index counts as damaged. */
 const INDEX_BYTES_MAX = 64 * 1024 * 1024;
-/** Opening and closing a file takes twice the time of reading 64 KiB of it. */
+/** How many files stay open. Opening and closing a file takes twice as long as reading 64 KiB. */
 const OPEN_MAX = 64;
 const DIGITS = 8;
 const NAME = /^\d{8,15}\.values$/;
@@ -70,7 +70,7 @@ export class BlobFiles {
   #newest: number;
   /** By number, in LRU order. At most `OPEN_MAX`, plus the files that are being read. */
   readonly #open = new Map<number, OpenFile>();
-  /** A start reads no sizes, so the files from before it only have to exist. */
+  /** Each file's minimum size. It is 0 for files from before startup, whose sizes aren't read. */
   readonly #sizes: Map<string, number>;
   readonly #removeCheck: (() => void) | undefined;
   readonly #checkDatabase: () => LostFile | undefined;
@@ -185,7 +185,8 @@ export class BlobFiles {
   index(file: number): Promise<readonly BlobIndexEntry[]> {
     const name = this.#fileOf(file);
     return this.#withHandle(file, async (handle) => {
-      // Releases that wrote in place left an empty file if they were killed just then.
+      // Earlier releases wrote files in place, and left an empty file if they were killed at that
+      // moment.
       if ((await handle.stat()).size === 0) return [];
       const header = await bytesAt(handle, 0, HEADER_BYTES);
       const index = await bytesAt(handle, HEADER_BYTES, Math.min(header.readUInt32BE(0), INDEX_BYTES_MAX));
@@ -206,7 +207,10 @@ export class BlobFiles {
     await rm(this.#fileOf(file), { force: true });
   }
 
-  /** A copy that has taken the place of the database has files of the same names. */
+  /**
+   * If another directory has replaced this one, its files have the same names and must not be
+   * changed.
+   */
   #requireOwnDirectory(): void {
     const lost = this.#checkDatabase();
     if (lost !== undefined) throw lostFileError(lost);

@@ -19,8 +19,8 @@ export class BlobGarbage {
   readonly #sparseMax: number;
 
   /**
-   * @param sparseMax this many sparse files may wait: blobs mostly die in the order in which they
-   * were written, so the rest of a file often need not be rewritten
+   * @param sparseMax how many sparse files may wait. Blobs are usually deleted in the order in
+   *   which they were written, so waiting often avoids rewriting the rest of a file.
    */
   constructor(existing: readonly number[], sparseMax: number) {
     this.#due = new Set(existing);

@@ -4,8 +4,8 @@ import type { RowKey } from '../../state-store.js';
 
 export interface BufferOptions {
   /**
-   * Once this many bytes of rows, or that many rows, are pending, a write is done only after they
-   * are handed to the store, which happens in a single turn of the event loop.
+   * Once this many bytes or rows are pending, a new write waits until they are handed to the store.
+   * These limits bound that handover, which runs in a single turn of the event loop.
    */
   readonly pendingBytesMax: number;
   readonly pendingRowsMax: number;

@@ -25,7 +25,10 @@ import type { Position } from '../../../raft/entry.js';
 import type { Applied, RowKey, StateBatch, StateRestore, StateStore, StateView } from '../../state-store.js';
 import { REAL_TIMERS, type BufferOptions, type Timers } from './buffer-options.js';
 
-/** A flush blocks the event loop for a few ms, so the writers of its rows are answered first. */
+/**
+ * A flush blocks the event loop for a few ms, so it is delayed until the writers have been
+ * answered.
+ */
 const FLUSH_SOON_MS = 1;
 
 /** Shows whether a store is in use. */
@@ -41,8 +44,8 @@ export class BufferedStateStore implements StateStore, RowCounter {
   readonly #timers: Timers;
   readonly #failed: AbortSignal;
   /**
-   * Has the newest value of a cached row. If it knows that a row is missing, the underlying store
-   * has none either.
+   * A cached row always has its newest value. If the cache knows that a row is missing, the
+   * underlying store doesn't have the row either.
    */
   readonly #cache;
   readonly #listedKeys: ListedKeys;
@@ -54,7 +57,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
    * would keep everything it references alive until the next full garbage collection.
    */
   #currentWrite: { readonly batch: StateBatch; readonly done: () => void } | undefined;
-  /** Whether it waits until earlier pending rows are handed to the store. */
+  /** Whether the current write is waiting for earlier pending rows to be handed to the store. */
   #isBlocked = false;
   /** Applied position of the last write, done or not. */
   #appliedRequested: Position;
@@ -67,7 +70,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
   /** Rows that the store is writing. */
   #flushing: PendingRows | undefined;
   #cancelFlush: (() => void) | undefined;
-  /** Whether it is due after `FLUSH_SOON_MS` rather than `delayMs`. */
+  /** Whether the scheduled flush is due after `FLUSH_SOON_MS` rather than `delayMs`. */
   #isFlushSoon = false;
   /** Callbacks that wait for the flush with this number. Bounded by the calls in flight. */
   #afterFlush: { readonly number: number; readonly next: () => void }[] = [];
@@ -76,7 +79,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
 
   // ---- restores
   #restoring = false;
-  /** Set while new content replaces the old one: their rows must not be mixed up. */
+  /** Set while a restore replaces the content, so that old rows aren't cached as new ones. */
   #replacing = false;
   /** Number of finished restores, to detect whether one finished meanwhile. */
   #restoresDone = 0;
@@ -239,7 +242,8 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#flushing = flushing;
     this.#pending = new PendingRows(flushing.number + 1);
     const { puts, deletes } = flushing.listChanges();
-    // The last flush may have ended within the same entry; `write` has checked the positions.
+    // `isContinued` allows the same index as the last flush, which may have ended within this
+    // entry. `write` has already checked the positions.
     this.#store.write({ applied, puts, deletes, isContinued: true }, () => this.#flushed(flushing));
     if (!this.#isBlocked) return;
     this.#isBlocked = false;
@@ -249,7 +253,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
   #flushed({ number }: PendingRows): void {
     this.#storeVersion += 1;
     this.#flushing = undefined;
-    // Before the next write starts, so that a restore finds none in flight.
+    // Run the waiters before the next flush starts, so that a restore finds no write in flight.
     const waiting = this.#afterFlush;
     this.#afterFlush = waiting.filter((waiter) => waiter.number > number);
     for (const waiter of waiting) if (waiter.number <= number) waiter.next();
@@ -295,7 +299,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
       scanMerged(this.#store, range, unwritten, (found) => done({ ...found, applied }));
       return;
     }
-    // The store has every row of the range; the writes it lacks concern other rows.
+    // No unwritten row is in the range, so the store's result is current.
     this.#store.scan(range, (found) => done({ ...found, applied }));
   };
 
@@ -321,7 +325,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#checkOpen();
     const applied = this.#appliedDone;
     const restores = this.#restoresDone;
-    // Content that a restore has put in place meanwhile is durable as well.
+    // If a restore finished meanwhile, its content is durable too, so report its position.
     this.#whenWritten(() =>
       this.#store.persist((found) => done(restores === this.#restoresDone ? applied : found)),
     );

@@ -2,7 +2,7 @@
  * Lets scans skip the deleted rows at the start of a range, such as a queue or a deleted prefix. An
  * engine keeps a tombstone for each of them, and every scan would step over all of them again until
  * a compaction (`../tombstone-compaction.ts`). A buffered store also reads each row whose deletion
- * it has not written yet. Here each one is passed about once.
+ * it has not written yet. With this layer, each deleted row is stepped over about once.
  *
  * Say that a scan of `a` to `z` has found `m` first. The next one then begins at `m`. If `f` is
  * written, during that scan or later, the next one begins at `f`.
@@ -11,7 +11,7 @@
 import { countBelow } from '../../../state-machine/kv/key-order.js';
 import type { Range, RowKey, StateBatch, StateRow, StateStore } from '../../state-store.js';
 
-/** Beyond it, the range whose head was found longest ago is forgotten. */
+/** The most heads to remember. Beyond this number, the oldest is forgotten. */
 export const EMPTY_HEADS_MAX = 1024;
 
 /** The store has no row from `start` to before `end`. */
@@ -26,7 +26,7 @@ export class Heads<T extends Head = Head> {
   /** In the order in which they were found. */
   readonly #byStart = new Map<RowKey, T>();
 
-  /** The head that has the row's place, if any. */
+  /** The head whose range contains the row, if any. */
   find(row: RowKey): T | undefined {
     const at = countBelow(this.#sortedStarts, row);
     const start = this.#sortedStarts[at] === row ? row : this.#sortedStarts[at - 1];
@@ -39,7 +39,7 @@ export class Heads<T extends Head = Head> {
     if (head !== undefined) head.end = row;
   }
 
-  /** Takes the place of the heads that it overlaps. */
+  /** Adds a head, replacing any heads that it overlaps. */
   add(head: T): void {
     if (head.start >= head.end) return;
     const starts = this.#sortedStarts;
@@ -57,7 +57,7 @@ export class Heads<T extends Head = Head> {
 
 export function withEmptyHeads(store: StateStore): StateStore {
   let heads = new Heads();
-  /** Of the scans in flight. Each ends at the first row that the view of its scan may lack. */
+  /** The heads that scans in flight may add. A write during a scan shortens that scan's head. */
   const candidates = new Set<Head>();
   let putsInFlight: StateBatch['puts'] = [];
   let isReplacing = false;

@@ -2,8 +2,8 @@
  * Keeps the first rows of ranges that are consumed from their start, such as the ready jobs of a
  * queue. Otherwise each claim would open an iterator of the engine for one row.
  *
- * Say that a scan of `a` to `z` wants one row. It reads 64, the last of which is `m`. Writes up to
- * `m` then change these rows too, and they answer further scans until too few are left.
+ * Say that a scan of `a` to `z` wants one row. It reads 64, the last of which is `m`. Later writes
+ * up to `m` also update the cached rows, which answer further scans until too few are left.
  */
 
 import type { Position } from '../../../raft/entry.js';
@@ -14,7 +14,9 @@ import { type Head, Heads } from './empty-heads.js';
 
 export const READ_AHEAD_ROWS = 64;
 
-/** The store has exactly these rows from `start` to before `end`. Those beyond it mean nothing. */
+/**
+ * From `start` to before `end`, the store has exactly these rows. Rows at or after `end` are stale.
+ */
 interface Window extends Head {
   readonly rows: StateRow[];
 }
@@ -77,7 +79,7 @@ export function withFirstRows(store: StateStore): StateStore {
   };
 }
 
-/** Undefined if the window ends before it has shown whether the range has more. */
+/** Answers a scan from the window. Undefined if the window ends before the scan's page is full. */
 function readWindow({ rows, end }: Window, range: Range): Omit<Scan, 'applied'> | undefined {
   const { lt = '' } = range;
   const page = new ScanPage(range);

@@ -1,7 +1,7 @@
 /**
- * Remembers which keys the listed ranges have, so that the row cache can answer later listings. The
- * binding of the engine takes longer for a row than all the rest of a listing. Measured: a repeated
- * listing takes 0.4 times the CPU time. `limits.cacheBytes: 0` switches it off.
+ * Remembers which keys the listed ranges have, so that the row cache can answer later listings.
+ * Fetching rows through the engine's binding costs more than all the rest of a listing. Measured: a
+ * repeated listing takes 0.4 times the CPU time. `limits.cacheBytes: 0` switches it off.
  *
  * Say that a client lists the keys from `a` to `m` three times:
  *
@@ -21,7 +21,7 @@ import type { RowCache } from './row-cache.js';
 
 /** Enough for the largest page, and the rows after it. A longer scan is left to the engine. */
 const SCAN_KEYS_MAX = 1024;
-/** Writes make a span grow to this length at most, since each of them shifts its array. */
+/** The longest that a span may grow through writes, since each insertion shifts its array. */
 const SPAN_KEYS_MAX = 2 * SCAN_KEYS_MAX;
 
 /** Names are strings on the heap, which each full garbage collection must visit. */
@@ -29,8 +29,8 @@ const NAME_BYTES_MAX = 16 * 1024 * 1024;
 /** What a name, an element of an array and a span take in memory, besides their characters. */
 const OVERHEAD_BYTES = { name: 40, element: 8, span: 256 };
 /**
- * A name counts as at least this share of its row. So the rows of all spans fit into half of the
- * row cache, and a range that is too large for it is not cached in vain at each listing.
+ * A name is charged at least this share of its row's size. The rows of all spans then fit into half
+ * of the row cache, so a listing too large for the cache doesn't refill it in vain each time.
  */
 const ROW_SHARE = 1 / 8;
 
@@ -46,7 +46,7 @@ interface Span extends Head {
 
 export interface ListedKeysOptions {
   readonly cache: Pick<RowCache, 'get' | 'keepMissed'>;
-  /** Beyond it, all spans are forgotten. */
+  /** The memory limit for spans. When it is exceeded, all spans are forgotten. */
   readonly bytesMax: number;
   /** Scans the rows as they are at the call, including those that the engine still lacks. */
   readonly scanStore: StateStore['scan'];
@@ -61,7 +61,9 @@ export class ListedKeys {
   #spans = new Heads<Span>();
   /** The spans of the scans in flight. Each ends at the lowest key written since it began. */
   readonly #candidates = new Set<Span>();
-  /** All that was added since the last `clear`, even if it is gone again. */
+  /**
+   * The size of everything added since the last `clear`, including spans that were dropped since.
+   */
   #bytes = 0;
 
   constructor(options: ListedKeysOptions) {
@@ -90,7 +92,9 @@ export class ListedKeys {
     });
   }
 
-  /** Must be called for each row in the step in which its write becomes visible. Null deletes. */
+  /**
+   * Must be called for each row, synchronously with its write becoming visible. Null means deleted.
+   */
   noteWrite(key: RowKey, value: Buffer | null): void {
     if (!isKeyRow(key)) return;
     for (const candidate of this.#candidates)
@@ -113,7 +117,10 @@ export class ListedKeys {
     this.#bytes = 0;
   }
 
-  /** The keys up to the limit, and one that tells whether there are more; undefined if unknown. */
+  /**
+   * The range's keys up to the limit, plus one to tell whether there are more. Undefined if the
+   * spans don't cover them.
+   */
   #findKeys(range: Range): RowKey[] | undefined {
     const { from, end = '' } = boundsOf(range);
     const keys: RowKey[] = [];
@@ -159,7 +166,7 @@ export class ListedKeys {
       return page.take(row);
     };
     this.#candidates.add(span);
-    // The page ends the scan, so that the row which tells whether there are more is kept too.
+    // Read one row past the page, so that the span also has the key that shows there are more.
     this.#options.scanStore({ ...range, limit: range.limit + 1, bytesMax: Infinity, visit }, () => {
       const last = page.more || span.keys.length === SCAN_KEYS_MAX ? span.keys.at(-1) : undefined;
       if (last !== undefined && last < span.end) span.end = `${last}\0`;
@@ -168,7 +175,9 @@ export class ListedKeys {
     });
   }
 
-  /** Pages overlap, so the rest of a span that the new one reaches into is kept. */
+  /**
+   * Adds a span. If it ends inside an existing span, as pages do, the rest of that span is kept.
+   */
   #add(span: Span, nameBytes: number): void {
     const next = this.#spans.find(span.end);
     const rest = next && {

@@ -14,7 +14,7 @@ export function scanMerged(
   const precedes = (one: string, other: string): boolean =>
     range.reverse === true ? one > other : one < other;
   const values = new Map(unwritten);
-  // From the last to the first, so that the next one is at the end.
+  // Sorted in reverse scan order, so that `pop` returns the next key.
   const keys = [...values.keys()].sort();
   if (range.reverse !== true) keys.reverse();
   const page = new ScanPage(range);
@@ -32,7 +32,8 @@ export function scanMerged(
   const visit = (row: StateRow): boolean =>
     takeUnwritten(row[0]) && (keys.at(-1) === row[0] || page.take(row));
 
-  // Each unwritten row hides one row at most, so the page is full before the store's scan ends.
+  // Each unwritten row hides at most one stored row, so raising the limit by their number is
+  // enough.
   store.scan({ ...range, limit: range.limit + keys.length + 1, bytesMax: Infinity, visit }, () => {
     takeUnwritten();
     done({ entries: page.entries, more: page.more });

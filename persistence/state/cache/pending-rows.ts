@@ -11,7 +11,7 @@ import type { Applied, Range, RowKey, StateBatch } from '../../state-store.js';
 export type UnwrittenRow = readonly [key: RowKey, value: Buffer | null];
 
 export class PendingRows {
-  /** Consecutive from 1; they are written in this order. */
+  /** The number of this flush. Flushes are numbered from 1, and written in that order. */
   readonly number: number;
   /** Null for a deletion. */
   readonly rows = new Map<RowKey, Buffer | null>();
@@ -21,9 +21,9 @@ export class PendingRows {
   blobBytes = 0;
   /** Undefined when there is nothing to write. */
   applied: Applied | undefined;
-  /** First characters of the rows, deleted ones included: each table has its own. */
+  /** The tables that have pending rows or deletions, identified by a row's first character. */
   readonly #tables = new Set<string>();
-  /** Rows here that the store will not have before these are written. */
+  /** The pending rows that the store doesn't have yet. Deleting one of these needs no write. */
   readonly #added = new Set<RowKey>();
 
   constructor(number: number) {
@@ -33,7 +33,8 @@ export class PendingRows {
   /** `isNew`: the row exists neither here nor in the store. */
   put(key: RowKey, value: Buffer, isNew: boolean): void {
     const before = this.#set(key, value);
-    // A row deleted here counts as new as well, although the store may have it.
+    // The caller also sees a row with a pending deletion as new, but the store may still have that
+    // row.
     if (isNew && before === undefined) this.#added.add(key);
   }
 

@@ -1,10 +1,11 @@
 /**
  * A bounded cache of rows in one block of memory, used as a ring: new rows overwrite the oldest
- * ones. A row that is read before it is overwritten moves to the front.
- * Rows are not objects of their own, since garbage collections would have to visit a hundred
- * thousand of them. Memory that was never used is never taken from the system, and the ring takes
- * more of the block only for rows that still exist, and that reads have missed. So neither
- * short-lived keys, such as jobs, nor a bulk load fill it.
+ * ones, and a row that is read moves to the front. Rows aren't separate objects, since garbage
+ * collections would have to visit a hundred thousand of them.
+ *
+ * The operating system commits the block's memory only when it is first written. The ring starts
+ * small, and grows only for rows that still exist and that reads have missed. So neither
+ * short-lived keys, such as jobs, nor a bulk load make it use the whole block.
  */
 
 import { crc32 } from 'node:zlib';
@@ -38,8 +39,8 @@ const RING_BYTES_MIN = 16 * 1024 * 1024;
 /** Rows that are only written make the ring grow to this size, and no further. */
 const WRITTEN_BYTES_MAX = 64 * 1024 * 1024;
 /**
- * A full ring doubles if at least this part of it holds current values. From `WRITTEN_BYTES_MAX`
- * on, reads must also have missed as much in this round.
+ * A full ring doubles if at least this share of it holds current values. From `WRITTEN_BYTES_MAX`
+ * on, cache misses during this pass over the ring must also add up to this share.
  */
 const SHARE_TO_GROW = 1 / 4;
 
@@ -48,9 +49,9 @@ const BYTES_PER_BUCKET = 128;
 /** At least this many rows must fit: larger ones are not cached. */
 const ROWS_MIN = 16;
 /**
- * From this size on, reads share one copy of a row until the garbage collector frees it.
- * Measured, with the check of `large-values.ts` that it saves: a read of 512 KiB takes 0.40 ms of
- * CPU instead of 0.61.
+ * For rows of this size or more, reads share one copy until it is garbage-collected. That also
+ * saves a check in `large-values.ts`. Measured: a 512 KiB read takes 0.40 ms of CPU instead of
+ * 0.61.
  */
 const SHARED_BYTES_MIN = 16 * 1024;
 
@@ -65,9 +66,9 @@ export class RowCache {
   /** The same memory as bytes. */
   readonly #bytes: Buffer;
   /**
-   * The hash table: the first row of each bucket; `NEXT` links to the others. It grows by a bucket
-   * with each row (linear hashing), since the rows of a large, mostly empty table would each be in
-   * memory that was never used before.
+   * The hash table: the first row of each bucket; `NEXT` links to the others. It grows by one
+   * bucket per row (linear hashing), since in a large, mostly empty table each row would touch a
+   * new page of memory.
    */
   #buckets: Int32Array;
   /** Buckets in use. */
@@ -77,9 +78,9 @@ export class RowCache {
   /** The shared copies of large rows. */
   readonly #copies = new Map<Address, WeakRef<Buffer>>();
 
-  // The rows of the current round are from the beginning to before `#newEnd`, where the next one
-  // goes. They are followed by the rest of the previous round, from `#oldStart` to before
-  // `#oldEnd`, which is overwritten row by row.
+  // A round is one pass over the ring. The current round's rows end at `#newEnd`, where the next
+  // row goes. The previous round's remaining rows lie from `#oldStart` to before `#oldEnd`, and are
+  // overwritten one by one.
   #newEnd = FIRST_ADDRESS;
   #oldStart = FIRST_ADDRESS;
   #oldEnd = FIRST_ADDRESS;
