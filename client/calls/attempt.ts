@@ -54,7 +54,7 @@ export async function attempt<T>(
   { nodes, transport, retry }: Channel,
   operation: Operation<T>,
   origin: string,
-  { remainingMs, signal, traceparent, needsAnswer }: AttemptLimits,
+  { remainingMs, signal, traceparent, needsAnswer, prefersOtherAddress }: AttemptLimits,
   session?: string,
 ): Promise<AttemptResult<T>> {
   const { path, body } = operation;
@@ -81,6 +81,7 @@ export async function attempt<T>(
     body: text === undefined ? undefined : () => text,
     isLongPoll,
     isPriority: operation.isPriority,
+    prefersOtherAddress,
     signal,
     remainingMs,
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),

@@ -226,7 +226,7 @@ export class RetryState {
   #explainSilence({ code }: Failure, other: Failure | undefined): string {
     const isUnexplained = (code === 'timeout' || code === 'unavailable') && !lacksLeader(other);
     if (this.#silentOrigin === undefined || this.#operation.route === 'any' || !isUnexplained) return '';
-    return `; if ${this.#silentOrigin} is running, its cluster may have no majority, since a node holds calls while it waits for a leader`;
+    return `; ${this.#silentOrigin} may be frozen, overloaded, or waiting for a leader`;
   }
 }
 

@@ -7,30 +7,31 @@
  * 2. The probe stays unanswered for as long again. The other nodes get a probe.
  * 3. One of them answers, so the client's own network works and a retry has somewhere to go.
  *
- * Retries would add to an overloaded node's work. Its kernel still accepts the probe's connection,
- * which stops the steps, and the waits also grow with the node's response times.
+ * Retries would add to an overloaded node's work, so the waits grow with the node's response times.
+ * An overloaded node's kernel also still accepts the probe's connection, as a frozen node's does.
+ * The third step then keeps asking the other nodes, and ends only when one names a new leader.
  *
  * Requests also end if a probe or a late response shows that the leader has changed. They are then
  * probably stuck behind the former leader's disk, or were forwarded to a leader that is gone.
  */
 
 import { OPERATIONS } from '../../api/operations/table.js';
+import { UNREACHABLE_CODES } from '../../api/unreachable-codes.js';
 import type { Clock } from '../clock.js';
+import { isRecord } from '../json.js';
 import { type Platform, runInBackground } from '../platform.js';
 import type { RetryPolicy } from '../settings.js';
 import type { NodePool } from '../transport/nodes.js';
 import { hintsOf } from '../transport/response.js';
 import { afterRunning, RequestSignal } from '../transport/signals.js';
 import type { Exchange, Request, ResponseHeaders, Transport } from '../transport/transport.js';
+import { ResponseTime } from './response-time.js';
 
 /** Each of the two waits lasts this long, plus twice the node's recent response time. */
 const WAIT_MS_MIN = 300;
 
-/** The response time that is assumed for a node that has not answered yet. */
-const INITIAL_RESPONSE_MS = 250;
-
-/** The weight of a faster response in the estimate, as in RFC 6298. A slower one replaces it. */
-const DECAY = 1 / 8;
+/** The third step asks for the leader every 100 ms, or less often if the node has been slow. */
+const POLLS_PER_WAIT = 3;
 
 /**
  * How long the leader that a node has named is compared with its later responses. After a longer
@@ -47,13 +48,15 @@ interface NodeState {
   readonly repeatable: Set<RequestSignal>;
   /** The number of all pending requests. */
   requests: number;
-  responseMs?: number;
+  readonly responseTime: ResponseTime;
   /** The leader that the node has named last, and when. */
   leader?: string;
   leaderMs: number;
   probe?: Promise<Exchange> | undefined;
   /** The latest probe has got its connection, so the node's machine is up. */
   isAccepting?: boolean;
+  /** The node has not yet answered a request for its leader. */
+  isPolled?: boolean;
   /** Cancels the current step. */
   cancel?: (() => void) | undefined;
 }
@@ -65,6 +68,9 @@ export class SilenceDetector {
   readonly #retry: RetryPolicy;
   readonly #connectionsMax: number;
   readonly #nodes = new Map<string, NodeState>();
+  /** The repeatable requests to all nodes, and the callers of `probe`. */
+  #waiters = 0;
+  #stopProbes: RequestSignal | undefined;
 
   /** @param transport sends the probes. With a token, a browser would need a preflight first. */
   constructor(pool: NodePool, transport: Transport, platform: Platform, retry: RetryPolicy) {
@@ -88,7 +94,8 @@ export class SilenceDetector {
 
   /** Asks whether the node is alive. Concurrent callers share one request. */
   probe(origin: string): Promise<Exchange> {
-    return this.#probe(this.#getNode(origin));
+    this.#waiters += 1;
+    return this.#probe(this.#getNode(origin)).finally(() => this.#removeWaiter());
   }
 
   async #sendRepeatable<T extends Target, R extends Result>(
@@ -102,18 +109,19 @@ export class SilenceDetector {
     if (request.signal.aborted) abort();
     request.signal.addEventListener('abort', abort);
     node.repeatable.add(signal);
+    this.#waiters += 1;
     if (node.repeatable.size === 1) this.#restart(node);
     const result = await send({ onProgress: () => this.#restart(node), ...request, signal });
     node.repeatable.delete(signal);
+    this.#removeWaiter();
     // The caller's signal must still be able to close a stream.
     if (result.kind !== 'streaming') request.signal.removeEventListener('abort', abort);
     const tookMs = this.#clock.nowMs() - startMs;
     if (result.kind === 'response') {
-      node.responseMs = Math.max(tookMs, DECAY * tookMs + (1 - DECAY) * (node.responseMs ?? 0));
+      node.responseTime.recordResponse(tookMs);
       const leader = this.#getRecentLeader(node);
       this.#recordLeader(node, result.headers);
-      const hasMoved =
-        leader !== undefined && node.leader !== leader && !node.origin.endsWith(`//${node.leader ?? ''}`);
+      const hasMoved = leader !== undefined && isNewLeader(node, leader, node.leader ?? leader);
       if (hasMoved && tookMs >= WAIT_MS_MIN) for (const other of node.repeatable) other.abort();
     }
     const wasSilent = result.kind === 'failed' && signal.aborted && !request.signal.aborted;
@@ -124,7 +132,7 @@ export class SilenceDetector {
     node.cancel?.();
     node.cancel = undefined;
     if (node.repeatable.size === 0) return;
-    const waitMs = WAIT_MS_MIN + 2 * (node.responseMs ?? INITIAL_RESPONSE_MS);
+    const waitMs = WAIT_MS_MIN + 2 * node.responseTime.estimateMs;
     node.cancel = afterRunning(this.#clock, waitMs, () => this.#suspect(node, waitMs));
   }
 
@@ -141,46 +149,89 @@ export class SilenceDetector {
     void this.#probe(node).then((answer) => {
       if (answer.kind !== 'response') return;
       // A node that is slow to answer a probe gets its next one later.
-      node.responseMs = Math.max(node.responseMs ?? INITIAL_RESPONSE_MS, this.#clock.nowMs() - startMs);
+      node.responseTime.recordProbe(this.#clock.nowMs() - startMs);
       this.#restart(node);
       this.#recordLeader(node, answer.headers);
-      if (leader === undefined || node.leader === leader) return;
+      if (leader === undefined || node.leader === undefined || node.leader === leader) return;
+      this.#pool.recordLeader(node.leader);
       for (const signal of overdue) if (node.repeatable.has(signal)) signal.abort();
     });
-    node.cancel = afterRunning(this.#clock, waitMs, () => this.#leaveIfOthersAnswer(node));
+    node.cancel = afterRunning(this.#clock, waitMs, () => this.#askOthers(node, waitMs / POLLS_PER_WAIT));
   }
 
-  #leaveIfOthersAnswer(node: NodeState): void {
-    if (node.isAccepting === true) return;
+  /** The third step. It lasts until the node sends data, or has no repeatable request left. */
+  #askOthers(node: NodeState, intervalMs: number): void {
     let isSilent = true;
-    node.cancel = () => (isSilent = false);
-    for (const other of this.#pool.listAlternatives(node.origin))
-      void this.probe(other).then((answer) => {
-        if (!isSilent || node.isAccepting === true || answer.kind !== 'response' || answer.status >= 500)
-          return;
-        for (const signal of node.repeatable) signal.abort();
-      });
+    const onAnswer = (answer: Exchange): void => {
+      if (!isSilent || answer.kind !== 'response' || answer.status >= 500) return;
+      const { leader } = hintsOf(answer.headers);
+      if (typeof leader === 'string' && isNewLeader(node, node.leader, leader))
+        this.#pool.recordLeader(leader);
+      else if (node.isAccepting === true) return;
+      for (const signal of node.repeatable) signal.abort();
+    };
+    const listOthers = () => this.#pool.listAlternatives(node.origin).map((origin) => this.#getNode(origin));
+    // Many clients may be waiting for an overloaded leader, so each asks one node at a time.
+    const poll = (count: number): void => {
+      const others = listOthers().filter(({ isPolled }) => isPolled !== true);
+      const other = others[count % others.length];
+      if (other !== undefined) void this.#poll(other).then(onAnswer);
+      scheduleNext(count + 1);
+    };
+    const scheduleNext = (count: number): void => {
+      const cancel = this.#clock.after(intervalMs, () => poll(count));
+      node.cancel = () => {
+        isSilent = false;
+        cancel();
+      };
+    };
+    if (node.isAccepting === true) {
+      poll(0);
+      return;
+    }
+    for (const other of listOthers()) void this.#probe(other).then(onAnswer);
+    scheduleNext(0);
   }
 
   #probe(node: NodeState): Promise<Exchange> {
     node.probe ??= runInBackground(async () => {
-      const { origin } = node;
       node.isAccepting = false;
-      const answer = await this.#transport.exchange({
-        method: 'GET',
-        origin,
-        url: origin + OPERATIONS.livez.path,
-        headers: {},
-        onNewConnection: () => (node.isAccepting = true),
-        signal: new RequestSignal(),
-        remainingMs: this.#retry.attemptTimeoutMs,
-        phaseMs: this.#retry.attemptTimeoutMs,
-      });
+      const answer = await this.#getLivez(node, { onNewConnection: () => (node.isAccepting = true) });
       node.probe = undefined;
-      this.#restart(node);
+      if (!isUnreachable(answer)) this.#restart(node);
       return answer;
     });
     return node.probe;
+  }
+
+  /** Asks a node for its leader. Unlike a probe, this reuses a connection. */
+  async #poll(node: NodeState): Promise<Exchange> {
+    node.isPolled = true;
+    const answer = await runInBackground(() => this.#getLivez(node, {}));
+    node.isPolled = false;
+    return answer;
+  }
+
+  #getLivez({ origin }: NodeState, options: Pick<Request, 'onNewConnection'>): Promise<Exchange> {
+    this.#stopProbes ??= new RequestSignal();
+    return this.#transport.exchange({
+      method: 'GET',
+      origin,
+      url: origin + OPERATIONS.livez.path,
+      headers: {},
+      signal: this.#stopProbes,
+      remainingMs: this.#retry.attemptTimeoutMs,
+      phaseMs: this.#retry.attemptTimeoutMs,
+      ...options,
+    });
+  }
+
+  /** A probe that nobody waits for would keep a finished script alive. */
+  #removeWaiter(): void {
+    this.#waiters -= 1;
+    if (this.#waiters > 0) return;
+    this.#stopProbes?.abort();
+    this.#stopProbes = undefined;
   }
 
   #getNode(origin: string): NodeState {
@@ -188,7 +239,8 @@ export class SilenceDetector {
     if (known !== undefined) return known;
     const { origins } = this.#pool;
     for (const old of this.#nodes.keys()) if (!origins.includes(old)) this.#nodes.delete(old);
-    const node: NodeState = { origin, repeatable: new Set(), requests: 0, leaderMs: -Infinity };
+    const responseTime = new ResponseTime(this.#clock);
+    const node: NodeState = { origin, responseTime, repeatable: new Set(), requests: 0, leaderMs: -Infinity };
     this.#nodes.set(origin, node);
     return node;
   }
@@ -203,6 +255,19 @@ export class SilenceDetector {
     node.leader = leader;
     node.leaderMs = this.#clock.nowMs();
   }
+}
+
+/** A node that has become the leader itself is the best place for its requests. */
+function isNewLeader({ origin }: NodeState, before: string | undefined, leader: string): boolean {
+  return leader !== before && !origin.endsWith(`//${leader}`);
+}
+
+/** A router that reports a machine as unreachable says the same as the machine's silence. */
+function isUnreachable(probe: Exchange): boolean {
+  if (probe.kind !== 'failed') return false;
+  const errors: readonly unknown[] =
+    probe.cause instanceof AggregateError ? probe.cause.errors : [probe.cause];
+  return errors.every((error) => isRecord(error) && UNREACHABLE_CODES.has(String(error['code'])));
 }
 
 /**

@@ -216,6 +216,11 @@ export class NodePool {
     this.onRefreshNeeded();
   }
 
+  /** Records the leader that a probe has named, so that the next attempt goes straight there. */
+  recordLeader(leader: string): void {
+    this.#applyHints({ leader });
+  }
+
   /** Sets the members as read when `index` was the latest configuration. Drops other nodes. */
   setMembers(addresses: readonly string[], index: number): void {
     const origins = addresses.flatMap((address) => this.#parseAddress(address) ?? []);

@@ -50,6 +50,11 @@ export interface Request extends RequestLimits {
   readonly isLongPoll?: boolean | undefined;
   /** The request may be ended early, and sent to another node (`silence-detector.ts`). */
   readonly isRepeatable?: boolean | undefined;
+  /**
+   * The same request to this origin is still unanswered. The origin may stand for several nodes, so
+   * this copy gets a new connection, to another address if there is one.
+   */
+  readonly prefersOtherAddress?: boolean | undefined;
   /** The request must not wait for the connections of ordinary ones (`api/priority-lane.ts`). */
   readonly isPriority?: boolean | undefined;
 }

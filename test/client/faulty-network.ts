@@ -53,6 +53,20 @@ export class FaultyNetwork {
     this.delayMs = ({ origin }) => (origins.includes(origin) ? Infinity : 0);
   }
 
+  /** Stops the node's process. Its machine still accepts connections, but nothing answers. */
+  freeze(origin: string): void {
+    const { hostList, network } = this.cluster;
+    const frozen = hostList.find((host) => originOf(host) === origin)!;
+    for (const { id } of hostList) {
+      network.cut(frozen.id, id);
+      network.cut(id, frozen.id);
+    }
+    this.delayMs = (request) => {
+      request.onNewConnection?.();
+      return request.origin === origin ? Infinity : 0;
+    };
+  }
+
   /** Blocks the client's event loop. As in Node.js, timers then run before responses are read. */
   pause(ms: number): void {
     this.#pausedUntilMs = this.cluster.world.nowMs + ms;

@@ -55,12 +55,12 @@ test('if the deadline ends the last attempt, the error says why the one before i
   const error = await failure;
   t.regex(
     error.message,
-    /nothing within \d+ ms, after 2 attempts in \d+ ms; before that: .*: socket hang up; if .* leader$/,
+    /nothing within \d+ ms, after 2 attempts in \d+ ms; before that: .*: socket hang up; .* leader$/,
   );
   t.regex(String(error.cause), /socket hang up/);
 });
 
-test('a call that a node has held names the likely cause, whichever attempt was the last', async (t) => {
+test('a call that a node has held names the likely causes, whichever attempt was the last', async (t) => {
   const node = await scripted(t, hung, broken);
   const { kv, advance } = clientWithStoppedClock(t, node.address, {
     retry: { attemptTimeoutMs: 500, attemptsMax: 2, backoffBaseMs: 1 },
@@ -68,7 +68,7 @@ test('a call that a node has held names the likely cause, whichever attempt was 
   const failure = t.throwsAsync(kv.get('k'), { code: 'unavailable' });
   await node.arrived(1);
   advance(500);
-  t.regex((await failure).message, /; if http:\S+ is running, its cluster may have no majority/);
+  t.regex((await failure).message, /; http:\S+ may be frozen, overloaded, or waiting for a leader/);
 });
 
 test('a refusal for too many requests counts as an attempt', async (t) => {

@@ -4,6 +4,7 @@ import test from 'ava';
 import { PATHS } from '../../api/paths.js';
 import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
 import { createOperation } from '../../client/calls/operation.js';
+import type { KVClient } from '../../client/client.js';
 import { systemClock } from '../../client/clock.js';
 import { createHttpTransport } from '../../client/transport/http-transport.js';
 import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
@@ -116,8 +117,110 @@ test('a node that is too busy to answer, but accepts connections, gets no call t
     return origin === network.leader ? 2500 : 0;
   };
   t.true((await network.run(kv.set('k', 'v'))).ms >= 2500);
-  t.deepEqual(network.receivers(PATHS.livez), [network.leader]);
+  t.is(network.requests.filter(({ method }) => method !== 'GET').length, 1);
+  const probes = network.requests.filter(({ url }) => url.endsWith(PATHS.livez));
+  t.deepEqual(
+    probes.filter(({ onNewConnection }) => onNewConnection !== undefined).map(({ origin }) => origin),
+    [network.leader],
+  );
+  t.true(probes.length <= 20, `${probes.length} probes`);
 });
+
+for (const via of ['SDK', 'gateway'])
+  test(`the ${via} leaves a frozen leader for its successor as soon as that is elected`, async (t) => {
+    const { network, kv } = await startFaultyNetwork();
+    const forward = connectGateway(network);
+    for (let writes = 0; writes < 3; writes += 1) await forward();
+    network.requests.length = 0;
+    const frozen = network.leader;
+    network.freeze(frozen);
+    const { ms } = await (via === 'SDK' ? network.run(kv.increment('n')) : forward());
+    t.true(ms < 1500, `${ms} ms`);
+    const writes = network.requests.filter(({ method }) => method !== 'GET');
+    t.deepEqual(
+      writes.map(({ origin }) => origin),
+      [frozen, network.leader],
+    );
+  });
+
+test('a call leaves a node that a router reports as unreachable', async (t) => {
+  const unreachable = Object.assign(new Error('no route to host'), { code: 'EHOSTUNREACH' });
+  for (const error of [unreachable, new AggregateError([unreachable, unreachable])]) {
+    const { network, kv } = await startFaultyNetwork();
+    network.silence(network.leader);
+    const write = kv.set('k', 'v');
+    await network.idle(100);
+    network.connectErrors.set(network.leader, error);
+    t.true((await network.run(write)).ms < 1000);
+  }
+});
+
+test('a call stays on a node that refuses new connections', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.delayMs = ({ origin }) => (origin === network.leader ? 2000 : 0);
+  const write = kv.set('k', 'v');
+  await network.idle(100);
+  network.connectErrors.set(network.leader, Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }));
+  await network.run(write);
+  t.is(network.requests.filter(({ method }) => method !== 'GET').length, 1);
+});
+
+test('one slow response is forgotten within seconds', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.delayMs = ({ url }) => (url.endsWith(PATHS.livez) ? 0 : 900);
+  await network.run(kv.set('k', 'v'));
+  await network.idle(3000);
+  network.silence(network.leader);
+  const { ms } = await network.run(kv.set('k', 'v'));
+  t.true(ms < 1300, `${ms} ms`);
+});
+
+test('a node that is always slow gets no probes from a client that rarely calls', async (t) => {
+  const { network, kv } = await startFaultyNetwork({ discovery: false });
+  network.delayMs = () => 900;
+  for (let writes = 0; writes < 2; writes += 1) await network.run(kv.set('k', 'v'));
+  await network.idle(8000);
+  network.requests.length = 0;
+  await network.run(kv.set('k', 'v'));
+  t.deepEqual(network.receivers(PATHS.livez), []);
+});
+
+test('a probe ends with the last call, so that it does not keep the process alive', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const { leader } = network;
+  network.silence(leader);
+  await network.run(kv.get('k'));
+  const probes = network.requests.filter(({ url }) => url === leader + PATHS.livez);
+  t.deepEqual(
+    probes.map(({ signal }) => signal.aborted),
+    [true],
+  );
+});
+
+for (const kind of ['lock', 'lease'] as const) {
+  const hold = (kv: KVClient): Promise<{ readonly signal: AbortSignal }> =>
+    kind === 'lock' ? kv.lock('held', { ttlMs: 5000 }) : kv.lease({ ttlMs: 5000 });
+
+  test(`a ${kind} of 5 s survives a frozen leader`, async (t) => {
+    // With this option there are no probes, so the renewal itself has to try another node.
+    for (const options of [{}, { retry: { attemptTimeoutMs: 3000 } }]) {
+      const { network, kv } = await startFaultyNetwork(options);
+      const { value } = await network.run(hold(kv));
+      await network.idle(1600);
+      network.freeze(network.leader);
+      await network.idle(6000);
+      t.false(value.signal.aborted);
+    }
+  });
+
+  test(`a ${kind} of 5 s survives responses that suddenly take 1.6 s`, async (t) => {
+    const { network, kv } = await startFaultyNetwork();
+    const { value } = await network.run(hold(kv));
+    network.delayMs = () => 1600;
+    await network.idle(10_000);
+    t.false(value.signal.aborted);
+  });
+}
 
 test('a probe opens a new connection, and reports it before any response', async (t) => {
   for (const fastPath of [false, true]) {

@@ -15,7 +15,10 @@ const KEEPALIVE_MS_MAX = 45_000;
 const PROBE_INTERVAL_MS = 10_000;
 
 /** How late a keep-alive may be, unless the user allows nodes a longer silence. */
-const LATE_MS_MAX = 2000;
+const LATE_MS_MAX = 500;
+
+/** The same on a connection that may be slow or lossy, which must not reconnect in a loop. */
+const SLOW_LINK_LATE_MS_MAX = 2000;
 
 /** A client that lets nodes stay silent for longer than the probe interval needs no keep-alives. */
 export function wantsKeepalives({ attemptTimeoutMs }: RetryPolicy): boolean {
@@ -50,9 +53,9 @@ export class KeepaliveTimer {
   }
 
   /** Takes effect at the next `resume`. */
-  expectKeepalives({ leavesSilentNodes, attemptTimeoutMs }: RetryPolicy): void {
-    this.#silenceMsMax =
-      KEEPALIVE_INTERVAL_MS + Math.max(LATE_MS_MAX, leavesSilentNodes ? 0 : attemptTimeoutMs);
+  expectKeepalives({ leavesSilentNodes, attemptTimeoutMs }: RetryPolicy, mayBeSlow: boolean): void {
+    const lateMs = mayBeSlow || !leavesSilentNodes ? SLOW_LINK_LATE_MS_MAX : LATE_MS_MAX;
+    this.#silenceMsMax = KEEPALIVE_INTERVAL_MS + Math.max(lateMs, leavesSilentNodes ? 0 : attemptTimeoutMs);
   }
 
   /** Restarts the timers. */

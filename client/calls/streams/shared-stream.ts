@@ -30,6 +30,10 @@ const LEADERLESS_MS_MAX = 0.75 * KEEPALIVE_INTERVAL_MS;
 
 export interface StreamOwner {
   isHanging(): Promise<boolean>;
+  /** Called when a stream is given up because it has gone silent. */
+  onSilence(): void;
+  /** Whether any stream of the client has gone silent lately, which a slow link can cause too. */
+  hadSilence(): boolean;
   /**
    * No further watch can join, so those that wait to do so need another stream.
    *
@@ -161,7 +165,7 @@ export class SharedStream {
         if (reader.failure !== undefined || this.#isClosed) return reader.failure;
         if (reader.hasLeader === false && leaderlessMs > LEADERLESS_MS_MAX)
           return { ...ended, message: `${this.#origin} gets no changes from a leader` };
-        if (reader.hasLeader !== undefined) this.#keepalive.expectKeepalives(retry);
+        if (reader.hasLeader !== undefined) this.#keepalive.expectKeepalives(retry, this.#owner.hadSilence());
         if (this.#demand.size === 0) await this.#waitForDemand();
         else this.#keepalive.resume();
         waitStartMs = clock.nowMs();
@@ -170,6 +174,7 @@ export class SharedStream {
     } catch (cause) {
       const { expiredMs: timedOutMs } = this.#keepalive;
       if (this.#subscriptions.size === 0) return undefined;
+      if (timedOutMs !== undefined) this.#owner.onSilence();
       return recordFailure(this.#channel, this.#origin, { kind: 'failed', sent: true, timedOutMs, cause });
     }
   }

@@ -11,10 +11,14 @@ import type { Subscription } from './subscription.js';
  */
 const REJECTIONS_MAX = 2;
 
+/** After a stream has gone silent, keep-alives get more time for this long. */
+const SILENCE_MEMORY_MS = 300_000;
+
 export class StreamPool {
   readonly #channel: Channel;
   /** The stream that further watches join, by node. */
   readonly #streams = new Map<string, SharedStream>();
+  #lastSilenceMs = -Infinity;
 
   constructor(channel: Channel) {
     this.#channel = channel;
@@ -35,8 +39,11 @@ export class StreamPool {
   }
 
   #open(origin: string, first: Subscription, isAlone = false): void {
+    const { clock } = this.#channel;
     const stream: SharedStream = new SharedStream(this.#channel, origin, {
       isHanging: () => this.#channel.silence.probe(origin).then(isUnanswered),
+      onSilence: () => (this.#lastSilenceMs = clock.nowMs()),
+      hadSilence: () => clock.nowMs() - this.#lastSilenceMs < SILENCE_MEMORY_MS,
       onClosedToOthers: (waiting, canShare) => {
         if (this.#streams.get(origin) === stream) this.#streams.delete(origin);
         for (const subscription of waiting)

@@ -1,12 +1,10 @@
 /** Opens bare TCP connections, to see whether a machine is up (`server/node/host-probes.ts`). */
 
 import { connect, type NetConnectOpts } from 'node:net';
+import { UNREACHABLE_CODES } from '../../../api/unreachable-codes.js';
 import { readAddress } from '../../../configs/address.js';
 import type { Dial } from '../../common/ports.js';
 import { resolveHost } from './resolve-host.js';
-
-/** Other errors come from the peer's kernel or from this process, so the machine may be up. */
-const UNREACHABLE_CODES = new Set(['EHOSTUNREACH', 'EHOSTDOWN', 'ENETUNREACH', 'ETIMEDOUT']);
 
 /** Resolves with undefined if there is no address, or a name can't be resolved. */
 export async function prepareDial(addresses: readonly string[]): Promise<Dial | undefined> {

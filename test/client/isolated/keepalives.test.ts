@@ -4,6 +4,7 @@ import test from 'ava';
 import { createNamespace } from '../../../apps/testing/client.js';
 import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import { REAL_LIMITS } from '../../../apps/testing/cluster/settings.js';
+import type { Server } from '../../../apps/testing/http/server.js';
 import { type FindPeer, originOf } from '../../../apps/testing/http/transport.js';
 import { Random } from '../../../apps/testing/random.js';
 import { KVClient } from '../../../client/client.js';
@@ -17,12 +18,17 @@ import { drainTicks, withSimulatedGlobals } from '../../robustness/simulation/sw
 interface Options extends Pick<KVClientOptions, 'retry'> {
   /** The nodes ignore the request for keep-alives. */
   readonly hasOlderNodes?: boolean;
+  /** Every other chunk of a stream is delayed by this long. */
+  readonly jitterMs?: number;
 }
 
-async function startMirror(cluster: SimulatedCluster, { hasOlderNodes = false, retry }: Options) {
+async function startMirror(cluster: SimulatedCluster, options: Options) {
+  const { hasOlderNodes = false, jitterMs, retry } = options;
+  const sleep = (ms: number) => new Promise<void>((resolve) => cluster.world.after(ms, resolve));
   const servers = new Servers(new Plan(1, FEATURES), cluster, {} as Outages);
   const silent = new Set<string>();
-  const route = withSilentNodes(servers.from('reader'), silent);
+  const direct = withSilentNodes(servers.from('reader'), silent);
+  const route = jitterMs === undefined ? direct : withJitter(direct, () => sleep(jitterMs));
   const namespace = createNamespace<string>(
     'reader',
     cluster,
@@ -31,7 +37,6 @@ async function startMirror(cluster: SimulatedCluster, { hasOlderNodes = false, r
     hasOlderNodes ? withoutAccept(route) : route,
   );
   const writer = new KVClient(createNamespace<string>('writer', cluster, new Random(3), {}));
-  const sleep = (ms: number) => new Promise<void>((resolve) => cluster.world.after(ms, resolve));
   const mirror = await new KVClient(namespace).mirror('');
   const connections: boolean[] = [];
   mirror.onConnectionChange((isConnected) => connections.push(isConnected));
@@ -57,6 +62,28 @@ async function startMirror(cluster: SimulatedCluster, { hasOlderNodes = false, r
     measureDelayMs,
     isolate,
     silence: () => silent.add(originOf(host)),
+  };
+}
+
+function withJitter(findPeer: FindPeer, delay: () => Promise<void>): FindPeer {
+  const wrap =
+    (server: Server): Server =>
+    async (request, closed) => {
+      const response = await server(request, closed);
+      const events = response?.events;
+      if (response === undefined || events === undefined) return response;
+      let chunks = 0;
+      const next = async () => {
+        const chunk = await events.next();
+        chunks += 1;
+        if (chunks % 2 === 0) await delay();
+        return chunk;
+      };
+      return { ...response, events: { next } };
+    };
+  return (origin) => {
+    const peer = findPeer(origin);
+    return peer && { ...peer, arrive: (task) => peer.arrive((server) => task(wrap(server))) };
   };
 }
 
@@ -90,10 +117,17 @@ function simulate(
   });
 }
 
-test.serial('a mirror leaves a silent node within five seconds', (t) =>
+test.serial('a mirror leaves a silent node half a second after a keep-alive was due', (t) =>
   simulate({}, async ({ silence, measureDelayMs, connections }) => {
     silence();
-    t.true((await measureDelayMs()) < 5000);
+    t.true((await measureDelayMs()) < 2600);
+    t.deepEqual(connections, [false, true]);
+  }),
+);
+
+test.serial('a mirror whose keep-alives are often late reconnects only once', (t) =>
+  simulate({ jitterMs: 1500 }, async ({ sleep, connections }) => {
+    await sleep(20_000);
     t.deepEqual(connections, [false, true]);
   }),
 );
