@@ -14,7 +14,7 @@ export interface CreateOptions {
   readonly state: Pick<StateStore, 'openView' | 'getMany' | 'scan'>;
   readonly store: Pick<SnapshotStore, 'create'>;
   readonly codec: Codec;
-  /** A format that the state has at least. From 5 on, old history is left out. */
+  /** A lower bound of the state's format. From format 5 on, old history is left out. */
   readonly stateFormat?: number;
   readonly clusterId: string;
   readonly nodeId: string;
@@ -29,7 +29,7 @@ export interface CreateOptions {
   readonly checkSpace?: () => Promise<void>;
   /** Called after each block. */
   readonly progress?: (progress: CreationProgress) => void;
-  /** Must be true before the state is closed: then nothing is read from it any more. */
+  /** Must return true before the state is closed, so that the snapshot stops reading the state. */
   readonly cancelled?: () => boolean;
 }
 

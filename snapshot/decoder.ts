@@ -119,7 +119,8 @@ export class SnapshotDecoder {
   async #take(bytes: number): Promise<Buffer> {
     while (this.#buffered.length < bytes) {
       const from = this.#offset + this.#buffered.length;
-      // With the next frame header, so that each large block takes one read and is not copied.
+      // Also read the next frame's header, so that each large block takes one read and isn't
+      // copied.
       const missing = Math.max(READ_BYTES, bytes - this.#buffered.length + FRAME_HEADER_BYTES);
       const read = await this.#source.read(from, Math.min(missing, this.#source.bytes - from));
       if (read.length === 0) throw damagedAt(from, 'its end is missing');

@@ -1,7 +1,7 @@
 /**
  * - `damaged`: the data differs from what was written.
  * - `unsupported`: the format is not known to this version.
- * - `full`: there is not enough free space, beside what others need.
+ * - `full`: the disk is too full, given the space reserved for the log and the state.
  */
 export type SnapshotFault = 'damaged' | 'unsupported' | 'full' | 'io' | 'cancelled';
 
@@ -22,7 +22,9 @@ export class SnapshotError extends Error {
   }
 }
 
-/** For every `catch`: any other error is a bug, and is thrown again. */
+/**
+ * Use in every `catch`: returns a `SnapshotError`, and rethrows any other error, which is a bug.
+ */
 export function snapshotErrorOf(error: unknown): SnapshotError {
   if (error instanceof SnapshotError) return error;
   throw error;

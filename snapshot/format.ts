@@ -30,12 +30,12 @@ export const DIGEST_BYTES = 32;
 export const ROW_HEADER_BYTES = 8;
 export const FOOTER_BYTES = 24;
 
-/** The size at which the first blocks end: one takes 1 ms, so as not to delay other work. */
+/** The size of the first blocks. Each takes about 1 ms, so other work isn't delayed. */
 export const BLOCK_BYTES = 64 * 1024;
 
 /**
- * The size of a block after that many bytes of rows. Each block waits for several turns of the
- * event loop, so with small ones a busy node would write only 2 MB a second.
+ * The block size after `stateBytes` of rows. Blocks grow with the snapshot, since each waits for
+ * several turns of the event loop: with small blocks, a busy node would write only 2 MB per second.
  */
 export function blockBytesAfter(stateBytes: number): number {
   return Math.min(8 * BLOCK_BYTES, Math.max(BLOCK_BYTES, Math.floor(stateBytes / 64)));

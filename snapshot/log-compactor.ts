@@ -30,7 +30,9 @@ export interface CompactorParts {
     compact(index: Index, done: () => void): void;
   };
   readonly sizes: LogSizes;
-  /** Size of the log that is kept before the latest snapshot, so that slow followers need none. */
+  /**
+   * How much log is kept before the latest snapshot, so that slow followers don't need a snapshot.
+   */
   readonly trailingLogBytes: number;
   /** The last index of the latest snapshot; undefined if there is none. */
   readonly snapshotIndex: () => Index | undefined;
@@ -61,7 +63,7 @@ export class LogCompactor {
   readonly #parts: CompactorParts;
   /** Snapshots that are being sent to followers, which continue with the log after them. */
   readonly #transfers = new Set<Limit>();
-  /** For members that have got a snapshot: the least that each has lagged since, in bytes. */
+  /** For each member that was sent a snapshot: its smallest lag since then, in bytes. */
   readonly #backlogs = new Map<NodeId, number>();
   /** The log after this index is kept for the archive of backups. */
   #backupsIndex: Index | undefined;
@@ -73,7 +75,7 @@ export class LogCompactor {
     this.#parts = parts;
   }
 
-  /** Removes what may go now, or waits for the compaction in progress. */
+  /** Removes the entries that are no longer needed, or waits for the compaction in progress. */
   async compact(): Promise<void> {
     if (this.#compaction === undefined && this.#compactionIndex(Infinity) === undefined) return;
     await (this.#compaction ??= this.#compactDurably().finally(() => (this.#compaction = undefined)));
@@ -101,7 +103,7 @@ export class LogCompactor {
   }
 
   /**
-   * The log that has grown while a member got the snapshot of `index` does not count as its lag.
+   * Allows a member to lag by the log that was written while it received the snapshot at `index`.
    * Without that log it would need another snapshot, which would leave it just as far behind.
    */
   allowBacklog(id: NodeId, index: Index): void {
@@ -122,7 +124,7 @@ export class LogCompactor {
   }
 
   /**
-   * Compacts only up to what is durable in the state: a crash means that the rest is applied again.
+   * Compacts only up to the state's durable index, since later entries are replayed after a crash.
    */
   async #compactDurably(): Promise<void> {
     const { raft, sizes, persistState, onCompacted } = this.#parts;
@@ -166,7 +168,8 @@ export class LogCompactor {
     if (current.role !== 'leader') return [];
     const members = [...current.progress].map(([id, progress]) => ({
       index: progress.match,
-      // A spare gets what it lacks with the next heartbeat, and must not need a snapshot for that.
+      // A thrifty leader delays a spare's entries on purpose, so that lag must not cost it a
+      // snapshot.
       bytesBehind: isSpare(progress, 'entries') ? 0 : this.#measureLag(id, progress.match),
       isResponsive: !isInactive(raft.state, current, id),
     }));
@@ -175,7 +178,7 @@ export class LogCompactor {
       : retainedIndexes(members, log.base.index, trailingLogBytes, stateBytes());
   }
 
-  /** The size of the log that a member lacks, less its backlog if the disk has room for that. */
+  /** The size of the log that a member lacks, minus its allowed backlog unless the disk is low. */
   #measureLag(id: NodeId, match: Index): number {
     const backlog = this.#spareBytes < 0 ? 0 : (this.#backlogs.get(id) ?? 0);
     return Math.max(0, this.#bytesAfter(match) - backlog);

@@ -19,7 +19,7 @@ const SAMPLES_MAX = 1024;
 
 /** Assumes that bytes are distributed evenly between two samples. */
 export class LogSizes {
-  /** Invariant: never empty; increasing in both. */
+  /** Invariant: never empty, and increasing in both index and bytes. */
   #samples: Sample[];
 
   /** A log of `bytes` from after `base` to `last`. */
@@ -28,9 +28,7 @@ export class LogSizes {
     if (last > base) this.#samples.push({ index: last, bytes });
   }
 
-  /**
-   * Adds entries of this size, up to `index`; those up to the latest sample are included already.
-   */
+  /** Records that entries of this total size were added, up to `index`. Ignores known indexes. */
   add(index: Index, bytes: number): void {
     const newest = this.#newest;
     if (index <= newest.index) return;

@@ -52,9 +52,9 @@ export interface SpaceGain {
 }
 
 /**
- * Whether a snapshot is due for the space that it frees, as the log has grown or keys were deleted.
- * It must come while it still fits on the disk, and must free half of what it writes, so that its
- * cost stays in proportion.
+ * Whether a snapshot is worth taking for the disk space that it frees, after the log has grown or
+ * keys were deleted. It must be taken while it still fits on the disk, and must free at least half
+ * of what it writes, so that its cost stays in proportion.
  */
 export function isSpaceGained({
   replacedBytes,
@@ -67,9 +67,10 @@ export function isSpaceGained({
 }
 
 /**
- * With less than `limits.freeBytes` on the disk, this share of `watch.historyBytes` is kept, and of
- * the log for followers that lag: deleted values occupy both, so deleting keys would free no space.
- * The share suffices for followers and watches that were interrupted for a moment.
+ * When less than `limits.freeBytes` is free, only this share of `watch.historyBytes` is kept, and
+ * only this share of the log for lagging followers. Deleted values take space in both, so deleting
+ * keys would otherwise free nothing. The share is enough for briefly interrupted followers and
+ * watches.
  */
 export const LOW_DISK_SHARE = 1 / 8;
 
@@ -96,13 +97,13 @@ export function snapshotsToRemove(
     .filter((id) => !isPinned(id));
 }
 
-/** With `raft.maxSnapshots: auto`, this many are kept, of which only small ones may be obsolete. */
+/** With `raft.maxSnapshots: auto`, at most this many are kept. Large obsolete ones are removed. */
 const AUTO_FILES_MAX = 5;
 const OBSOLETE_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * How many of the newest snapshots `raft.maxSnapshots: auto` keeps. One that ends before the log
- * begins is obsolete: it can't rebuild the node, and is only a copy of a past state.
+ * How many of the newest snapshots `raft.maxSnapshots: auto` keeps. A snapshot that ends before the
+ * log begins is obsolete: it can't rebuild the node, and is only a copy of a past state.
  *
  * @param files oldest first
  */
@@ -117,9 +118,9 @@ export function countKeptSnapshots(files: readonly SnapshotFile[], baseIndex: In
 const LOG_COST_FACTOR = 4;
 
 /**
- * Whether a member is better served by a new snapshot than by the last one and the log since.
+ * Whether a new snapshot would catch a member up faster than the last snapshot plus the later log.
  *
- * @param trailingLogBytes a log of this size is never worth a snapshot
+ * @param trailingLogBytes a log up to this size never justifies a new snapshot
  */
 export function isSnapshotStale(
   { logBytes, stateBytes }: Pick<Growth, 'logBytes' | 'stateBytes'>,

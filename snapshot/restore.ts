@@ -14,8 +14,8 @@ import { readSnapshot, type ReadOptions, type ReadSnapshot } from './read.js';
 export interface RestoreOptions extends Omit<ReadOptions, 'rows'> {
   readonly state: Pick<StateStore, 'beginRestore'>;
   /**
-   * Replaces the first pass: the result of `readSnapshot` for this file, or `checksum` if the
-   * caller has compared that of the whole file, and needs no `checkSpace`.
+   * Skips the first pass. Pass the result of `readSnapshot` for this file, or `checksum` if the
+   * caller has verified the whole file's checksum and doesn't need `checkSpace`.
    */
   readonly verified?: ReadSnapshot | 'checksum' | undefined;
   /** Called after verification, before the state is changed; cancels the restore if it rejects. */

@@ -30,15 +30,15 @@ export type WatchedKeys =
 export type WatchQuery = WatchedKeys & {
   /** Events include the previous value if it is known, as it always is from state format 5 on. */
   readonly previous?: boolean;
-  /** Deletions may be left out, so that it never waits for the purges of a large one. */
+  /** Deletions may be left out, so that the watch never waits for a large delete to be purged. */
   readonly needsOnlyPuts?: boolean;
   /** Events of other keys are left out. */
   readonly isVisible?: (key: string) => boolean;
-  /** It must not be compacted; earlier events may be left out. */
+  /** The watch fails if this revision is compacted. Events before it may be left out. */
   readonly startEtcdRevision?: number;
-  /** Whose share of the node's watches it takes (`watch.maxPerClient`). */
+  /** The client whose limit of watches (`watch.maxPerClient`) this watch counts toward. */
   readonly client?: string;
-  /** Learns of the events that its client is sent. */
+  /** Called with the events that are sent to the watch's client. */
   readonly onRead?: (events: readonly ChangeEvent[]) => void;
   /** Who has opened it, for `GET /cluster/watches`. */
   readonly by?: { readonly client?: string | undefined; readonly remote?: string | undefined };
@@ -49,7 +49,10 @@ export interface WatchChange extends KeyChange {
   readonly replaced?: StoredEntry;
 }
 
-/** Number `n` of the `of` changes of one entry, from 1. All watches of its key share the object. */
+/**
+ * Change number `n` (from 1) out of the `of` changes in one entry. Watches of a key share the
+ * object.
+ */
 export interface ChangeEvent {
   readonly type: 'event';
   readonly change: WatchChange;
@@ -64,7 +67,7 @@ export interface WatchPosition {
   readonly n?: number;
 }
 
-/** The end of a watch. Later changes must be requested again, from `oldest` on if some are lost. */
+/** The end of a watch. The client must watch again, from `oldest` if changes were compacted. */
 export interface CutOff extends WatchPosition {
   readonly type: 'cut-off';
   readonly why: 'revision-compacted' | 'shutting-down' | 'no-leader';
@@ -95,10 +98,13 @@ export interface WatchLimits {
 
 export interface WatchStats {
   readonly watches: number;
-  /** Those of them that read the history. */
+  /** How many of the watches are behind, and so reading from the history. */
   readonly lagging: number;
   readonly backlogBytes: number;
-  /** Since the start: events that watches have read, and queues that they have lost. */
+  /**
+   * Totals since startup: events that watches have read, and queues dropped because of the backlog
+   * limit.
+   */
   readonly events: number;
   readonly evictions: number;
 }

@@ -1,4 +1,4 @@
-/** What the parts of a store know of it, beyond its face. */
+/** What the store's own modules can see, beyond the public `Store` interface. */
 
 import type { Index } from '../raft/entry.js';
 import type { Applier, StateSummary } from './apply/applier.js';

@@ -23,7 +23,7 @@ import type { ScratchState } from './scratch-state.js';
 
 const BLOCK_BYTES = 256 * 1024;
 const READ_BYTES = 1024 * 1024;
-/** How far the wall clock of a state may be from that of its leader. */
+/** How far the time of day recorded in a state may differ from the leader's wall clock. */
 const DRIFT_MS_MAX = 1000;
 
 interface RowWithBlob {
@@ -36,7 +36,7 @@ export interface RestoredKey {
   readonly value: Buffer;
   /** By the wall clock; undefined if it does not expire. */
   readonly expiresAtMs: number | undefined;
-  /** It was given that time as a date, and not as a time to live. */
+  /** The expiry was set as a date instead of a time to live. */
   readonly hasDate?: boolean;
   readonly isLeased: boolean;
 }
@@ -62,7 +62,8 @@ export class RestoredState {
   /** @param base the header of the full backup that the replay began with */
   static async read(state: ScratchState, base: SnapshotHeader): Promise<RestoredState> {
     const [offset] = await state.getMany([WALL_CLOCK_ROW]);
-    // Before format 5, the state has no wall clock. An earlier time only lengthens the jump.
+    // Before format 5, the state has no time of day, so estimate it from the backup's creation
+    // time. If that is too early, the restore's revision jump only gets larger, which is safe.
     const offsetMs = offset === undefined ? base.createdAtMs - state.logTimeMs : decodeTime(offset);
     const time = {
       logTimeMs: state.logTimeMs,
@@ -94,14 +95,15 @@ export class RestoredState {
   }
 
   /**
-   * Nodes form a cluster only from snapshots with the same digest, so the bytes depend on nothing
-   * but the revision: not on the full backup that the replay began with, whose history differs, not
-   * on the time of the restore, and not on the machine's zlib.
+   * Encodes the snapshot. Nodes form a cluster only from snapshots with the same digest, so the
+   * bytes must depend only on the revision. They can't depend on the full backup that the replay
+   * started from, on the time of the restore, or on the machine's zlib.
    */
   async *#encodeSnapshot(progress: (keys: number) => void): AsyncGenerator<Buffer> {
     const { applied, stateFormat } = this.#state;
     const encoder = new SnapshotEncoder(stateFormat);
-    // The jump of the revisions counts from this time, so it must not be too late.
+    // The new cluster's revision jump grows with the time since this timestamp, so err on the early
+    // side.
     const createdAtMs = timeOfDayMs(this.#time) - DRIFT_MS_MAX;
     yield encoder.header({ clusterId: this.#clusterId, nodeId: 'restore', createdAtMs, applied, codec: 0 });
     const blockMemory = reusedMemory();

@@ -28,7 +28,7 @@ import { restoreSnapshot } from '../snapshot/restore.js';
 import type { AppliedEntry } from './store.js';
 
 const CACHE_BYTES = 16 * 1024 * 1024;
-/** Small rows end a page by their number, so the engine reads none ahead that the page drops. */
+/** With small rows, the row limit ends a page first, so the engine reads no rows ahead in vain. */
 const PAGE = Object.freeze({ limit: 1000, bytesMax: 1024 * 1024 });
 
 /** Its methods must be called one at a time. */
@@ -94,7 +94,9 @@ export class ScratchState {
     return this.#applier.summary.logTimeMs;
   }
 
-  /** The checksum of the snapshot must have been compared. If this fails, the content stays. */
+  /**
+   * Loads a snapshot whose checksum the caller has verified. If this fails, the old content stays.
+   */
   async load(snapshot: Omit<ReadOptions, 'rows'>): Promise<ReadSnapshot> {
     const read = await this.#call<ReadSnapshot>((done, fail) => {
       restoreSnapshot({ ...snapshot, verified: 'checksum', state: this.#storage.state }).then(done, fail);
@@ -141,7 +143,7 @@ export class ScratchState {
     await this.#claim.release();
   }
 
-  /** A store that has failed, as on a full disk, never calls back. */
+  /** Runs an operation, and rejects if the store fails, since a failed store never calls back. */
   async #call<T>(start: (done: (result: T) => void, fail: (error: unknown) => void) => void): Promise<T> {
     const failure = this.#failure;
     failure.throwIfAborted();

@@ -1,4 +1,7 @@
-/** The face for users and roles. A node needs them before its store opens, to admit clients. */
+/**
+ * The store's interface for users and roles. A node needs them to admit clients before its store
+ * opens.
+ */
 
 import {
   AUTH_REVISION_ROW,
@@ -24,9 +27,9 @@ export async function loadUsers(state: SharedState, listener: AuthListener): Pro
 }
 
 /**
- * Readers may see a write before it is done, so the listener gets its records before it begins: no
- * data is ever newer than the rights that it is checked against. Being early is safe, since the
- * write is committed.
+ * Passes changes of users and roles to the listener before they are written. Readers may see a
+ * write before it is done, so this ensures that no data is newer than the rights it is checked
+ * against. Applying rights early is safe, since the write is committed.
  */
 export function followUsers(state: SharedState, listener: AuthListener): void {
   state.listen({

@@ -1,8 +1,9 @@
 /**
- * Which rows a snapshot holds. Up to state format 4, all of them. From format 5 on, the history can
- * be far larger than the keys, so the view skips it, and the table of blobs with it. The tail of
- * the history and the blobs of the included records are read beside the view: those rows never
- * change, and none is deleted while a view is open (`persistence/state/shared-state.ts`).
+ * Selects the rows that a snapshot holds. Up to state format 4, that is all rows. From format 5 on,
+ * the history can be far larger than the keys, so the view skips the history and the blob table.
+ * The history's tail and the blobs of included records are read separately. That is safe because
+ * those rows never change, and none is deleted while a view is open
+ * (`persistence/state/shared-state.ts`).
  */
 
 import {
@@ -27,7 +28,7 @@ import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import { readHistoryTail, type SideReads } from './history-tail.js';
 
-/** The tail brings its own. */
+/** Counter rows that are left out of the view, since the history's tail supplies its own values. */
 const REPLACED_ROWS: ReadonlySet<Row> = new Set([
   HISTORY_TRIMMED_ROW,
   HISTORY_COUNT_ROW,
@@ -85,7 +86,7 @@ function findBlob([row, stored]: StateRow): { readonly row: Row; readonly bytes:
   return blobRow === undefined ? [] : [{ row: blobRow, bytes: header.valueBytes }];
 }
 
-/** Each block ends with the item by which it reaches its size. */
+/** Splits the items into blocks. A block ends with the item that takes it to the block size. */
 function* inBlocks<T>(
   source: ContentSource,
   items: readonly T[],

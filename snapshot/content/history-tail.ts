@@ -1,6 +1,6 @@
 /**
- * The newest part of the history, which is all of it that a snapshot holds. It lets a watch that
- * was nearly up to date continue on a node that starts from the snapshot.
+ * The newest part of the history, which is the only part that a snapshot holds. It lets a watch
+ * that was nearly up to date continue on a node that starts from the snapshot.
  */
 
 import {
@@ -23,11 +23,11 @@ import {
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 
-/** With the versions and their blobs. */
+/** The tail's size limit, including its versions and their blobs. */
 export const HISTORY_TAIL_BYTES = 2 * 1024 * 1024;
 const ROWS_PER_READ = 1000;
 
-/** Reads of rows that don't change, beside the view of a snapshot. */
+/** Reads of immutable rows, made outside the snapshot's view. */
 export interface SideReads {
   /** Rejects if a row is missing. */
   readonly getAll: (rows: readonly Row[]) => Promise<StateRow[]>;
@@ -35,12 +35,12 @@ export interface SideReads {
   readonly scan: (range: Range) => Promise<Scan>;
 }
 
-/** The rows of the tail up to `applied`, without blobs, and its floor and counters; in order. */
+/** The tail's rows up to `applied`, in order and without blobs, plus the history's counter rows. */
 export async function readHistoryTail(reads: SideReads, applied: Index): Promise<StateRow[]> {
   const trimmed = decodeCount(await reads.getOne(HISTORY_TRIMMED_ROW));
   const { rows, lost } = await readNewestRows(reads, trimmed, applied);
   const tail = [...rows];
-  // A transaction may delete a key twice, which leaves one mark.
+  // Remove duplicates: a transaction may delete a key twice, which leaves only one deletion mark.
   const owned = [...new Set(rows.flatMap(([row, record]) => listOwnedRows(row, record)))].filter(
     (row) => !isBlobRow(row),
   );
@@ -68,7 +68,7 @@ async function readNewestRows(
     const { entries, more } = await reads.scan({ ...page, lt });
     for (const [row, record] of entries) {
       lt = row;
-      // The view still has the keys that were purged after it.
+      // Skip rows of purges that came after the view, since the view still has those keys.
       if (readPurgedAt(record) > applied) continue;
       bytes += historyBytesOf(record);
       if (bytes > HISTORY_TAIL_BYTES || !isFormat5(record)) {

@@ -97,7 +97,7 @@ export class EncryptedDirectory implements SnapshotDirectory {
   }
 
   async close(): Promise<void> {
-    // So that a transfer can continue after a restart.
+    // Write the incomplete last blocks, so that a transfer can resume after a restart.
     await Promise.allSettled([...this.#sealers.keys()].map((name) => this.#writeRest(name)));
     await this.#inner.close();
   }
@@ -134,8 +134,8 @@ export class EncryptedDirectory implements SnapshotDirectory {
 }
 
 /**
- * The name of a snapshot contains the digest of its plain content, which would confirm a correct
- * guess of that content. ECB is safe here, since the two blocks of a digest are random.
+ * Encrypts or decrypts the digest in a file name. The plain digest would let an attacker confirm a
+ * guess of the snapshot's content. ECB is safe here, since a digest's two blocks are random.
  */
 function withDigest(
   name: string,

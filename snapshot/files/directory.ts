@@ -11,7 +11,8 @@ import { SnapshotError } from '../errors.js';
 /**
  * Creates the directory if necessary.
  *
- * @param checkPath while it finds a loss, no file is changed, since it may be another directory's
+ * @param checkPath while this reports a loss, no file is changed, since the path may lead to
+ *   another directory
  * @throws Error of the file system
  */
 export async function openSnapshotDirectory(

@@ -9,8 +9,8 @@ import { SnapshotError } from '../errors.js';
 const LEVEL = 1;
 
 /**
- * What hardly shrinks, such as random bytes in base64, is stored as it is: deflating it takes 10 ms
- * per MiB. A sample from the middle of the block decides.
+ * Blocks that barely compress, such as random bytes in base64, are stored uncompressed, since
+ * deflating takes 10 ms per MiB. A sample of this size from the middle of the block decides.
  */
 const SAMPLE_BYTES = 4096;
 const WORTHWHILE_RATIO = 0.7;

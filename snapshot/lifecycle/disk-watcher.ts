@@ -1,4 +1,4 @@
-/** Frees space when the disk runs short, and finds out whether a snapshot would free more. */
+/** Frees space when the disk is nearly full, and decides whether a new snapshot would free more. */
 
 import type { LogSizes } from '../log-sizes.js';
 import { isSpaceGained, trailingBytesWithin } from '../policy.js';
@@ -7,7 +7,7 @@ import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
 /** The least that a snapshot must free, as a share of `limits.freeBytes`. */
 const GAIN_SHARE_MIN = 1 / 256;
-/** While the disk is short, the state is synced in this many checks after each change. */
+/** While disk space is low, the state is synced during this many checks after each change. */
 const SYNCS_AFTER_CHANGE = 3;
 
 export class DiskWatcher {
@@ -17,11 +17,13 @@ export class DiskWatcher {
   readonly #cleanUp: () => void;
   /** Free space beyond `CreatorOptions.freeBytes` at the last check. */
   #spareBytes = Infinity;
-  /** The total of the log, and the estimate of the state, at the last snapshot created here. */
+  /**
+   * The total bytes ever logged and the estimated state size, when the last snapshot here began.
+   */
   #last: { readonly logBytes: number; readonly estimate: number } | undefined;
-  /** The estimate of the state if the last snapshot failed. */
+  /** The estimated state size when the last snapshot failed; Infinity if it succeeded. */
   #failedEstimate = Infinity;
-  /** The applied index at the last look at the disk. */
+  /** The applied index at the last disk check. */
   #watchedIndex = 0;
   #prunedBytes = 0;
   #syncsLeft = 0;
@@ -43,7 +45,7 @@ export class DiskWatcher {
     return this.#failedEstimate !== Infinity;
   }
 
-  /** Takes the total of the log and the estimate of the state from when that snapshot began. */
+  /** Records the total bytes logged and the estimated state size from when the snapshot began. */
   snapshotCreated(logBytes: number, estimate: number): void {
     this.#last = { logBytes, estimate };
     this.#failedEstimate = Infinity;
@@ -62,7 +64,9 @@ export class DiskWatcher {
     this.#stopped = true;
   }
 
-  /** Frees what the disk has no room for; resolves with whether a snapshot should free more. */
+  /**
+   * Frees space if the disk is low. Resolves with whether a snapshot should be taken to free more.
+   */
   async check(reserveBytes: number, isRegular: boolean): Promise<boolean> {
     const { store, content, creator } = this.#parts;
     const { applied } = this.#host.state.log;
@@ -76,7 +80,8 @@ export class DiskWatcher {
     const lastBytes = store.list().at(-1)?.bytes ?? 0;
     const expectedBytes = this.#last ? (lastBytes * (estimate + 1)) / (this.#last.estimate + 1) : estimate;
     if (this.#stopped) return false;
-    // Older snapshots give way to the next one, and to the log until then.
+    // Remove older snapshots to make room for the next snapshot, and for the log's growth until
+    // then.
     const freeBytes = await freeUpSpace(store, 2 * reserveBytes + 3 * expectedBytes);
     const spareBytes = freeBytes - reserveBytes;
     this.#spareBytes = spareBytes;
@@ -86,7 +91,8 @@ export class DiskWatcher {
     )
       this.#cleanUp();
     if (spareBytes < 0) await this.#syncState();
-    // A snapshot that failed or does not fit waits for a regular check, or for a smaller state.
+    // If a snapshot failed or wouldn't fit, retry only at a regular check, or once the state is
+    // smaller.
     if (!isRegular && (expectedBytes > freeBytes || estimate >= this.#failedEstimate / 2)) return false;
     const replacedBytes = lastBytes + this.#sizes.totalBytes - (this.#last?.logBytes ?? 0);
     const gainBytesMin = reserveBytes * GAIN_SHARE_MIN;

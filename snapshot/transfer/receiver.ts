@@ -16,8 +16,8 @@ import { readSnapshot, type ReadSnapshot, type SnapshotProgress } from '../read.
 import type { IncomingOffer, IncomingSnapshot, SnapshotStore } from '../store.js';
 
 /**
- * Requests that wait for the one before them; further ones are answered with the expected offset,
- * as if they had been lost.
+ * The most requests that may be queued. Further requests are answered with the expected offset, as
+ * if they had been lost.
  */
 export const REQUESTS_WAITING_MAX = 16;
 /** The largest accepted chunk. */
@@ -88,8 +88,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Refuses the waiting offers of this snapshot, and the next one that arrives. Verifying or
-   * restoring a large file outlasts the call of its last chunk, so the sender misses that answer.
+   * Refuses the queued offers of this snapshot, and the next offer that arrives. Verifying or
+   * restoring a large file takes longer than the last chunk's RPC timeout, so the sender misses the
+   * original refusal.
    */
   repeatRefusal(id: SnapshotId, reason: SnapshotRefusal): void {
     this.#refusal = { id, reason };
@@ -127,7 +128,7 @@ export class SnapshotReceiver {
     const identity = parseSnapshotId(id);
     if (identity === undefined || !Number.isSafeInteger(totalBytes) || totalBytes <= 0)
       return refused('malformed');
-    // The call of an offer that has waited may have timed out too, so the refusal is kept.
+    // Keep the refusal: this offer was queued, so its RPC may have timed out too.
     if (this.#refusal?.id === id) return refused(this.#refusal.reason);
     const complete = this.#options.store.list().find((file) => file.id === id);
     if (complete !== undefined) {
@@ -200,7 +201,8 @@ export class SnapshotReceiver {
       this.#options.failed(error);
       await incoming.abandon().catch(snapshotErrorOf);
       const reason = error.fault === 'damaged' ? 'damaged' : 'failed';
-      // Requests follow the last chunk only if the sender has stopped waiting for its answer.
+      // A request queued after the last chunk means that the sender gave up waiting for this
+      // answer.
       if (this.#pending > 1 && offset + data.length === totalBytes) this.repeatRefusal(id, reason);
       return refused(reason);
     }

@@ -11,10 +11,10 @@ import type { SnapshotProgress } from '../read.js';
 import type { SnapshotStore } from '../store.js';
 import { REQUESTS_WAITING_MAX } from './receiver.js';
 
-/** Well below what a connection queues. */
+/** Limits the bytes in flight to well below what a connection can queue. */
 const WINDOW_BYTES_MAX = 32 * 1024 * 1024;
 
-/** The most chunks in flight: as many as a receiver of any release lets wait. */
+/** The most chunks in flight: no more than a receiver of any release will queue. */
 export function calculateWindow(chunkBytes: number): number {
   return Math.min(REQUESTS_WAITING_MAX, Math.floor(WINDOW_BYTES_MAX / chunkBytes));
 }
@@ -81,8 +81,9 @@ export type SendResult =
 export type SenderAnswer = Pick<InstallSnapshotResponse, 'snapshotId' | 'offset' | 'refusal' | 'index'>;
 
 /**
- * The window starts at this many chunks, and grows by one with each that arrives. A silence resets
- * it, since a whole window is sent again then, which a slow link would never catch up with.
+ * The window starts at this many chunks, and grows by one per acknowledged chunk. A timeout resets
+ * it, because the whole window is then resent, and a slow link would never catch up with a large
+ * one.
  */
 const FIRST_WINDOW_CHUNKS = 4;
 
@@ -150,8 +151,8 @@ export class SnapshotSender {
 
   #acknowledge(offset: number): void {
     if (!Number.isSafeInteger(offset) || offset < 0 || offset > this.#options.file.bytes) return;
-    // The receiver has the whole file, and verifies and installs it, which takes time in proportion
-    // to its size. The log after it must be kept until then.
+    // The receiver has the whole file and is verifying and installing it, which may take long.
+    // Count that as progress, so the transfer stays open and the log after the snapshot is kept.
     if (offset === this.#options.file.bytes) this.#progressMs = this.#options.nowMs();
     const before = this.#nextOffset;
     if (before !== undefined && offset > before) this.#windowChunks += 1;
@@ -202,7 +203,7 @@ export class SnapshotSender {
         const error = new SnapshotError('damaged', `the snapshot ${file.id} has lost its end`);
         this.#end({ type: 'unreadable', error });
       }
-      // Unless another offset was asked for meanwhile.
+      // Send the chunk, unless the receiver asked for another offset during the read.
       else if (offset === this.#sent) {
         this.#sent += data.length;
         this.#sendData(offset, data);

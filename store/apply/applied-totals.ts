@@ -6,7 +6,7 @@ export class AppliedTotals {
   puts = 0;
   /** The length of the keys and values of those puts. */
   putBytes = 0;
-  /** Also of keys that have expired. */
+  /** Includes keys that have expired. */
   deletes = 0;
 
   addChanges(entries: readonly EntryChanges[]): void {

@@ -2,7 +2,7 @@
 
 import type { Index } from '../../raft/entry.js';
 
-/** More than are applied before their proposers ask. */
+/** Enough entries that a count is still here when the entry's proposer asks for it. */
 const ENTRIES_MAX = 1024;
 /** A log entry that scans fewer rows than this, such as a claim, is not recorded. */
 const ROWS_MIN = 100;

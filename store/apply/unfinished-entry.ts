@@ -1,6 +1,4 @@
-/**
- * Which keys an entry may change that is applied with continuations, judging by its first batch.
- */
+/** Works out from a large entry's first batch which keys its continuations may change. */
 
 import { keyOfRow, type KeyRange } from '../../state-machine/kv/key-order.js';
 import { keyRowOfAttached } from '../../state-machine/kv/keys/leases.js';
@@ -33,7 +31,8 @@ export function describeUnfinished(workingSet: WorkingSet): UnfinishedEntry {
     cover,
   );
   return {
-    // The history keeps the blobs of deleted keys. Every read of keys includes the pending deletes.
+    // Blobs stay, since the history keeps those of deleted keys. The row of pending deletes must
+    // stay readable, since every read of keys includes it.
     isUnchanged: (row) =>
       isBlobRow(row) ||
       row === PENDING_DELETES_ROW ||
@@ -42,7 +41,9 @@ export function describeUnfinished(workingSet: WorkingSet): UnfinishedEntry {
   };
 }
 
-/** The key rows among which the task deletes; none for the migration, which only moves rows. */
+/**
+ * The range of key rows that the task deletes from; none for the migration, which only moves rows.
+ */
 function deletedRowsOf({ kind, gte, lt }: Task): RowBounds[] {
   if (kind === 'stage-keys' || kind === 'unstage-keys') return [];
   return [kind === 'delete-keys' ? { gte, lt } : { gte: keyRowOfAttached(gte), lt: keyRowOfAttached(lt) }];

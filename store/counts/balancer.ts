@@ -1,6 +1,7 @@
 /**
- * Keeps the stretches of `KeyCounts` at their size, in the background. It splits one that has more
- * than twice the usual number of keys, and joins neighbours that together have half of it or less.
+ * Keeps the stretches of `KeyCounts` near their target size, in the background. It splits a stretch
+ * with more than twice the target number of keys, and joins neighbours that together have at most
+ * half the target.
  */
 
 import {
@@ -19,7 +20,9 @@ import type { StoreInternals } from '../internals.js';
 import type { KeyCounts } from './key-counts.js';
 
 const INTERVAL_MS = 100;
-/** The stretches that one scan cuts off. It bounds the changes that are kept meanwhile. */
+/**
+ * The most stretches that one scan splits off, which bounds the changes buffered during the scan.
+ */
 const PARTS_MAX = 64;
 
 export function balanceStretches(
@@ -29,7 +32,10 @@ export function balanceStretches(
 ): void {
   const counts = store.keyCounts;
   const isLarge = ({ keys }: Stretch): boolean => keys > 2 * stretchKeys;
-  /** Leaves only the large stretches unchecked, and returns whether there are any. */
+  /**
+   * Marks all but the oversized stretches as checked, and returns whether any oversized ones
+   * remain.
+   */
   const checkSizes = (): boolean => {
     for (const stretch of counts.unchecked) {
       if (isLarge(stretch)) continue;
@@ -60,8 +66,9 @@ function joinNeighbours(counts: KeyCounts, { gte, keys }: Stretch, keysMax: numb
 }
 
 /**
- * Cuts parts off the start of the stretch; what is left is not read. Writes go on meanwhile, so the
- * parts get the changes that the scan has not seen. Resolves with false if it has to give up.
+ * Splits parts off the start of a stretch, without reading the rest. Writes continue during the
+ * scan, so the changes that it missed are added to the parts afterwards. Resolves with false if it
+ * gives up.
  */
 async function split(
   store: StoreInternals,
@@ -72,7 +79,7 @@ async function split(
   const counts = store.keyCounts;
   const batches: { readonly revision: Index; readonly changes: readonly UsageChange[] }[] = [];
   counts.onBatch = (revision, changes) => batches.push({ revision, changes });
-  // A batch that is being written is not among those, so the scan must see it.
+  // `batches` misses a batch that is already being written, so wait until the scan can see it.
   await new Promise<void>((resolve) => counts.whenSettled(0, resolve));
   if (store.isStopped) return false;
   const cutter = new StretchCutter(stretch, counts.order, stretchKeys);
@@ -86,7 +93,7 @@ async function split(
   const { applied } = await fetchRange(state, { ...range, visit: cutter.add });
   counts.onBatch = undefined;
   const parts = cutter.finish();
-  // Only a snapshot that is being installed takes the store ahead of the stretches.
+  // Give up if the store is ahead of the stretches, which happens while a snapshot is installed.
   if (parts.length === 1 || applied.index > counts.revision) return false;
   for (const { revision, changes } of batches) if (revision > applied.index) addChanges(parts, changes);
   counts.split(stretch, parts);

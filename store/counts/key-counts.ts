@@ -1,8 +1,8 @@
 /**
- * The stretches of all keys of a node (`state-machine/kv/layout/stretches.ts`). They are exact at
- * all times: the applier adds the changes of each batch, and writes the changed stretches with that
- * batch. Only their size is kept in the background (`balancer.ts`). A state that has none starts
- * with a single stretch, whose usage is in its counters.
+ * A node's key counts by range, called stretches (`state-machine/kv/layout/stretches.ts`). They are
+ * always exact: the applier adds each batch's changes, and writes the changed stretches in the same
+ * batch. Only splitting and joining happen in the background (`balancer.ts`). A state without
+ * stretch rows starts with a single stretch, based on its total counters.
  */
 
 import { decodeStretches, encodeUsage, stretchRow } from '../../state-machine/kv/layout/stretch-rows.js';
@@ -21,7 +21,7 @@ import { STATE_FORMAT, keyOrderOf, supports } from '../../state-machine/kv/state
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 
-/** The rows of a batch, to which those of the stretches are added. */
+/** A batch's writes, to which the rows of changed stretches are added. */
 interface BatchRows {
   readonly puts: [row: Row, value: Buffer, isNew: boolean][];
   readonly deletes: Row[];
@@ -33,7 +33,7 @@ export class KeyCounts {
   #revision: Index = 0;
   /** Whether the store has all changes that the stretches have. */
   #isSettled = true;
-  /** Bounded by the requests that wait for them. */
+  /** Callbacks of `whenSettled`. Their number is bounded by the requests in progress. */
   #waiting: { readonly revision: Index; readonly read: () => void }[] = [];
   /** The starts of the stretches that have changed, or are gone, since the last batch. */
   readonly #unwritten = new Set<Row>();
@@ -93,13 +93,13 @@ export class KeyCounts {
     for (const { revision, read } of waiting) this.whenSettled(revision, read);
   }
 
-  /** Calls `read` when the stretches and the store are at the same entry, this one or a later. */
+  /** Calls `read` once the stretches and the store are at the same entry, `revision` or later. */
   whenSettled(revision: Index, read: () => void): void {
     if (this.#isSettled && this.#revision >= revision) read();
     else this.#waiting.push({ revision, read });
   }
 
-  /** Makes one stretch of those from position `first` to `last`. */
+  /** Joins the stretches from index `first` to `last` into one. */
   join(first: number, last: number): void {
     const parts = this.#stretches.slice(first, last + 1);
     const [gte, lt] = [parts[0]?.gte, parts.at(-1)?.lt];
@@ -111,7 +111,10 @@ export class KeyCounts {
     }
   }
 
-  /** Replaces a stretch by its parts, unless it is gone. The last one gets the rest of its keys. */
+  /**
+   * Replaces a stretch by its parts, unless it no longer exists. The last part gets the unread
+   * keys.
+   */
   split(stretch: Stretch, parts: readonly Stretch[]): void {
     const at = countEndedBy(this.#stretches, stretch.gte);
     const last = parts.at(-1);

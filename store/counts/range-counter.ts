@@ -34,7 +34,7 @@ import { readExtent, toEtcdRevision, walkAt } from '../history/past-reads.js';
 import type { Moment } from '../queries.js';
 import { whenContinued, type StateReads, type ReadInternals } from '../reads/state-reads.js';
 
-/** The listings whose stretches are kept; the one that was continued least recently is dropped. */
+/** How many paged listings have their counts cached. The least recently used is dropped. */
 const LISTINGS_MAX = 32;
 const ALL_ROWS = { limit: Infinity, bytesMax: Infinity };
 
@@ -43,7 +43,7 @@ export interface CountQuery {
   readonly at: Moment;
   /** The end of the range, if its further pages will be counted at the same moment. */
   readonly pagedTo?: string | undefined;
-  /** Ends the reading of rows; the result is then of no use. */
+  /** When this returns true, reading stops, and the result must be discarded. */
   readonly isAbandoned: () => boolean;
 }
 
@@ -53,8 +53,8 @@ interface DatedStretch extends Stretch {
 }
 
 /**
- * The stretches that long listings have counted, so that each page need not undo all changes since
- * the first one.
+ * Caches the stretches of paged listings as of their first page's revision, so that later pages
+ * needn't undo all changes since then again.
  */
 export type Listings = Map<string, readonly Stretch[]>;
 
@@ -69,7 +69,7 @@ export class RangeCounter {
     this.#store = store;
   }
 
-  /** Whether a count of the range would read fewer rows than it has now. */
+  /** Whether counting by stretches would read fewer rows than scanning the range. */
   savesRows(bounds: RowBounds): boolean {
     return sumUsage(stretchesWithin(this.#store.keyCounts.stretches, bounds)).keys > 0;
   }
@@ -79,7 +79,7 @@ export class RangeCounter {
     const { at, pagedTo } = query;
     const id = pagedTo === undefined ? undefined : `${toEtcdRevision(at)} ${pagedTo}`;
     const kept = id === undefined ? undefined : this.#listings.get(id);
-    // Another listing of the same moment may begin before the stretches that were kept.
+    // Another listing at the same revision may start before the cached stretches do.
     const known = kept !== undefined && covers(kept, query.bounds) ? kept : undefined;
     const stretches = await (known === undefined
       ? this.readStretches(query)
@@ -96,8 +96,8 @@ export class RangeCounter {
   }
 
   /**
-   * The stretches of the range at that moment. Those of the node and the history only agree where a
-   * pending delete has no rows left.
+   * The range's stretches at the query's moment. Parts that still hold rows of a pending delete are
+   * scanned, since the node's stretches and the history disagree there.
    */
   async readStretches(query: CountQuery): Promise<Stretch[]> {
     const { appliedIndex } = this.#store;
@@ -113,7 +113,9 @@ export class RangeCounter {
     return this.readStretches(query);
   }
 
-  /** Completes stretches that are of the query's moment already. */
+  /**
+   * Completes stretches that are already at the query's moment, by scanning the range's two edges.
+   */
   async #readEdgesAt(known: readonly Stretch[], { bounds, at, isAbandoned }: CountQuery): Promise<Stretch[]> {
     const inner = stretchesWithin(known, bounds);
     return withEdges(inner, bounds, async (edge) => {
@@ -124,7 +126,10 @@ export class RangeCounter {
     });
   }
 
-  /** Undefined if the history lacks the changes, or has more of them than the range has keys. */
+  /**
+   * Rewinds the current stretches to the query's moment. Undefined if the history lacks the
+   * changes, or if there are so many that scanning the range is cheaper.
+   */
   async #rewindCurrent({ bounds, at, isAbandoned }: CountQuery): Promise<Stretch[] | undefined> {
     const { keyCounts } = this.#store;
     const inner = await new Promise<DatedStretch[]>((resolve) =>
@@ -155,7 +160,8 @@ export class RangeCounter {
     const newest = stretches.reduce((most, { revision }) => Math.max(most, revision), 0);
     const rows = { gte: historyRow(indexOfRevision(at + 1)), lt: historyRow(newest + 1) };
     await this.#state.forEach(rows, ([row, record]) => {
-      // The entry of `at` may be the last one before the upgrade; it has no change after `at`.
+      // Skip an old-format row: it can only be the last entry before the upgrade, with no change
+      // after `at`.
       if (!isFormat5(record)) return;
       const revision = revisionOfHistoryRow(row);
       for (const change of decodeChangeRow(record)) {

@@ -94,7 +94,10 @@ export async function fetchValues(
   });
 }
 
-/** By their version rows, even if they are current. A record moves, so `k` is read first. */
+/**
+ * Fetches the changes' records, keyed by version row even if a record is still current. An
+ * overwrite moves a record from its key row to a version row, so the key rows are read first.
+ */
 async function fetchRecords(
   state: StateReads,
   listed: readonly ListedChange[],

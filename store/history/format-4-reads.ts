@@ -1,8 +1,8 @@
 /**
- * Reads at a revision for which there are no version rows
+ * Reads at a revision from before state format 5, which has no version rows
  * (`state-machine/kv/older-formats/history.ts`). A key's record at that revision is the previous
- * record of its first change since then. Without a change, it is the one that the key had at the
- * upgrade to format 5.
+ * record stored with its first later change. If there is no such change, it is the key's record at
+ * the upgrade to format 5.
  */
 
 import {
@@ -153,7 +153,8 @@ class PreviousRecords {
       const range = { gt: historyRow(this.#seen), lt: HISTORY_ROWS.lt, ...PAGE };
       const { entries, more, applied } = await this.#state.scan(range);
       for (const [row, record] of entries) {
-        // The old rows end here. A read that the upgrade has overtaken is repeated by its caller.
+        // The old-format rows end here. If the upgrade happened during this read, the caller
+        // repeats it.
         if (isFormat5(record)) {
           this.#seen = Infinity;
           return;

@@ -18,7 +18,7 @@ import type { StateReads } from '../reads/state-reads.js';
 
 /** The rows of one page. */
 const SCAN = { limit: 256, bytesMax: 64 * 1024 };
-/** A page ends between two revisions at the first size, and within a revision at the second. */
+/** A page ends between revisions at `PAGE_BYTES`, and within a revision at `REVISION_BYTES_MAX`. */
 const PAGE_BYTES = 256 * 1024;
 const REVISION_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -33,7 +33,7 @@ export interface HistoryQuery {
   readonly isWanted?: (key: string) => boolean;
 }
 
-/** Number `n` of the `of` changes of one entry, from 1. */
+/** Change number `n` (from 1) out of the `of` changes in one entry. */
 export interface HistoryEvent {
   readonly change: WatchChange;
   readonly revision: Index;
@@ -94,7 +94,7 @@ function countChangesThrough([row, record]: StateRow): number {
   return countChangesBefore(row) + countChanges(record);
 }
 
-/** The number of changes of each revision, of which the last may have further rows. */
+/** The total number of changes in each revision. The last revision may continue beyond `rows`. */
 async function countTotals(
   state: StateReads,
   rows: readonly StateRow[],
@@ -112,7 +112,9 @@ function endOfRow(row: StateRow, totals: ReadonlyMap<Index, number>): PageEnd {
   return n === totals.get(revision) ? { through: revision, n: 0 } : { through: revision - 1, n };
 }
 
-/** The wanted changes that fit into a page; `cut` is where it ends, if before the last row does. */
+/**
+ * Selects the wanted changes that fit in a page. `cut` is set if the page ends before the rows do.
+ */
 function select(
   rows: readonly StateRow[],
   { after, n = 0, from = 0, withPrevious = false, isWanted }: HistoryQuery,

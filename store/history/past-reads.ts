@@ -1,7 +1,8 @@
 /**
  * Reads keys as they were at an earlier revision, from their current records and their versions
- * (`docs/internals/state-machine.md`). A record only ever moves from `k` to the history, where it
- * never changes. So reading `k` first, then the history, and the floor last, needs no common view.
+ * (`docs/internals/state-machine.md`). A record only ever moves from its key row to the history,
+ * where it never changes. So no consistent view is needed, as long as the key rows are read first,
+ * then the history, and last the history's extent.
  */
 
 import {
@@ -43,14 +44,16 @@ interface PastReader extends Pick<Store, 'list'> {
 type Records = readonly (Buffer | undefined)[];
 type Rows = Pick<Scan, 'entries' | 'more'>;
 
-/** Keys that are scanned at a time, once the first ones were all too new. */
+/**
+ * How many keys to scan per step, once the first step found only keys created after the revision.
+ */
 const STEP_ROWS = 1000;
 
 /** The most that is read from the history at a time: the largest page, and the row after it. */
 const WALK_STEP = { limit: 1001, bytesMax: 1024 * 1024 };
 /**
- * After the first step, a page most often lacks only the row that tells whether there are more. So
- * the second step reads this many rows, and each further one this many times as many.
+ * After the first step, a page usually needs just one more row, to tell whether there are more. So
+ * the second step reads only this many rows, and each later step grows by this factor.
  */
 const WALK_STEP_GROWTH = 8;
 
@@ -70,7 +73,8 @@ export async function scanAt(state: StateReads, range: Range, moment: Moment): P
   if (at >= upgrade) return scanVersionsAt(state, range, at);
   await checkKept(state, at);
   const through = indexOfRevision(upgrade);
-  // These reads run one at a time. One that waited for a turn would block those that hold one.
+  // These reads run one at a time, so they skip admission. If the running read waited for a slot,
+  // it could deadlock with the queued reads that hold the slots.
   const { unmetered } = state;
   const rows = await undoChanges(unmetered, range, moment, {
     scan: async (part) => ({ through, ...(await scanVersionsAt(unmetered, part, upgrade)) }),
@@ -79,7 +83,7 @@ export async function scanAt(state: StateReads, range: Range, moment: Moment): P
   return rows;
 }
 
-/** Like a scan with `visit`, at an earlier moment. It reads `firstRows` at first. */
+/** Like a scan with `visit`, but at an earlier moment. The first step reads `firstRows` rows. */
 export async function walkAt(state: StateReads, range: Range, at: Moment, firstRows: number): Promise<void> {
   const { visit, ...bounds } = range;
   let rest: Range = { ...bounds, ...WALK_STEP, limit: Math.min(firstRows, WALK_STEP.limit) };
@@ -94,7 +98,8 @@ export async function walkAt(state: StateReads, range: Range, at: Moment, firstR
 
 async function scanVersionsAt(state: StateReads, range: Range, at: number): Promise<Rows> {
   const { from, end = '' } = boundsOf(range);
-  // Read before the keys, so that none of a delete is met that has ended meanwhile.
+  // Read the pending deletes before the keys. In the other order, a delete could finish in between,
+  // and its keys would look alive.
   const pending = deletesThrough(await state.pendingDeletes(), indexOfRevision(at));
   const parts = splitRange(pending, { gte: from, lt: end });
   if (range.reverse === true) parts.reverse();
@@ -153,7 +158,7 @@ async function rewind(
     const [row, record] = entry;
     if (identifyRecord(record).etcdRevision <= at) {
       unchanged.push(entry);
-      // It may have been deleted after it was read.
+      // The key may also be in `deleted`, if it was deleted after this record was read.
       changed.delete(row);
     } else if (etcdRevisionOf(decodeMetadata(record).created) <= at) changed.add(row);
   }
@@ -235,7 +240,9 @@ export function toEtcdRevision({ revision, commandIndex }: Moment): number {
     : etcdRevisionOf({ revision, commandIndex });
 }
 
-/** Everything that was read before this call is complete, unless it rejects. */
+/**
+ * Rejects if the history no longer reaches `at`. Otherwise all earlier reads at `at` were complete.
+ */
 async function checkKept(state: StateReads, at: number): Promise<HistoryExtent> {
   const extent = await readExtent(state);
   if (at >= extent.oldestReadable || isCurrent(extent, at)) return extent;

@@ -10,9 +10,9 @@ import type { StateReads } from '../reads/state-reads.js';
 const POLL_MS = 20;
 
 /**
- * That includes the rows of large deletes that were compacted before their last purge. Nothing is
- * deleted while a snapshot is written, so its `snapshotBytes` count as progress. Rejects with
- * `timeout` after `stallMs` without any.
+ * Also waits for compacted large deletes to be purged. Pruning pauses while a snapshot is written,
+ * so growth of `snapshotBytes` counts as progress. Rejects with `timeout` after `stallMs` without
+ * progress.
  */
 export async function waitForPruning(
   state: StateReads,
@@ -23,7 +23,7 @@ export async function waitForPruning(
   const { lost } = await readExtent(state);
   let progress = { counts: '', atMs: 0 };
   for (;;) {
-    // First, since each purge adds rows to the history.
+    // Read the pending deletes before the history, since each purge adds rows to the history.
     const keysLeft = countKeysLeft(deletesThrough(await state.pendingDeletes(), lost));
     const { trimmed, pruned } = await readExtent(state);
     const range = { gte: historyRow(trimmed), lt: historyRow(lost + 1), limit: 1, bytesMax: 1 };

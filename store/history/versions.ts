@@ -50,8 +50,8 @@ export async function findDeletedKeys(
     for (const { keyRow, etcdRevision } of marks) if (etcdRevision > at) found.add(keyRow);
     const last = marks.at(-1)?.keyRow;
     if (!more || last === undefined) return { keyRows: [...found] };
-    // The other marks of the last key are skipped, however many there are. In reverse, those are
-    // the newer ones.
+    // The next page skips the last key's remaining marks. In reverse those are its newer marks, so
+    // the key must be assumed to have been deleted after `at`.
     if (reverse) found.add(last);
     if (found.size >= limit) return { keyRows: [...found], through: last };
     ({ rest } = splitAfter(rest, last, reverse));

@@ -38,7 +38,7 @@ export async function readLeasePage({ state, store }: Reader, query: LeasePageQu
   const records = await state.get(found.map(({ id }) => leaseRow(id)));
   const leases = found.flatMap((lease, at) => {
     const record = records[at];
-    // It has ended since the scan.
+    // The lease has ended since the scan.
     if (record === undefined) return [];
     const { ttlMs, deadlineMs } = decodeLease(record);
     return [{ ...lease, ttlMs, ttlLeftMs: timeLeftMs(deadlineMs, store.now()) ?? 0 }];
@@ -61,7 +61,7 @@ async function findAll(state: StateReads, query: LeasePageQuery): Promise<FoundL
   return { found, more };
 }
 
-/** A page ends only at a visible lease, so that its cursor reveals no other. */
+/** A page always ends at a visible lease, so that its cursor doesn't reveal a hidden lease's id. */
 async function findVisible(state: StateReads, query: LeasePageQuery): Promise<FoundLeases> {
   const { after, limit, isVisible, signal } = query;
   const found: LeaseKeys[] = [];

@@ -66,7 +66,8 @@ export async function readLease(
       ? await state.all(attachedRows(id))
       : (await Promise.all(probed.map(firstIn))).flat();
   const rows = attached.map(([row]) => keyRowOfAttached(row));
-  // Rights are probed by a few keys, which must stand for their ranges even if they are deleted.
+  // When probing rights, each key represents its range, so it is returned even if a pending delete
+  // covers it.
   if (probed !== undefined || !hadPending) return { ...lease, keys: rows.map(keyOfRow) };
   const keys = (await dropDeleted(state, rows)).map(keyOfRow);
   return { ...lease, keyCount: keys.length, keys };

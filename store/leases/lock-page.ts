@@ -94,7 +94,7 @@ function compareLocks(one: LockId, other: LockId): number {
   return compareKeys(one.name, other.name) || compareKeys(one.kind, other.kind);
 }
 
-/** `too-many`: the keys below the name are more than a lock can have. */
+/** `too-many`: there are more keys under the name than a lock can have. */
 type LockRead = LockSummary | 'released' | 'too-many';
 
 async function readSdkLock(state: StateReads, store: ReadInternals, key: string): Promise<LockRead> {
@@ -115,7 +115,9 @@ async function readSdkLock(state: StateReads, store: ReadInternals, key: string)
   return { name: key, kind: 'sdk', holder, waiters, waiterCount: queued.length };
 }
 
-/** As for etcd's clients, any key below the name is a contender, and the oldest one holds it. */
+/**
+ * As in etcd's lock recipe, every key under the name is a contender, and the oldest holds the lock.
+ */
 async function readEtcdLock(state: StateReads, store: ReadInternals, name: string): Promise<LockRead> {
   const range = { ...prefixRows(`${name}/`), limit: CONTENDERS_MAX, bytesMax: Infinity };
   const { entries, more } = await state.scan(range);

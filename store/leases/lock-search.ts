@@ -16,9 +16,11 @@ import type { StateRow } from '../../persistence/state-store.js';
 import type { StateReads } from '../reads/state-reads.js';
 
 export interface SearchLimits {
-  /** The keys with a prefix, or those on leases, that one search reads. */
+  /** The most keys that one search reads under a prefix, or attached to leases. */
   readonly scannedMax: number;
-  /** The keys with a time to live that it reads. Fewer, since each needs a read of its own. */
+  /**
+   * The most keys with a time to live that one search reads. Lower, since each needs its own read.
+   */
   readonly expiringMax: number;
 }
 
@@ -33,7 +35,7 @@ export interface LockSearch {
   readonly isComplete: boolean;
 }
 
-/** With a prefix, it reads the keys that have it. Without, it reads only keys that can expire. */
+/** With a prefix, this scans the keys under it. Without one, it scans only keys that can expire. */
 export async function searchLocks(
   state: StateReads,
   prefix: string,
@@ -57,7 +59,8 @@ export async function searchLocks(
   const hasAllLeased = await scanUpTo(state, ATTACHED_ROWS, scannedMax, ([row]) =>
     inspectLeased(keyOfRow(keyRowOfAttached(row)), idOfLeaseRow(row)),
   );
-  // These come in the order of their deadlines, and those of locks are seconds away.
+  // Keys come in deadline order, and locks have short deadlines, so the limit rarely cuts off a
+  // lock.
   const expiring: string[] = [];
   const hasAllExpiring = await scanUpTo(state, TTL_ROWS, expiringMax, ([row]) => {
     expiring.push(keyOfExpiryRow(row, BYTE_ORDER));

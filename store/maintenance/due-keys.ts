@@ -1,8 +1,10 @@
 /**
- * Chooses the keys that the sweeper deletes next: the oldest that are due. If more are due than one
- * round takes, it also reads ahead in the index, which is far quicker than deleting. There it takes
- * the keys of every group that has only few, so a backlog delays no group but its own. Within a
- * group the order stays that of the deadlines, in which delayed jobs must join their queue.
+ * Chooses the expired keys that the sweeper deletes next, oldest first.
+ *
+ * Say that a million `cache:` keys expire at once, and one `sessions/` key just after. So that the
+ * backlog doesn't delay that key, each round also reads ahead in the deadline index, which is far
+ * quicker than deleting, and takes the keys of every group that has only a few. Within a group,
+ * keys stay in deadline order, which delayed jobs rely on.
  */
 
 import { KEY_BYTES_MAX } from '../../api/limits.js';
@@ -15,7 +17,7 @@ import { splitKey } from '../../state-machine/queues/layout.js';
 import { decodeCount, type Row, type RowBounds } from '../../state-machine/kv/rows.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 
-/** The oldest keys of a round. It takes as many from further ahead. */
+/** Each round takes this many of the oldest keys, and up to as many again from reading ahead. */
 const ROUND_KEYS = 256;
 /** A group with more keys in one round has a backlog. */
 const GROUP_KEYS_MAX = 64;
@@ -25,10 +27,12 @@ const PAGE = { limit: 1024, bytesMax: 256 * 1024 };
 
 type ScanRows = (range: Range) => Promise<Pick<Scan, 'entries' | 'more'>>;
 
-/** Lasts for one backlog. The keys of each round must be deleted before the next. */
+/** One instance handles one backlog. Each round's keys must be deleted before the next round. */
 export class DueKeys {
   readonly #scan: ScanRows;
-  /** Up to here, only the rows of `#backlogs` are left. */
+  /**
+   * How far the index has been read. Only keys of the groups in `#backlogs` remain before this row.
+   */
   #readTo: Row = '';
   readonly #backlogs = new Set<string>();
 
@@ -74,7 +78,9 @@ function findGroup(key: string): string {
   return parts === undefined ? (/^.[^/:]*[/:]/.exec(key)?.[0] ?? '') : parts.queue + parts.folder;
 }
 
-/** Entries stay far below the size of a message, even with the longest keys. */
+/**
+ * Splits the keys into commands that stay far below the message size limit, even with long keys.
+ */
 export function planExpiry(expired: readonly Check[], keysMax = EXPIRE_KEYS_MAX): Command[] {
   const keys = expired.map(({ key, revision }) => ({ key, revision }));
   const commands: Command[] = [];

@@ -1,6 +1,6 @@
 /**
- * Deletes the history that is compacted or beyond the retention, on every node by itself and in
- * small steps (`docs/internals/state-machine.md`).
+ * Deletes history that is compacted or past its retention. Each node prunes independently, in small
+ * steps (`docs/internals/state-machine.md`).
  */
 
 import {
@@ -40,9 +40,14 @@ const RETRY_MS = 1000;
 /** One step reads this much, and deletes the rows of about `STEP_CHANGES` changes. */
 const STEP = { limit: 512, bytesMax: 64 * 1024 };
 const STEP_CHANGES = 2000;
-/** A revision may stay this much longer, so that a step is worth its scan. */
+/**
+ * A revision may outlive its retention by this long, so that each step deletes a worthwhile amount.
+ */
 const SLACK_MS = 1000;
-/** Beyond its bound, the history is cut to this share below it, or by `SLACK_BYTES_MAX`. */
+/**
+ * A history over its size limit is cut to this share below the limit, but at most
+ * `SLACK_BYTES_MAX`.
+ */
 const SLACK_SHARE = 1 / 16;
 const SLACK_BYTES_MAX = 1024 * 1024;
 
@@ -76,8 +81,8 @@ class Pruner {
   readonly #state: SharedState;
   readonly #retention: Retention;
   /**
-   * The oldest row that the last step has left, given that the pruned bytes are as it has set them.
-   * Until that row is due, nothing needs to be scanned.
+   * The oldest row left by the last step. It is valid while the stored pruned bytes equal
+   * `prunedBytes`. Nothing needs to be scanned until this row is due.
    */
   #oldest:
     | { readonly revision: number; readonly logTimeMs: number; readonly prunedBytes: number }
@@ -93,14 +98,17 @@ class Pruner {
     this.#retention = retention;
   }
 
-  /** Undefined if nothing is due. The floor rises in the same batch in which the rows go. */
+  /**
+   * Undefined if nothing is due. The same batch deletes the rows and advances the trimmed revision.
+   */
   async prepareStep(): Promise<RowChanges | undefined> {
     const extent = decodeExtent(await this.#get(EXTENT_ROWS));
     this.dueAtMs = this.#findDueTime(extent);
     if (!this.#isDue(extent)) return undefined;
     const newest = this.#findNewestToDrop(extent);
     const isPurging = this.#store.pendingDeletes.length > 0;
-    // Not from the first row, since the engine would have to skip all that it has deleted.
+    // Start at the trimmed revision, or the engine would step over the tombstones of all pruned
+    // rows.
     const { entries } = await this.#scan({ gte: historyRow(extent.trimmed), lt: HISTORY_ROWS.lt, ...STEP });
     const dropped = this.#choose(extent, entries, newest);
     const deletes: Row[] = [];
@@ -111,7 +119,7 @@ class Pruner {
       if (countChangesBefore(row) === 0) revisions += 1;
       bytes += historyBytesOf(record);
     }
-    // A purge may add a row before the next one.
+    // Don't cache the oldest row during a purge, which may insert an older row.
     const next = this.isBehind || isPurging ? undefined : entries[dropped.length];
     this.#oldest = next && {
       revision: revisionOfHistoryRow(next[0]),
@@ -130,8 +138,8 @@ class Pruner {
   }
 
   /**
-   * Purges add rows at the revision of their delete. The next scan starts at the floor, so it would
-   * miss them if the floor passed that revision.
+   * The newest revision that may be pruned. Purges add history rows at their delete's revision, and
+   * the next scan would miss those rows if pruning had passed that revision.
    */
   #findNewestToDrop({ trimmed }: HistoryExtent): number {
     const { pendingDeletes, appliedIndex } = this.#store;
@@ -156,7 +164,7 @@ class Pruner {
     return this.#oldest.logTimeMs + timeMs + Math.min(timeMs, SLACK_MS);
   }
 
-  /** The first of these rows, as far as they are due. */
+  /** Returns the leading rows that are due for pruning. */
   #choose(extent: HistoryExtent, rows: readonly StateRow[], newest: number): readonly StateRow[] {
     const bytesMax = this.#retention.bytes(extent.bytes);
     const slackBytes = extent.bytes > bytesMax ? Math.min(SLACK_BYTES_MAX, bytesMax * SLACK_SHARE) : 0;
@@ -187,7 +195,9 @@ class Pruner {
     );
   }
 
-  /** A record moves from its key to a version, so they are read in this order. */
+  /**
+   * An overwrite moves a record from its key row to a version row, so the key row is read first.
+   */
   async #isUsed({ key, revision, changeIndex }: BlobRef): Promise<boolean> {
     const row = keyRow(key);
     const [current] = await this.#get([row]);

@@ -74,7 +74,7 @@ export async function readProgress(
   const progress: JobProgress[] = [];
   for (let from = 0; from < ids.length; from += KEYS_AT_ONCE) {
     const some = ids.slice(from, from + KEYS_AT_ONCE);
-    // In this order, so that a job that is converted meanwhile is found.
+    // Read the old layout first, so that a job converted during this read is still found.
     const claims = hasOlderKeys ? await readOlderClaims(reader, queue, some) : [];
     const values = hasOlderKeys
       ? await reader.state.get(some.map((id) => keyRow(keyIn(queue, 'jobs', id))))
@@ -89,7 +89,9 @@ export async function readProgress(
   return progress;
 }
 
-/** Jobs that are not converted yet come first. So none is missed, but one may be listed twice. */
+/**
+ * Lists unconverted jobs first. A job converted meanwhile is never missed, but may be listed twice.
+ */
 export async function readJobPage(reader: Reader, query: JobPageQuery): Promise<JobPage> {
   const { key, state } = query;
   let { after } = query;

@@ -9,7 +9,7 @@ import type { Reader } from '../reads/reader.js';
 export interface Listed {
   /** Undefined if it has left the list meanwhile. */
   readonly job: FoundJob | undefined;
-  /** Where the list goes on after it. */
+  /** The cursor that continues the listing after this job. */
   readonly next: string;
 }
 

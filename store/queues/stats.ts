@@ -29,14 +29,15 @@ import type { QueuePage, QueuePageQuery, Supply } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
 import { listOlderJobs } from './older-jobs.js';
 
-/** A purge changes what can be claimed, without a change of any key. */
+/** How often to recount during a purge, which changes what can be claimed without any key event. */
 const PURGE_RECOUNT_MS = 250;
 const QUEUES_AT_ONCE = 16;
 
 export async function readSummary({ state }: Reader, queue: string): Promise<QueueSummary> {
   const [record, ownKey] = await state.get([summaryRow(queue), keyRow(queue)]);
   const summary = decodeSummary(record);
-  // The summary learns of a large delete only later.
+  // After a large delete, the summary stays until it is purged, so check that the queue's key
+  // exists.
   return summary.hasKey && ownKey === undefined ? decodeSummary(undefined) : summary;
 }
 
@@ -98,8 +99,9 @@ export async function readStats(reader: Reader, host: StoreHost, key: string): P
 }
 
 /**
- * The lists of which one begins with the oldest ready job. The index by age lacks the jobs from
- * before state format 8, so the lowest priority, where jobs wait longest, is always among them.
+ * The lists to check for the oldest ready job, which is at the head of one of them. The age index
+ * lacks jobs from before state format 8, so the lowest priority, where jobs wait longest, is always
+ * checked too.
  */
 function listHeads({ store }: Reader, key: string, summary: QueueSummary): RowBounds[] {
   const after = findUnpurged(summary, key, store.pendingDeletes)?.lastSequence;
@@ -150,7 +152,8 @@ export async function readQueuePage(
       bytesMax: Infinity,
     });
     const visible = entries.map(([row]) => queueOfRow(row)).filter(isVisible);
-    // The index learns of a large delete only later.
+    // After a large delete, the index lists a queue until it is purged, so check that its key
+    // exists.
     const records = await state.get(visible.map(keyRow));
     keys.push(...visible.filter((_, at) => records[at] !== undefined));
     const last = entries.at(-1);

@@ -19,7 +19,9 @@ import { decodeFound } from './jobs.js';
 const ANSWER_BYTES = 2 * 1024 * 1024;
 const RECORD_BYTES = 200;
 const PAGES_AT_ONCE = 16;
-/** It also ends after so many missing pages, since a record may name any number of them. */
+/**
+ * An answer also ends after this many missing pages, since a job's record may claim any page count.
+ */
 const MISSING_PAGES_MAX = 64;
 const PAGE_UNIT = 2 * JOURNAL_MAX.records;
 const NULL = Buffer.from('null');
@@ -37,7 +39,10 @@ export async function readSteps(reader: Reader, query: StepQuery): Promise<StepP
   return { ...page, steps };
 }
 
-/** The record of the job names their keys, so it is read again with them. The tail comes last. */
+/**
+ * Reads journal pages. The job's record says which pages exist, so it is read again together with
+ * them, until the two agree. The steps stored inline in the record come last.
+ */
 async function readPages(
   reader: Reader,
   { key, id }: JobQuery,
@@ -80,8 +85,8 @@ async function readJournal(reader: Reader, query: StepQuery): Promise<StepPage> 
 }
 
 /**
- * Lists each step once, in the order of its first record. A cursor names the page at which to go
- * on, besides the number, so an answer costs the same wherever it begins.
+ * Lists each step once, in the order of its first record. The cursor holds a journal page as well
+ * as a step number, so every page of results costs the same.
  */
 async function readLatest(reader: Reader, query: StepQuery): Promise<StepPage> {
   const steps: StepRecord[] = [];
@@ -109,8 +114,8 @@ async function readLatest(reader: Reader, query: StepQuery): Promise<StepPage> {
 }
 
 /**
- * Finds the latest records of these steps by the index of the journal. Each round shows which keys
- * the search needs next. All are then read again, so that they are from one moment.
+ * Finds these steps' latest records through the journal's index. Each round reveals which keys the
+ * search needs next, and then rereads all keys together, so that they are consistent.
  */
 async function readOutcomes(
   reader: Reader,

@@ -1,7 +1,8 @@
 /**
- * Reads the keys that have not expired. The log times of two nodes differ a little, so one that
- * merely hid a key could be contradicted by the next. A read with `expire` therefore has the log
- * confirm what it leaves out. A stale read waits for no leader, and goes by the time of its node.
+ * Reads keys, leaving out expired ones. Nodes' log times differ slightly, so if one node just hid
+ * an expired key, another might still return it afterwards. A read with `expire` therefore commits
+ * the deletion of the keys that it leaves out. A stale read doesn't wait for the leader, and uses
+ * its own node's time.
  */
 
 import { BYTE_ORDER, keyRow } from '../../state-machine/kv/key-order.js';
@@ -18,10 +19,12 @@ import type { Expire, Store } from '../store.js';
 import { rowRangesOf } from './range-reader.js';
 import type { Reader } from './reader.js';
 
-/** A page in the midst of a backlog would fill with further expired keys for a long time. */
+/** The most attempts at one page. During a large expiry, each attempt finds more expired keys. */
 const LISTINGS_MAX = 3;
 
-/** With more due keys in the store, a count reads its range instead of waiting for them to go. */
+/**
+ * If more keys than this are due, a count scans its range instead of waiting for their deletion.
+ */
 export const DUE_KEYS_MAX = 2048;
 
 type Facts = Pick<Store, 'now' | 'stampMs'>;
@@ -41,14 +44,18 @@ export class LiveReader {
     if (expire === undefined)
       return { ...found, entries: found.entries.map((entry) => (isExpired(entry) ? undefined : entry)) };
     await expire(planExpiry(found.entries.filter((entry) => entry !== undefined).filter(isExpired)));
-    // What this still finds was alive at some moment of the request, or written since.
+    // Any key that this read still finds was alive at some moment during the request.
     return this.#reader.get(keys);
   }
 
-  /** A page that is not read again, as that of a cursor with its revision, gets shorter instead. */
+  /**
+   * Lists live keys. If a page can't be read again, as at a cursor's revision, it is shortened
+   * instead.
+   */
   async list(query: ListQuery, expire?: Expire): Promise<ListResult> {
     if (query.at !== undefined && query.isCurrent !== true) return this.#reader.list(query);
-    // Counts, folders and offsets stand for keys that are never read.
+    // Counts, folders and offsets cover keys that are never read, so look up the expired ones
+    // first.
     const skipsKeys = query.count === true || (query.delimiter ?? query.offset) !== undefined;
     const due = skipsKeys ? await this.#findDue(query) : [];
     if (due === 'backlog') return this.#listEveryRow(query, expire);
@@ -87,13 +94,17 @@ export class LiveReader {
   async #scanDue(index: RowBounds): Promise<Pick<Scan, 'entries' | 'more'>> {
     const { state } = this.#reader;
     const due = dueRows(index, this.#store.now());
-    // A scan of the due rows alone would step over the deleted ones after them, time and again.
+    // Look up the first deadline before scanning the due range. An empty scan would step over the
+    // tombstones after that range every time.
     const [first] = (await state.scan({ ...index, limit: 1, bytesMax: 1, isHead: true })).entries;
     if (first === undefined || first[0] >= due.lt) return { entries: [], more: false };
     return state.scan({ ...due, gte: first[0], limit: DUE_KEYS_MAX, bytesMax: Infinity });
   }
 
-  /** A key may have got a later deadline since the revision of the page. */
+  /**
+   * Checks which keys are really gone now, since a key's deadline may have been extended after the
+   * page's revision.
+   */
   async #findGone(suspects: readonly Check[], isStale: boolean): Promise<Set<string>> {
     const keys = suspects.map(({ key }) => key);
     const records = await this.#reader.state.get(keys.map(keyRow));
@@ -103,7 +114,9 @@ export class LiveReader {
     return new Set(keys.filter((key, at) => isGone(key, records[at])));
   }
 
-  /** Takes these keys out of the count and the folders, if the page has them as expired. */
+  /**
+   * Subtracts these keys from the page's count and folders, if they were expired at its revision.
+   */
   async #subtract(page: ListResult, query: ListQuery, keys: readonly string[]): Promise<ListResult> {
     const rows = keys.map(keyRow);
     const records = await readRecordsAt(this.#reader.state, rows, query.at ?? { revision: page.revision });
@@ -124,12 +137,16 @@ export class LiveReader {
     return { ...page, count, folders: folders?.filter((folder) => folder.count > 0) };
   }
 
-  /** The stamp of one entry confirms all deadlines before it, since log time never decreases. */
+  /**
+   * Lists by checking every row's deadline. It first commits an empty `expire-keys`, whose
+   * timestamp confirms all earlier deadlines at once, since log time never decreases.
+   */
   async #listEveryRow(query: ListQuery, expire: Expire | undefined): Promise<ListResult> {
     await expire?.([{ op: 'expire-keys', keys: [] }]);
     const now = this.#store.now();
     const liveAt = expire === undefined ? now : { ...now, logTimeMs: this.#store.stampMs };
-    // The revision of a cursor would show deadlines that have been moved since.
+    // Read the current keys: at a cursor's revision, keys would have deadlines that were extended
+    // since.
     return this.#reader.list({ ...query, preferredRevision: undefined, liveAt });
   }
 }

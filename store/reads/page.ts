@@ -8,8 +8,8 @@ import type { StateRow } from '../../persistence/state-store.js';
 import type { Folder, ListQuery } from '../queries.js';
 
 /**
- * A page of folders reads some hundred keys of each. It begins no further folder after this many
- * in all, to be answered soon.
+ * Counting a folder reads a few hundred keys. To keep responses quick, a page starts no new folder
+ * after reading this many keys in total.
  */
 const FOLDER_KEYS_MAX = 100_000;
 
@@ -70,7 +70,9 @@ export class Page {
     return folder.prefix;
   }
 
-  /** Adds keys to the last folder that were counted, and not offered. They end with `last`. */
+  /**
+   * Adds keys that were counted without being read to the last folder. `last` is the last such key.
+   */
   addRest({ keys, bytes }: Usage, last: Row | undefined): void {
     const folder = this.#folders.at(-1);
     if (folder === undefined) return;
@@ -86,7 +88,7 @@ export class Page {
     return at < 0 ? undefined : row.slice(0, at + this.#delimiter.length);
   }
 
-  /** The record, or the blob that is read for it. */
+  /** The memory that an entry will take: its record, or its blob if values are read. */
   #heldBytes(record: Buffer): number {
     return this.#query.keysOnly ? record.length : Math.max(record.length, decodeHeader(record).valueBytes);
   }

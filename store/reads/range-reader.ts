@@ -76,8 +76,8 @@ export class RangeReader {
       return this.list({ ...query, ...rest, offset: undefined, preferredRevision: appliedIndex });
     }
     if (at !== undefined) return this.#listAt(query, at);
-    // Several ranges are several scans, which only a revision holds together. That goes for the
-    // parts around a pending delete, too.
+    // Several ranges take several scans, which are consistent only at a fixed revision. The same is
+    // true for the parts of a range around a pending delete.
     const preferred =
       query.preferredRevision ?? (within.length > 1 || this.#meetsDelete(query) ? appliedIndex : Infinity);
     const listCurrent = (isPlain: boolean): Promise<ListResult> =>
@@ -89,7 +89,10 @@ export class RangeReader {
     return found ?? listCurrent(true);
   }
 
-  /** Undefined if there are fewer keys than the offset. It reads only the stretch that has it. */
+  /**
+   * The last key that `offset` skips; undefined if there are fewer keys. Only its stretch is
+   * scanned.
+   */
   async #findLastSkipped(query: RangeQuery, at: Moment): Promise<string | undefined> {
     const { reverse, liveAt, offset = 0 } = query;
     const isAbandoned = (): boolean => this.#isAbandoned(query);
@@ -137,12 +140,14 @@ export class RangeReader {
     const ranges = rowRangesOf(query);
     const page = new Page(query);
     const revision = await this.#fill(page, ranges, attempt);
-    // A scan that a large entry has overtaken sees its deletions, or some of them.
+    // If a large entry was applied during the scan, the scan may have seen only some of its
+    // deletions.
     if (at === undefined && this.#store.continuedIndex > appliedIndex) {
       await whenContinued(this.#store);
       return this.list(query);
     }
-    // A count promises its revision to later pages, so the newest change must be the one it saw.
+    // Later pages reuse a count's revision, so it must be exact. If a write arrived during the
+    // scan, list again at a fixed revision.
     if (query.count === true && at === undefined && revision > appliedIndex && newestChange.revision > 0)
       return this.list({ ...query, preferredRevision: this.#store.appliedIndex });
     let count = query.count === true ? page.keysSeen : undefined;
@@ -214,7 +219,7 @@ export class RangeReader {
     return { at: moment, largeFolder };
   }
 
-  /** A cursor names a key, so the last one of the folder is read too. */
+  /** Counts a large folder. Its last key is read too, since the page's cursor must name a key. */
   async #countFolder(page: Page, bounds: RowBounds, query: ListQuery, at: Moment): Promise<void> {
     const [usage, { entries }] = await Promise.all([
       this.#counter.count({ bounds, at, isAbandoned: () => this.#isAbandoned(query) }),
@@ -223,7 +228,9 @@ export class RangeReader {
     page.addRest(usage, entries[0]?.[0]);
   }
 
-  /** The page has the keys before the stretch in which it ends, so they are not read again. */
+  /**
+   * Counts the query's keys. Keys before the page's last stretch are in the page, so aren't reread.
+   */
   async #count(query: ListQuery, page: Page, ranges: readonly RowBounds[], at: Moment): Promise<number> {
     const isAbandoned = (): boolean => this.#isAbandoned(query);
     const last = query.delimiter === undefined ? page.rows.at(-1)?.[0] : undefined;

@@ -33,7 +33,7 @@ export async function readTxn(
 ): Promise<CommandResult | undefined> {
   // Taken before the read, which does not see what is applied while it is under way.
   const { appliedIndex } = store;
-  // One read has the keys that it names and the newest revision, so they are of one view.
+  // Read the named keys and the newest revision together, so that they come from one view.
   const rows = [
     ...new Set([...METADATA_ROWS, REVISION_ROW, ...rowsToFetch(MACHINE, [{ commands: [txn], index: 0 }])]),
   ];
@@ -51,14 +51,16 @@ export async function readTxn(
   return unlessCompacted(execute(state, workingSet, txn, { at, needsEntry }));
 }
 
-/** For single keys. Each has the time that its deadline of then leaves now, which may be none. */
+/**
+ * Reads single keys at a past moment. Each key's time left is its deadline then, measured from now.
+ */
 export async function readTxnAt({ store, state }: Reader, txn: AnyTxn, at: Moment): Promise<CommandResult> {
   const { revision } = at;
   if (revision > store.appliedIndex) throw futureRevisionError(revision, store.appliedIndex);
   const rows = [...METADATA_ROWS, ...rowsToFetch(MACHINE, [{ commands: [txn], index: 0 }])];
   const [keys, others] = [rows.filter(isKeyRow), rows.filter((row) => !isKeyRow(row))];
   const [past, current] = await Promise.all([readRecordsAt(state, keys, at), state.get(others)]);
-  // A delete that is pending now may have come later.
+  // Ignore the current pending deletes, which may be newer than `at`.
   const facts = current.map((record, index) => (others[index] === PENDING_DELETES_ROW ? undefined : record));
   const workingSet = new WorkingSet([...others, ...keys], [...facts, ...past], MACHINE.createHooks);
   workingSet.revision = revision;

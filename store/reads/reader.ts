@@ -20,7 +20,9 @@ interface PendingRead {
 /** The values that are read together, unless they belong to one request. */
 export const BATCH_BYTES_MAX = 64 * 1024 * 1024;
 
-/** The requests of a batch must be read in this many parts, one after the other. */
+/**
+ * The batch's values are too large, so its requests must be read in this many consecutive parts.
+ */
 interface TooLarge {
   readonly partCount: number;
 }
@@ -88,8 +90,8 @@ export class Reader {
     let revision = this.store.appliedIndex;
     let etcdRevision = etcdRevisionOf(this.store.newestChange);
     const records = await this.state.get(keys.map(keyRow));
-    // A read that has waited for a large entry sees its deletions, which no record would show in
-    // the revision.
+    // If a large entry was applied during the read, the read saw its deletions, and `revision`
+    // would be too old for the result. So read again.
     if (this.store.continuedIndex > revision) {
       await whenContinued(this.store);
       return this.#read(keys, maySplit);

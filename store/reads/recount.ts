@@ -1,4 +1,7 @@
-/** What the leader reads to judge commands by the real usage, once all earlier ones are applied. */
+/**
+ * Reads the real usage of quotas, so that the leader can check commands against it once all earlier
+ * commands are applied.
+ */
 
 import type { Command } from '../../state-machine/command.js';
 import { keysOf } from '../../state-machine/commands.js';
@@ -40,7 +43,9 @@ function listDeletedRanges(command: Command): KeyRange[] {
 interface CountQuery {
   readonly format: number;
   readonly commands: readonly Command[];
-  /** About that of the commands. It decides how long the ids of new jobs are. */
+  /**
+   * The approximate revision that the commands will get. It decides the length of new jobs' ids.
+   */
   readonly revision: number;
   readonly prefixes: readonly string[] | undefined;
 }

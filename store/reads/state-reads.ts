@@ -20,12 +20,12 @@ type Values = ReadonlyArray<Buffer | undefined>;
 
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
-/** Of the host, a read needs only to wait. */
+/** The only thing that a read needs from the host is to wait for an entry to be applied. */
 export type ReadInternals = StoreInternals<'whenApplied'>;
 
 const CONTINUED_WAIT_MS = 1000;
 
-/** For a read that a large entry has overtaken, before it is repeated. */
+/** Waits for the large entry that interrupted a read, so that the read can be repeated. */
 export function whenContinued(store: ReadInternals): Promise<unknown> {
   return store.host.whenApplied(store.continuedIndex, CONTINUED_WAIT_MS);
 }
@@ -91,7 +91,8 @@ export class StateReads {
   }
 
   scanStored(range: Range): Promise<Scan> {
-    // Any range of keys may be somebody's queue, or begin with a prefix that was deleted.
+    // Hint that the range may start with tombstones: any range may be used as a queue, or begin
+    // with a deleted prefix.
     const hinted = isKeyRow(range.gte ?? '') ? { isHead: true, isListing: true, ...range } : range;
     const meter = this.#meter;
     if (meter === undefined) return this.#ask(0, (done) => this.#state.scan(hinted, done));
@@ -133,7 +134,7 @@ export class StateReads {
     const all = records
       .map((record) => record && blobRowOf(decodeHeader(record)))
       .filter((row) => row !== undefined);
-    // The store would make a copy for each request that reads the same key.
+    // Remove duplicates, or the store would copy a blob once for each request that reads its key.
     const rows = all.length > 1 ? [...new Set(all)] : all;
     const values = await this.get(rows);
     return new Map(rows.map((row, at) => [row, values[at]]));

@@ -1,6 +1,7 @@
 /**
- * The events that watches have been handed and have not read yet. One bound covers all watches of a
- * node: beyond it, those with the oldest events lose their queue, and read the history instead.
+ * The events queued for watches that haven't read them yet. One size limit covers all of a node's
+ * watches. Beyond it, the watches with the oldest events lose their queues and read the history
+ * instead.
  */
 
 import { decodeHeader } from '../../state-machine/kv/layout/records.js';
@@ -12,8 +13,8 @@ const EVENT_BYTES = 256;
 const READER_BYTES = 16;
 
 /**
- * The bytes of an event are slices of larger buffers. They are copied if it is still unread after
- * this many batches, so watches that keep up cost a write no copy.
+ * An event's bytes are slices that pin larger buffers. They are copied only if the event is still
+ * unread after this many batches, so watches that keep up cause no copying.
  */
 const SHARED_BATCHES_MAX = 16;
 
@@ -38,7 +39,7 @@ export class Backlog {
   readonly #bytesMax: number;
   /** The oldest first. */
   readonly #chunks = new Set<Chunk>();
-  /** Those whose events have not been copied; the oldest first. */
+  /** The chunks whose events haven't been copied yet, oldest first. */
   readonly #recent = new Set<Chunk>();
   #batch = 0;
   #bytes = 0;
@@ -99,7 +100,10 @@ export class Backlog {
   }
 }
 
-/** A new object, since the encodings that faster watches have made live as long as the old one. */
+/**
+ * Copies an event into a new object. Encodings that faster watches cached for the old object can
+ * then be freed with it.
+ */
 function unshareEvent(event: ChangeEvent): ChangeEvent {
   const change = { ...event.change };
   if (change.value !== undefined) change.value = unshare(change.value);

@@ -27,11 +27,11 @@ import { WatchIndex, type Group } from './watch-index.js';
 import { Watcher, type WatcherContext } from './watcher.js';
 
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
-/** Watches end if the node has no leader at two checks in a row; one may fall into an election. */
+/** Watches end if two checks in a row find no leader. A single check might just hit an election. */
 const LEADER_CHECK_MS = 15_000;
 /**
  * A watch may start this many revisions after the newest one, and waits for it. A client that asks
- * for more has probably come from another cluster, and would miss every change in silence.
+ * for more probably has a revision from another cluster, and would silently miss every change.
  */
 export const REVISIONS_AHEAD_MAX = 1000;
 
@@ -115,7 +115,7 @@ export class Dispatcher implements ChangeListener {
 
   applied(entries: readonly EntryChanges[]): void {
     const { backlog, dispatched } = this.#context;
-    // A delete is the only entry of its batch.
+    // A new pending delete is always the only entry in its batch, so there is at most one.
     const begun = this.#store.pendingDeletes.find(({ revision }) => revision > dispatched);
     this.#advance();
     if (this.#watchers.size === 0) return;
@@ -135,7 +135,10 @@ export class Dispatcher implements ChangeListener {
     this.#advance();
   }
 
-  /** A pending delete gives its watches a gap, which they can read once it has ended. */
+  /**
+   * Advances to the applied index. Watches affected by a new pending delete fall behind, and read
+   * its changes from the history once it is fully purged.
+   */
   #advance(): void {
     const context = this.#context;
     const { appliedIndex, pendingDeletes } = this.#store;
@@ -193,7 +196,7 @@ export class Dispatcher implements ChangeListener {
     if (this.#watchers.size >= max)
       throw new ServiceError('overloaded', `there are ${max} watches on this node already (watch.max)`);
     const held = client === undefined ? 0 : (this.#countByClient.get(client) ?? 0);
-    // While it is the only one, the settings alone decide.
+    // Enforce a fair share only if other clients have watches too. A sole client may use them all.
     if (held < this.#watchers.size && held >= HELD_PER_FREE * (max - this.#watchers.size))
       throw new ServiceError(
         'overloaded',

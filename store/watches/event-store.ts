@@ -17,7 +17,7 @@ import { includes, type Group } from './watch-index.js';
 
 /** Pages that are kept for other watches at the same position. */
 const PAGES_MAX = 16;
-/** Reads of one position that leave out the keys of other groups. */
+/** How many reads at one position may be filtered for one group, before one shared page is read. */
 const OWN_PAGES_MAX = 4;
 /** Reads of the state in progress; further ones wait. */
 const READS_MAX = 8;
@@ -32,7 +32,9 @@ export type EventPage =
     }
   | Extract<HistoryPage, { readonly status: 'compacted' }>;
 
-/** The node at the request of a page, which may lack changes of these deletes and later ones. */
+/**
+ * The node's state when a page was requested. The page may lack changes of these or later deletes.
+ */
 interface PageDate {
   readonly at: Index;
   readonly pendingDeletes: readonly PendingDelete[];
@@ -83,10 +85,12 @@ export class EventStore {
   }
 
   /**
-   * The next events after a position that is before the applied index. The first few groups at a
-   * position each read only their own values; the others share a page with all of them.
+   * The next events after a position that is before the applied index. The first few groups of
+   * watches at a position each read only their own keys' values. Later groups share one page with
+   * all values.
    *
-   * @param notBefore the page is read at this applied index or later, and so knows of a compaction
+   * @param notBefore the page must be read at this applied index or later, so that it reflects
+   *   compactions up to then
    */
   page(request: Required<PageRequest>, notBefore: Index = request.from.seen + 1): Promise<DatedPage> {
     const { from, withPrevious, startEtcdRevision } = request;
@@ -145,7 +149,10 @@ export class EventStore {
     }
   }
 
-  /** While a snapshot is installed, missing rows would pass for revisions without changes. */
+  /**
+   * Retries a read that overlaps a snapshot install, whose missing history would look like no
+   * changes.
+   */
   async #readWholeState<T>(read: () => Promise<T>): Promise<T> {
     const { store } = this.#parts;
     for (;;) {

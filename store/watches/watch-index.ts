@@ -20,7 +20,9 @@ export interface Group<Member> {
 export class WatchIndex<Member> {
   readonly #keys = new Map<string, Group<Member>>();
   readonly #ranges = new IntervalTree<Group<Member>>();
-  /** The groups of the tree by `nameOf`, since the tree can only find all that overlap. */
+  /**
+   * The tree's groups, keyed by `nameOf`. The tree itself has no exact lookup, only overlap search.
+   */
   readonly #rangesByName = new Map<string, Group<Member>>();
 
   add(keys: WatchedKeys, member: Member): Group<Member> {
@@ -67,7 +69,9 @@ export function includes({ start, end }: Group<unknown>, encodedKey: string): bo
   return end === undefined ? encodedKey === start : encodedKey >= start && encodedKey < end;
 }
 
-/** Whether the delete may have keys of the group that are not in the history yet. */
+/**
+ * Whether a pending delete may cover keys of the group whose deletions aren't in the history yet.
+ */
 export function isAffectedBy({ start, end = `${start}\0` }: Group<unknown>, pending: PendingDelete): boolean {
   return overlaps(pending, { gte: KEY_ROWS.gte + start, lt: KEY_ROWS.gte + end });
 }

@@ -1,8 +1,8 @@
 /**
- * One watch. The dispatcher queues its events from the moment it opens. What comes before the
- * queue, because the watch began in the past or has lost an earlier queue, is a gap that it reads
- * from the history first. The end of a gap is fixed, so a watch catches up under any load.
- * Before a pending delete of its keys it waits, until the history has all of them.
+ * One watch. The dispatcher queues its events from the moment it opens. If the watch starts in the
+ * past or loses its queue, it has a gap before the queue, which it first reads from the history. A
+ * gap's end is fixed, so the watch catches up under any load. If a pending delete covers its keys,
+ * the watch waits there until all those deletions are in the history.
  */
 
 import type { PendingDelete } from '../../state-machine/kv/layout/pending-deletes.js';
@@ -20,7 +20,7 @@ const READ_BYTES_MAX = 256 * 1024;
 export interface WatcherContext {
   /** The changes up to this index have been queued. */
   dispatched: Index;
-  /** As of that index. */
+  /** The pending deletes as of `dispatched`. */
   pendingDeletes: readonly PendingDelete[];
   readonly index: WatchIndex<Watcher>;
   readonly backlog: Backlog;
@@ -44,7 +44,9 @@ export class Watcher implements Watch, ChunkReader {
   #offset = 0;
   #end: Omit<CutOff, 'type' | keyof WatchPosition> | undefined;
 
-  /** @param from between two revisions, if it is beyond `context.dispatched` */
+  /**
+   * @param from if it is beyond `context.dispatched`, it must not be in the middle of a revision
+   */
   constructor(context: WatcherContext, query: WatchQuery, from: WatchPosition, etcdRevision: number) {
     this.#context = context;
     this.query = query;
@@ -105,7 +107,7 @@ export class Watcher implements Watch, ChunkReader {
     this.#end = { why, ...kept };
     this.#context.index.delete(this.#group, this);
     this.#context.onEnd(this);
-    // A gap that is never read keeps the position where it is.
+    // An endless gap freezes the watch's position, which the cut-off reports.
     this.fallBehind(Infinity);
   }
 
