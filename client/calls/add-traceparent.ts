@@ -1,7 +1,10 @@
 import type { Operation } from './operation.js';
 import { isRecord } from '../json.js';
 
-/** Gives each new job the trace of its call, since a request has only one header for many calls. */
+/**
+ * Stores the call's trace context in each new job, since calls that share a request share one
+ * header.
+ */
 export function addTraceparent({ name, body }: Operation<unknown>, traceparent: string): void {
   if (name !== 'enqueue' && name !== 'txn') return;
   const parts = isRecord(body) ? Object.values(body).flat().filter(isRecord) : [];

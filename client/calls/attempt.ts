@@ -63,12 +63,12 @@ export async function attempt<T>(
   try {
     text = body === undefined ? undefined : JSON.stringify(body);
   } catch (cause) {
-    // Within the transport, it would count as a failure of the node, and be retried.
+    // Fail here: inside the transport, this error would be blamed on the node, and retried.
     const message = `the arguments must be JSON values: ${messageOf(cause)}`;
     return { origin: undefined, failure: { code: 'invalid-argument', message, cause } };
   }
-  // Membership changes are not retried, and the server needs the time to report what they are
-  // waiting for.
+  // Wait until the call's deadline if the operation is slow, or can't be retried. For a membership
+  // change, that gives the server time to report what it is waiting for.
   const waitsToDeadline = operation.retry === 'at-most-once' || operation.isSlow === true;
   const exchange = await transport.exchange({
     method,
@@ -121,7 +121,8 @@ export function recordOutcome(
   failure: Failure | undefined,
 ): void {
   const { leader = failure?.code === 'no-leader' ? null : undefined, membersIndex } = hints;
-  // It tells of a cluster that the client has left, whose nodes the pool has forgotten.
+  // The response came from a cluster that the client has left, whose nodes are no longer in the
+  // pool.
   if (failure?.code === 'wrong-cluster' && failure.nodeFailed !== true) return;
   if (failure?.nodeFailed === true) nodes.recordFailure(origin, { leader, membersIndex }, failure);
   else nodes.recordResponse(origin, { leader, membersIndex }, failure === undefined);

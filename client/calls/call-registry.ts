@@ -2,10 +2,13 @@
 
 import type { Clock } from '../clock.js';
 
-/** How often within the client's time limit the deadlines of queued calls are moved. */
+/** How many times per client timeout the deadlines of queued calls are extended. */
 const EXTENSIONS_PER_TIMEOUT = 10;
 
-/** A refusal holds a client back beyond its pause, since a node silently delays the next calls. */
+/**
+ * After a rate-limit refusal, the client counts as throttled for this much longer than its pause,
+ * since the node may then delay the next calls without refusing them.
+ */
 const NODE_DELAY_MS = 2000;
 
 export interface RegisteredCall {
@@ -13,9 +16,11 @@ export interface RegisteredCall {
   /** Later calls have higher numbers. */
   number: number;
   deadlineMs: number;
-  /** It has no time limit of its own, and waits in the client's queue. */
+  /** True if the call uses the client's default timeout, and is still queued in the client. */
   readonly isExtensible: boolean;
-  /** It may wait for later calls too, so every answered call counts as ahead of it. */
+  /**
+   * True if the call may be waiting behind later calls too, so any response extends its deadline.
+   */
   readonly extendsOnAnyResponse?: boolean;
   expire(): void;
   cancelIfClosed(): void;
@@ -42,10 +47,10 @@ export class CallRegistry {
   readonly #new: RegisteredCall[] = [];
   /** The lowest number of the calls that were answered since the last extension. */
   #lowestAnsweredCall = Infinity;
-  /** When the latest answer has come, or the pause after a refusal ends. */
+  /** The time of the latest answer, or the end of the pause after a refusal. */
   #answeredMs = 0;
   #extendedMs = -Infinity;
-  /** Until when a limit holds the client back, and for how long it will have done so in all. */
+  /** When the current throttling ends, and the total time throttled up to then. */
   #throttledUntilMs = -Infinity;
   #throttledMs = 0;
 
@@ -65,7 +70,10 @@ export class CallRegistry {
     if (this.#new.push(call) === 1) void Promise.resolve().then(this.#startLimits);
   }
 
-  /** Nothing can be sent during a pause, or during the loop of a burst, which may take seconds. */
+  /**
+   * Starts the new calls' timeouts once the caller yields. Nothing can be sent during a rate-limit
+   * pause, or during a loop that makes a burst of calls, and either may take seconds.
+   */
   readonly #startLimits = (): void => {
     const deadlineMs = Math.max(this.#clock.nowMs(), this.#answeredMs) + this.timeoutMs;
     for (const call of this.#new.splice(0)) if (call.isExtensible) call.deadlineMs = deadlineMs;
@@ -93,8 +101,8 @@ export class CallRegistry {
   }
 
   /**
-   * A limit has refused a call, which asks again after `waitMs`. So the cluster works, and all
-   * queued calls may take longer. Returns their deadline.
+   * Records that a rate limit refused a call, which retries after `waitMs`. A refusal shows that
+   * the cluster is up, so all queued calls get more time. Returns their new deadline.
    */
   recordThrottle(waitMs: number): number {
     const dueMs = this.#clock.nowMs() + waitMs;
@@ -114,18 +122,23 @@ export class CallRegistry {
     if (deadlineMs < this.#timerMs) this.#startTimer(deadlineMs);
   }
 
-  /** Extends a call that begins to wait for a limit, and was not queued at the refusal. */
+  /**
+   * Extends the deadline of a call that starts to wait for a rate limit after the refusal happened.
+   */
   extendOverPause(call: RegisteredCall): void {
     if (call.isExtensible) call.deadlineMs = Math.max(call.deadlineMs, this.#answeredMs + this.timeoutMs);
   }
 
-  /** For a call that is about to be sent. A limit may have left it less than a round trip. */
+  /**
+   * Restarts the timeout of a call about to be sent, since throttling may have left it too little
+   * time.
+   */
   restartIfThrottled(call: RegisteredCall): void {
     if (this.throttledForMs() > 0)
       call.deadlineMs = Math.max(call.deadlineMs, this.#clock.nowMs() + this.timeoutMs);
   }
 
-  /** For how much longer the last refusal holds the client back. */
+  /** How much longer the client counts as throttled after the last refusal. */
   throttledForMs(): number {
     return Math.max(0, this.#throttledUntilMs - this.#clock.nowMs());
   }
@@ -134,7 +147,7 @@ export class CallRegistry {
     return this.#throttledUntilMs > ms;
   }
 
-  /** A clock that stands still while a limit holds the client back. */
+  /** A clock that pauses while the client is throttled. */
   unthrottledNowMs(): number {
     return Math.max(this.#clock.nowMs(), this.#throttledUntilMs) - this.#throttledMs;
   }

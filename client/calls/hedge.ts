@@ -1,18 +1,22 @@
 /**
- * A read that may take long, such as a count, can't tell a busy node from a connection that has
- * gone silent. Giving up would fail the first case, and waiting the second. So it keeps waiting,
- * and asks again meanwhile (J. Dean and L. Barroso, "The Tail at Scale", 2013). The renewal of a
- * short lock or lease does the same, because it has no time for a second attempt.
+ * Hedged requests. For a read that may take long, such as a count, the client can't tell a busy
+ * node from a dead connection. Giving up is wrong in the first case, and waiting is wrong in the
+ * second. So the client keeps waiting, and meanwhile sends the request again (J. Dean and L.
+ * Barroso, "The Tail at Scale", 2013). Renewals of short locks and leases are hedged too, since
+ * they have no time for a second attempt.
  */
 
 import { attempt, type Channel } from './attempt.js';
 import { linkedController } from '../transport/signals.js';
 import type { AttemptLimits, AttemptResult, Operation } from './operation.js';
 
-/** Further requests of one attempt. They bound the work that a slow read wastes. */
+/** The most extra requests per attempt, which bounds the work that a slow read wastes. */
 const HEDGES_MAX = 2;
 
-/** A shorter lock can't outlast an election, and a busy node would get its renewals twice. */
+/**
+ * Renewals aren't hedged sooner than this. A lock that short can't outlast an election anyway, and
+ * a busy node would get every renewal twice.
+ */
 const RENEWAL_DELAY_MS_MIN = 500;
 
 /** When an attempt sends further requests, counted from its start. */
@@ -68,7 +72,7 @@ export function attemptWithHedges<T>(
       hasHedged = true;
       const result = await send(other, other === origin);
       if ('failure' in result || stop.signal.aborted) return;
-      // Otherwise the next call would wait for the same node again.
+      // Mark the slow node as failed, or the next call would wait for it again.
       if (other !== origin) nodes.recordFailure(origin);
       finish(result);
     };

@@ -15,8 +15,8 @@ export class JobGroup implements SharedOperation {
   #attempts = 0;
 
   /**
-   * The calls keep their group, and each of them repeats the whole operation, since the session
-   * recognises only the same command.
+   * The calls stay in the group, and each retry resends the whole operation, since a session only
+   * recognises a retry of exactly the same command.
    */
   constructor(first: BatchedCall, calls: readonly BatchedCall[]) {
     this.body = { key: first.pipelined.key, jobs: calls.map(({ pipelined }) => pipelined.job) };
@@ -55,7 +55,8 @@ export class JobGroup implements SharedOperation {
     const mayConcernOne = ['bad-request', 'too-large', 'disk-full'].includes(failure.code);
     if (!mayConcernOne || failure.isBatchRefusal === true || failure.outcome !== 'not-applied')
       return response;
-    // What is malformed was never applied. An earlier attempt may have met other limits.
+    // A malformed request was never applied, so it can be split. After other refusals, an earlier
+    // attempt may have been applied while there was still room, so the group must stay together.
     if (failure.code !== 'bad-request' && (this.mayBeApplied || call.retryState.isUncertain)) return response;
     call.leaveGroup();
     return asBatchRefusal(failure);
@@ -79,7 +80,8 @@ export function groupByOperation(calls: readonly BatchedCall[]): BatchedCall[][]
       operations.push([call]);
       continue;
     }
-    // A job may join only the last operation on any of its keys, or it would pass that one.
+    // A job may join only the last operation on any of its keys, or it would overtake that
+    // operation.
     let at = call.claims.reduce((last, { key }) => Math.max(last, positions.get(key) ?? -1), -1);
     const last = at < 0 ? undefined : operations[at];
     if (last?.[0] !== undefined && mayShareOperation(last[0], call)) last.push(call);

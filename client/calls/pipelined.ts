@@ -9,8 +9,8 @@ import type { OrderingKey } from './ordering/ordering-keys.js';
 import { isRecord } from '../json.js';
 
 /**
- * Undefined for a transaction that is better sent alone. One with a range, or that returns values,
- * may take long, and a node would run nothing else of its pipeline meanwhile.
+ * Returns undefined for a transaction that should be sent alone. A transaction with a range or with
+ * returned values may take long, and would hold up the rest of its pipeline.
  */
 export function pipelineTransaction({ body, retry }: Operation<unknown>): PipelineOperation | undefined {
   if (retry !== 'session' || !isRecord(body)) return undefined;
@@ -33,7 +33,7 @@ export function pipelineTransaction({ body, retry }: Operation<unknown>): Pipeli
   };
 }
 
-/** What is no JSON must fail its own call, and no other. */
+/** A body that isn't valid JSON must fail only its own call, not the whole batch. */
 function tryStringify(body: object): string | undefined {
   try {
     return JSON.stringify(body);

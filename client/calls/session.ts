@@ -26,7 +26,7 @@ const OPEN_SESSION = createOperation('openSession', {}, (body) => {
   throw new Error('the field clientId is not a number');
 });
 
-/** `close()` waits no longer for the end of its session, which expires anyway. */
+/** How long `close()` waits for its session to be closed. The session would expire anyway. */
 const CLOSE_MS_MAX = 1_000;
 
 /** A write that waits for a sequence number. */
@@ -54,8 +54,8 @@ export class Sessions {
   readonly #waiters = new Map<Waiter, ListNode<Wait>>();
 
   /**
-   * @param lender the sessions whose free numbers `take` uses first. So a second session is opened
-   * only once a write would have to wait for their window: a cluster has room for only so many.
+   * @param lender the sessions whose free numbers `take` uses first. A cluster limits its sessions,
+   *   so a second session is opened only when a write would have to wait for the lender's window.
    */
   constructor(channel: Channel, lender?: Sessions) {
     this.#channel = channel;
@@ -159,7 +159,7 @@ export class Sessions {
     const { cluster } = this.#channel.identity;
     const sentMs = this.#channel.clock.nowMs();
     const opened = await this.#send(OPEN_SESSION, request.origin, limits);
-    // Nobody waits for it any more.
+    // All waiters have left, and the request was abandoned.
     if (this.#openRequest !== request) return;
     this.#openRequest = undefined;
     if ('value' in opened) {

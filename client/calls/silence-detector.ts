@@ -257,7 +257,9 @@ export class SilenceDetector {
   }
 }
 
-/** A node that has become the leader itself is the best place for its requests. */
+/**
+ * Whether the leader has moved to another node. If this node now leads, its requests should stay.
+ */
 function isNewLeader({ origin }: NodeState, before: string | undefined, leader: string): boolean {
   return leader !== before && !origin.endsWith(`//${leader}`);
 }

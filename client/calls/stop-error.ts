@@ -15,7 +15,7 @@ export function stopError({ closed, signal, key }: Stoppable, outcome: Outcome =
   const closing = closed.find(({ aborted }) => aborted);
   if (closing !== undefined) {
     const given: unknown = closing.reason;
-    // Without a cause, the signal makes up an `AbortError`.
+    // If `close` was given no cause, the signal's reason is a default `AbortError`.
     if (!(given instanceof Error) || given.name === 'AbortError')
       return createError({ code: 'closed', message: `the client is closed${note}`, outcome, key });
     const message = `the client is closed: ${given.message}${note}`;

@@ -1,9 +1,10 @@
 /**
- * A stream that begins "now" asks the cluster which revision that is. A write that overtook this
- * read would lie before the stream, so the client's writes wait for the starts that precede them.
- * All writes do, whatever their keys: a write may end a job or a lease, or cause a reply.
+ * Orders a client's writes after the start of its streams. A stream that begins "now" first asks
+ * the cluster for the current revision. If a later write overtook that read, the stream would miss
+ * the write. So all writes wait for earlier stream starts, whatever their keys, since a write may
+ * also end a job or a lease, or cause a reply.
  *
- * The calls of the priority lane wait for nothing, so the stream goes back to their revision.
+ * Priority-lane calls never wait. Instead, the stream's start is moved back to include them.
  */
 
 import { settlesBefore } from '../transport/signals.js';
@@ -14,7 +15,7 @@ import { stopError } from './stop-error.js';
 type Overtaker = Promise<bigint | undefined>;
 
 export class StreamStarts {
-  /** In the order of the calls, which the writes keep. The first is a pending start. */
+  /** Pending starts and waiting writes, in call order. The first item is always a pending start. */
   readonly #queue = new LinkedList<Promise<unknown> | (() => void)>();
   /** For the read of each pending start: the writes that have not waited for it. */
   readonly #pending = new Map<Promise<unknown>, Overtaker[]>();

@@ -1,7 +1,7 @@
 /**
- * Slows a client down to a limit of the cluster. After a refusal, all its ordinary calls pause.
- * Then the oldest few ask again, and each call that passes lets two more go, as in the slow start
- * of TCP. So a node that refuses gets about one request in a second, however many calls wait.
+ * Slows a client down to the cluster's rate limit. After a refusal, all ordinary calls pause. Then
+ * the oldest few retry, and each call that succeeds releases two more, like TCP's slow start. So a
+ * node that keeps refusing gets about one request per second, however many calls are waiting.
  */
 
 import type { Clock } from '../clock.js';
@@ -38,7 +38,7 @@ export class Throttle {
   /** The latest refusal, which explains why a call has timed out while it was paused. */
   refusal: Failure | undefined;
   readonly #clock: Clock;
-  /** The paused calls that are sorted by now. The next one to go is at the end. */
+  /** The paused calls that have been sorted, with the next call to send at the end. */
   #sorted: PausedCall[] = [];
   #unsorted: PausedCall[] = [];
   #isPaused = false;
@@ -48,7 +48,7 @@ export class Throttle {
     this.#clock = clock;
   }
 
-  /** Whether no call may be sent, not even one that was let go before. */
+  /** Whether no call may be sent, not even a call that was already released. */
   get isPaused(): boolean {
     return this.#isPaused;
   }
@@ -98,8 +98,9 @@ export class Throttle {
   }
 
   /**
-   * Some calls that pass bursts follow the oldest one. If all went first, the waiters for a lock
-   * could use up the limit, and its holder would never finish.
+   * Sorts the paused calls by age, but moves a few with `passesBursts` to just after the oldest. If
+   * all of those went first, a lock's waiters could use up the limit, and its holder would never
+   * finish.
    */
   #sort(): void {
     const calls = this.#sorted.concat(this.#unsorted.splice(0).reverse()).filter(({ isPaused }) => isPaused);

@@ -74,7 +74,8 @@ export class Node implements Inbox {
       core: this.#core,
       clock: ports.clock,
       logTimeMs: () => this.#logClock.stamp(),
-      // During a stall, each entry would need a new offset of the time of day, and couldn't commit.
+      // Append nothing while commits are stalled: log time is paused, so each entry would need a
+      // new time-of-day offset, and couldn't commit anyway.
       prepareAppend: () => !this.#logClock.isStalled && (this.timekeeper?.prepareAppend() ?? true),
       max: options.pendingMax,
       stages: events.stages,
@@ -157,7 +158,9 @@ export class Node implements Inbox {
     return this.schedule(intervalMs, () => Promise.resolve(task()).then(() => NEXT_INTERVAL));
   }
 
-  /** Tells the background tasks about a change. The node reports its own changes itself. */
+  /**
+   * Wakes the background tasks after a change outside the node. The node's own changes already do.
+   */
   wakeTasks(): void {
     this.#scheduler.wake();
   }
@@ -250,7 +253,10 @@ export class Node implements Inbox {
     return new Promise((settle) => this.submit(command, settle));
   }
 
-  /** Like `propose`, with a callback. Given the `command` of the bytes, it may share its entry. */
+  /**
+   * Like `propose`, with a callback. If the decoded `command` is given, it may be batched with
+   * others.
+   */
   submit(bytes: Uint8Array, settle: (outcome: ProposalOutcome) => void, command?: Command): void {
     this.#wake();
     this.#proposals.add(bytes, settle, command && findFootprint(command, this.stateFormat));
@@ -401,7 +407,8 @@ export class Node implements Inbox {
     const before = this.raftStatus;
     const now = raftStatusOf(this.#core, before);
     if (now === before) return;
-    // If log time waited for the next tick, the time of day would need a second correction.
+    // Start log time now. If it waited for the next tick, the time of day would need a second
+    // correction.
     if (now.role === 'leader' && before.role !== 'leader') this.#logClock.run(hasLiveLeader(this.state));
     this.#status.set(now);
     this.wakeTasks();
@@ -422,7 +429,9 @@ export class Node implements Inbox {
     });
   }
 
-  /** The state machine was replaced. Proposals for entries that it has skipped have no result. */
+  /**
+   * Replaces the state machine with a snapshot. Proposals for the skipped entries get no result.
+   */
   #install(snapshot: Snapshot): void {
     this.#snapshots.restore(snapshot, (applied) => {
       if (applied === undefined) {

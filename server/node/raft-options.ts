@@ -51,7 +51,7 @@ export function raftOptions(
 
 /** The duration of a lease if the shortest election timeout is `minTicks`. */
 export function leaseMsFor(minTicks: number): number {
-  // A follower notices its leader within a tick, and counts from that tick on; after a pause it
-  // first reads messages, and then makes up for missed ticks.
+  // A follower dates a heartbeat by its last counted tick. That may be one tick old, plus the ticks
+  // that it catches up after a pause, so its election timeout may start that much early.
   return Math.max(0, minTicks - 1 - CATCH_UP_TICKS_MAX) * TICK_MS * (1 - CLOCK_DRIFT_MAX);
 }

@@ -6,8 +6,8 @@
  *   While it waits for a majority, it wakes for each tick, and when it has to ask its spares.
  * - A follower is woken by the heartbeats. If one is overdue, it wakes for every tick, like a
  *   node without a leader. So no election starts later than it would otherwise.
- * - The only member of a cluster rests while nothing in its state can expire: it has no ticks, and
- *   log time runs on, since a pause could not shorten the life of anything.
+ * - The only member of a cluster rests while nothing in its state can expire. It gets no ticks, and
+ *   log time keeps running, since a pause couldn't expire anything early.
  */
 
 import type { Index } from '../../raft/entry.js';
@@ -39,15 +39,15 @@ export interface TickerParts {
 export class Ticker {
   readonly #parts: TickerParts;
   readonly #tickMs: number;
-  /** Short enough that one sleep is neither an election timeout, nor looks like a stall. */
+  /** The longest sleep in ticks, short enough not to look like an election timeout or a stall. */
   readonly #sleepTicksMax: number;
   readonly #commitStallTicks: number;
-  /** `awake`: no timer is set, and the turn that is running will set one. */
+  /** `awake`: no timer is set, and the running iteration of the node's loop will set one. */
   #phase: 'stopped' | 'awake' | 'sleeping' | 'resting' = 'stopped';
   #cancelTimer: (() => void) | undefined;
   /** The time of the last tick that was counted. */
   #lastTickMs = 0;
-  /** When the timer was set, at which tick, and for which. */
+  /** The time and tick at which the timer was set, and the tick at which it is due. */
   #sleep = { sinceMs: 0, fromTick: 0, untilTick: 0 };
   #checkedTick = 0;
   /** The commit index that has not advanced since this tick, although the log has later entries. */
@@ -74,15 +74,15 @@ export class Ticker {
   }
 
   /**
-   * Counts the quiet ticks that have passed. Must precede each input of the core: a follower's
-   * promise to its leader counts from the tick of the heartbeat, so that tick must not be an old
-   * one (`leaseMsFor`). Other ticks are left to the timer, so that waiting messages are read first.
+   * Counts the quiet ticks that have passed. Must precede each input to the core: the leader's
+   * lease assumes that a follower dates each heartbeat by a current tick (`leaseMsFor`). Ticks that
+   * may act are left to the timer, so that waiting messages are read first.
    */
   catchUp(nowMs = this.#parts.clock.nowMs()): void {
     if (this.#phase === 'sleeping') this.#count(Math.min(this.#dueTicks(nowMs), this.#ticksLeft - 1));
   }
 
-  /** To be called at the start of a turn. */
+  /** Call at the start of each iteration of the node's loop. */
   beforeReady(nowMs: number): void {
     this.catchUp(nowMs);
     this.#checkCommits();
@@ -92,10 +92,10 @@ export class Ticker {
     this.#afterTicks(nowMs);
   }
 
-  /** To be called at the end of a turn, with the time of its start. Sets the timer. */
+  /** Call at the end of each iteration of the node's loop, with its start time. Sets the timer. */
   afterReady(nowMs: number): void {
     const phase = this.#phase;
-    // An overdue timer stays, since it has to notice the pause.
+    // Don't replace an overdue timer, since its lateness is how a pause of the process is detected.
     if (phase === 'stopped' || (phase === 'sleeping' && this.#isOverdue(nowMs))) return;
     const { core, snapshots } = this.#parts;
     if (this.#mayRest()) {
@@ -104,7 +104,7 @@ export class Ticker {
     }
     if (phase === 'resting') this.#endRest(nowMs);
     const ticks = snapshots.isSending ? 1 : Math.max(1, countTicksToSleep(core.state, this.#sleepTicksMax));
-    // Under load there are many turns in a tick, so the timer is postponed only once in each.
+    // Under load there are many iterations per tick, so the timer is postponed only once per tick.
     const mayPostpone = core.state.now > this.#sleep.fromTick;
     if (phase !== 'sleeping' || ticks < this.#ticksLeft || (ticks > this.#ticksLeft && mayPostpone))
       this.#sleepFor(ticks, nowMs);

@@ -19,7 +19,9 @@ export interface OrderingKey {
   readonly passesPrefixes?: boolean;
 }
 
-/** Claims the keys of a range, and possibly more: those with the prefix that all of them share. */
+/**
+ * An ordering key that covers a range, and possibly more: the prefix that the range's keys share.
+ */
 export function orderByRange(
   access: Access,
   { prefix = '', start = '', end = '' }: Partial<Record<'prefix' | 'start' | 'end', string | undefined>>,
@@ -31,13 +33,13 @@ export function orderByRange(
 
 /**
  * Orders the calls on one lease, whatever their keys. If a user's key has the same name as this
- * made-up key, the calls on it only wait longer.
+ * synthetic key, its calls just wait longer.
  */
 export function orderByLease(access: Access, id: string): OrderingKey {
   return { access, key: `\0lease ${id}`, passesPrefixes: true };
 }
 
-/** Whether a call with the `later` claims has to wait for one with the `earlier` ones. */
+/** Whether a call with the `later` keys has to wait for a call with the `earlier` keys. */
 export function mustWait(later: readonly OrderingKey[], earlier: readonly OrderingKey[]): boolean {
   for (const one of later)
     for (const other of earlier) {

@@ -17,7 +17,9 @@ const PROBE_INTERVAL_MS = 10_000;
 /** How late a keep-alive may be, unless the user allows nodes a longer silence. */
 const LATE_MS_MAX = 500;
 
-/** The same on a connection that may be slow or lossy, which must not reconnect in a loop. */
+/**
+ * Like `LATE_MS_MAX`, for a connection that may be slow or lossy and must not reconnect in a loop.
+ */
 const SLOW_LINK_LATE_MS_MAX = 2000;
 
 /** A client that lets nodes stay silent for longer than the probe interval needs no keep-alives. */

@@ -22,10 +22,13 @@ import { EventReader } from './event-reader.js';
 import { KeepaliveTimer, wantsKeepalives } from './keepalive-timer.js';
 import type { Subscription } from './subscription.js';
 
-/** The pause after a change that the node has not made. */
+/** The pause before retrying a change of the stream that the node didn't make. */
 const CHANGE_PAUSE_MS = 1_000;
 
-/** An election may take this long. Watches move if the next keep-alive has no leader either. */
+/**
+ * How long a node may report no leader before its watches move. This tolerates one keep-alive
+ * during an election, but not two in a row.
+ */
 const LEADERLESS_MS_MAX = 0.75 * KEEPALIVE_INTERVAL_MS;
 
 export interface StreamOwner {
@@ -88,7 +91,8 @@ export class SharedStream {
     if (this.#isClosed) return;
     if (exchange.kind !== 'streaming') {
       const failure = recordFailure(this.#channel, this.#origin, exchange);
-      // What may pass later concerns the node, and thus every watch.
+      // A retryable failure concerns the node, and so every watch. Other failures end only the
+      // first.
       this.#close(failure, (one) => one === first || failure.retryable === true);
       return;
     }
@@ -191,7 +195,7 @@ export class SharedStream {
     });
   }
 
-  /** One request at a time, so that no removal overtakes its watch. */
+  /** Sends one request at a time, so that a watch's removal can't overtake its addition. */
   async #sendChanges(): Promise<void> {
     const id = this.#streamId;
     if (this.#isChanging || id === undefined) return;

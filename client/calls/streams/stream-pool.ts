@@ -24,7 +24,7 @@ export class StreamPool {
     this.#channel = channel;
   }
 
-  /** A node on which a further watch needs no connection of its own. */
+  /** A node that already has a stream, so a further watch needs no new connection. */
   get origin(): string | undefined {
     const [origin] = this.#streams.keys();
     return origin;

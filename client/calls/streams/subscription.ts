@@ -105,12 +105,14 @@ export class Subscription {
   }
 }
 
-/** Its texts are slices, which keep all that was read with them: the events of other watches. */
+/**
+ * Copies a message. Its strings are slices that pin the whole chunk, with other watches' events.
+ */
 function unshareMessage({ id, event, data }: EventSourceMessage): EventSourceMessage {
   return { id: id && copyText(id), event, data: copyText(data) };
 }
 
-/** To slice a concatenation, V8 first copies it into a new string. */
+/** Forces a copy: to slice a concatenation, V8 first flattens it into a new string. */
 function copyText(text: string): string {
   return ` ${text}`.slice(1);
 }

@@ -14,7 +14,7 @@ const IDLE_CHECK_MS = 30_000;
 export interface BoundOptions {
   readonly node: Pick<Node, 'schedule' | 'wakeTasks'>;
   readonly configured: number | 'auto';
-  /** An encrypted state has the name of every row in memory, so its history must stay short. */
+  /** An encrypted state keeps every row's key in memory, so its history must stay short. */
   readonly isEncrypted: boolean;
   /** Rejects if the free space of the disk is unknown. */
   readonly freeBytes: () => Promise<number | undefined>;

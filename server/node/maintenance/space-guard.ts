@@ -1,6 +1,6 @@
 /**
- * Watches the reserve of free disk space, and reports the space that is used and left. `QuotaGuard`
- * decides by it which commands the leader proposes; committed entries are always applied.
+ * Watches the reserve of free disk space, and reports the space used and left. `QuotaGuard` uses
+ * this to decide which commands the leader proposes. Committed entries are always applied.
  */
 
 import type { Shortage, SpaceStatus } from '../../../api/types.js';
@@ -51,11 +51,11 @@ export interface SpaceGuardOptions {
 }
 
 export class SpaceGuard {
-  /** While set, the history is kept as short as on a short disk. No write is refused for that. */
+  /** While set, the history is kept as short as on a nearly full disk, but no write is refused. */
   isReclaiming = false;
   readonly #options: SpaceGuardOptions;
   #dataBytes = 0;
-  /** The applied index at which that was read. */
+  /** The applied index at which `#dataBytes` was read. */
   #readAt = -1;
   #freeBytes = Infinity;
   #isKnown = true;
@@ -123,8 +123,8 @@ export class SpaceGuard {
   }
 
   /**
-   * Whether a refused command was already applied before, and its answer lost, or can't be applied
-   * any more: the state machine then answers without storing anything. Undefined: not known in
+   * Whether a refused command is a retry that was already applied, or can't be applied any more.
+   * The state machine answers such a command without storing anything. Undefined if not known in
    * time.
    */
   async isDecided(command: Command): Promise<boolean | undefined> {

@@ -13,7 +13,9 @@ import type { Node } from '../node.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../scheduler.js';
 
 const EVERY_MS = 50;
-/** Limits only how quickly an election is noticed; the task finds later ones. */
+/**
+ * How long to watch for the first election, to react at once. The periodic task finds later ones.
+ */
 const FIRST_ELECTION_MS = 60_000;
 
 /** The newest format that a member supports; undefined if it has not reported it yet. */
@@ -37,7 +39,8 @@ export function upgradeState(node: Node, formatOf: FormatOf, wallMs?: () => numb
   };
   const stop = node.schedule(EVERY_MS, () => {
     check();
-    // A member that returns with a newer release changes nothing on the leader.
+    // Keep polling on the leader: nothing wakes this task when a member returns with a newer
+    // release.
     return node.raftStatus.role === 'leader' ? NEXT_INTERVAL : UNTIL_CHANGE;
   });
   // Immediately after the election, since clients wait for this entry.
@@ -46,10 +49,10 @@ export function upgradeState(node: Node, formatOf: FormatOf, wallMs?: () => numb
 }
 
 /**
- * Undefined unless this node leads. A member that does not answer may come back with the previous
- * release, so it holds back later formats. It does not hold back the oldest served one: the others
- * could not serve without it, and a member that lacks it is refused anyway
- * (`rpc/methods/hello.ts`).
+ * The newest format that all members support; undefined unless this node leads. An unreachable
+ * member may come back with the previous release, so it blocks upgrades, except to
+ * `OLDEST_SERVED_FORMAT`. The others can't serve without that format, and a member that lacks it is
+ * refused anyway (`rpc/methods/hello.ts`).
  */
 function findSharedFormat({ state, configuration }: Node, formatOf: FormatOf): number | undefined {
   const { current } = state;

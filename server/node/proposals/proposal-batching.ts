@@ -15,7 +15,7 @@ export const BATCH_WRITES_MAX = 512;
 
 export interface Proposal {
   readonly command: Uint8Array;
-  /** Without one, the command gets an entry of its own. */
+  /** The keys that the command touches. If undefined, the command gets its own entry. */
   readonly footprint: Footprint | undefined;
   readonly settle: (outcome: ProposalOutcome) => void;
 }
@@ -41,7 +41,7 @@ export function entriesOf(proposals: readonly Proposal[], logTimeMs: number): Pr
 /** Splits the commands in order. */
 function groupsOf(proposals: readonly Proposal[]): Proposal[][] {
   const groups: Proposal[][] = [];
-  /** Those of the last group, if others may join it. */
+  /** The keys of the last group; undefined if no other command may join it. */
   let keys: BatchKeys | undefined;
   let bytes = 0;
   let keptKeys = 0;

@@ -64,7 +64,7 @@ export interface WaitingCommand {
   readonly settle: (outcome: ProposalOutcome) => void;
 }
 
-/** A ledger holds as long as these stay the same. */
+/** The ledger stays valid as long as these values don't change. */
 interface Basis {
   readonly term: number;
   readonly dataBytesMax: number;
@@ -80,9 +80,9 @@ export class QuotaGuard {
   /** In the order of arrival. Recounts follow each other until it is empty. */
   readonly #waiting = new Set<WaitingCommand>();
   #waitingBytes = 0;
-  /** Those of them that name a range. */
+  /** The waiting commands that name a range. */
   readonly #ranges = new Set<WaitingCommand>();
-  /** The prefixes of the quotas under which they name keys. */
+  /** The prefixes of the quotas that cover the waiting commands' keys. */
   readonly #contested = new Set<string>();
   #isRecounting = false;
 
@@ -104,9 +104,10 @@ export class QuotaGuard {
           .flat()
           .some(({ op }) => op === 'set')
       );
-    // The command that ends a child does not name the queue of its parent, which gets the result.
+    // Add the usage of child jobs' results. They are written to the parent's queue, which the
+    // command that ends the child doesn't name, so they were never charged.
     this.#ledger.raiseTo(this.#options.node.store.quotas.takeAfterReports());
-    // No command is charged for the change that a rule keeps of it.
+    // Add the size of kept changes, for which no command is charged.
     const { store } = this.#options.node;
     if (store.keepRules.length > 0) this.#ledger.raiseTo([{ prefix: '', keys: 0, bytes: store.storedBytes }]);
     if (this.#contested.size > 0 && this.#ledger.setsUnder(command, this.#contested)) return false;
@@ -140,7 +141,10 @@ export class QuotaGuard {
     return this.refusals.findFull(await this.readAsLeader());
   }
 
-  /** The account of a deleted quota stays until a write meets it, or all are counted again. */
+  /**
+   * Invalidates a changed quota's account. Accounts of deleted quotas linger until a write touches
+   * them, so if too many pile up, the whole ledger is recounted instead.
+   */
   #noteChange(prefix: string): void {
     if (this.#ledger.size < 2 * QUOTAS_MAX) this.#ledger.invalidate(prefix);
     else this.#basis = undefined;
@@ -201,10 +205,11 @@ export class QuotaGuard {
     }
     this.#basis = basis;
     if (prefixes === undefined) this.#ledger = new QuotaLedger([]);
-    // The count lacks those that were deleted.
+    // Forget the old accounts first, since the count doesn't list quotas that were deleted.
     else this.#ledger.forget(prefixes);
     this.#decide(batch, count, basis.dataBytesMax);
-    // The id of a new job may put it under a quota that was not read. The next recount reads all.
+    // No command made progress: a new job's id may fall under a quota that wasn't read. So read all
+    // next.
     if (batch.every((waiting) => this.#waiting.has(waiting))) this.#basis = undefined;
     for (const waiting of this.#waiting) {
       if (waiting.isCancelled()) this.#remove(waiting).settle(RETRY);
@@ -249,8 +254,9 @@ export class QuotaGuard {
   }
 
   /**
-   * A command is only refused if it exceeds a quota by the count alone. One that fails because of
-   * others in the batch keeps waiting, since those may add less than they were charged.
+   * Proposes or refuses a batch's commands. A command is refused only if it exceeds a quota by the
+   * real usage alone. If it doesn't fit because of others in the batch, it keeps waiting, since
+   * those may add less than they were charged.
    */
   #decide(batch: readonly WaitingCommand[], count: Count, dataBytesMax: number): void {
     const total = { prefix: '', keysMax: 0, keys: 0, bytesMax: dataBytesMax, bytes: count.dataBytes };
@@ -278,7 +284,10 @@ export class QuotaGuard {
     }
   }
 
-  /** A settlement goes through without what it would add, so that workers can empty a queue. */
+  /**
+   * Refuses a command. A `settle` is proposed anyway, marked so that it stores nothing new, so
+   * workers can still drain a full queue.
+   */
   #refuse({ command, bytes, settle }: WaitingCommand, cause: RefusalCause, count: Count): void {
     const { node, full } = this.#options;
     this.refusals.record(cause, count.quotas);

@@ -15,10 +15,13 @@ import type { QuotaLimit } from './space-refusals.js';
 
 const NO_FACTS: KeyFacts = { sizes: new Map() };
 
-/** `short`: the reserve is reached. `critical`: most of it is used up, too. */
+/** `short`: free space is below the reserve. `critical`: most of the reserve is used up too. */
 export type DiskState = 'roomy' | 'short' | 'critical';
 
-/** The values of one write on a short disk. The log and the history hold them for a while. */
+/**
+ * The most value bytes per write on a `short` disk, since the log and history keep them for a
+ * while.
+ */
 export const SHORT_DISK_WRITE_BYTES_MAX = 16 * 1024;
 
 interface Usage {
@@ -53,7 +56,7 @@ export class QuotaLedger {
     for (const prefix of prefixes) this.#accounts.delete(prefix);
   }
 
-  /** Takes in growth that no command was charged for. */
+  /** Raises the accounts to at least this usage, for growth that no command was charged for. */
   raiseTo(quotas: readonly Pick<Quota, 'prefix' | keyof Usage>[]): void {
     for (const { prefix, keys, bytes } of quotas) {
       const own = this.#accounts.get(prefix);
@@ -111,7 +114,10 @@ export class QuotaLedger {
   }
 }
 
-/** The state machine fits a settlement to the quotas of prefixes, but knows no total limit. */
+/**
+ * Finds a limit that the changes would exceed. The state machine trims a `settle` to fit prefix
+ * quotas, but doesn't know the total limit, so its `ifRoom` writes count toward that limit.
+ */
 function findExceeded({ op }: Command, byAccount: ReadonlyMap<Account, Branches>): QuotaLimit | undefined {
   for (const [account, branches] of byAccount) {
     const required = op === 'settle' && account.prefix === '' ? branches : withoutIfRoom(branches);
@@ -124,8 +130,9 @@ function findExceeded({ op }: Command, byAccount: ReadonlyMap<Account, Branches>
 }
 
 /**
- * A short disk takes a small write that adds nothing in all, such as the renewal of a lock. These
- * could go on for ever, so a critical one takes only those that free something, such as a logout.
+ * Whether the disk accepts the command. A `short` disk accepts small writes that add no net data,
+ * such as a lock's renewal. Those could continue forever and still fill the log, so a `critical`
+ * disk accepts only writes that free something, such as a logout.
  */
 export function fitsDisk(disk: DiskState, command: Command, facts = NO_FACTS): boolean {
   if (disk === 'roomy') return true;
@@ -141,7 +148,7 @@ export function fitsDisk(disk: DiskState, command: Command, facts = NO_FACTS): b
 /** What a branch adds with one key; negative if it deletes the key or shortens its value. */
 interface Change extends Readonly<Usage> {
   readonly key: string;
-  /** It may not happen, so it makes no room. */
+  /** The change may not happen, so it can't be counted as freeing space. */
   readonly isOptional: boolean;
   /** See `PlannedOp`. */
   readonly ifRoom: boolean;
@@ -168,7 +175,8 @@ function changesOf(command: Command, { sizes, known }: KeyFacts): Branches {
     for (const op of ops) {
       if (!('key' in op) || op.op === 'get') continue;
       if (op.op === 'set' && op.value === undefined) {
-        // It keeps its value, but the key of a queue is created if it is missing.
+        // The set keeps the key's value, so it adds nothing, unless it creates a queue's missing
+        // key.
         if (isQueueKey(op.key) && (after.get(op.key) ?? sizes.get(op.key) ?? 0) === 0)
           after.set(op.key, sizeOf(op.key, 0));
         continue;
@@ -209,7 +217,10 @@ function measureGrowth(branches: Branches): Usage {
   return { keys: most('keys'), bytes: most('bytes') };
 }
 
-/** A prefix that is beyond a lowered quota still accepts what adds nothing. */
+/**
+ * A prefix that is over its quota, since the quota was lowered, still accepts writes that add
+ * nothing.
+ */
 function exceeds(max: number, used: number, added: number): boolean {
   return max > 0 && added > 0 && used + added > max;
 }
