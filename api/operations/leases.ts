@@ -6,10 +6,10 @@ import type { DeletePrefixResponse, LeaseResponse } from '../types.js';
 import type { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from '../types/locks.js';
 import { KEY_WRITE, type OperationSpec, READ, READ_ERRORS, WRITE_ERRORS, json } from './operation.js';
 
-/** A lease that is granted twice leaves one without keys, which expires. */
+/** A caller may choose the id of a lease, and use it again after a revocation. */
 const CHANGE = {
   rights: 'write',
-  retry: 'idempotent',
+  retry: 'fenced',
   node: 'leader',
   errors: [...WRITE_ERRORS, 'lease-not-found', 'upgrade-pending'],
 } as const;
@@ -32,6 +32,8 @@ export const LEASE_OPERATIONS = {
     output: json<Pick<LeaseResponse, 'id' | 'ttlMs'>>(),
     statuses: [201],
     errors: [...WRITE_ERRORS, 'lease-exists', 'upgrade-pending'],
+    // Without an id, a second grant leaves a lease without keys, which expires.
+    isIdempotent: (body) => (body as { readonly id?: unknown } | null | undefined)?.id === undefined,
   },
   leases: {
     ...READ,
@@ -54,6 +56,8 @@ export const LEASE_OPERATIONS = {
     path: '/leases/{id}/keep-alive',
     summary: 'Renew a lease',
     query: ['ttlLeftMs'],
+    // A late renewal can't bring back a lease that has ended.
+    retry: 'idempotent',
     output: json<Pick<LeaseResponse, 'id' | 'ttlMs'>>(),
   },
   revokeLease: {

@@ -19,11 +19,18 @@ export type RequiredRights = 'public' | 'user' | 'read' | 'write' | 'read-all' |
  * What a client does when it can't know whether an attempt has taken effect.
  *
  * - `read`: it tries again. The request changes nothing, so its outcome is never unknown.
- * - `idempotent`: it tries again, since a second effect does no harm.
+ * - `idempotent`: it tries again, since a second effect does no harm, however late it comes.
+ * - `fenced`: it tries again with the same `KV-Session`, and with a new number if the cluster says
+ *   that this one is used. A second effect does no harm at once, but would undo a later call.
  * - `session`: it tries again with the same `KV-Session`, by which the cluster applies it once.
  * - `at-most-once`: it gives up, and reports the outcome `unknown`.
  */
-export type Retry = 'read' | 'idempotent' | 'session' | 'at-most-once';
+export type Retry = 'read' | 'idempotent' | 'fenced' | 'session' | 'at-most-once';
+
+/** Whether requests of this kind carry `KV-Session`. */
+export function usesSession(retry: Retry): boolean {
+  return retry === 'session' || retry === 'fenced';
+}
 
 /** Stands for the type of some JSON. The compiler holds the server's schemas to it. */
 export interface Json<T> {
@@ -52,6 +59,8 @@ export interface OperationSpec {
   readonly retry: Retry;
   /** Whether a request with this body, which is not checked yet, is retried as a `read` instead. */
   readonly isReadOnly?: (body: unknown) => boolean;
+  /** Whether a request with this body, not checked either, is retried as `idempotent` instead. */
+  readonly isIdempotent?: (body: unknown) => boolean;
   /** Where clients send it, though every node takes it. A `stale` read always goes to `any`. */
   readonly node: 'leader' | 'any';
   /**

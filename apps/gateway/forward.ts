@@ -113,7 +113,8 @@ async function forward(
   const first = await takeNumber();
   if (first !== undefined && 'failure' in first) return problem('no-leader', first.failure.message);
   let sequence = first;
-  const policy = kind.takesSession && first === undefined ? 'at-most-once' : kind.retry;
+  const policy =
+    kind.takesSession && kind.retry === 'session' && first === undefined ? 'at-most-once' : kind.retry;
   const preferred = streamNodes.get(request.path);
   const state = new RetryState({ route: kind.route, retry: policy, preferred }, channel, startMs);
   let { cluster } = identity;
@@ -139,22 +140,24 @@ async function forward(
       const limits = calculateLimits(channel, endMs, request.body, isStream || policy === 'at-most-once');
       const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
       const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
-      const needsAnswer = policy === 'at-most-once' || sequence?.session.mayHaveExpired(sentMs) === true;
+      const needsAnswer =
+        policy === 'at-most-once' ||
+        (policy === 'session' && sequence?.session.mayHaveExpired(sentMs) === true);
       const mayEndEarly = kind.isBatch === true || (!needsAnswer && isPrompt(sent));
       const exchange = await send(channel, upstream, sent, mayEndEarly);
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);
-      if (failure === undefined || isFailedCondition(failure)) sequence?.session.recordUse(sentMs);
+      if (policy === 'session' && (failure === undefined || isFailedCondition(failure)))
+        sequence?.session.recordUse(sentMs);
       if (failure === undefined) return exchange as NodeResponse;
       state.recordFailure(failure);
       if (sequence !== undefined) state.recordSent(sentMs, failure);
       if (failure.askAnotherNode === true) miss = exchange as NodeResponse;
       let resumeMs: number | undefined;
       if (sequence !== undefined && SESSION_CODES.has(failure.code)) {
-        sequence.session.end();
+        resumeMs = state.planNewNumber(failure, sequence.session);
         sequence.release();
-        resumeMs = state.nextSessionMs(failure, sequence.session.ttlMs);
         const next = resumeMs === undefined ? undefined : await takeNumber();
         sequence = next === undefined || 'failure' in next ? undefined : next;
         // Without a sequence number, the nodes could not deduplicate a retry.

@@ -1,7 +1,7 @@
 /** Classifies requests by the table of operations: their node, and how they may be retried. */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import type { OperationSpec, Retry } from '../../api/operations/operation.js';
+import { type OperationSpec, type Retry, usesSession } from '../../api/operations/operation.js';
 import { type NamedOperation, retryFor } from '../../api/operations/table.js';
 import { PATHS } from '../../api/paths.js';
 import { OP_KINDS, readRequest } from '../../api/pipeline-codec.js';
@@ -68,7 +68,7 @@ export function kindOf(operation: OperationSpec | undefined, request: Request): 
     };
   }
   const retry = operation === undefined ? 'at-most-once' : retryOfWrite(operation, request);
-  const takesSession = retry === 'session' && !hasSession(headers);
+  const takesSession = usesSession(retry) && !hasSession(headers);
   return {
     retry,
     route: operation?.node ?? 'leader',
@@ -110,9 +110,10 @@ export function waitMsOf(operation: OperationSpec | undefined, { searchParams }:
 }
 
 function retryOfWrite(operation: OperationSpec, { headers, body }: Request): Retry {
-  if (operation.retry !== 'session' || hasSession(headers)) return operation.retry;
+  const { retry, isReadOnly, isIdempotent } = operation;
+  if (!usesSession(retry) || hasSession(headers)) return retry;
   if (needsReadFirst(headers)) return 'at-most-once';
-  return operation.isReadOnly === undefined ? 'session' : retryFor(operation, parseBounded(body));
+  return (isReadOnly ?? isIdempotent) === undefined ? retry : retryFor(operation, parseBounded(body));
 }
 
 function hasSession(headers: IncomingHttpHeaders): boolean {

@@ -7,6 +7,7 @@
  * - `ready`: it waits for earlier calls on its keys, which may take it along in their batch.
  * - `paused`: it waits for a limit of the cluster (`throttle.ts`).
  * - `listed`: it waits for room in a batch (`batcher.ts`), or for a request (`request-queue.ts`).
+ * - `blocked`: a write waits until an abandoned one can no longer undo it (`Session.abandon`).
  * - `batched`, `alone`: it waits for the response to its batch, or to a request of its own.
  * - `idle`: it is between two attempts.
  * - `settled`: it has its result or error.
@@ -17,6 +18,7 @@ export type CallState =
   | 'ready'
   | 'paused'
   | 'listed'
+  | 'blocked'
   | 'batched'
   | 'alone'
   | 'idle'
@@ -29,6 +31,13 @@ export function isQueued(state: CallState): boolean {
     state === 'ready' ||
     state === 'paused' ||
     state === 'unnumbered' ||
+    state === 'blocked' ||
     state === 'held'
   );
 }
+
+/** What the timeout of a call in these states says about its wait. */
+export const WAIT_REASONS: Partial<Record<CallState, string>> = {
+  held: 'it follows a watch whose start no node has confirmed',
+  blocked: 'an earlier write of the same key was given up, and may still arrive',
+};

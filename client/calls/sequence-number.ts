@@ -2,6 +2,15 @@
 
 import { SESSION_WINDOW } from '../../api/limits.js';
 import type { KnownCluster } from '../transport/known-cluster.js';
+import { mustWait, type OrderingKey } from './ordering/ordering-keys.js';
+
+/** A write whose caller has given up, but whose request may still arrive. */
+interface AbandonedWrite {
+  readonly number: number;
+  readonly keys: readonly OrderingKey[];
+  /** Called once the session's requests make the cluster refuse this write. */
+  readonly onFenced: (() => void)[];
+}
 
 /** Assigns sequence numbers to writes, in order. */
 export class Session {
@@ -18,6 +27,8 @@ export class Session {
   /** Invariant: at most `lowest + SESSION_WINDOW`. */
   #next = 0;
   readonly #pending = new Set<number>();
+  /** Those from `lowest` on, so the window bounds this list. */
+  #abandoned: AbandonedWrite[] = [];
   /** Called when a number may be free, or the session has ended. */
   readonly #onChange: () => void;
 
@@ -60,12 +71,40 @@ export class Session {
   release(number: number): void {
     this.#pending.delete(number);
     while (this.lowest < this.#next && !this.#pending.has(this.lowest)) this.lowest += 1;
+    if (this.hasAbandoned) this.#forgetBelow(this.lowest);
     this.#onChange();
+  }
+
+  get hasAbandoned(): boolean {
+    return this.#abandoned.length > 0;
+  }
+
+  /**
+   * Say write 1 is pending, and write 2 is abandoned. Write 3 would tell the cluster that 1 is the
+   * lowest pending number, so a late request could still apply write 2 after it. If the two share a
+   * key, write 3 must therefore wait for write 1. Call this before the number is released.
+   */
+  abandon(number: number, keys: readonly OrderingKey[]): void {
+    this.#abandoned.push({ number, keys, onFenced: [] });
+  }
+
+  /** An abandoned write that could undo the write with this number, if that were sent now. */
+  findAbandoned(number: number, keys: readonly OrderingKey[]): AbandonedWrite | undefined {
+    if (this.hasEnded) return undefined;
+    return this.#abandoned.find((write) => write.number < number && mustWait(keys, write.keys));
+  }
+
+  #forgetBelow(lowest: number): void {
+    const fenced = this.#abandoned.filter(({ number }) => number < lowest);
+    if (fenced.length === 0) return;
+    this.#abandoned = this.#abandoned.filter(({ number }) => number >= lowest);
+    for (const { onFenced } of fenced) for (const resume of onFenced) resume();
   }
 
   /** Called when the session has expired or is closed: later writes use another one. */
   end(): void {
     this.#hasEnded = true;
+    this.#forgetBelow(Infinity);
     this.#onChange();
   }
 }

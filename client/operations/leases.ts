@@ -2,6 +2,7 @@
 
 import type { DeletePrefixResponse, LeaseResponse } from '../../api/types.js';
 import { admit } from '../calls/call.js';
+import { createOperation } from '../calls/operation.js';
 import { stopError } from '../calls/stop-error.js';
 import { orderByLease } from '../calls/ordering/ordering-keys.js';
 import type { Clock } from '../clock.js';
@@ -37,11 +38,7 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
       const claims = [orderByLease('follow', id)];
       return namespace.request('keepAlive', { params: paramsOf(id), query, claims }, read, options);
     },
-    revoke: async (id, options) => {
-      const read = fieldOf<DeletePrefixResponse, 'deleted'>('deleted');
-      const claims = [orderByLease('write', id)];
-      return namespace.request('revokeLease', { params: paramsOf(id), claims }, read, options);
-    },
+    revoke: (id, options) => revokeLease(namespace, id, 'fenced', options),
     list: async (options) => {
       const read = fieldOf<{ leases: readonly LeaseResponse[] }, 'leases'>('leases');
       return namespace.request('leases', {}, read, options);
@@ -49,6 +46,29 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
     get: async (id, options) =>
       namespace.request('lease', { params: paramsOf(id) }, bodyWith<LeaseResponse>('id'), options),
   });
+}
+
+/** @param retry `idempotent` if the cluster has chosen the id, which no later lease has */
+async function revokeLease(
+  namespace: Namespace<unknown>,
+  id: string,
+  retry: 'fenced' | 'idempotent',
+  options: CallOptions = {},
+): Promise<number> {
+  const input = { params: paramsOf(id), claims: [orderByLease('write', id)] };
+  checkOptions('plain', options);
+  const operation = createOperation(
+    'revokeLease',
+    input,
+    fieldOf<DeletePrefixResponse, 'deleted'>('deleted'),
+  );
+  try {
+    return await namespace.call({ ...operation, retry }, options);
+  } catch (error) {
+    // An attempt whose response was lost has ended the lease, and its count is lost with it.
+    if (error instanceof KVError && error.code === 'lease-not-found' && error.outcome === 'unknown') return 0;
+    throw error;
+  }
 }
 
 function paramsOf(id: unknown): { id: string } {
@@ -65,10 +85,12 @@ async function grantOrRevoke(namespace: Namespace<unknown>, ttlMs: number, optio
   const { closed, context } = namespace;
   const { signal, timeoutMs } = options;
   admit(context, namespace.limitsFor(options, undefined));
-  const leases = createUnclosedLeases(namespace);
-  const granted = leases.grant(ttlMs, { timeoutMs });
+  const unclosed = withoutClose(namespace);
+  const granted = createLeases(unclosed).grant(ttlMs, { timeoutMs });
   const isAwaited = settlesBefore(granted, [signal, ...closed]);
-  namespace.addCleanup(isAwaited.then(async (isKept) => isKept || leases.revoke(await granted)));
+  namespace.addCleanup(
+    isAwaited.then(async (isKept) => isKept || revokeLease(unclosed, await granted, 'idempotent')),
+  );
   if (await isAwaited) return granted;
   throw stopError({ closed, signal }, 'unknown');
 }
@@ -77,15 +99,15 @@ async function grantOrRevoke(namespace: Namespace<unknown>, ttlMs: number, optio
 export function abandonLease<V>(namespace: Namespace<V>, lease: Lease<V>): Promise<unknown> {
   const revoked = lease.revoke().catch(async (error: unknown) => {
     if (error instanceof KVError && error.code === 'closed')
-      await ignoreKVError(createUnclosedLeases(namespace).revoke(lease.id));
+      await ignoreKVError(revokeLease(withoutClose(namespace), lease.id, 'idempotent'));
   });
   namespace.addCleanup(revoked);
   return revoked;
 }
 
 /** Its calls go on for as long as `close` waits for them. */
-function createUnclosedLeases({ settings, context, prefix }: Namespace<unknown>): Leases {
-  return createLeases(new Namespace(settings, context, prefix, [context.destroyed.signal]));
+function withoutClose({ settings, context, prefix }: Namespace<unknown>): Namespace<unknown> {
+  return new Namespace(settings, context, prefix, [context.destroyed.signal]);
 }
 
 /** Creates a lease, and keeps it alive until it is revoked or lost. */
@@ -139,7 +161,8 @@ function holdLease<V>(
   { id, ttlMs }: Pick<Lease<V>, 'id' | 'ttlMs'>,
   sentMs: number,
 ): Lease<V> {
-  const revokeAtClose = (open: Namespace<V>, limits: CallOptions) => createLeases(open).revoke(id, limits);
+  const revokeAtClose = (open: Namespace<V>, limits: CallOptions) =>
+    revokeLease(open, id, 'idempotent', limits);
   let isRevoked = false;
   const renewer = new Renewer(namespace.clock, {
     name: `the lease ${id}`,
@@ -164,13 +187,13 @@ function holdLease<V>(
   const revokeLater = (): void => {
     deletedLater = 0;
     releaseInBackground(unpinned, async (limits) => {
-      deletedLater = await createUnclosedLeases(unpinned).revoke(id, limits);
+      deletedLater = await revokeLease(withoutClose(unpinned), id, 'idempotent', limits);
     });
   };
   const revoke = async (signal?: AbortSignal): Promise<number> => {
     isRevoked = true;
     // A restored cluster may have it too. Its id is random, and so not that of another lease.
-    const revoked = createLeases(unpinned).revoke(id, { signal });
+    const revoked = revokeLease(unpinned, id, 'idempotent', { signal });
     unpinned.followRelease(revoked, revokeAtClose);
     try {
       return await revoked;

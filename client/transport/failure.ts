@@ -39,10 +39,11 @@ export function isCertificateFailure(failure: Failure | undefined): boolean {
  * The failure of a call whose time limit has ended while it waited.
  *
  * @param origin the node that has got the request, if it was sent
+ * @param reason why it was not sent, if that is known
  */
-export function createTimeout(origin: string | undefined, ms: number, isHeld: boolean): Failure {
+export function createTimeout(origin: string | undefined, ms: number, reason?: string): Failure {
   const what = origin === undefined ? 'it could not be sent' : `no response from ${origin}`;
-  const cause = isHeld ? ', since it follows a watch whose start no node has confirmed' : '';
+  const cause = reason === undefined ? '' : `, since ${reason}`;
   const message = `${what} within ${Math.round(ms)} ms${cause}`;
   return {
     code: 'timeout',

@@ -24,6 +24,8 @@ export class FaultyNetwork {
   /** The errors with which connections fail, by node. */
   readonly connectErrors = new Map<string, Error>();
   #pausedUntilMs = 0;
+  /** What happens to the next writes, instead of their delivery. */
+  readonly #faults: ((transport: Transport, request: Request) => void)[] = [];
 
   constructor(traits: Partial<Platform>) {
     const plain = createPlatform('client', this.cluster, new Random(2));
@@ -67,6 +69,33 @@ export class FaultyNetwork {
     };
   }
 
+  /** Another client, without a session. */
+  connect(options: Partial<KVClientOptions>): KVClient {
+    const settings = settingsOf<string>({ endpoints: this.endpoints, ...options });
+    return new KVClient(new Namespace(settings, createContext(settings, this.platform)));
+  }
+
+  /** Holds back the next write. The returned function delivers it, and resolves with its status. */
+  holdNextWrite(): () => Promise<number | undefined> {
+    let send = (): Promise<Exchange> => Promise.reject(new Error('no write was sent'));
+    this.#faults.push((transport, request) => {
+      const body = request.body?.();
+      const { signal } = new AbortController();
+      const limits = { signal, remainingMs: 5000, responseMs: 5000 };
+      send = () =>
+        transport.exchange({ ...request, ...limits, body: body === undefined ? body : () => body });
+    });
+    return async () => {
+      const { value } = await this.run(send());
+      return value.kind === 'response' ? value.status : undefined;
+    };
+  }
+
+  /** The next write arrives, but its sender gets no response. */
+  loseNextResponse(): void {
+    this.#faults.push((transport, request) => void transport.exchange(request));
+  }
+
   /** Blocks the client's event loop. As in Node.js, timers then run before responses are read. */
   pause(ms: number): void {
     this.#pausedUntilMs = this.cluster.world.nowMs + ms;
@@ -106,11 +135,13 @@ export class FaultyNetwork {
     this.requests.push(request);
     const limitMs = Math.min(remainingMs, responseMs);
     const endMs = clock.nowMs() + limitMs;
-    const answer = await transport.exchange(request);
+    const fault = request.method === 'GET' ? undefined : this.#faults.shift();
+    fault?.(transport, request);
+    const answer = fault === undefined ? await transport.exchange(request) : undefined;
     const delayMs = Math.max(this.delayMs(request), this.#pausedUntilMs + 0.1 - clock.nowMs());
     const leftMs = endMs - clock.nowMs();
-    await sleep(clock, Math.min(delayMs, leftMs), signal);
-    if (delayMs < leftMs && !signal.aborted) return answer;
+    await sleep(clock, answer === undefined ? leftMs : Math.min(delayMs, leftMs), signal);
+    if (answer !== undefined && delayMs < leftMs && !signal.aborted) return answer;
     return { kind: 'failed', sent: true, timedOutMs: signal.aborted ? undefined : limitMs, cause: undefined };
   }
 }

@@ -297,11 +297,12 @@ test('a delete without a confirmed attempt: unknown', async (t) => {
   t.is(node.seen.length, 2);
 });
 
-test('a lease whose revocation was not confirmed: unknown, whatever a retry finds', async (t) => {
+test('a lease whose revocation was not confirmed: revoked, if the retry finds no lease', async (t) => {
   const node = await scripted(t, broken, problem('lease-not-found'));
-  const error = await errorOf(t, clientOf(t, node.address).leases.revoke('7'));
-  t.like(error, { code: 'lease-not-found', outcome: 'unknown' });
-  t.deepEqual(sessions(node), [undefined, undefined]);
+  t.is(await clientOf(t, node.address).leases.revoke('7'), 0);
+  const [first, second] = sessions(node);
+  t.truthy(first);
+  t.is(second, first);
 });
 
 test('a resignation that is retried because its response was lost', async (t) => {

@@ -5,7 +5,8 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { KVClient, KVError } from 'quorumkv-client';
-import type { NameWith } from '../../../../api/operations/table.js';
+import { usesSession } from '../../../../api/operations/operation.js';
+import { type NameWith, retryFor } from '../../../../api/operations/table.js';
 import { PATHS } from '../../../../api/paths.js';
 import { HEADERS, type PipelineResponse, type StatusResponse } from '../../../../api/types.js';
 import { STATE_FORMAT } from '../../../../state-machine/kv/state-format.js';
@@ -244,7 +245,7 @@ test('after a lost answer, the gateway repeats every operation but those that ar
     const { status } = await send(await gatewayFor(t, [node.address]), route, exampleOf(route));
     t.is(status, route.retry === 'at-most-once' ? 504 : 200, route.name);
     for (const { headers } of node.requests)
-      t.is('kv-session' in headers, route.retry === 'session', route.name);
+      t.is('kv-session' in headers, usesSession(retryFor(route, exampleOf(route).body)), route.name);
   };
   // The gateway answers these two itself.
   for (const route of ROUTES) if (route.name !== 'livez' && route.name !== 'metrics') await repeated(route);

@@ -84,7 +84,7 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'aborted-grant-stays',
     breaks: 'a lease whose caller has stopped waiting is revoked',
-    original: 'isKept || leases.revoke(await granted)',
+    original: "isKept || revokeLease(unclosed, await granted, 'idempotent')",
     replacement: 'isKept',
     features: ['quitters'],
   },

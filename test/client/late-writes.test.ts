@@ -1,0 +1,195 @@
+/** A request that its sender has given up arrives after the client's next call. */
+
+import test from 'ava';
+import { PATHS } from '../../api/paths.js';
+import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
+import type { KVClient } from '../../client/client.js';
+import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
+import { startFaultyNetwork } from './faulty-network.js';
+
+type Step = (kv: KVClient) => Promise<unknown>;
+
+interface Case {
+  readonly prepare?: Step;
+  /** The first request of this call arrives late. */
+  readonly first: Step;
+  readonly second: Step;
+  /** The result of this read must not change when the late request arrives. */
+  readonly read: Step;
+}
+
+/** Calls that have failed together are then retried together. */
+const WITHOUT_BACKOFF = { random: () => 0 };
+
+const pause: Step = (kv) => kv.queue('q').pause();
+const resume: Step = (kv) => kv.queue('q').resume();
+const isPaused: Step = async (kv) => (await kv.queue('q').stats()).paused;
+const schedule: Step = (kv) => kv.queue('q').schedule('nightly', '0 3 * * *', 'v');
+const unschedule: Step = (kv) => kv.queue('q').unschedule('nightly');
+const grant: Step = (kv) => kv.leases.grant(600_000, { id: '7' });
+const revoke: Step = (kv) => kv.leases.revoke('7');
+const listLeases: Step = async (kv) => (await kv.leases.list()).map(({ id }) => id);
+
+async function listSchedules(kv: KVClient): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { name } of kv.queue('q').schedules()) names.push(name);
+  return names;
+}
+
+const CASES: Record<string, Case> = {
+  'pause, resume': { first: pause, second: resume, read: isPaused },
+  'resume, pause': { prepare: pause, first: resume, second: pause, read: isPaused },
+  'a resume that changes nothing, pause': { first: resume, second: pause, read: isPaused },
+  'unschedule, schedule': { prepare: schedule, first: unschedule, second: schedule, read: listSchedules },
+  'schedule, unschedule': { first: schedule, second: unschedule, read: listSchedules },
+  'schedule, delete': { first: schedule, second: (kv) => kv.queue('q').delete(), read: listSchedules },
+  'grant, revoke': { first: grant, second: revoke, read: listLeases },
+  'revoke, grant': { prepare: grant, first: revoke, second: grant, read: listLeases },
+  'keepHistory, removeHistoryRule': {
+    first: (kv) => kv.keepHistory('config/'),
+    second: (kv) => kv.removeHistoryRule('config/'),
+    read: (kv) => kv.historyRules(),
+  },
+};
+
+for (const [name, { prepare, first, second, read }] of Object.entries(CASES))
+  test(`${name}: a late attempt of the first call changes nothing`, async (t) => {
+    const { network, kv } = await startFaultyNetwork();
+    if (prepare !== undefined) await network.run(prepare(kv));
+    const deliver = network.holdNextWrite();
+    await network.run(first(kv));
+    await network.run(second(kv));
+    const { value } = await network.run(read(kv));
+    t.is(await deliver(), 409);
+    t.deepEqual((await network.run(read(kv))).value, value);
+  });
+
+test('a late attempt of the gateway does not pause a queue again', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
+  const configure = async (paused: boolean) => {
+    const request = {
+      method: 'POST',
+      url: PATHS.configureQueue,
+      headers: { 'content-type': 'application/json' },
+      socket: {},
+      body: Buffer.from(JSON.stringify({ key: 'queues/q/', paused })),
+    };
+    t.is((await network.run(gateway(request, new AbortController().signal))).value?.status, 200);
+  };
+  await configure(false);
+  const deliver = network.holdNextWrite();
+  await configure(true);
+  t.true((await network.run(isPaused(kv))).value);
+  await configure(false);
+  await deliver();
+  t.falsy((await network.run(isPaused(kv))).value);
+  // The retry after a lost response finds its number used, and takes another.
+  network.loseNextResponse();
+  await configure(true);
+  t.true((await network.run(isPaused(kv))).value);
+});
+
+test('a resume that changes nothing still rules out a pause that has timed out', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const deliver = network.holdNextWrite();
+  await t.throwsAsync(network.run(kv.queue('q').pause({ timeoutMs: 100 })), { code: 'timeout' });
+  await network.run(resume(kv));
+  await deliver();
+  t.falsy((await network.run(isPaused(kv))).value);
+});
+
+for (const autoPipeline of [true, false])
+  for (const end of ['times out', 'is aborted'])
+    test(`a write that ${end} behind a pending one can't undo the next (autoPipeline: ${autoPipeline})`, async (t) => {
+      const { network, kv } = await startFaultyNetwork({ autoPipeline }, WITHOUT_BACKOFF);
+      const deliveries = [network.holdNextWrite(), ...(autoPipeline ? [] : [network.holdNextWrite()])];
+      const abort = new AbortController();
+      network.platform.clock.after(100, () => abort.abort());
+      const other = kv.set('other', 'x');
+      const older = kv.set('k', 'older', end === 'times out' ? { timeoutMs: 100 } : { signal: abort.signal });
+      const failed = t.throwsAsync(older);
+      const setNewer = () => kv.set('k', 'newer');
+      await network.run(Promise.all([other, failed, autoPipeline ? setNewer() : failed.then(setNewer)]));
+      for (const deliver of deliveries) await deliver();
+      t.is((await network.run(kv.get('k'))).value, 'newer');
+    });
+
+test('a write that times out while its retry waits for a token stays ahead of the next', async (t) => {
+  let tokenMs = 0;
+  const token = () =>
+    new Promise<string>((resolve) => network.platform.clock.after(tokenMs, () => resolve('t')));
+  const { network, kv } = await startFaultyNetwork({}, WITHOUT_BACKOFF);
+  const client = network.connect({ auth: { token }, retry: { attemptTimeoutMs: 500 } });
+  await network.run(client.set('k', 'v'));
+  const deliver = network.holdNextWrite();
+  network.platform.clock.after(400, () => (tokenMs = 300));
+  const other = client.set('other', 'x');
+  const older = t.throwsAsync(client.set('k', 'older', { timeoutMs: 700 }));
+  await network.run(Promise.all([other, older, client.set('k', 'newer')]));
+  await deliver();
+  t.is((await network.run(kv.get('k'))).value, 'newer');
+});
+
+test('a write that has timed out holds up only later writes of its key', async (t) => {
+  const { network, kv } = await startFaultyNetwork({
+    autoPipeline: false,
+    retry: { attemptTimeoutMs: 3000 },
+  });
+  const { value: lock } = await network.run(kv.lock('lock'));
+  network.holdNextWrite();
+  network.holdNextWrite();
+  const other = kv.set('other', 'x');
+  await t.throwsAsync(network.run(kv.set('k', 'older', { timeoutMs: 100 })));
+  const { ms } = await network.run(Promise.all([kv.get('k'), kv.set('third', 'x'), lock?.release()]));
+  t.true(ms < 100, `${ms} ms`);
+  const error = await t.throwsAsync(network.run(kv.set('k', 'newer', { timeoutMs: 100 })));
+  t.like(error, { code: 'timeout', outcome: 'not-applied' });
+  t.regex(error.message, /earlier write/);
+  await network.run(other);
+});
+
+test('a revocation whose first response is lost succeeds', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const { value: lease } = await network.run(kv.lease({ ttlMs: 60_000 }));
+  await network.run(lease.set('a', '1'));
+  await network.run(grant(kv));
+  for (const call of [() => lease.revoke(), () => revoke(kv)]) {
+    network.loseNextResponse();
+    await network.run(call());
+  }
+  t.is((await network.run(kv.get('a'))).value, undefined);
+  await t.throwsAsync(network.run(revoke(kv)), { code: 'lease-not-found' });
+});
+
+test('calls on a schedule keep their order without an await, and survive lost responses', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.loseNextResponse();
+  const { value } = await network.run(Promise.all([schedule(kv), unschedule(kv)]));
+  t.true(value[1]);
+  await network.run(schedule(kv));
+  network.loseNextResponse();
+  t.true((await network.run(unschedule(kv))).value);
+  t.deepEqual((await network.run(listSchedules(kv))).value, []);
+});
+
+test('many clients configure one queue at once, even with a single attempt', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const clients = Array.from({ length: 12 }, () =>
+    network.connect({ endpoints: [network.leader], retry: { attemptsMax: 1 } }),
+  );
+  const calls = clients.flatMap((client, at) => [
+    at === 0 ? pause(client) : client.queue('q').configure({ concurrency: 3 }),
+    schedule(client),
+  ]);
+  await network.run(Promise.all(calls));
+  t.like((await network.run(kv.queue('q').stats())).value, { paused: true, concurrency: 3 });
+});
+
+test('a pause is retried in a new session, even if its outcome is unknown', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  await network.idle(REAL_LIMITS.sessions.ttlMs + 5000);
+  network.loseNextResponse();
+  await network.run(pause(kv));
+  t.true((await network.run(isPaused(kv))).value);
+});
