@@ -44,7 +44,7 @@ function urlOf(path: string, query: CallOptions['query'] = {}): URL {
 }
 
 function noAnswer(code: string, message: string, { method = 'GET' }: CallOptions): ApiError {
-  const doubt = method === 'GET' ? '' : ': the change may have been made, so look before you repeat it';
+  const doubt = method === 'GET' ? '' : ': the change may have been applied, so check before you retry';
   return new ApiError(code, message + doubt);
 }
 
@@ -65,7 +65,7 @@ async function request(path: string, options: CallOptions): Promise<Response> {
     redirect: 'manual',
   }).catch((error: unknown) => {
     if (signal?.aborted === true) throw error;
-    throw noAnswer('unreachable', `${BASE.host} does not answer`, options);
+    throw noAnswer('unreachable', `${BASE.host} is not responding`, options);
   });
   if (response.ok) return response;
   // With `http.onFollower: redirect`, a follower names the leader, which this page may not call.
@@ -76,7 +76,7 @@ async function request(path: string, options: CallOptions): Promise<Response> {
   if (problem?.code === 'cross-site')
     throw new ApiError(
       problem.code,
-      `the node does not know ${BASE.origin} as its own address: list it under http.cors`,
+      `the node doesn't recognize ${BASE.origin} as its own address: add it to http.cors`,
     );
   throw new ApiError(
     problem?.code ?? String(response.status),
@@ -88,11 +88,14 @@ async function request(path: string, options: CallOptions): Promise<Response> {
 /** For an answer of the proxy or the application in front of the node. */
 function describeForeignAnswer({ type, status, headers }: Response): string {
   if (token() !== '' && /^basic\b/i.test(headers.get('WWW-Authenticate') ?? ''))
-    return `${BASE.host} asks for Basic authentication, but the token needs the same header: let the proxy send the token, or switch its password off`;
-  const remedy = 'if your login has expired, sign in there again in another tab';
-  if (type === 'opaqueredirect') return `${BASE.host} has redirected the request: ${remedy}`;
-  const answer = `${BASE.host} answered with status ${status}`;
-  if (status === 415) return `${answer}: with Fastify, register handler.fastify in the place of a route`;
+    return (
+      `${BASE.host} requires Basic authentication, which uses the same header as the token: have ` +
+      'the proxy send the token, or turn off its password'
+    );
+  const remedy = 'if your login has expired, sign in again in another tab';
+  if (type === 'opaqueredirect') return `${BASE.host} redirected the request: ${remedy}`;
+  const answer = `${BASE.host} returned status ${status}`;
+  if (status === 415) return `${answer}: with Fastify, register handler.fastify instead of a route`;
   return status === 401 || status === 403 ? `${answer}: ${remedy}` : answer;
 }
 
@@ -107,7 +110,7 @@ export async function call<T>(path: string, options: CallOptions = {}): Promise<
     return (await (await request(path, { ...options, signal })).json()) as T;
   } catch (error) {
     if (error instanceof DOMException && error.name === 'TimeoutError')
-      throw noAnswer('timeout', `${BASE.host} has not answered in time`, options);
+      throw noAnswer('timeout', `${BASE.host} did not respond in time`, options);
     throw error;
   }
 }

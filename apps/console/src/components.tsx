@@ -52,7 +52,7 @@ export function CopyButton({ text, label = 'Copy' }: { readonly text: string; re
   const copy = (): void =>
     void copyText(text).then(
       () => setOutcome('Copied'),
-      () => setOutcome('The browser refused to copy'),
+      () => setOutcome('The browser blocked copying'),
     );
   return (
     <button type="button" aria-live="polite" onClick={copy}>
@@ -72,7 +72,7 @@ async function copyText(text: string): Promise<void> {
   // eslint-disable-next-line @typescript-eslint/no-deprecated -- Plain HTTP has no other way.
   const isCopied = document.execCommand('copy');
   document.removeEventListener('copy', fill);
-  if (!isCopied) throw new Error('the browser refused to copy');
+  if (!isCopied) throw new Error('the browser blocked copying');
 }
 
 /** When a key expires, computed once per revision. */

@@ -21,7 +21,8 @@ export function usePolled<T>(fetchValue: (signal: AbortSignal) => Promise<T>, in
           if (!stop.signal.aborted) setState({ value });
         } catch (error) {
           if (stop.signal.aborted) return;
-          const apiError = error instanceof ApiError ? error : new ApiError('timeout', 'no answer in time');
+          const apiError =
+            error instanceof ApiError ? error : new ApiError('timeout', 'the request timed out');
           setState((before) => ({ ...before, error: apiError }));
         }
       }

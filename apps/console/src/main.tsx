@@ -84,7 +84,7 @@ function App() {
 
 /** What the page shows, and its name. */
 function describeRoute({ page: id, params }: Route): readonly (string | undefined)[] {
-  const { name = 'No such page', subjects = [] } = PAGES.find((page) => page.id === id) ?? {};
+  const { name = 'Page not found', subjects = [] } = PAGES.find((page) => page.id === id) ?? {};
   const subject = subjects.map((param) => params.get(param) ?? '').find((text) => text !== '');
   return [subject && escapeKey(subject), name];
 }
@@ -144,7 +144,7 @@ function CurrentPage({ rights, ...props }: PageProps & { readonly rights: Rights
   if (page === undefined)
     return (
       <>
-        <h1>No such page</h1>
+        <h1>Page not found</h1>
         <a href="#/overview">Go to the overview</a>
       </>
     );
@@ -153,7 +153,7 @@ function CurrentPage({ rights, ...props }: PageProps & { readonly rights: Rights
       <>
         <h1>{page.name}</h1>
         <p class="muted">
-          This page needs {page.needs.text}, which {rights.name} does not have.
+          This page requires {page.needs.text}, which {rights.name} does not have.
         </p>
       </>
     );
@@ -173,7 +173,7 @@ function UnreachableAlert({ error, status }: UnreachableAlertProps) {
   return (
     <p class="error" role="alert">
       {error.message}. {status && 'The data shown is out of date. '}
-      {others.length > 0 && 'The console is also at '}
+      {others.length > 0 && 'The console is also available at '}
       {others.map(({ id, http }, at) => (
         <Fragment key={id}>
           {at > 0 && ', '}
@@ -201,7 +201,7 @@ function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken
       </p>
       <Field label="Token" name="token" type="password" defaultValue={token()} autofocus />
       <button type="submit">Sign in</button>
-      <p class="muted">It is kept until this tab is closed.</p>
+      <p class="muted">The token is kept until you close this tab.</p>
     </form>
   );
 }

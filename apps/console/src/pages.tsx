@@ -43,9 +43,9 @@ interface Need {
   readonly isMet: (rights: Rights) => boolean;
 }
 
-const ADMIN: Need = { text: 'the role admin', isMet: ({ isAdmin }) => isAdmin };
-const ALL_KEYS: Need = { text: 'the right to read every key', isMet: ({ readsAll }) => readsAll };
-const SOME_KEYS: Need = { text: 'the right to read keys', isMet: ({ readsAny }) => readsAny };
+const ADMIN: Need = { text: 'the admin role', isMet: ({ isAdmin }) => isAdmin };
+const ALL_KEYS: Need = { text: 'read access to every key', isMet: ({ readsAll }) => readsAll };
+const SOME_KEYS: Need = { text: 'read access to keys', isMet: ({ readsAny }) => readsAny };
 
 export const PAGES: readonly Page[] = [
   { id: 'overview', name: 'Overview', render: () => <WithStatus page={Overview} /> },

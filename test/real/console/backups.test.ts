@@ -52,5 +52,5 @@ test('the backups page says how to switch backups on, and then names their gaps'
 test('backups that work, but are far behind, are not shown as good', async (t) => {
   const backups = { ...OFF, state: 'ok', target: 's3://b/p', archivedRevision: 96, lagMs: 240_000 };
   const page = await consoleFor(t, 'backups', { backups: () => backups });
-  t.regex((await readRows(page, '.banner')).join(), /^Backups are behind\. The changes of the last 4 min /);
+  t.regex((await readRows(page, '.banner')).join(), /^Backups are behind\. Changes from the last 4 min /);
 });

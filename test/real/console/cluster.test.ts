@@ -85,7 +85,7 @@ needs(BROWSER).serial('an election is shown, and keys and members can be edited'
   await users.getByRole('button', { name: 'Save' }).click();
   await page.getByLabel('Label').fill(SCRIPT);
   await page.getByRole('button', { name: 'New token' }).click();
-  await page.getByText(/^The token of alice .*: [\w-]{43} Copy I have saved it$/).waitFor();
+  await page.getByText(/^New token for alice .*: [\w-]{43} Copy I have saved it$/).waitFor();
   await page.getByRole('button', { name: 'I have saved it' }).click();
   t.regex(await row(SCRIPT).innerText(), /^alice\s+<script>.*\s+[0-9a-f]{8}\s+\d+ \w+ \d{4}, /);
   page.once('dialog', (dialog) => void dialog.accept());

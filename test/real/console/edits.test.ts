@@ -19,7 +19,7 @@ needs(BROWSER).serial('a key that is changed in the console keeps its lease and 
   await page.goto(`${url}/ui/#/keys?key=edited`);
   await page.getByRole('button', { name: 'Change' }).click();
   await page.getByLabel('Value').fill('after');
-  const shownMs = 1000 * Number(await page.getByLabel('Expires after').inputValue());
+  const shownMs = 1000 * Number(await page.getByLabel('Expiry in seconds').inputValue());
   const request = page.waitForRequest('**/set');
   await page.getByRole('button', { name: 'Save' }).click();
   await page.locator('pre', { hasText: 'after' }).waitFor();

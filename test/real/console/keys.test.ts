@@ -112,7 +112,7 @@ test('a list whose next page fails keeps its folders, and says that they are not
   await page.getByText('507 keys, 507 B so far.').waitFor();
   isBusy = false;
   await page.getByRole('button', { name: 'More' }).click();
-  await page.getByText('1,016 keys, 1016 B in all.').waitFor();
+  await page.getByText('1,016 keys, 1016 B in total.').waitFor();
   t.deepEqual(await page.locator('.rows .about').allInnerTexts(), ['507 keys', '509 keys']);
   t.is(await page.getByRole('alert').count(), 0);
 });
@@ -167,7 +167,7 @@ test('a stream that ends is reported', async (t) => {
   const page = await consoleFor(t, 'keys', { watch: () => ({}) });
   await page.getByLabel('Live changes').click();
   await page.getByRole('alert').waitFor();
-  t.is(await page.getByRole('alert').innerText(), 'the node has ended the stream');
+  t.is(await page.getByRole('alert').innerText(), 'the node closed the stream');
   t.false(await page.getByLabel('Live changes').isChecked());
 });
 
@@ -200,7 +200,7 @@ test('a write that fails says whether it may have taken effect', async (t) => {
   await page.getByRole('button', { name: 'Save' }).click();
   t.is(
     await page.getByRole('alert').filter({ hasText: 'node1.test' }).innerText(),
-    'node1.test does not answer: the change may have been made, so look before you repeat it',
+    'node1.test is not responding: the change may have been applied, so check before you retry',
   );
 });
 

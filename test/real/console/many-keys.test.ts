@@ -44,7 +44,7 @@ async function fill({ call }: Store): Promise<void> {
 }
 
 async function waitForTotal(page: Page, keys: number): Promise<void> {
-  const total = page.getByText(new RegExp(`^${format(keys)} keys, .* in all\\.$`));
+  const total = page.getByText(new RegExp(`^${format(keys)} keys, .* in total\\.$`));
   await total.waitFor({ timeout: 60_000 }).catch(async (cause: unknown) => {
     throw new Error(`the page shows: ${await page.getByRole('main').innerText()}`, { cause });
   });
@@ -59,7 +59,7 @@ async function visitCluster(page: Page, user: User, revision: number): Promise<v
   await page.getByRole('heading', { name: 'n1' }).waitFor();
   await page.locator('.chart', { hasText: 'Keys' }).getByText(keys).waitFor();
   await visit(page, 'backups');
-  if (user === 'alice') await page.getByText('This page needs the role admin').waitFor();
+  if (user === 'alice') await page.getByText('This page requires the admin role').waitFor();
   else {
     const archived = page.locator('.facts').getByText(/^revision \d+$/);
     const isArchived = async () => Number((await archived.innerText()).split(' ')[1]) >= revision;
@@ -118,14 +118,14 @@ needs(BROWSER)(
       await page.getByText('worker-1').waitFor();
 
       await visit(page, 'leases');
-      if (user === 'alice') await page.getByText('No lease has a key that you may read.').waitFor();
+      if (user === 'alice') await page.getByText('No leases with keys that you can read.').waitFor();
       else {
         await page.getByRole('link', { name: 'Next page' }).waitFor();
         t.is(await page.locator('tbody tr').count(), 50);
         await visit(page, 'quotas');
         await page.getByText(`${format(ofApp)} of ${format(KEYS)}`).waitFor();
         await visit(page, 'watches');
-        await page.getByText('No client watches anything.').waitFor();
+        await page.getByText('No active watches.').waitFor();
       }
       await visitCluster(page, user, Number(revision));
       await page.close();

@@ -93,8 +93,8 @@ test('the console says when the login in front of it has expired, and keeps the 
     await edit(`${app}/admin/store`, `after ${status}`);
     refusal = status;
     await save();
-    await page.getByText(/sign in there again.*out of date/).waitFor();
-    t.notRegex(await page.innerText('main'), /does not answer|may have been made/);
+    await page.getByText(/sign in again.*out of date/).waitFor();
+    t.notRegex(await page.innerText('main'), /is not responding|may have been applied/);
     refusal = undefined;
     await save();
     await checkSaved(`after ${status}`);

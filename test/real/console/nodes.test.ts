@@ -69,8 +69,8 @@ test('a user without admin is offered no page or button that the node would refu
   for (const [hash, text] of [
     ['members', 'up to date'],
     ['node?id=n2', 'Free disk'],
-    ['backups', 'This page needs the role admin, which alice does not have.'],
-    ['events', 'This page needs the right to read every key'],
+    ['backups', 'This page requires the admin role, which alice does not have.'],
+    ['events', 'This page requires read access to every key'],
   ] as const) {
     await visit(page, hash);
     await page.getByText(text).first().waitFor();
@@ -83,7 +83,7 @@ test('the backups page shows how far back a restore can go, and a target that fa
   const { call, open, folder, target, url } = await useStore();
   const page = await open(t, 'admin', 'backups');
   await page.getByText('Changes are backed up as they happen.').waitFor();
-  await fact(page, 'Restores back to')
+  await fact(page, 'Earliest restore point')
     .getByText(/ago|just now/)
     .waitFor();
   await page
@@ -122,7 +122,7 @@ test('a dead node makes one banner, which its own page shows as well', async (t)
   for (const hash of ['overview', 'node?id=n3']) {
     await visit(page, hash);
     await page.getByRole('heading', { name: hash === 'overview' ? 'Overview' : 'n3' }).waitFor();
-    await page.getByText('2 of 3 voters are up: if one more fails, writes stop.').waitFor();
-    t.deepEqual(await readRows(page, '.banner strong'), ['n3 does not answer.']);
+    await page.getByText('2 of 3 voters are up. If one more fails, writes will stop.').waitFor();
+    t.deepEqual(await readRows(page, '.banner strong'), ['n3 is not responding.']);
   }
 });

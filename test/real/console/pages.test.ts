@@ -113,13 +113,13 @@ test('what is out of date is not shown as current', async (t) => {
       ],
     }),
   });
-  t.regex(await page.getByRole('row', { name: 'node3' }).innerText(), /does not answer\s+–\s+–/);
+  t.regex(await page.getByRole('row', { name: 'node3' }).innerText(), /not responding\s+–\s+–/);
   const legend = page.locator('.chart').first().locator('.legend');
   await legend.first().waitFor();
   t.deepEqual(await legend.allInnerTexts(), ['node1: 7', 'node3: –']);
   isUp = false;
   await page.getByRole('alert').waitFor();
-  t.regex(await page.getByRole('alert').innerText(), /does not answer.* also at node2, node3$/);
+  t.regex(await page.getByRole('alert').innerText(), /is not responding.* also available at node2, node3$/);
   t.false(await page.locator('.banners').isVisible());
 });
 
@@ -133,7 +133,7 @@ test('a single node that stops answering has its data marked as out of date', as
   await page.getByRole('alert').waitFor();
   t.is(
     await page.getByRole('alert').innerText(),
-    'node1.test does not answer. The data shown is out of date.',
+    'node1.test is not responding. The data shown is out of date.',
   );
 });
 
@@ -171,11 +171,11 @@ test('without a leader, unreachable members are distinguished from reachable one
     'cluster/status': () => ({ ...statusOf(members), leaderId: null }),
     'cluster/vitals': () => ({ nodes: [], unreachable: ['node2', 'node3'] }),
   });
-  await page.getByText('does not answer').first().waitFor();
+  await page.getByText('not responding').first().waitFor();
   t.deepEqual(await page.locator('.state').allInnerTexts(), [
-    'without a leader',
-    'does not answer',
-    'does not answer',
+    'no leader',
+    'not responding',
+    'not responding',
   ]);
 });
 
@@ -323,13 +323,13 @@ test('a form asks before it drops a role, a rule or a limit', async (t) => {
   for (const label of ['Role', 'Prefix']) await roles.getByLabel(label).clear();
   await page.goto(`${NODE}/ui/#/quotas`);
   await page.getByRole('button', { name: 'Remove' }).waitFor();
-  await submit(page.locator('form'), { Prefix: 'shop/', 'Keys at most': '20' });
+  await submit(page.locator('form'), { Prefix: 'shop/', 'Max keys': '20' });
   await page.getByText('Nothing was changed.').waitFor();
   t.deepEqual(questions, [
-    'Also take these roles from shop: shop? To keep them, enter them too.',
-    'Replace the rule "deny" for shop/ of shop?',
-    'Remove the rule "deny" for shop/ of shop?',
-    'Also remove the limit of 1.0 KiB from shop/? To keep it, enter it too.',
+    'Also remove these roles from shop: shop? To keep them, include them in the list.',
+    'Replace the rule "deny" for shop/ in shop?',
+    'Remove the rule "deny" for shop/ from shop?',
+    'Also remove the limit of 1.0 KiB from shop/? To keep it, enter it again.',
   ]);
   t.deepEqual(sent, [{ roles: [] }]);
 });
@@ -360,7 +360,7 @@ test('a cluster on the network has a warning until it requires credentials', asy
     whoami: () => ({ name, admin: true, read: [{}], write: [{}] }),
   });
   const warning = page.locator('.banner.warning');
-  t.regex(await warning.innerText(), /open to the network\. Whoever can reach node1\.test may/);
+  t.regex(await warning.innerText(), /open to the network\. Anyone who can reach node1\.test can/);
   name = 'root';
   await warning.waitFor({ state: 'detached' });
 });
@@ -368,13 +368,13 @@ test('a cluster on the network has a warning until it requires credentials', asy
 test('the overview is not green while a part of it is unknown', async (t) => {
   const failure = refused(503, 'overloaded');
   for (const [title, answers] of [
-    ['The alarms are unknown.', { 'cluster/alarms': () => failure }],
+    ['Could not load the alarms.', { 'cluster/alarms': () => failure }],
     [
-      'The alarms of node3 are unknown.',
+      'Could not load alarms from node3.',
       { 'cluster/alarms': () => ({ alarms: [], unreachable: ['node3'] }) },
     ],
-    ['The state of the queues is unknown.', { queues: () => failure }],
-    ['The usage of the quotas is unknown.', { 'auth/quotas': () => failure }],
+    ['Could not load the queues.', { queues: () => failure }],
+    ['Could not load quota usage.', { 'auth/quotas': () => failure }],
   ] as const) {
     const page = await consoleFor(t, 'overview', answers);
     await page.locator('.banner.neutral').getByText(title).waitFor();

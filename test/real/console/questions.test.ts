@@ -71,10 +71,7 @@ test('the forms of other pages ask before their input is dropped', async (t) => 
   ] as const) {
     await link(page, name).click();
     await page.getByLabel(label, { exact: true }).fill('x');
-    t.is(
-      await answer(page, 'accept', () => link(page, 'Keys').click()),
-      `Discard ${subject} that you have entered?`,
-    );
+    t.is(await answer(page, 'accept', () => link(page, 'Keys').click()), `Discard ${subject} you entered?`);
     await button(page, 'New key').waitFor();
   }
 });
@@ -101,20 +98,20 @@ test('a new rule, role or quota asks first if it can refuse clients', async (t) 
   const ask = (name: string) => answer(page, 'dismiss', () => button(page, name).click());
   await page.getByLabel('Role', { exact: true }).fill('shop');
   await page.getByLabel('Right').selectOption('deny');
-  t.is(await ask('Add'), 'Add the rule "deny" for every key? It can take rights from ada at once.');
+  t.is(await ask('Add'), 'Add the rule "deny" for every key? It may immediately reduce access for ada.');
   await page.getByLabel('Right').selectOption('read');
   await page.getByLabel('Prefix').fill('shop/carts/');
-  t.regex(await ask('Add'), /"read" for shop\/carts\/.* from ada at once/);
+  t.regex(await ask('Add'), /"read" for shop\/carts\/.* reduce access for ada/);
   await page.getByLabel('Prefix').fill('shared/');
   await button(page, 'Add').click();
   await page.getByText('Done.').waitFor();
 
   await page.getByRole('textbox', { name: 'User' }).fill('ada');
   await page.getByLabel('Roles').fill('shop, audit');
-  t.regex(await ask('Save'), /"read" for shop\/orders\/ can take rights from ada/);
+  t.regex(await ask('Save'), /"read" for shop\/orders\/ may immediately reduce ada's access/);
 
   await answer(page, 'accept', () => page.goto(`${NODE}/ui/#/quotas`));
-  await page.getByLabel('Keys at most').fill('5');
+  await page.getByLabel('Max keys').fill('5');
   await page.getByLabel('Prefix').fill('shop/');
   t.regex(await ask('Save'), /^Limit shop\/ to 5 keys\?/);
   t.deepEqual(sent, [{ grant: [{ prefix: 'shared/', right: 'read' }] }]);
@@ -133,11 +130,11 @@ test('requiring credentials asks first, and new tokens stay until they are saved
   t.teardown(() => browser.close());
   const page = await pageOf(t, browser);
   await page.goto(`${url}/ui/#/access`);
-  const tokens = page.getByText('The token of root').locator('code');
+  const tokens = page.getByText('New token for root').locator('code');
   const requireCredentials = () => button(page, 'Require credentials').click();
   await button(page, 'New token').click();
   const token = await tokens.innerText();
-  t.regex(await answer(page, 'dismiss', requireCredentials), /refused at once, including this console/);
+  t.regex(await answer(page, 'dismiss', requireCredentials), /rejected immediately, including this console/);
   t.is((await fetch(`${url}/kv`)).status, 200);
 
   await button(page, 'New token').click();
@@ -151,10 +148,7 @@ test('requiring credentials asks first, and new tokens stay until they are saved
   await button(page, 'Sign in').click();
   await link(page, 'Keys').click();
   await button(page, 'New key').waitFor();
-  t.is(
-    await answer(page, 'accept', () => button(page, 'Sign out').click()),
-    'Discard the new token of root?',
-  );
+  t.is(await answer(page, 'accept', () => button(page, 'Sign out').click()), "Discard root's new token?");
   await button(page, 'Sign in').waitFor();
   t.is(await tokens.count(), 0);
 });

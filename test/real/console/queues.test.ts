@@ -82,7 +82,7 @@ needs(BROWSER)(
     page.on('dialog', (dialog) => void dialog.accept());
     const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
     const find = async (text: string): Promise<void> => {
-      await page.getByLabel('Id of a job').fill(text);
+      await page.getByLabel('Job id').fill(text);
       await click('Find');
     };
     t.deepEqual(await readRows(page, 'tbody a'), ['z', id, 'a']);
@@ -102,7 +102,7 @@ needs(BROWSER)(
     await page.getByLabel('Message shipped').fill('"draft"');
     const asked = page.waitForEvent('dialog');
     await page.goBack();
-    t.is((await asked).message(), 'Discard the message that you have entered?');
+    t.is((await asked).message(), 'Discard the message you entered?');
     await page.goForward();
     for (const text of ['{"tracking": mistyped}', '{"tracking": "1Z99"}']) {
       await page.getByLabel('Message shipped').fill(text);

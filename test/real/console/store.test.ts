@@ -45,7 +45,7 @@ test('one request lists folders with their sizes, and keys with previews, whatev
     'empty␣ empty 0 B',
     String.raw`odd\n\u{202e}\xff a\x00 b 4 B`,
   ]);
-  await page.getByText('7 keys, 4.1 KiB in all.').waitFor();
+  await page.getByText('7 keys, 4.1 KiB in total.').waitFor();
   t.is(requests.length, 1);
   await page.getByRole('link', { name: 'odd' }).click();
   t.is(await page.locator('pre.value').textContent(), 'a\\x00\nb');
@@ -235,11 +235,11 @@ test('an administrator revokes a lease, and sets and removes a quota', async (t)
   const page = await open(t, 'admin', 'quotas');
   page.on('dialog', (dialog) => void dialog.accept());
   await page.getByLabel('Prefix').fill('team/');
-  await page.getByLabel('Keys at most').fill('5');
+  await page.getByLabel('Max keys').fill('5');
   await button(page, 'Save').click();
-  t.deepEqual(await readRows(page, 'tbody tr'), ['team/ 4 of 5, 80 % 28 B without a limit Remove']);
+  t.deepEqual(await readRows(page, 'tbody tr'), ['team/ 4 of 5, 80 % 28 B (no limit) Remove']);
   await visit(page, 'overview');
-  await page.getByText('The quota of team/ is full, or nearly so.').waitFor();
+  await page.getByText('The quota for team/ is full or nearly full.').waitFor();
   await page.getByRole('link', { name: 'See the quotas' }).click();
   await button(page, 'Remove').click();
   await page.getByText('No prefix has a quota.').waitFor();
@@ -302,8 +302,8 @@ test('a user finds a key by a part of its name, and exports and deletes its fold
   ];
   await call('POST', '/txn', { ops: [...entries, ...others].map((op) => ({ op: 'set', ...op })) });
   const page = await open(t, 'alice', 'keys?prefix=payments');
-  await page.getByRole('link', { name: 'Search for it inside names' }).click();
-  await page.getByText(/^1 found among \d+ keys in all\.$/).waitFor();
+  await page.getByRole('link', { name: 'Search key names for this text' }).click();
+  await page.getByText(/^1 found among \d+ keys in total\.$/).waitFor();
   t.deepEqual(await readRows(page, '.rows li'), ['app/shop/Payments/prod']);
 
   await visit(page, 'keys?prefix=app/shop/');
@@ -365,7 +365,7 @@ test('the editor indents JSON, and holds back a new key with a typo', async (t) 
 
 test('every page that takes a prefix warns of a star at its end', async (t) => {
   const { call, open } = await useStore();
-  const warning = /The \* in shop\/\* is not a wildcard.* the prefix shop\/ without it/;
+  const warning = /The \* in shop\/\* is not a wildcard.* the prefix shop\/, without the \*/;
   for (const name of ['keys', 'locks'])
     await (await open(t, 'admin', `${name}?prefix=shop/*`)).getByText(warning).waitFor();
   t.teardown(async () => {
@@ -374,7 +374,7 @@ test('every page that takes a prefix warns of a star at its end', async (t) => {
   });
   for (const [name, label, text] of [
     ['access', 'Role', 'app'],
-    ['quotas', 'Keys at most', '5'],
+    ['quotas', 'Max keys', '5'],
   ] as const) {
     const page = await open(t, 'admin', name);
     const questions: string[] = [];
@@ -411,13 +411,13 @@ test('an erased value is never written back, and a rule is changed and removed',
   await page.getByText('This value was erased by admin').waitFor();
   t.is(await button(page, 'Restore this one').count(), 0);
   await button(page, 'Bring back').click();
-  await page.getByText('is erased or gone').waitFor();
+  await page.getByText('was erased or is no longer in the history').waitFor();
   t.false(await kv.has(key));
 
   await button(page, 'Edit the rule').click();
-  await page.getByLabel('Changes of each key').fill('5');
+  await page.getByLabel('Changes per key').fill('5');
   await button(page, 'Save the rule').click();
-  await page.getByText('keeps 5 changes of each key').waitFor();
+  await page.getByText('keeps 5 changes per key').waitFor();
   await button(page, 'Remove the rule').click();
   await button(page, 'Keep history').waitFor();
   t.deepEqual(await kv.historyRules(), []);

@@ -104,7 +104,7 @@ export function createConsoleTool(t: ExecutionContext, browser: Browser): Tool {
       visit(login, async (page) => {
         await button(page, 'Keep history').click();
         await button(page, 'Save the rule').click();
-        await page.getByText('keeps 20 changes of each key').waitFor();
+        await page.getByText('keeps 20 changes per key').waitFor();
       }),
     set: (login, value) =>
       visit(login, async (page) => {

@@ -32,7 +32,7 @@ const POLL_MS = 2_000;
 const USAGE_POLL_MS = 5_000;
 const UNCHANGED = 'Nothing was changed.';
 const OPEN_QUESTION =
-  'Stop requiring credentials? Anybody may then do everything on nodes without auth.clients.';
+  'Stop requiring credentials? Anyone will then have full access on nodes without auth.clients.';
 
 function pathOf(kind: 'users' | 'roles', name: string): string {
   return `auth/${kind}/${encodeURIComponent(name)}`;
@@ -72,15 +72,17 @@ export function Access() {
 function describeRequirement({ required }: AuthResponse, isSecured: boolean): string {
   if (required) return 'Every node requires credentials.';
   return isSecured
-    ? 'Credentials are required, because the configuration has auth.clients. Those clients are not listed here. A node whose configuration lacks them would admit anybody.'
+    ? 'Credentials are required, because the configuration has auth.clients. Those clients are ' +
+        'not listed here. A node whose configuration omits them would allow anonymous access.'
     : 'Nodes without auth.clients in their configuration require no credentials.';
 }
 
 function askToRequire(isSecured: boolean): string {
-  const question = 'Require credentials on every node? Every client without them is refused at once';
+  const question =
+    'Require credentials on every node? Every client without them will be rejected immediately';
   return isSecured
     ? `${question}.`
-    : `${question}, including this console. You then need a token to sign in.`;
+    : `${question}, including this console. You will then need a token to sign in.`;
 }
 
 async function change(method: 'PUT' | 'PATCH' | 'DELETE', path: string, body?: object): Promise<string> {
@@ -103,7 +105,7 @@ async function saveUser(auth: AuthResponse, field: FieldReader): Promise<string>
   if (question !== undefined && !confirm(question)) return UNCHANGED;
   await change('PUT', pathOf('users', name), { roles });
   if (before === undefined) return `Created the user ${name}.`;
-  return lost === '' ? 'Done.' : `Took these roles from ${name}: ${lost}.`;
+  return lost === '' ? 'Done.' : `Removed these roles from ${name}: ${lost}.`;
 }
 
 /** A role has one rule for a prefix, and its first rule creates it. */
@@ -137,7 +139,7 @@ function Users({ auth, action }: SectionProps) {
         <ActionButton
           class="danger"
           action={action}
-          question={`Delete ${name} with all tokens?`}
+          question={`Delete ${name} and all its tokens?`}
           work={() => change('DELETE', pathOf('users', name))}
         >
           Delete
@@ -186,7 +188,7 @@ function Tokens({ auth, action }: SectionProps) {
     <ActionButton
       class="danger"
       action={action}
-      question={`Revoke the token ${label} of ${user}? Its clients are refused at once.`}
+      question={`Revoke ${user}'s token ${label}? Clients that use it will be rejected immediately.`}
       work={() => change('DELETE', `${pathOf('users', user)}/tokens/${id}`)}
     >
       Revoke
@@ -222,8 +224,8 @@ function Roles({ auth, action }: SectionProps) {
   return (
     <>
       <h2>Roles</h2>
-      <p class="muted">The longest prefix of a key decides. The role admin may do everything.</p>
-      <Table head={['Role', 'Right', 'Keys that begin with', '']}>
+      <p class="muted">The longest matching prefix wins. The admin role has full access.</p>
+      <Table head={['Role', 'Right', 'Key prefix', '']}>
         {auth.roles.flatMap(({ name, rules }) =>
           rules.map(({ prefix, right }) => (
             <tr key={`${name} ${prefix}`}>
@@ -234,7 +236,7 @@ function Roles({ auth, action }: SectionProps) {
                 <ActionButton
                   class="danger"
                   action={action}
-                  question={`Remove the rule ${describeRule({ prefix, right })} of ${name}?`}
+                  question={`Remove the rule ${describeRule({ prefix, right })} from ${name}?`}
                   work={() => change('PUT', pathOf('roles', name), { revoke: [prefix] })}
                 >
                   Remove
@@ -294,7 +296,7 @@ function ChangeForm({ subject, button, action, send, children }: FormProps) {
     }),
   );
   return (
-    <form class="fields" onSubmit={submit} data-unsaved={`the ${subject} that you have entered`}>
+    <form class="fields" onSubmit={submit} data-unsaved={`the ${subject} you entered`}>
       {children}
       <button type="submit" disabled={action.isBusy}>
         {button}

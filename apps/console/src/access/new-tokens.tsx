@@ -46,9 +46,9 @@ function TokenNotice({ user, label, token, onSaved }: NewToken & { readonly onSa
     notice.current?.scrollIntoView({ block: 'nearest' });
   }, []);
   return (
-    <p class="notice" role="status" ref={notice} data-unsaved={`the new token of ${user}`}>
-      The token of {user}
-      {label !== '' && ` (${label})`}, which will not be shown again: <code>{token}</code>{' '}
+    <p class="notice" role="status" ref={notice} data-unsaved={`${user}'s new token`}>
+      New token for {user}
+      {label !== '' && ` (${label})`} (it won't be shown again): <code>{token}</code>{' '}
       <CopyButton text={token} />{' '}
       <button type="button" onClick={onSaved}>
         I have saved it

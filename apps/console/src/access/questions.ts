@@ -33,21 +33,25 @@ export function askAboutRoles(
 ): string | undefined {
   const before = auth.users.find((user) => user.name === name)?.roles ?? [];
   const lost = before.filter((role) => !roles.includes(role)).join(', ');
-  if (lost !== '') return `Also take these roles from ${name}: ${lost}? To keep them, enter them too.`;
+  if (lost !== '')
+    return `Also remove these roles from ${name}: ${lost}? To keep them, include them in the list.`;
   if (roles.includes('admin')) return undefined;
   const added = roles.filter((role) => !before.includes(role));
   const rule = listRules(auth, added).find((one) => mayRestrict(auth, before, one));
-  return rule && `Add these roles? Their rule ${describeRule(rule)} can take rights from ${name} at once.`;
+  return rule && `Add these roles? Their rule ${describeRule(rule)} may immediately reduce ${name}'s access.`;
 }
 
 export function askAboutRule(auth: AuthResponse, role: string, rule: AccessRule): string | undefined {
   const old = listRules(auth, [role]).find(({ prefix }) => prefix === rule.prefix);
   if (old !== undefined)
-    return old.right === rule.right ? undefined : `Replace the rule ${describeRule(old)} of ${role}?`;
+    return old.right === rule.right ? undefined : `Replace the rule ${describeRule(old)} in ${role}?`;
   const names = auth.users
     .filter(({ roles }) => roles.includes(role) && mayRestrict(auth, roles, rule))
     .map(({ name }) => name);
   if (names.length === 0) return undefined;
   const others = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
-  return `Add the rule ${describeRule(rule)}? It can take rights from ${names.slice(0, NAMES_MAX).join(', ')}${others} at once.`;
+  return (
+    `Add the rule ${describeRule(rule)}? It may immediately reduce access for ` +
+    `${names.slice(0, NAMES_MAX).join(', ')}${others}.`
+  );
 }

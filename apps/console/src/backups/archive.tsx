@@ -20,7 +20,7 @@ export function Coverage({ archive: { spans, gaps, fullBackups } }: { readonly a
       <div class="heading">
         <h2>What can be restored</h2>
         <small class="coverage-legend">
-          <span class="span">any moment</span>
+          <span class="span">any point in time</span>
           <span class="full">full backup</span>
           {gaps.length > 0 && <span class="gap">gap</span>}
         </small>
@@ -51,7 +51,7 @@ export function Gaps({ gaps }: Pick<ArchiveInfo, 'gaps'>) {
     <section aria-label="Gaps">
       <div class="heading">
         <h2>Gaps</h2>
-        <small>no moment within a gap can be restored</small>
+        <small>you can't restore to a time within a gap</small>
       </div>
       <div class="scroll">
         <table class="names">

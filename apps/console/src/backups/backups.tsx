@@ -18,7 +18,7 @@ const DOWNLOAD: Prompt = {
   effect: 'A file with the current state of the whole store. Use kv restore to start a new cluster from it.',
   async work() {
     await download('snapshot', `quorumkv-${new Date().toISOString().slice(0, 10)}.snap`);
-    return 'The backup is saved.';
+    return 'Backup saved.';
   },
 };
 
@@ -50,7 +50,7 @@ interface BackupsProps {
 }
 
 function StateBanner({ backups: { state, error, lagMs, archive } }: BackupsProps) {
-  const behind = lagMs > 0 && `The changes of the last ${duration(lagMs)} can't be restored yet.`;
+  const behind = lagMs > 0 && `Changes from the last ${duration(lagMs)} can't be restored yet.`;
   switch (state) {
     case 'off':
       return (
@@ -61,33 +61,33 @@ function StateBanner({ backups: { state, error, lagMs, archive } }: BackupsProps
     case 'failing':
       return (
         <Banner level="critical" title="Backups are failing.">
-          {behind} The leader keeps trying, and catches up when the target works again.
+          {behind} The leader keeps trying, and will catch up when the target works again.
           <p class="muted">{error}</p>
         </Banner>
       );
     case 'conflict':
       return (
-        <Banner level="critical" title="Nothing is backed up.">
-          The target belongs to another cluster. Set <code>backups.to</code> to a new place on every node.
+        <Banner level="critical" title="Nothing is being backed up.">
+          The target belongs to another cluster. Set <code>backups.to</code> to a new location on every node.
           <p class="muted">{error}</p>
         </Banner>
       );
     case 'starting':
       return (
         <Banner level="neutral" title="Backups are starting.">
-          The leader reads the target, and writes a full backup if one is needed. {behind}
+          The leader is reading the target, and will write a full backup if needed. {behind}
         </Banner>
       );
     case 'ok':
       if (archive?.gaps.at(-1)?.before === null)
         return (
           <Banner level="warning" title="The newest changes can't be restored.">
-            The next full backup ends the gap.
+            The next full backup will close the gap.
           </Banner>
         );
       return lagMs > BACKUP_LAG_WARNING_MS ? (
         <Banner level="warning" title="Backups are behind.">
-          {behind} Check whether the target or the network is too slow for the writes.
+          {behind} Check whether the target or the network is too slow to keep up with writes.
         </Banner>
       ) : (
         <Banner level="good" title="Changes are backed up as they happen." />
@@ -127,11 +127,11 @@ function BackupFacts({ backups }: BackupsProps) {
     archive === null ? undefined : `${count(archive.fullBackups.length + archive.segments)} objects`;
   return (
     <dl class="facts cards">
-      <Fact name="Restores back to" note={oldest && dateTime(oldest.time)}>
+      <Fact name="Earliest restore point" note={oldest && dateTime(oldest.time)}>
         {oldest && age(oldest.time)}
       </Fact>
       <Fact
-        name="Restores up to"
+        name="Latest restore point"
         note={archivedRevision === null ? undefined : `revision ${archivedRevision}`}
       >
         {archivedRevision === null ? undefined : lagMs === 0 ? 'now' : `${duration(lagMs)} ago`}
@@ -139,10 +139,10 @@ function BackupFacts({ backups }: BackupsProps) {
       <Fact name="Newest full backup" note={newest && bytes(newest.bytes)}>
         {newest && age(newest.time)}
       </Fact>
-      <Fact name="Waiting for the target" note={`of at most ${bytes(backlogBytesMax)}`}>
+      <Fact name="Waiting to upload" note={`of at most ${bytes(backlogBytesMax)}`}>
         {bytes(backlogBytes)}
       </Fact>
-      <Fact name="Size in the target" note={objects}>
+      <Fact name="Archive size" note={objects}>
         {archive && bytes(archive.bytes)}
       </Fact>
       <Fact name="Full backups" note={kept}>
@@ -171,9 +171,9 @@ function Restore({ target }: { readonly target: string }) {
         <h2>Restore</h2>
       </div>
       <p class="muted">
-        This command restores the newest moment into the data directory of a new node. For an earlier moment,
-        add <code>--at TIME</code>. To bring back some keys into this cluster, give <code>--prefix</code> in
-        place of <code>--data-dir</code>.
+        This command restores the latest state into a new node's data directory. For an earlier point in time,
+        add <code>--at TIME</code>. To restore keys into this cluster, pass <code>--prefix</code> instead of{' '}
+        <code>--data-dir</code>.
       </p>
       <pre class="command">{`kv restore --from ${quoteForShell(target)} --data-dir data/node1`}</pre>
     </section>
@@ -189,14 +189,14 @@ function Setup() {
   return (
     <section aria-label="Setup">
       <div class="heading">
-        <h2>Switch them on</h2>
+        <h2>Turn on backups</h2>
       </div>
-      <p>Add this to the configuration file of every node, and restart the nodes one at a time:</p>
+      <p>Add this to every node's configuration file, and restart the nodes one at a time:</p>
       <pre class="command">{SETTINGS}</pre>
       <p class="muted">
         The target may also be a directory that all nodes share. For S3, set <code>AWS_ACCESS_KEY_ID</code>{' '}
         and <code>AWS_SECRET_ACCESS_KEY</code>, and <code>backups.s3.endpoint</code> for a service other than
-        AWS. Between two full backups, changes are shipped continuously.
+        AWS. Between full backups, changes are uploaded continuously.
       </p>
     </section>
   );

@@ -31,7 +31,7 @@ const MEASURES: readonly Measure[] = [
   { title: 'Latency, p99', pick: (sample) => sample.p99Ms, format: duration },
   { title: 'Server errors per second', pick: (sample) => sample.errorsPerSecond, format: rate },
   { title: 'Keys', pick: (sample) => sample.keys, format: count },
-  { title: 'CPU, of one core', pick: (sample) => sample.cpu * 100, format: percent },
+  { title: 'CPU, % of one core', pick: (sample) => sample.cpu * 100, format: percent },
   { title: 'Memory', pick: (sample) => sample.memoryBytes, format: bytes, isBinary: true },
   { title: 'Data on disk', pick: (sample) => sample.dataBytes, format: bytes, isBinary: true },
   { title: 'Free disk', pick: (sample) => sample.diskFreeBytes, format: bytes, isBinary: true },
@@ -60,7 +60,7 @@ export function Charts({ vitals, range, node }: ChartsProps) {
     if (shown.every(({ points }) => points.every((point) => point === undefined)))
       return (
         <p class="muted">
-          There are no measurements for this time. A node keeps its own, and only while it runs.
+          No data for this time range. Each node keeps its own measurements, and loses them when it restarts.
         </p>
       );
     return MEASURES.map(({ pick, ...measure }) => {

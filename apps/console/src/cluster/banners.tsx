@@ -27,7 +27,7 @@ export function Banner({ level, title, children }: BannerProps) {
 export function UnknownBanner({ title, error }: { readonly title: string; readonly error: ApiError }) {
   return (
     <Banner level="neutral" title={title}>
-      The request has failed: {error.message}
+      The request failed: {error.message}
     </Banner>
   );
 }
@@ -66,10 +66,10 @@ export function Banners({ status, node, children }: BannersProps) {
           </p>
         </Banner>
       ))}
-      {error !== undefined && <UnknownBanner title="The alarms are unknown." error={error} />}
+      {error !== undefined && <UnknownBanner title="Could not load the alarms." error={error} />}
       {silent.length > 0 && (
-        <Banner level="neutral" title={`The alarms of ${silent.join(', ')} are unknown.`}>
-          {status.id} has got no answer to its request. <code>kv health check</code> asks every node itself.
+        <Banner level="neutral" title={`Could not load alarms from ${silent.join(', ')}.`}>
+          {status.id} got no response. <code>kv health check</code> queries each node directly.
         </Banner>
       )}
       {node === undefined && <OpenBanner status={status} />}
@@ -81,7 +81,7 @@ export function Banners({ status, node, children }: BannersProps) {
 
 function HealthBanner({ status }: StatusProps) {
   if (status.members.some(({ reachable }) => reachable === null))
-    return <Banner level="neutral" title="The leader has not said in time which nodes are up." />;
+    return <Banner level="neutral" title="The leader did not report in time which nodes are up." />;
   return <Banner level="good" title={describeHealth(status)} />;
 }
 
@@ -91,9 +91,9 @@ function OpenBanner({ status }: StatusProps) {
   if (!useRights().isOpen || address === undefined) return null;
   return (
     <Banner level="warning" title="This cluster is open to the network.">
-      Whoever can reach {address} may read, change and delete everything.
+      Anyone who can reach {address} can read, change and delete everything.
       <p class="muted">
-        Give every node the same auth.peerSecret. Then create an administrator with a token under{' '}
+        Set the same auth.peerSecret on every node. Then create an administrator with a token under{' '}
         <a href="#/access">Access</a>, and require credentials.
       </p>
     </Banner>

@@ -41,7 +41,7 @@ export function Diagram({ status }: { readonly status: ClusterStatusResponse }) 
       class={`diagram ${leaderId === null ? 'electing' : ''}`}
       viewBox={`0 ${top} ${WIDTH} ${bottom - top}`}
       role="group"
-      aria-label={`${members.length} nodes, ${leaderId === null ? 'no leader' : `${leaderId} leads`}`}
+      aria-label={`${members.length} nodes, ${leaderId === null ? 'no leader' : `${leaderId} is the leader`}`}
     >
       {leader &&
         nodes.map(({ member: { id }, condition, x, y }) => {

@@ -12,8 +12,8 @@ export const CONDITION_TEXT = {
   current: 'up to date',
   lagging: 'lagging',
   restoring: 'receiving a snapshot',
-  unreachable: 'does not answer',
-  leaderless: 'without a leader',
+  unreachable: 'not responding',
+  leaderless: 'no leader',
   unknown: 'unknown',
 };
 

@@ -24,7 +24,7 @@ export function MemberTable({ status, actions }: TableProps) {
             <th>State</th>
             <th class="minor">Replicated</th>
             <th class={`number ${numberClass}`}>Behind</th>
-            <th class="number minor">Last heard</th>
+            <th class="number minor">Last contact</th>
             <th class="minor">HTTP address</th>
             <th class="minor">Version</th>
             {actions && <th class="number">Actions</th>}

@@ -35,7 +35,7 @@ export function Overview({ status }: StatusProps) {
           <Fact name="Leader">{status.leaderId === null ? 'none' : <NodeName id={status.leaderId} />}</Fact>
           <Fact name="Term">{count(status.term)}</Fact>
           <Fact name="Keys">{keys === undefined ? undefined : count(keys)}</Fact>
-          <Fact name="Committed index">{count(status.commitIndex)}</Fact>
+          <Fact name="Commit index">{count(status.commitIndex)}</Fact>
           <Fact name="Answered by">
             <NodeName id={status.id} />
           </Fact>

@@ -59,7 +59,8 @@ function findOutage({ members, leaderId }: Status): Problem | undefined {
   const voters = members.filter(({ voter }) => voter).length;
   const up = voters - lost.filter(({ voter }) => voter).length;
   const spare = up - majorityOf(voters);
-  const silent = `${new Intl.ListFormat('en').format(nodes)} ${nodes.length === 1 ? 'does' : 'do'} not answer.`;
+  const silent =
+    `${new Intl.ListFormat('en').format(nodes)} ${nodes.length === 1 ? 'is' : 'are'} not ` + 'responding.';
   const count = `${up} of ${voters} voters ${up === 1 ? 'is' : 'are'} up`;
   if (leaderId === null)
     return {
@@ -70,7 +71,7 @@ function findOutage({ members, leaderId }: Status): Problem | undefined {
         ...(nodes.length === 0 ? [] : [silent]),
         spare < 0 ? `${count}, and ${majorityOf(voters)} are needed.` : 'An election is in progress.',
       ],
-      remedies: spare < 0 ? ['Bring nodes back until a majority is up.'] : [],
+      remedies: spare < 0 ? ['Restart nodes until a majority is up.'] : [],
       nodes,
     };
   const isAtRisk = up < voters && spare <= 0;
@@ -79,20 +80,24 @@ function findOutage({ members, leaderId }: Status): Problem | undefined {
     level: isAtRisk ? 'critical' : 'warning',
     messages: [
       silent,
-      isAtRisk ? `${count}: if one more fails, writes stop.` : `${count}; ${describeSpare(spare)}.`,
+      isAtRisk ? `${count}. If one more fails, writes will stop.` : `${count}. ${describeSpare(spare)}.`,
     ],
-    remedies: ['Check the process and its network, and remove a node that is lost for good.'],
+    remedies: ['Check the process and its network. If the node is permanently lost, remove it.'],
     nodes,
   };
 }
 
 function describeSpare(spare: number): string {
-  return `${['none', 'one'][spare] ?? spare} may fail`;
+  const failures = ['no failures', 'one failure'][spare] ?? `${spare} failures`;
+  return `The cluster can tolerate ${failures}`;
 }
 
 /** The sentence for a cluster without an outage. */
 export function describeHealth({ members }: Status): string {
   const voters = members.filter(({ voter }) => voter);
-  if (voters.length === 1) return `${voters[0]?.id ?? ''} is the only voter: the cluster needs it to work.`;
-  return `All ${voters.length} voters are up; ${describeSpare(voters.length - majorityOf(voters.length))}.`;
+  if (voters.length === 1)
+    return `${voters[0]?.id ?? ''} is the only voter. If it fails, the cluster is unavailable.`;
+  return (
+    `All ${voters.length} voters are up. ` + `${describeSpare(voters.length - majorityOf(voters.length))}.`
+  );
 }

@@ -68,7 +68,7 @@ export function Events({ route: { params } }: { readonly route: Route }) {
       <PolledAlert error={error} />
       {value?.warning !== undefined && <Alert error={{ message: value.warning }} />}
       {(value?.unreachable.length ?? 0) > 0 && (
-        <p class="muted">Events of unreachable nodes are missing: {value?.unreachable.join(', ')}.</p>
+        <p class="muted">Events from unreachable nodes are missing: {value?.unreachable.join(', ')}.</p>
       )}
       <ol class="timeline">
         {shown.map((event) => (

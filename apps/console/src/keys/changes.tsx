@@ -23,12 +23,12 @@ async function watchChanges(
 ): Promise<void> {
   try {
     await stream('watch', query, signal, (type, data) => {
-      if (type === 'cut-off') throw new ApiError((data as WatchCutOff).code, 'the node has ended the stream');
+      if (type === 'cut-off') throw new ApiError((data as WatchCutOff).code, 'the node closed the stream');
       onChange(data as WatchEvent);
     });
-    throw new ApiError('ended', 'the node has ended the stream');
+    throw new ApiError('ended', 'the node closed the stream');
   } catch (error) {
-    throw error instanceof ApiError ? error : new ApiError('ended', 'the connection to the node broke');
+    throw error instanceof ApiError ? error : new ApiError('ended', 'the connection to the node was lost');
   }
 }
 

@@ -72,7 +72,8 @@ export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) 
       {entry !== undefined && (draft === undefined || isChanged) && <Value entry={entry} />}
       {isChanged && (
         <p>
-          Another client has {entry === undefined ? 'deleted this key' : 'written this value'} meanwhile.{' '}
+          Another client {entry === undefined ? 'deleted this key' : 'saved this value'} while you were
+          editing.{' '}
           <button type="button" onClick={edit}>
             Replace it
           </button>

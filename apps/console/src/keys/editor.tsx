@@ -38,7 +38,7 @@ function findObjection(stored: string | undefined, text: string): Objection | un
   const loss = findJsonLoss(stored, text);
   if (loss !== undefined)
     return {
-      reason: 'the stored value is JSON, and this text is not',
+      reason: 'the stored value is JSON, but this text is not',
       error: loss,
       override: 'Replace the JSON anyway',
     };
@@ -76,10 +76,12 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
       {isBinary && <p class="muted">The value is binary. Saving replaces it with the text below.</p>}
       <ValueField stored={entry?.value ?? ''} />
       {entry?.lease !== undefined && (
-        <p class="muted">The key stays on the lease {entry.lease}, and is deleted when that ends.</p>
+        <p class="muted">
+          The key stays attached to lease {entry.lease}, and is deleted when the lease ends.
+        </p>
       )}
       <Field
-        label={`Expires after seconds (empty: ${entry?.lease === undefined ? 'never' : 'with the lease'})`}
+        label={`Expiry in seconds (empty: ${entry?.lease === undefined ? 'never' : 'with the lease'})`}
         name="seconds"
         type="number"
         min="0.001"

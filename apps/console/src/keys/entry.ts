@@ -46,7 +46,7 @@ export async function replaceEntry(
     ...(seen?.lease !== undefined && isPermanent !== true && { lease: seen.lease }),
     ...(seen === undefined ? { ifAbsent: true } : { ifRevision: seen.revision }),
   };
-  const reason = seen === undefined ? 'This key exists already' : CHANGED;
+  const reason = seen === undefined ? 'This key already exists' : CHANGED;
   await explainMismatch(call('set', { method: 'POST', body }), `${reason}: nothing was written.`);
 }
 

@@ -48,7 +48,7 @@ export function Concealed({ name, text = '', children }: ConcealedProps) {
   if (isRevealed || !looksSecret(name, text)) return <>{children}</>;
   return (
     <span class="concealed">
-      <span title="Hidden, since it looks like a secret">••••••••</span>{' '}
+      <span title="Hidden, because it looks like a secret">••••••••</span>{' '}
       <button type="button" class="inline" onClick={() => setRevealed(true)}>
         Reveal
       </button>

@@ -129,6 +129,6 @@ function hexDump(binary: string): string {
     const text = part.replace(/[^\x20-\x7e]/g, '.');
     lines.push(`${at.toString(16).padStart(8, '0')}  ${toHex(part).padEnd(BYTES_PER_LINE * 3)} ${text}`);
   }
-  if (binary.length > HEX_BYTES_MAX) lines.push(`… and ${binary.length - HEX_BYTES_MAX} bytes more`);
+  if (binary.length > HEX_BYTES_MAX) lines.push(`… and ${binary.length - HEX_BYTES_MAX} more bytes`);
   return lines.join('\n');
 }

@@ -5,9 +5,9 @@ import { escapeKey } from './escapes.js';
 function explainWildcard(prefix: string): string | undefined {
   if (!prefix.includes('*')) return undefined;
   const meant = escapeKey(prefix.replace(/\*+$/, ''));
-  let remedy = `You probably mean the prefix ${meant} without it.`;
+  let remedy = `You probably meant the prefix ${meant}, without the *.`;
   if (meant === '') remedy = 'The empty prefix covers every key.';
-  else if (meant.includes('*')) remedy = 'Name each prefix in full.';
+  else if (meant.includes('*')) remedy = 'Enter each prefix in full.';
   return `The * in ${escapeKey(prefix)} is not a wildcard, and matches only a * in a key. ${remedy}`;
 }
 

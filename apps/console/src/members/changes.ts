@@ -31,14 +31,18 @@ export function actionsFor(
     actions.push({
       action: 'Promote',
       title: `Promote ${id}`,
-      effect: `${id} becomes a voter once it has caught up. Of ${voters + 1} voters, ${majorityOf(voters + 1)} must then be up.`,
+      effect:
+        `${id} becomes a voter once it has caught up. The cluster will then need ` +
+        `${majorityOf(voters + 1)} of ${voters + 1} voters to be up.`,
       work: () => change('POST', `${path}/promote`),
     });
   else if (id !== leaderId && member.reachable !== false)
     actions.push({
       action: 'Make leader',
       title: `Make ${id} the leader`,
-      effect: `${leaderId ?? 'The leader'} transfers leadership to ${id}. Requests are delayed by some milliseconds.`,
+      effect:
+        `${leaderId ?? 'The leader'} transfers leadership to ${id}. Requests are delayed by a ` +
+        'few milliseconds.',
       work: () => change('POST', 'cluster/transfer', { to: id }),
     });
   if (members.length > 1)
@@ -47,7 +51,9 @@ export function actionsFor(
       title: `Remove ${id}`,
       isDangerous: true,
       effect: voter
-        ? `${id} leaves the cluster and stops. Of ${voters - 1} voters, ${majorityOf(voters - 1)} must then be up. To join again, it needs an empty data directory.`
+        ? `${id} leaves the cluster and stops. The cluster will then need ` +
+          `${majorityOf(voters - 1)} of ${voters - 1} voters to be up. To join again, it needs ` +
+          'an empty data directory.'
         : `${id} leaves the cluster and stops. It has no vote.`,
       work: () => change('DELETE', path),
     });
@@ -58,7 +64,9 @@ export function takeSnapshot(node: string): Prompt {
   return {
     action: 'Take snapshot',
     title: 'Take a snapshot',
-    effect: `${node} writes its state to a file, without interrupting service. It then removes only the part of its log that exceeds raft.trailingLog, and that no follower or backup needs.`,
+    effect:
+      `${node} writes its state to a file, without interrupting service. It then compacts its ` +
+      'log, but keeps raft.trailingLog and any entries that a follower or backup needs.',
     async work() {
       const signal = AbortSignal.timeout(CHANGE_TIMEOUT_MS);
       const taken = await call<Partial<SnapshotResponse>>('snapshot', { method: 'POST', signal });
@@ -74,7 +82,8 @@ export function addMember(member: Readonly<Record<string, string>>): Prompt {
     action: 'Add',
     title: `Add ${member['id'] ?? ''}`,
     effect:
-      'The node must be running already, with an empty data directory and the name of this cluster. It receives all data, and becomes a voter once it has caught up.',
+      "The node must already be running, with an empty data directory and this cluster's name. " +
+      'It receives all data, and becomes a voter once it has caught up.',
     work: () => change('POST', 'cluster/members', member),
   };
 }

@@ -25,14 +25,16 @@ export function Members({ status }: StatusProps) {
         <>
           <h2>Add a node</h2>
           <p class="muted">
-            A node that is started with <code>--join</code> and the RPC address of a member joins by itself.
-            Or add a waiting node here:
+            A node started with <code>--join</code> and a member's RPC address joins automatically. You can
+            also add a waiting node here:
           </p>
           <AddForm prompts={prompts} />
         </>
       )}
       <h2>Snapshots and logs</h2>
-      <p class="muted">Each node takes snapshots by itself as its log grows, and then compacts the log.</p>
+      <p class="muted">
+        Each node takes snapshots automatically as its log grows, and then compacts the log.
+      </p>
       <LogTable status={status} />
       {isAdmin && (
         <div class="buttons">
@@ -55,7 +57,7 @@ function AddForm({ prompts }: { readonly prompts: Prompts }) {
     prompts.ask({ ...prompt, work });
   });
   return (
-    <form class="fields" onSubmit={add} data-unsaved="the node that you have entered">
+    <form class="fields" onSubmit={add} data-unsaved="the node you entered">
       <Field label="Id" name="id" placeholder="node4" required />
       <Field label="Raft address" name="raft" placeholder="host4:8082" required />
       <Field label="RPC address" name="rpc" placeholder="host4:8081" required />

@@ -119,11 +119,11 @@ function NodeFacts({ member, vitals }: FactsProps) {
       <Fact name="Role" note={status && `in term ${count(status.term)}`}>
         {voter ? (status?.role ?? 'voter') : 'learner'}
       </Fact>
-      <Fact name="Up for">{status && duration(status.uptimeMs)}</Fact>
+      <Fact name="Uptime">{status && duration(status.uptimeMs)}</Fact>
       <Fact name="Version" note={status?.engine && `with ${status.engine}`}>
         {version ?? status?.version}
       </Fact>
-      <Fact name="Behind the leader" note={heard && `last heard ${heard} ago`}>
+      <Fact name="Behind the leader" note={heard && `last contact ${heard} ago`}>
         {lagEntries === null || role === 'leader'
           ? undefined
           : `${count(lagEntries)} ${lagEntries === 1 ? 'entry' : 'entries'}`}
@@ -190,7 +190,7 @@ function Snapshots({ snapshots }: { readonly snapshots: readonly SnapshotInfo[] 
   return (
     <section aria-label="Snapshots">
       <div class="heading">
-        <h2>Snapshots on its disk</h2>
+        <h2>Snapshots on disk</h2>
       </div>
       <div class="scroll">
         <table>
@@ -228,7 +228,7 @@ function RecentEvents({ id }: { readonly id: string }) {
     <section aria-label="Recent events">
       <div class="heading">
         <h2>Recent events</h2>
-        <a href={linkTo('events', { node: id })}>All its events</a>
+        <a href={linkTo('events', { node: id })}>All events for this node</a>
       </div>
       <ol class="timeline">
         {events.toReversed().map((event) => (

@@ -20,7 +20,7 @@ export function Activity({ queue: key }: { readonly queue: string }) {
     <div class="charts">
       <Chart
         title="Jobs per minute"
-        note="with the sums of the last hour"
+        note="with totals for the last hour"
         format={count}
         times={minutes.map(({ at }) => at / 1000)}
         lines={[createLine(minutes, 'completed', '--good'), createLine(minutes, 'failed', '--bad')]}
@@ -41,13 +41,13 @@ function Workers({ workers }: { readonly workers: readonly WorkerInfo[] }) {
       <figcaption>
         <strong>Workers</strong>
       </figcaption>
-      {workers.length === 0 && <p class="muted">No worker is asking for jobs.</p>}
+      {workers.length === 0 && <p class="muted">No workers are polling for jobs.</p>}
       <ul>
         {workers
           .toSorted((a, b) => a.name.localeCompare(b.name))
           .map(({ name, concurrency, slots = 0 }, at) => (
             <li key={at}>
-              {name === '' ? <span class="muted">without a name</span> : <Escaped text={name} />}
+              {name === '' ? <span class="muted">unnamed</span> : <Escaped text={name} />}
               {concurrency !== undefined && (
                 <small>
                   {count(concurrency - slots)} of {count(concurrency)} busy{' '}

@@ -19,28 +19,28 @@ export const TROUBLE_TEXTS: Readonly<
   Record<QueueTrouble, { readonly title: string; readonly remedy: string; readonly state: JobState }>
 > = {
   'no room': {
-    title: 'Jobs have no room for their steps.',
-    remedy: 'Raise the quota, or remove jobs or other keys. The jobs then go on by themselves.',
+    title: 'Jobs have no space to store their steps.',
+    remedy: 'Raise the quota, or remove jobs or other keys. The jobs then continue automatically.',
     state: 'active',
   },
   'no worker': {
-    title: 'Jobs wait without a worker.',
-    remedy: 'Start a worker, or check that it names the same queue and namespace.',
+    title: 'Jobs are waiting, but there is no worker.',
+    remedy: 'Start a worker, or check that it uses the same queue and namespace.',
     state: 'waiting',
   },
   failing: {
-    title: 'Most attempts fail.',
-    remedy: 'Read the errors of the delayed jobs. They are retried until their attempts are used up.',
+    title: 'Most attempts are failing.',
+    remedy: "Check the delayed jobs' errors. They are retried until they run out of attempts.",
     state: 'delayed',
   },
   'dead jobs': {
-    title: 'Jobs have failed for good.',
-    remedy: 'Read their errors, and then retry or remove them.',
+    title: 'Jobs have failed permanently.',
+    remedy: 'Check their errors, then retry or remove them.',
     state: 'dead',
   },
   slow: {
-    title: 'Jobs wait for a long time.',
-    remedy: 'Add workers, raise the limits of the queue, or look for a handler that hangs.',
+    title: 'Jobs are waiting a long time.',
+    remedy: "Add workers, raise the queue's limits, or look for a handler that hangs.",
     state: 'waiting',
   },
 };
@@ -48,7 +48,7 @@ export const TROUBLE_TEXTS: Readonly<
 export function QueueBanners() {
   const query = { limit: QUEUES_READ };
   const { value, error } = usePolled((signal) => call<QueuesResponse>('queues', { query, signal }), POLL_MS);
-  if (error !== undefined) return <UnknownBanner title="The state of the queues is unknown." error={error} />;
+  if (error !== undefined) return <UnknownBanner title="Could not load the queues." error={error} />;
   if (value === undefined) return null;
   return (
     <>
@@ -61,7 +61,7 @@ export function QueueBanners() {
       ))}
       {value.cursor !== null && (
         <Banner level="neutral" title={`This page checks only the first ${count(QUEUES_READ)} queues.`}>
-          The command <code>kv queue list</code> checks all.
+          Use <code>kv queue list</code> to check all of them.
         </Banner>
       )}
     </>

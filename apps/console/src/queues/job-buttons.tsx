@@ -65,7 +65,9 @@ export function JobButtons({ queue, action, id, state }: ButtonsProps & Pick<Job
       : `That job is no longer ${state}: nothing was changed.`;
   const label = state === 'dead' ? 'Remove' : 'Cancel';
   const effect =
-    state === 'active' ? 'Its handler is aborted, and can commit nothing.' : 'It will never run.';
+    state === 'active'
+      ? "Its handler will be aborted, and won't be able to commit anything."
+      : 'It will never run.';
   return (
     <span class="buttons">
       {(state === 'dead' || state === 'delayed') && (

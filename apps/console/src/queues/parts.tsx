@@ -40,7 +40,7 @@ export function JobLink({ job: { key, id } }: { readonly job: JobRef }) {
       <a href={linkTo('queues', { queue: key, job: id })}>
         <Escaped text={id} />
       </a>{' '}
-      of <QueueLink queue={key} />
+      in <QueueLink queue={key} />
     </>
   );
 }

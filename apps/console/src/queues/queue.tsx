@@ -65,7 +65,7 @@ export function QueuePage({ queue, route }: { readonly queue: string; readonly r
         </>
       )}
       <p class="muted">
-        <a href="#/queues">All queues</a> · The keys of this one start with <PrefixLink prefix={queue} />
+        <a href="#/queues">All queues</a> · This queue's keys start with <PrefixLink prefix={queue} />
       </p>
     </>
   );
@@ -82,7 +82,7 @@ function PauseButton({ stats: { key, paused = false }, action }: StatsProps & { 
     await call('queue/configure', { method: 'POST', body: { key, paused: !paused } });
     return paused ? 'Resumed.' : 'Paused.';
   };
-  const question = 'Pause this queue? Active jobs go on, and no other starts until you resume it.';
+  const question = 'Pause this queue? Active jobs continue, but no new ones start until you resume it.';
   return (
     <ActionButton action={action} work={toggle} {...(!paused && { question })}>
       {paused ? 'Resume' : 'Pause'}
@@ -93,7 +93,9 @@ function PauseButton({ stats: { key, paused = false }, action }: StatsProps & { 
 function Figures({ stats }: StatsProps) {
   const { completed, failed, waiting, oldestAgeMs } = stats;
   const note =
-    oldestAgeMs === null && waiting > 0 ? `${count(waiting)} behind others of their groups` : undefined;
+    oldestAgeMs === null && waiting > 0
+      ? `${count(waiting)} waiting behind other jobs in their groups`
+      : undefined;
   return (
     <dl class="facts cards">
       <Fact name="Completed jobs">{completed === undefined ? undefined : count(completed)}</Fact>
@@ -109,7 +111,7 @@ function Figures({ stats }: StatsProps) {
 function describeLimits({ concurrency, rate }: QueueSettings): string {
   const limits = [
     ...(concurrency === undefined ? [] : [`${count(concurrency)} at a time`]),
-    ...(rate === undefined ? [] : [`${count(rate.max)} in ${duration(rate.perMs).replace('.0 ', ' ')}`]),
+    ...(rate === undefined ? [] : [`${count(rate.max)} per ${duration(rate.perMs).replace('.0 ', ' ')}`]),
   ];
   return limits.length === 0 ? 'none' : limits.join(', ');
 }
@@ -118,7 +120,7 @@ function JobsHeading({ stats, shown }: StatsProps & { readonly shown: JobState }
   const queue = stats.key;
   return (
     <div class="heading">
-      <nav class="choice" aria-label="States of jobs">
+      <nav class="choice" aria-label="Job states">
         {STATES.map(({ state, label }) => (
           <a
             key={state}
@@ -136,8 +138,8 @@ function JobsHeading({ stats, shown }: StatsProps & { readonly shown: JobState }
       >
         <input
           name="id"
-          aria-label="Id of a job"
-          placeholder="Id of a job"
+          aria-label="Job id"
+          placeholder="Job id"
           required
           autocomplete="off"
           spellcheck={false}

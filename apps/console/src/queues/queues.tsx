@@ -38,8 +38,8 @@ function QueueList({ cursor }: { readonly cursor: string }) {
       <PolledAlert error={error} />
       {value.queues.length === 0 ? (
         <p class="empty">
-          {readsAll ? 'No queues.' : 'No queues that you may read.'} A queue appears with its first job, as
-          from <code>kv queue add mail hello</code>
+          {readsAll ? 'No queues.' : 'No queues that you can read.'} A queue appears when you add its first
+          job, for example with <code>kv queue add mail hello</code>
         </p>
       ) : (
         <div class="queue-list">

@@ -66,7 +66,7 @@ export function Schedules({ queue: key, total, onChange }: SchedulesProps) {
       <ActionButton
         class="danger"
         action={action}
-        question={`Remove the schedule ${escapeKey(name)}? An application may create it again at its start.`}
+        question={`Remove the schedule ${escapeKey(name)}? An application may recreate it on startup.`}
         work={() => remove(name)}
       >
         Remove
@@ -83,8 +83,8 @@ export function Schedules({ queue: key, total, onChange }: SchedulesProps) {
       )}
       {value !== undefined && value.cursor !== null && (
         <p class="muted">
-          These are the first {count(value.schedules.length)} of {count(total)}. The command{' '}
-          <code>kv queue schedules</code> prints all.
+          Showing the first {count(value.schedules.length)} of {count(total)}. Use{' '}
+          <code>kv queue schedules</code> to list all of them.
         </p>
       )}
       <Alert error={action.error} />

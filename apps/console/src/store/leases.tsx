@@ -39,7 +39,7 @@ function LeaseList({ cursor }: { readonly cursor: string }) {
     <>
       <PolledAlert error={error} />
       {value.leases.length === 0 ? (
-        <p class="empty">{readsAll ? 'No leases.' : 'No lease has a key that you may read.'}</p>
+        <p class="empty">{readsAll ? 'No leases.' : 'No leases with keys that you can read.'}</p>
       ) : (
         <Records columns={COLUMNS} rows={value.leases} identify={({ id }) => id} />
       )}
@@ -113,9 +113,7 @@ function Lease({ id }: { readonly id: string }) {
       <h1>Lease {id}</h1>
       <PolledAlert error={error} />
       {lease === undefined && error === undefined && <Loading what="lease" />}
-      {lease === 'ended' && (
-        <p class="empty">There is no such lease. It may have expired, or been revoked.</p>
-      )}
+      {lease === 'ended' && <p class="empty">Lease not found. It may have expired or been revoked.</p>}
       {lease !== undefined && lease !== 'ended' && <LeaseDetail lease={lease} />}
       <p>
         <a href="#/leases">All leases</a>
@@ -133,7 +131,9 @@ function LeaseDetail({ lease }: { readonly lease: LeaseResponse }) {
     await call(pathOf(id), { method: 'DELETE' });
     return 'Revoked.';
   };
-  const question = `Revoke this lease, and delete ${plural(keyCount, 'key')}? A client that holds a lock by it may notice too late, and go on working.`;
+  const question =
+    `Revoke this lease and delete ${plural(keyCount, 'key')}? A client that holds a lock through ` +
+    'it may not notice in time, and keep working.';
   return (
     <>
       <dl class="lease-facts">

@@ -50,15 +50,15 @@ function LockList({ prefix, cursor }: { readonly prefix: string; readonly cursor
         </p>
       )}
       {locks.length === 0 ? (
-        <p class="empty">{complete ? 'No lock is held.' : 'No lock was found.'}</p>
+        <p class="empty">{complete ? 'No locks are held.' : 'No locks found.'}</p>
       ) : (
         <Records columns={COLUMNS} rows={locks} identify={({ kind, name }) => `${kind} ${name}`} />
       )}
       <Pager page="locks" params={{ prefix }} cursor={cursor} next={value.cursor} />
       <p class="muted">
         {unreachable.length > 0 &&
-          `Clients that only watch a lock on ${unreachable.join(', ')} are missing. `}
-        Locks and elections that are a single key on a lease are among the <a href="#/leases">leases</a>.
+          `Clients that are only watching a lock on ${unreachable.join(', ')} are not shown. `}
+        Locks and elections that use a single key on a lease are listed under <a href="#/leases">leases</a>.
       </p>
     </>
   );

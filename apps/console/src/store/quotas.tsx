@@ -28,7 +28,7 @@ async function setQuota(body: Pick<Quota, 'prefix' | 'keysMax' | 'bytesMax'>): P
 /** An empty field removes that limit. */
 function askAboutDropped(before: Quota, after: Pick<Quota, 'keysMax' | 'bytesMax'>): string | undefined {
   const ask = (limit: string): string =>
-    `Also remove the limit of ${limit} from ${escapeKey(before.prefix)}? To keep it, enter it too.`;
+    `Also remove the limit of ${limit} from ${escapeKey(before.prefix)}? To keep it, enter it ` + 'again.';
   if (after.keysMax === 0 && before.keysMax !== undefined) return ask(plural(before.keysMax, 'key'));
   return after.bytesMax === 0 && before.bytesMax !== undefined ? ask(bytes(before.bytesMax)) : undefined;
 }
@@ -45,8 +45,11 @@ function askAboutRoom(
     ...(mayBeFull(bytesMax, before?.bytes) ? [bytes(bytesMax)] : []),
   ];
   if (limits.length === 0) return undefined;
-  const reason = before === undefined ? 'If it has that much already,' : 'It has that much already, so';
-  return `Limit ${escapeKey(prefix)} to ${limits.join(' and ')}? ${reason} writes that need more room are refused at once.`;
+  const reason = before === undefined ? 'If it already uses that much,' : 'It already uses that much, so';
+  return (
+    `Limit ${escapeKey(prefix)} to ${limits.join(' and ')}? ${reason} writes that need more ` +
+    'space will be rejected immediately.'
+  );
 }
 
 export function Quotas() {
@@ -64,7 +67,7 @@ export function Quotas() {
         <ActionButton
           class="danger"
           action={action}
-          question={`Remove the quota of ${escapeKey(prefix)}? Its keys stay.`}
+          question={`Remove the quota for ${escapeKey(prefix)}? Its keys are not affected.`}
           work={() => setQuota({ prefix })}
         >
           Remove
@@ -75,7 +78,7 @@ export function Quotas() {
   const submit = submitTo((field, form) =>
     action.run(async () => {
       const [keysMax, bytesMax] = [Number(field('keys')), Math.ceil(Number(field('mib')) * MIB)];
-      if (keysMax === 0 && bytesMax === 0) return 'Nothing was changed: enter at least one of the limits.';
+      if (keysMax === 0 && bytesMax === 0) return 'Nothing was changed: enter at least one limit.';
       const limits = { prefix: field('prefix'), keysMax, bytesMax };
       if (!confirmPrefix(limits.prefix)) return 'Nothing was changed.';
       const before = value?.quotas.find(({ prefix }) => prefix === limits.prefix);
@@ -99,10 +102,10 @@ export function Quotas() {
         <WildcardNotice key={prefix} prefix={prefix} />
       ))}
       <h2 class="quota-title">Set a quota</h2>
-      <form class="fields" onSubmit={submit} data-unsaved="the quota that you have entered">
+      <form class="fields" onSubmit={submit} data-unsaved="the quota you entered">
         <Field label="Prefix" name="prefix" placeholder="app/" required />
-        <Field label="Keys at most" name="keys" type="number" min="1" placeholder="no limit" />
-        <Field label="MiB at most" name="mib" type="number" min="0.001" step="any" placeholder="no limit" />
+        <Field label="Max keys" name="keys" type="number" min="1" placeholder="no limit" />
+        <Field label="Max MiB" name="mib" type="number" min="0.001" step="any" placeholder="no limit" />
         <button type="submit" disabled={action.isBusy}>
           Save
         </button>
@@ -124,17 +127,15 @@ export function QuotaBanner({ alarms }: { readonly alarms: readonly Alarm[] }) {
   );
   // A large write may have been refused far below the limit.
   const title = first
-    ? `The quota of ${escapeKey(first.prefix)} is full, or nearly so.`
+    ? `The quota for ${escapeKey(first.prefix)} is full or nearly full.`
     : alarms.find(({ type }) => type === 'quota-full')?.message;
   if (title === undefined)
-    return error === undefined ? null : (
-      <UnknownBanner title="The usage of the quotas is unknown." error={error} />
-    );
+    return error === undefined ? null : <UnknownBanner title="Could not load quota usage." error={error} />;
   return (
     <Banner level="warning" title={title}>
-      {others.length > 0 && `The same goes for ${plural(others.length, 'other')}.`}
+      {others.length > 0 && `The same applies to ${plural(others.length, 'other')}.`}
       <p class="muted">
-        A full quota refuses writes that need more room. <a href="#/quotas">See the quotas</a>
+        A full quota rejects writes that need more space. <a href="#/quotas">See the quotas</a>
       </p>
     </Banner>
   );
@@ -150,7 +151,7 @@ function Usage({ used, max, format }: UsageProps) {
   if (max === undefined)
     return (
       <>
-        {format(used)} <span class="muted">without a limit</span>
+        {format(used)} <span class="muted">(no limit)</span>
       </>
     );
   const share = used / max;

@@ -78,7 +78,7 @@ interface PagerProps {
 export function Pager({ page, params = {}, cursor, next }: PagerProps) {
   if (cursor === '' && next === null) return null;
   return (
-    <nav class="pager" aria-label="Further pages">
+    <nav class="pager" aria-label="Pagination">
       {cursor !== '' && <a href={linkTo(page, params)}>First page</a>}
       {next !== null && <a href={linkTo(page, { ...params, cursor: next })}>Next page</a>}
     </nav>

@@ -18,7 +18,7 @@ import { type Column, Gauge, Records } from './tables.js';
 const POLL_MS = 2_000;
 const WARNING_SHARE = 0.8;
 
-export const LIMITS_NAME = 'Limits per node and second';
+export const LIMITS_NAME = 'Per-node limits per second';
 
 export function Tenants() {
   const { value, error } = usePolled(
@@ -41,10 +41,9 @@ function TenantList({ nodes, unreachable = [] }: TenantsResponse) {
   return (
     <>
       <p class="muted">
-        A tenant is a user, or the address of a client that has not signed in. The rates are those of the last
-        five to ten seconds.
-        {!isComplete && ' Only the busiest tenants are listed.'}
-        {unreachable.length > 0 && ` Unknown on ${unreachable.join(', ')}.`}
+        A tenant is a user, or the address of a client that has not signed in. Rates cover the last five to
+        ten seconds.{!isComplete && ' Only the busiest tenants are listed.'}
+        {unreachable.length > 0 && ` No data from ${unreachable.join(', ')}.`}
       </p>
       {rows.length === 0 ? (
         <p class="empty">No client has read or written a key.</p>
@@ -74,9 +73,13 @@ function listColumns(nodes: readonly NodeTenants[], allOperations: number): read
     },
     { name: LIMITS_NAME, render: ({ name }) => <LimitUses uses={listLimitUses(nodes, name)} /> },
     { name: 'Bytes per second', class: 'number', render: ({ perSecond }) => bytes(perSecond.bytes) },
-    { name: 'Wait per second', class: 'number', render: ({ perSecond }) => duration(perSecond.waitedMs) },
+    {
+      name: 'Wait time per second',
+      class: 'number',
+      render: ({ perSecond }) => duration(perSecond.waitedMs),
+    },
     { name: 'Refused per second', class: 'number', render: ({ perSecond }) => formatRate(perSecond.refused) },
-    { name: 'Operations in all', class: 'number', render: ({ total }) => count(total.operations) },
+    { name: 'Total operations', class: 'number', render: ({ total }) => count(total.operations) },
   ];
 }
 

@@ -42,11 +42,11 @@ function WatchList({ nodes, unreachable = [] }: WatchesResponse) {
     <>
       <p class="muted">Open watches: {counts.length === 0 ? 'none' : counts.join(', ')}.</p>
       {rows.length === 0 ? (
-        <p class="empty">No client watches anything.</p>
+        <p class="empty">No active watches.</p>
       ) : (
         <Records columns={COLUMNS} rows={rows} identify={identify} />
       )}
-      {omitted > 0 && <p class="muted">Clients with fewer watches are left out: {count(omitted)}.</p>}
+      {omitted > 0 && <p class="muted">Clients with fewer watches are not shown ({count(omitted)}).</p>}
     </>
   );
 }
@@ -56,7 +56,7 @@ const COLUMNS: readonly Column<Row>[] = [
     name: 'Client',
     render: ({ client, address }) => (
       <>
-        {client ?? address ?? 'the application of the node'}
+        {client ?? address ?? 'the embedding application'}
         {client !== undefined && <small class="line">{address}</small>}
       </>
     ),

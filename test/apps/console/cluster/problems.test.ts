@@ -37,7 +37,10 @@ test('a dead node is one problem, with all that follows from it', (t) => {
   const { alarms, problems } = problemsOf(membersOf({}, {}, DOWN), { stateFormat: STATE_FORMAT - 1 });
   t.is(alarms.length, 3);
   t.like(problems, { length: 1, 0: { level: 'critical', nodes: ['n3'] } });
-  t.regex(problems[0]!.messages.join(' '), /^n3 does not answer\. 2 of 3 voters are up: if .* The upgrade /);
+  t.regex(
+    problems[0]!.messages.join(' '),
+    /^n3 is not responding\. 2 of 3 voters are up\. If .* The upgrade /,
+  );
 });
 
 test('an outage is as severe as the margin that it leaves', (t) => {
@@ -51,11 +54,11 @@ test('an outage is as severe as the margin that it leaves', (t) => {
   ].map((members) => problemsOf(members).texts);
   const noLeader = 'critical: There is no leader, so nothing can be written.';
   t.deepEqual(texts, [
-    ['warning: n5 does not answer. 4 of 5 voters are up; one may fail.'],
-    ['critical: n4 and n5 do not answer. 3 of 5 voters are up: if one more fails, writes stop.'],
-    ['warning: n4 does not answer. 3 of 3 voters are up; one may fail.'],
-    [`${noLeader} n3 does not answer. An election is in progress.`],
-    [`${noLeader} n2 and n3 do not answer. 1 of 3 voters is up, and 2 are needed.`],
+    ['warning: n5 is not responding. 4 of 5 voters are up. The cluster can tolerate one failure.'],
+    ['critical: n4 and n5 are not responding. 3 of 5 voters are up. If one more fails, writes will stop.'],
+    ['warning: n4 is not responding. 3 of 3 voters are up. The cluster can tolerate one failure.'],
+    [`${noLeader} n3 is not responding. An election is in progress.`],
+    [`${noLeader} n2 and n3 are not responding. 1 of 3 voters is up, and 2 are needed.`],
   ]);
 });
 
@@ -75,5 +78,5 @@ test('an outage ends with the status, although the last alarms still name it', (
   const { alarms } = problemsOf(membersOf({}, {}, DOWN));
   const status = { members: membersOf({}, {}, {}), leaderId: 'n1' };
   t.deepEqual(findProblems(status, alarms), []);
-  t.is(describeHealth(status), 'All 3 voters are up; one may fail.');
+  t.is(describeHealth(status), 'All 3 voters are up. The cluster can tolerate one failure.');
 });

@@ -61,7 +61,7 @@ function useExport(prefix: string) {
     try {
       const { file, keys, isOfOneRevision } = await exportKeys(prefix, signal, setExported);
       saveFile(file, nameFile(prefix));
-      return `Exported ${plural(keys, 'key')}${isOfOneRevision ? '' : ', of several revisions'}.`;
+      return `Exported ${plural(keys, 'key')}${isOfOneRevision ? '' : ' from several revisions'}.`;
     } catch (error) {
       if (signal.aborted) return 'The export was stopped, and nothing was saved.';
       throw error;
@@ -77,7 +77,9 @@ function deleteFolder(prefix: string, listing: Listing, onDeleted: () => void): 
   return {
     action: 'Delete folder',
     title: `Delete ${escapeKey(prefix)}?`,
-    effect: `It had ${isWhole ? '' : 'at least '}${plural(keys, 'key')} when it was listed. Every key in it is deleted, at any depth, including those that were written since.`,
+    effect:
+      `It had ${isWhole ? '' : 'at least '}${plural(keys, 'key')} when it was listed. This ` +
+      'deletes every key in it, at any depth, including keys written since then.',
     isDangerous: true,
     async work() {
       const signal = AbortSignal.timeout(DELETE_TIMEOUT_MS);

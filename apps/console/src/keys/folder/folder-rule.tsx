@@ -34,7 +34,7 @@ export function FolderRule({ prefix, round, action }: RuleProps & { readonly rou
   const own = overlapping.find((rule) => rule.prefix === prefix);
   const remove = async (): Promise<string> => {
     await call(PATH, { method: 'DELETE', query: { prefix } });
-    return 'The rule is removed.';
+    return 'Rule removed.';
   };
   if (isEditing)
     return <RuleForm prefix={prefix} rule={own} action={action} onClose={() => setEditing(false)} />;
@@ -42,8 +42,8 @@ export function FolderRule({ prefix, round, action }: RuleProps & { readonly rou
     <>
       {overlapping.map((rule) => (
         <p key={rule.prefix} class="muted">
-          The rule for <PrefixLink prefix={rule.prefix} /> keeps {plural(rule.changesMax, 'change')} of each
-          key, and uses {bytes(rule.bytes)} of {bytes(rule.bytesMax)}.
+          The rule for <PrefixLink prefix={rule.prefix} /> keeps {plural(rule.changesMax, 'change')} per key,
+          and uses {bytes(rule.bytes)} of {bytes(rule.bytesMax)}.
         </p>
       ))}
       {/* Rules must not overlap. */}
@@ -56,7 +56,10 @@ export function FolderRule({ prefix, round, action }: RuleProps & { readonly rou
             <ActionButton
               class="danger"
               action={action}
-              question={`Remove the rule for ${escapeKey(prefix)}, and all changes that it has kept? The keys stay.`}
+              question={
+                `Remove the rule for ${escapeKey(prefix)} and all its kept changes? The keys are ` +
+                'not affected.'
+              }
               work={remove}
             >
               Remove the rule
@@ -79,17 +82,17 @@ function RuleForm({ prefix, rule, action, onClose }: RuleFormProps) {
   const submit = submitTo((field) => {
     const [changesMax, bytesMax] = [Number(field('changes')), Math.ceil(Number(field('mib')) * MIB)];
     const isLower = rule !== undefined && (changesMax < rule.changesMax || bytesMax < rule.bytesMax);
-    if (isLower && !confirm('Lower the limits? The changes beyond them will be dropped.')) return;
+    if (isLower && !confirm('Lower the limits? Changes beyond the new limits will be dropped.')) return;
     action.run(async () => {
       await call(PATH, { method: 'PUT', body: { prefix, changesMax, bytesMax } });
       onClose();
-      return 'The rule is saved.';
+      return 'Rule saved.';
     });
   });
   return (
-    <form class="fields" onSubmit={submit} data-unsaved="the rule that you have entered">
+    <form class="fields" onSubmit={submit} data-unsaved="the rule you entered">
       <Field
-        label="Changes of each key"
+        label="Changes per key"
         name="changes"
         type="number"
         min="1"
@@ -98,7 +101,7 @@ function RuleForm({ prefix, rule, action, onClose }: RuleFormProps) {
         required
       />
       <Field
-        label="MiB in all"
+        label="Total MiB"
         name="mib"
         type="number"
         min={KEPT_BYTES_MIN / MIB}

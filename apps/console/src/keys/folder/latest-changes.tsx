@@ -55,12 +55,13 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
   return (
     <section class="versions latest" aria-label="Latest changes">
       <h3>Latest changes</h3>
-      {error !== undefined && <p class="muted">They can't be read: {error.message}</p>}
+      {error !== undefined && <p class="muted">Could not load the changes: {error.message}</p>}
       {error === undefined && isEmpty && (
         <p class="muted">
           {keptBy === undefined
-            ? 'None are kept for this folder. With a rule, an administrator can keep them with their authors.'
-            : 'None are kept so far.'}
+            ? 'No changes are kept for this folder. An administrator can add a rule to keep ' +
+              'changes and their authors.'
+            : 'No changes yet.'}
         </p>
       )}
       <ol>
@@ -77,7 +78,7 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
       </ol>
       {(cursor !== null || shown.length < groups.length) && (
         <button type="button" onClick={() => setPages(pages + 1)}>
-          Earlier ones
+          Earlier changes
         </button>
       )}
       {(action.message ?? action.error) !== undefined && <Outcome action={action} />}
@@ -98,9 +99,9 @@ async function bringBack({ key, revision }: KeptChangeSummary): Promise<string> 
   if (value === undefined)
     throw new ApiError(
       'revision-compacted',
-      `The last value of ${name} is erased or gone. A backup may have it.`,
+      `The last value of ${name} was erased or is no longer in the history. A backup may have it.`,
     );
-  const question = `Bring ${name} back with its last value?`;
+  const question = `Bring back ${name} with its last value?`;
   if (!confirm(isExpiring(last) ? `${question} ${EXPIRY_LOST}` : question)) return 'Nothing was written.';
   await replaceEntry(undefined, { key, ...value });
   return `Brought ${name} back.`;

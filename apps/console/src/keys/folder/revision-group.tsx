@@ -78,7 +78,7 @@ function UndoCommand({ prefix, revision }: { readonly prefix: string; readonly r
       <code>
         {start} <span>{end}</span>
       </code>
-      <CopyButton text={`${start} ${end}`} label="Copy undo" />
+      <CopyButton text={`${start} ${end}`} label="Copy undo command" />
     </div>
   );
 }

@@ -38,8 +38,8 @@ export function KeyList({ loaded, selected }: KeyListProps) {
       <PolledAlert error={error} />
       {next !== undefined && (
         <p class="notice">
-          <strong>Folders and keys may be missing.</strong> The list is loaded in the order of the names, and
-          has {plural(rows.length, 'row')} so far. Click More, enter a prefix, or choose another separator.
+          <strong>Folders and keys may be missing.</strong> The list loads in name order, and has{' '}
+          {plural(rows.length, 'row')} so far. Click More, enter a prefix, or choose another separator.
         </p>
       )}
       <ul class="rows" aria-busy={isLoading}>
@@ -78,13 +78,13 @@ export function KeyList({ loaded, selected }: KeyListProps) {
 }
 
 function SearchLink({ text }: { readonly text: string }) {
-  return text === '' ? null : <a href={linkTo('keys', { contains: text })}>Search for it inside names</a>;
+  return text === '' ? null : <a href={linkTo('keys', { contains: text })}>Search key names for this text</a>;
 }
 
 function describeTotal(listing: Listing): string {
   const { keys, isWhole } = countListed(listing);
   const size = listing.rows.reduce((sum, row) => sum + sizeOf(row), 0);
-  return `${plural(keys, 'key')}, ${bytes(size)} ${isWhole ? 'in all' : 'so far'}.`;
+  return `${plural(keys, 'key')}, ${bytes(size)} ${isWhole ? 'in total' : 'so far'}.`;
 }
 
 interface FolderItemProps {

@@ -38,7 +38,7 @@ export function SearchResults({ prefix, contains, selected }: ResultsProps) {
       <p class="list-foot">
         <span class="muted" role="status">
           {count(matches.length)} found among {plural(searched, 'key')}{' '}
-          {cursor === null ? 'in all' : 'so far'}.{isRunning && ' Searching …'}
+          {cursor === null ? 'in total' : 'so far'}.{isRunning && ' Searching …'}
         </span>
         {cursor !== null && (
           <button type="button" onClick={isRunning ? stop : goOn}>

@@ -14,8 +14,8 @@ const PAGE_ROWS = 10;
 const PAGE_CHANGES = 200;
 
 export const EXPIRY_LOST =
-  'That version had an expiry or a lease, but the key will be permanent. ' +
-  'A lock would stay held, and a session would never end.';
+  'That version had an expiry or a lease, but the key will be permanent. A lock would never be ' +
+  'released, and a session would never expire.';
 
 /** Loads a value, and again whenever one of the `inputs` changes. */
 export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, inputs: readonly unknown[]) {

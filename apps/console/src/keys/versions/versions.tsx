@@ -35,7 +35,7 @@ export function Versions(props: VersionsProps) {
       <h3>Versions</h3>
       <PolledAlert error={error} />
       {history === undefined && error === undefined && <Loading what="versions" />}
-      {history?.versions.length === 0 && <p class="muted">The history has no version of this key.</p>}
+      {history?.versions.length === 0 && <p class="muted">The history has no versions of this key.</p>}
       <ol>
         {versions.map((version, at) => (
           <Version key={identify(version)} {...props} version={version} previous={versions[at + 1]} />
@@ -64,13 +64,13 @@ function OlderVersions({ history: { versions, older, keptBy } }: { readonly hist
       may have them: see <code>kv restore --only-key</code>.{' '}
       {keptBy === undefined ? (
         <>
-          An administrator can keep future changes with their authors, on the page of the folder or with{' '}
+          An administrator can keep future changes with their authors, on the folder's page or with{' '}
           <code>kv keep</code>.
         </>
       ) : (
         <>
-          The rule for {escapeKey(keptBy)} keeps the changes since it was made, within the limits that{' '}
-          <code>kv keep</code> shows.
+          The rule for {escapeKey(keptBy)} keeps only changes made after it was created, within the limits
+          that <code>kv keep</code> shows.
         </>
       )}
     </p>
@@ -154,11 +154,11 @@ function askToRestore({ name, version, current }: VersionProps, value: WireValue
   const losesJson = findJsonLoss(current?.value, value.value ?? '') !== undefined;
   const isPermanent = (current?.ttlMs ?? current?.lease) === undefined;
   return [
-    `Write the value of revision ${version.revision} to ${escapeKey(name)}?`,
-    ...(losesJson ? ['The stored value is JSON, and that one is not.'] : []),
+    `Restore ${escapeKey(name)} to its value at revision ${version.revision}?`,
+    ...(losesJson ? ['The current value is JSON, but that version is not.'] : []),
     ...(isExpiring(version) && isPermanent ? [EXPIRY_LOST] : []),
     ...(!isExpiring(version) && !isPermanent
-      ? ['The key will lose its expiry or its lease, since that version was permanent.']
+      ? ['The key will lose its expiry or lease, because that version was permanent.']
       : []),
   ].join(' ');
 }

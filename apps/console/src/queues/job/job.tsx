@@ -61,14 +61,16 @@ export function JobPage({ queue, id, cursor }: JobPageProps) {
       {job === undefined && error === undefined && <Loading what="job" />}
       {job === null && (
         <p class="empty">
-          The queue <QueueLink queue={queue} /> has no job with this id. To find a job after its end, enqueue
-          it with <code>keepResultMs</code>.
+          The queue <QueueLink queue={queue} /> has no job with this id. To keep finished jobs, enqueue them
+          with <code>keepResultMs</code>.
         </p>
       )}
       {job && (
         <>
           {job.needsRoom === true && (
-            <p class="notice">It waits for room to store a step. Raise the quota, or remove jobs.</p>
+            <p class="notice">
+              This job is waiting for space to store a step. Raise the quota, or remove jobs.
+            </p>
           )}
           <Facts queue={queue} job={job} />
           <Steps
@@ -81,7 +83,9 @@ export function JobPage({ queue, id, cursor }: JobPageProps) {
           <Attempts job={job} />
           <ValueSection title="Value" text={job.value} base64={job.valueBase64} />
           <ValueSection title="Result" text={job.result} base64={job.resultBase64} />
-          {job.resultDropped === true && <p class="notice">A full quota had no room for its result.</p>}
+          {job.resultDropped === true && (
+            <p class="notice">The result was not stored, because a quota was full.</p>
+          )}
         </>
       )}
     </>
@@ -92,12 +96,12 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
   const { state, ttlMs, runAt, runTimeoutMs, progress, priority = 0 } = job;
   const times = { Enqueued: job.enqueuedAt, Ended: job.finishedAt };
   const texts = {
-    [job.children === undefined ? 'Waits for the message' : 'Waits for']: listAwaited(job),
+    [job.children === undefined ? 'Waiting for message' : 'Waiting for']: listAwaited(job),
     Children: job.children?.toLocaleString('en'),
     Group: job.group,
     Priority: priority === 0 ? undefined : String(priority),
     Schedule: job.schedule,
-    'Time for an attempt': runTimeoutMs === undefined ? undefined : duration(runTimeoutMs),
+    'Attempt timeout': runTimeoutMs === undefined ? undefined : duration(runTimeoutMs),
     Trace: job.traceparent?.split('-')[1],
   };
   return (
@@ -113,7 +117,9 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
       <Fact
         name={ATTEMPT_LABELS[state]}
         note={
-          job.suspect === true ? 'It may crash its workers, so it runs beside no other such job.' : undefined
+          job.suspect === true
+            ? 'This job may be crashing its workers, so it never runs alongside another suspect job.'
+            : undefined
         }
       >
         {job.attempt} of {job.maxAttempts}
@@ -127,7 +133,7 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
           ),
       )}
       {ttlMs !== undefined && state === 'active' && (
-        <Fact name="Claim ends" note="unless it is renewed">
+        <Fact name="Claim expires" note="unless renewed">
           in {duration(ttlMs)}
         </Fact>
       )}

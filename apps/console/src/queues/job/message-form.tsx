@@ -8,8 +8,8 @@ import { escapeKey } from '../../keys/escapes.js';
 
 const OUTCOMES: Readonly<Record<SendResponse['state'], string>> = {
   sent: 'Sent the message.',
-  duplicate: 'The job has that message already: nothing was changed.',
-  missing: 'That job has ended: nothing was changed.',
+  duplicate: 'The job already has that message: nothing was changed.',
+  missing: 'That job has already finished: nothing was changed.',
 };
 
 interface MessageFormProps {
@@ -29,7 +29,7 @@ export function MessageForm({ queue, id, name, action }: MessageFormProps) {
   return (
     <form
       class="fields job-message"
-      data-unsaved="the message that you have entered"
+      data-unsaved="the message you entered"
       onSubmit={submitTo((field, form) => action.run(() => send(field('value'), form)))}
     >
       <Field

@@ -117,7 +117,8 @@ function Step({ step, isStopped, from, to }: StepProps) {
         {kind !== 'message' &&
           finishedAt !== undefined &&
           ` ${kind === 'sleep' ? 'for' : 'after'} ${duration(Math.max(0, finishedAt - startedAt))}`}
-        {step.error !== undefined && ` in its attempt ${step.failedAttempts} (${step.error}), and pauses`}
+        {step.error !== undefined &&
+          ` on attempt ${step.failedAttempts} (${step.error}), and is waiting to retry`}
         {finishedAt === undefined && until !== undefined && ` until ${formatDate(until)}`}
         {attempt > 1 && `, in attempt ${attempt}`}
         {step.child && (
