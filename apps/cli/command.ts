@@ -1,9 +1,10 @@
 /** A commander `Command` whose handlers get a `Context`. */
 
-import { Command, type CommandOptions, type ParseOptionsResult } from 'commander';
+import { Command, type CommandOptions, type ErrorOptions, type ParseOptionsResult } from 'commander';
 import { closest, distance } from 'fastest-levenshtein';
 import { escapeRevokedToken } from './auth/revoke-token.js';
 import type { Context } from './context.js';
+import { withRemedy } from './options.js';
 
 /** Runs a command. Resolves with an exit code; any other value means success. */
 export type Handler<Args extends readonly unknown[]> = (context: Context, ...args: Args) => Promise<unknown>;
@@ -28,6 +29,10 @@ export class KVCommand extends Command {
   override parseOptions(words: string[]): ParseOptionsResult {
     this.#words = [...words];
     return super.parseOptions(escapeRevokedToken(words));
+  }
+
+  override error(message: string, options?: ErrorOptions): never {
+    return super.error(withRemedy(message, this), options);
   }
 
   override createCommand(name?: string): KVCommand {
@@ -68,14 +73,16 @@ export class KVCommand extends Command {
   /** Ends with the error for a word that names none of its subcommands. */
   refuseCommand(word: string): never {
     const names = this.commands.map((known) => known.name());
-    const near = closest(word, names);
-    const hint = distance(word, near) <= 2 ? `\n(Did you mean ${near}?)` : '';
+    // People who know Redis type `SET`.
+    const lower = word.toLowerCase();
+    const near = closest(lower, names);
+    const hint = distance(lower, near) <= 2 ? `\n(Did you mean ${near}?)` : '';
     return this.error(`error: unknown command '${word}'${hint}`);
   }
 
   /** Adds the option of a command that calls `confirmOnTerminal`. */
   asksFirst(): this {
-    return this.option('-y, --yes', 'on a terminal: do not ask first');
+    return this.option('-y, --yes', 'skip the confirmation in a terminal');
   }
 
   /** Appends examples to the help. `lines` must start with a line feed. */

@@ -37,7 +37,8 @@ function parseText(text: string, refuse: (fault: string) => never, style: DateSt
     readTime(words, {
       ...style,
       spellings: `write it as ${EXAMPLE}`,
-      refuse: (why) => refuse(`has no certain meaning as ${JSON.stringify(text.slice(0, 80))}: ${why}`),
+      refuse: (why) =>
+        refuse(`is not a valid, unambiguous date (${JSON.stringify(text.slice(0, 80))}): ${why}`),
     });
   const [, year, month, day, hours = '00', minutes = '00', seconds = '00'] = COMPACT.exec(text) ?? [];
   if (year !== undefined) return read(`${[year, month, day].join('-')} ${hours}:${minutes}:${seconds}`);
@@ -46,7 +47,8 @@ function parseText(text: string, refuse: (fault: string) => never, style: DateSt
   // It may be a duration, the serial number of a day in a spreadsheet, or 0 for never.
   if (/^\d{1,9}(?:[.,]\d+)?$/.test(text))
     return refuse(
-      `is too small for milliseconds since 1970; write a time such as ${EXAMPLE}, or format the cell of a spreadsheet as a date`,
+      `is too small for milliseconds since 1970; write a time such as ${EXAMPLE}, or format the ` +
+        'spreadsheet cell as a date',
     );
   return read(text);
 }

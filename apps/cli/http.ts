@@ -20,7 +20,7 @@ export function urlOf(endpoint: string, path: string, { tls }: Access): URL {
 
 /** The address leads to another cluster than that of the command. */
 export function describeOtherCluster(endpoint: string, clusterId: string): string {
-  return `from here, ${endpoint} leads to another cluster (${clusterId})`;
+  return `from this machine, ${endpoint} reaches a different cluster (${clusterId})`;
 }
 
 /** Reads the response to `openStream`, whatever its status. Rejects after `ms` without one. */
@@ -53,8 +53,8 @@ export function describeAnswer({
   readonly status: number;
   readonly body: unknown;
 }): string {
-  if (status === 200) return 'the answer is not that of a node';
-  return stringIn(body, 'detail') ?? `it responds with status ${status}`;
+  if (status === 200) return 'the response is not from a quorumkv node';
+  return stringIn(body, 'detail') ?? `it returned status ${status}`;
 }
 
 /** A node has found a mistake in the request, which every other node would find as well. */
@@ -90,7 +90,7 @@ export async function tryEndpoints<T>(
 
 /** GETs JSON from the first endpoint that succeeds, for routes that the SDK has no method for. */
 export function getFromAny(context: RequestContext, path: string): Promise<unknown> {
-  return callAny(context, path, { unsupported: 'not supported by its release' });
+  return callAny(context, path, { unsupported: "not supported by this node's version" });
 }
 
 interface Call {
@@ -135,7 +135,9 @@ export function warnIfNotReady(context: Context): () => void {
     if (reasons.includes(undefined) || signal.aborted) return;
     const reason = reasons.find((given) => given !== null);
     const state =
-      reason === undefined ? `responds yet at ${context.endpoints.join(', ')}` : `is ready yet: ${reason}`;
+      reason === undefined
+        ? `is responding yet at ${context.endpoints.join(', ')}`
+        : `is ready yet: ${reason}`;
     warn(`no node ${state}`);
   };
   const timer = setTimeout(() => void report(), WARN_AFTER_MS);

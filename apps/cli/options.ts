@@ -1,6 +1,6 @@
 /** Parsers for arguments and options. Every command loads this file, so keep its imports light. */
 
-import { InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { hideSecretsInUsage } from '../../configs/sources/usage-error.js';
 import { TIMER_MS_MAX, TTL_MS_MAX } from '../../api/limits.js';
 import { splitList } from '../../configs/sources/peers.js';
@@ -60,7 +60,7 @@ export const parseRoles = listOf('role');
 function listOf(what: string): (text: string) => string[] {
   return (text) => {
     const list = splitList(text);
-    if (list.length === 0) throw new InvalidArgumentError(`Name at least one ${what}.`);
+    if (list.length === 0) throw new InvalidArgumentError(`Expected at least one ${what}.`);
     return list;
   };
 }
@@ -75,7 +75,7 @@ export function countUpTo(max: number, what: string): (text: string) => number {
     if (separator !== undefined) throw new InvalidArgumentError(`It ${separator}.`);
     const n = Number(text);
     if (Number.isInteger(n) && n >= 1 && n <= max) return n;
-    throw new InvalidArgumentError(`Give ${what}.`);
+    throw new InvalidArgumentError(`Expected ${what}.`);
   };
 }
 
@@ -84,7 +84,9 @@ export function parseEncoding(label: string): string {
   try {
     return new TextDecoder(label).encoding;
   } catch {
-    throw new InvalidArgumentError('Give a name such as utf-8, utf-16le, windows-1252 or shift_jis.');
+    throw new InvalidArgumentError(
+      'Expected an encoding such as utf-8, utf-16le, windows-1252 or shift_jis.',
+    );
   }
 }
 
@@ -95,9 +97,19 @@ export function refuseFlags(flags: object, names: readonly string[], reason: str
 }
 
 /** Adds a likely remedy to a message of commander, and hides the secrets in it. */
-export function withRemedy(message: string): string {
+export function withRemedy(message: string, command: Command): string {
+  if (command.name() === 'get' && message.startsWith("error: unknown option '--prefix"))
+    return "error: unknown option '--prefix'; to read the keys with a prefix, use kv list PREFIX";
+  // In Redis, an expiry follows the value: `SET k v EX 60`.
+  const setHint = /\b[ep]x \d/i.test(command.args.slice(2).join(' '))
+    ? 'To set an expiry, use --ttl, as in --ttl 60s.'
+    : 'A value with spaces goes in quotes.';
   return hideSecretsInUsage(message)
-    .replace(/^(error: too many arguments for 'set'\.) .*/, '$1 A value with spaces goes in quotes.')
+    .replace(/^(error: too many arguments for 'set'\.) .*/, `$1 ${setHint}`)
+    .replace(
+      /^(error: too many arguments for 'snapshot'\.) .*/,
+      '$1 To save the data to a file, use kv backup FILE.',
+    )
     .replace(
       /^error: too many arguments for '(?:init|renew)'\..*/,
       '$& Separate hosts by commas without spaces, as in a,b,c, and quote a path with spaces.',
@@ -110,5 +122,5 @@ export function withRemedy(message: string): string {
 
 export function parseInteger(text: string): number {
   if (/^-?\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
-  throw new InvalidArgumentError('Give a whole number.');
+  throw new InvalidArgumentError('Expected a whole number.');
 }

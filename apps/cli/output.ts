@@ -50,12 +50,16 @@ export function remedyOf(error: unknown): string | undefined {
   const { code, cause } = error as { readonly code?: unknown; readonly cause?: unknown };
   if (typeof code === 'string') {
     if (/SELF_SIGNED_CERT|UNABLE_TO_(GET|VERIFY)/.test(code))
-      return 'give the certificate of its authority with --ca';
+      return "pass the cluster's CA certificate with --ca";
     if (code === 'CERT_HAS_EXPIRED')
-      return 'that is the CA in --ca or the certificate of the node: renew it, for example with kv certs renew';
-    if (code === 'CERT_NOT_YET_VALID') return 'compare the clocks of this machine and of the node';
-    if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return 'use a host name from the certificate in --endpoints';
-    if (code === 'unauthenticated') return 'set KV_TOKEN to a token of this cluster';
+      return (
+        "either the CA in --ca or the node's certificate has expired: renew it, for example with " +
+        'kv certs renew'
+      );
+    if (code === 'CERT_NOT_YET_VALID') return 'check the clocks on this machine and on the node';
+    if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+      return 'in --endpoints, use a host name that the certificate lists';
+    if (code === 'unauthenticated') return 'set KV_TOKEN to a token for this cluster';
     if (code === 'unavailable')
       return (
         remedyOf(cause) ??

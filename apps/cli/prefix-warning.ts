@@ -8,8 +8,11 @@ import { warn } from './output.js';
 export function warnIfPattern(prefix: unknown): void {
   if (typeof prefix !== 'string' || !prefix.includes('*')) return;
   const meant = prefix.replace(/(?<!\*)\*+$/, '');
-  const remedy = meant.includes('*') ? 'name each prefix in full' : `did you mean ${quoteForShell(meant)}?`;
-  warn(`a prefix is no pattern, so ${quoteForShell(prefix)} matches only keys with a literal *; ${remedy}`);
+  const remedy = meant.includes('*') ? 'pass each prefix in full' : `did you mean ${quoteForShell(meant)}?`;
+  warn(
+    `prefixes don't support wildcards, so ${quoteForShell(prefix)} matches only keys with a ` +
+      `literal *; ${remedy}`,
+  );
 }
 
 /**

@@ -61,7 +61,7 @@ export function parseTime(text: string, nowMs: number): ParsedTime {
   const timeMs = readAgo(text, nowMs, refuse);
   const parsed = timeMs === undefined ? readTime(text, { nowMs, spellings: SPELLINGS, refuse }) : { timeMs };
   if (parsed.timeMs <= nowMs) return parsed;
-  const zone = parsed.assumedZone === undefined ? '' : ` in the zone ${parsed.assumedZone}`;
+  const zone = parsed.assumedZone === undefined ? '' : ` in time zone ${parsed.assumedZone}`;
   return refuse(`that is in the future${zone}; it is ${formatTime(nowMs)} now`);
 }
 
@@ -120,12 +120,12 @@ function readAgo(text: string, nowMs: number, refuse: (why: string) => never): n
 
 function readCalendarTime(words: string, { nowMs, spellings, refuse }: Reading): ParsedTime {
   const clock = CLOCK.exec(words);
-  if (clock === null) return refuse(`it has no time of day; ${spellings}`);
+  if (clock === null) return refuse(`the time of day is missing; ${spellings}`);
   const [all, hours, minutes, seconds = '0', fraction = '', half, utc, sign, zoneHours, zoneMinutes] = clock;
   const hour = half === undefined ? Number(hours) : (Number(hours) % 12) + (half === 'pm' ? 12 : 0);
   if (Number(hours) > (half === undefined ? 23 : 12) || Number(minutes) > 59 || Number(seconds) > 59)
-    return refuse('there is no such time of day');
-  if (Number(zoneHours) > 14 || Number(zoneMinutes) > 59) return refuse('there is no such zone');
+    return refuse('invalid time of day');
+  if (Number(zoneHours) > 14 || Number(zoneMinutes) > 59) return refuse('invalid time zone offset');
   const isLocal = utc === undefined && sign === undefined;
   const givenOffsetMs =
     (sign === '-' ? -1 : 1) * (Number(zoneHours ?? 0) * HOUR_MS + Number(zoneMinutes ?? 0) * 60_000);
@@ -136,7 +136,7 @@ function readCalendarTime(words: string, { nowMs, spellings, refuse }: Reading):
   if (day === undefined) return refuse(`${spellings}; a zone is UTC or an offset such as +02:00`);
   const milliseconds = Number(fraction.padEnd(3, '0').slice(0, 3));
   const shown = new Date(Date.UTC(day[0], day[1] - 1, day[2], hour, Number(minutes), Number(seconds)));
-  if (dayOf(shown.getTime()).join() !== day.join()) return refuse('there is no such day');
+  if (dayOf(shown.getTime()).join() !== day.join()) return refuse('invalid date');
   const shownMs = shown.getTime() + milliseconds;
   if (!isLocal) return { timeMs: shownMs - givenOffsetMs };
 
@@ -145,7 +145,7 @@ function readCalendarTime(words: string, { nowMs, spellings, refuse }: Reading):
   const [offsetMs, other] = [...offsets].filter((each) => localOffsetMs(shownMs - each) === each);
   if (offsetMs !== undefined && other === undefined) return { timeMs: shownMs - offsetMs, assumedZone };
   const how = offsetMs === undefined ? 'skipped that time' : 'showed that time twice';
-  return refuse(`the clocks of ${assumedZone} ${how}; add UTC or an offset such as +02:00`);
+  return refuse(`clocks in ${assumedZone} ${how}; add UTC or an offset such as +02:00`);
 }
 
 /** @param shownNowMs what the clocks of the zone show now, as if that were UTC */

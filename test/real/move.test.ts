@@ -123,7 +123,7 @@ test.serial(
       async () => Number((await timeToLive(old, HOLDER)).TTL) < TTL_SECONDS - 5,
       STEP_MS_MAX,
     );
-    t.regex(await kv('import', '--from-etcd', old.urls[0]!), /3 leases came along.*\nit is safe to switch/);
+    t.regex(await kv('import', '--from-etcd', old.urls[0]!), /copied 3 leases.*\nit is safe to switch/);
     t.deepEqual(await readContent(store), await readContent(old));
     t.deepEqual(await continuesAbove(old, store), [true, true, true]);
     const moved = await timeToLive(store, HOLDER);
@@ -138,7 +138,7 @@ test.serial(
   async (t) => {
     const { old, store, kv } = await stores();
     const command = ['import', '--from-etcd', old.urls[0]!];
-    await t.throwsAsync(kv(...command, '--follow'), { message: /has keys already; --replace/ });
+    await t.throwsAsync(kv(...command, '--follow'), { message: /already has keys; use --replace/ });
     await put(store, 'only-here');
     const following = await startFollowing(t, [...store.kv, ...command, '--replace']);
     await old.cluster.kill(old.cluster.nodes[0]!);
@@ -155,7 +155,9 @@ test.serial(
       for (let n = 0; isWriting; n += 1) await put(old, 'counter', String(n));
     };
     following.pressEnter();
-    const warned = following.waitForOutput("don't switch yet: etcd still changes, such as the key counter");
+    const warned = following.waitForOutput(
+      "don't switch yet: etcd is still being written to, for example the key counter",
+    );
     await Promise.all([write(), warned.finally(() => (isWriting = false))]);
     await following.waitUntilSafe();
     t.deepEqual(await readContent(store), await readContent(old));
@@ -170,9 +172,12 @@ test.serial('a snapshot file of etcd is imported, and a damaged one changes noth
   const whole = readFileSync(path.join(folder, 'etcd.db'));
   const before = await readContent(store);
   for (const [bytes, message] of [
-    [whole.subarray(0, 100_000), /bad\.db is damaged: it ends after 100000 of \d+ bytes; save a new one/],
-    [Buffer.from(whole).fill('?', 50_000, 50_008), /bad\.db is damaged: its checksum is wrong/],
-    [Buffer.from('{"key":"a"}\n'), /bad\.db is not a snapshot of etcd/],
+    [
+      whole.subarray(0, 100_000),
+      /bad\.db is damaged: the file ends after 100000 of \d+ bytes; save a new one/,
+    ],
+    [Buffer.from(whole).fill('?', 50_000, 50_008), /bad\.db is damaged: checksum mismatch/],
+    [Buffer.from('{"key":"a"}\n'), /bad\.db is not an etcd snapshot/],
   ] as const) {
     writeFileSync(path.join(folder, 'bad.db'), bytes);
     await t.throwsAsync(kv('import', '--from-etcd', 'bad.db', '--replace'), { message });
@@ -196,7 +201,7 @@ test.serial('a packed snapshot is unpacked, or refused with the name of its form
   await t.throwsAsync(importFile('packed.tgz'), { message: /packed\.tgz is a tar archive; unpack it/ });
   await t.throwsAsync(importFile('cut.gz'), { message: /cut\.gz is damaged: unexpected end of file/ });
   await t.throwsAsync(kv('import', 'packed.db.gz'), {
-    message: /a snapshot of etcd: use `kv import --from-etcd/,
+    message: /an etcd snapshot: use `kv import --from-etcd/,
   });
   await importFile('packed.db.gz');
   t.deepEqual(await readContent(store), await readContent(old));
@@ -245,11 +250,11 @@ test.serial('keys that are too long are all named, and a lease of 10,112 keys co
   for (const name of ['long/a', 'long/b']) await put(old, name.padEnd(5000, '.'));
   await t.throwsAsync(kv('import', '--from-etcd', old.urls[0]!), {
     message:
-      /the key "long\/a\.+"… of 5000 bytes must not be longer than 4096.*\n.*"long\/b.*\nkv: nothing was copied/,
+      /the key "long\/a\.+"… \(5000 bytes\) must not be longer than 4096.*\n.*"long\/b.*\nkv: nothing was copied/,
   });
   t.false('kvs' in (await readAll(store)));
   await etcdctl('del long/ --prefix');
-  t.regex(await kv('import', '--from-etcd', old.urls[0]!), /^imported 10112 entries.*\n1 leases came along/);
+  t.regex(await kv('import', '--from-etcd', old.urls[0]!), /^imported 10112 entries.*\ncopied 1 leases/);
   await Promise.all([old, store].map((one) => one.call('/v3/lease/revoke', { ID: HOLDER })));
   t.false('kvs' in (await readAll(store)));
 });
@@ -281,12 +286,12 @@ test.serial('users and roles come along, and no switch to an open cluster is cal
   const check = async (output: string): Promise<void> => {
     t.notRegex(output, /safe to switch/);
     for (const step of [
-      /2 users and 2 roles came along\ndon't switch yet/,
-      /- the role "admin" stayed behind/,
-      /- the role logger lacks its permission to write without reading \(only the key "log"\)/,
-      /- the user "system:ci" stayed behind/,
+      /copied 2 users and 2 roles\ndon't switch yet/,
+      /- the role "admin" was not copied/,
+      /- the role logger did not get its permission to write without reading \(only the key "log"\)/,
+      /- the user "system:ci" was not copied/,
       /- these users have no password or token yet: app, root;/,
-      /- the cluster admits everybody, but etcd does not/,
+      /- the cluster allows anonymous access, but etcd does not/,
     ])
       t.regex(output, step);
     t.is(await etcdctl('role get app', store), await etcdctl('--user root:p@ss/word role get app'));

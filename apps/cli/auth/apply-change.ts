@@ -26,7 +26,7 @@ export async function applyChange(
   await change();
   if (effect === undefined) return;
   const commands = (effect.undo ?? []).map((words) => ['kv auth', ...words.map(quoteForShell)].join(' '));
-  warn(commands.length === 0 ? effect.report : `${effect.report}; to undo that: ${commands.join(' && ')}`);
+  warn(commands.length === 0 ? effect.report : `${effect.report}; to undo: ${commands.join(' && ')}`);
 }
 
 /** The words of a command. An argument that begins with a dash has to follow `--`. */

@@ -11,15 +11,17 @@ import { allow, deleteRole, forget, listRoles } from './roles.js';
 import { changeUser, deleteUser, listUsers, setUser } from './users.js';
 
 export function addAuthCommands(program: KVCommand): void {
-  const auth = program.addGroup('auth', 'Manage users, roles, tokens and quotas.', listUsers).examples(`
+  const auth = program.addGroup('auth', 'Manage users, roles, tokens and quotas.', listUsers).examples(
+    `
   kv auth allow app write app/          the role app may write keys that start with app/
   kv auth allow app deny app/secret/    the longest matching prefix wins
   kv auth users set alice --roles app
   kv auth tokens create alice           prints a token for KV_TOKEN, once
   kv auth tokens revoke alice 1a2b3c4d
-  kv auth enable                        nodes require credentials from now on
+  kv auth enable                        require credentials on every node
 
-Create the first administrator with kv-server --add-admin NAME.`);
+Create the first administrator with kv-server --add-admin NAME.`,
+  );
   addUsers(auth);
   addRoles(auth);
   addQuotas(auth);
@@ -38,11 +40,19 @@ function addUsers(auth: KVCommand): void {
   const users = auth.add('users', 'Print users, their roles, tokens and limits.', listUsers);
   users
     .add('set <name>', 'Create or change a user.', setUser)
-    .option('--roles <list>', 'replaces the current roles; admin allows everything', parseRoles)
-    .option('--rate <number>', 'requests per second; 0: the limit configured on the nodes')
-    .option('--operations <number>', 'keys and jobs per second; 0 as for --rate', zeroOr(parseCount))
-    .option('--bytes <size>', 'their size per second, such as 10MiB; 0 as for --rate', zeroOr(parseSize))
-    .option('--password', 'read a password from standard input; for clients of the etcd API')
+    .option('--roles <list>', "replace the user's roles; admin allows everything", parseRoles)
+    .option('--rate <number>', "requests per second; 0 uses the nodes' default limit")
+    .option(
+      '--operations <number>',
+      "keys and jobs per second; 0 uses the nodes' default limit",
+      zeroOr(parseCount),
+    )
+    .option(
+      '--bytes <size>',
+      "bytes per second, such as 10MiB; 0 uses the nodes' default limit",
+      zeroOr(parseSize),
+    )
+    .option('--password', 'read a password for etcd clients from standard input')
     .asksFirst();
   users.add('delete <name>', 'Delete a user and its tokens.', deleteUser).asksFirst();
   const changeRoles =
@@ -65,35 +75,38 @@ function addUsers(auth: KVCommand): void {
     .add('revoke <user>', 'Revoke a token on every node.', revokeToken)
     .argument('<id>', 'as printed by kv auth users, or the token itself')
     .hook('preAction', ({ args: [, id = '', ...further] }) => {
-      if (further.length > 0) warn(`this revokes only one token, ${toTokenId(id)}; run it once for each`);
+      if (further.length > 0)
+        warn(`only the first token (${toTokenId(id)}) is revoked; run the command once per token`);
     });
 }
 
 function addRoles(auth: KVCommand): void {
   auth
-    .add('roles', 'Print roles and their rights.', listRoles)
-    .add('delete <name>', 'Delete a role that no user has.', deleteRole);
+    .add('roles', 'Print roles and their rules.', listRoles)
+    .add('delete <name>', 'Delete an unused role.', deleteRole);
   auth
-    .add('allow <role>', 'Set the right of a role on keys with a prefix.', allow)
+    .add('allow <role>', "Set a role's access to a key prefix.", allow)
     .addArgument(new Argument('<right>').choices(['read', 'write', 'deny']))
     .argument('<prefix>', "'' matches every key");
-  auth.add('forget <role> <prefix>', 'Remove the rule of a role for a prefix.', forget).asksFirst();
+  auth.add('forget <role> <prefix>', "Remove a role's rule for a prefix.", forget).asksFirst();
 }
 
 function addQuotas(auth: KVCommand): void {
   auth
-    .add('quotas', 'Print the quotas of prefixes, and their usage.', listQuotas)
-    .argument('[prefix]', 'print only its quota; exits with 2 if it has none');
+    .add('quotas', 'Print quotas and their usage.', listQuotas)
+    .argument('[prefix]', 'print only this quota; exit with 2 if there is none');
   auth
-    .add('quota <prefix>', 'Set the quota of a prefix. A limit that is not given is removed.', setQuota)
-    .examples(`
+    .add('quota <prefix>', "Set a prefix's quota. Any limit you omit is removed.", setQuota)
+    .examples(
+      `
   kv auth quota shop/ --keys 1000 --bytes 1GiB
-  kv auth quota shop/ --keys 2000 --keep-other   the limit of bytes stays
+  kv auth quota shop/ --keys 2000 --keep-other   keeps the byte limit
   kv auth quota shop/ --delete
-  kv auth quotas shop/                           only prints it`)
+  kv auth quotas shop/                           prints the quota`,
+    )
     .option('--keys <number>', 'the maximum number of keys', parseCount)
     .option('--bytes <size>', 'the maximum size of keys and values, such as 10MiB', parseSize)
-    .option('--keep-other', 'keep the limit that is not given')
+    .option('--keep-other', 'keep the limit that you omit')
     .addOption(new Option('--delete', 'delete the quota').conflicts(['keys', 'bytes', 'keepOther']))
     .asksFirst();
 }

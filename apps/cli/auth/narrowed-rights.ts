@@ -63,8 +63,11 @@ function describeLoss(added: RoleRule, roles: readonly Role[]): string | undefin
   const hasRange = roles.some(({ ranges = [] }) => ranges.some((range) => allowsWrites(range, prefix)));
   if (right === 'read' && (old.prefix === prefix || hasRange)) return undefined;
   const lost = right === 'deny' && old.right === 'write' ? 'read or write' : old.right;
-  const why = old.prefix === prefix ? 'deny wins for the same prefix' : 'the longest prefix decides';
-  return `may not ${lost} ${quoteForShell(prefix)}, since the rule ${describeRule(added)} overrides ${describeRule(old)}; ${why}`;
+  const why = old.prefix === prefix ? 'deny wins for the same prefix' : 'the longest matching prefix wins';
+  return (
+    `may not ${lost} ${quoteForShell(prefix)}, because the rule ${describeRule(added)} overrides ` +
+    `${describeRule(old)}; ${why}`
+  );
 }
 
 function findDecidingRule(roles: readonly Role[], key: string): RoleRule | undefined {
@@ -83,5 +86,5 @@ function allowsWrites(range: RangeRule, prefix: string): boolean {
 }
 
 function describeRule({ right, prefix, role }: RoleRule): string {
-  return `${right} ${quoteForShell(prefix)} of ${role}`;
+  return `${right} ${quoteForShell(prefix)} (role ${role})`;
 }

@@ -73,12 +73,12 @@ function findEffect(prefix: string, before: Limits | undefined, after: Limits): 
   const undo = [commandWords('quota', [prefix], toOptions(restored))];
   return isDeleted
     ? {
-        question: `Delete the quota of ${name} (${dropped})? "kv auth quotas" only shows it.`,
-        report: `deleted the quota of ${name} (${dropped})`,
+        question: `Delete the quota for ${name} (${dropped})? To view it instead, use "kv auth quotas".`,
+        report: `deleted the quota for ${name} (${dropped})`,
         undo,
       }
     : {
-        question: `Also remove the limit of ${dropped} from ${name}? With --keep-other, it stays.`,
+        question: `Also remove the limit of ${dropped} from ${name}? To keep it, pass --keep-other.`,
         report: `removed the limit of ${dropped} from ${name}`,
         undo,
       };

@@ -26,7 +26,7 @@ export async function revokeToken(
   if (TOKEN.test(name.trim())) {
     const { users } = await client.auth.status({ signal });
     if (!users.some((user) => user.name === name))
-      throw new Error('give the user first, and then the token or its id');
+      throw new Error('pass the user name first, then the token or its id');
   }
   // Only the id is sent, since the path of a request appears in errors and in the logs of proxies.
   const id = toTokenId(idOrToken);

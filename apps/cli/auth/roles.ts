@@ -36,7 +36,7 @@ export async function allow(context: Context, name: string, right: AccessRule['r
   const role = status.roles.find((one) => one.name === name);
   const old = role?.rules.find((rule) => rule.prefix === prefix && rule.right !== right);
   const replaced = old && {
-    report: `replaced the rule ${describeRule(old)} of ${name}`,
+    report: `replaced the rule ${describeRule(old)} in role ${name}`,
     undo: [allowWords(name, old)],
   };
   await applyChange(context, {}, role === undefined ? describeCreation(name) : replaced, () =>
@@ -53,7 +53,10 @@ export async function forget(context: Context, name: string, prefix: string, fla
   if (role === undefined)
     effect = { question: `There is no role ${name}. Create it without rules?`, ...describeCreation(name) };
   else if (old !== undefined)
-    effect = { report: `removed the rule ${describeRule(old)} of ${name}`, undo: [allowWords(name, old)] };
+    effect = {
+      report: `removed the rule ${describeRule(old)} from role ${name}`,
+      undo: [allowWords(name, old)],
+    };
   // Otherwise the command may remove a permission of the etcd API.
   else if (role.ranges === undefined) effect = { report: `${name} has no rule for ${quoteForShell(prefix)}` };
   await applyChange(context, flags, effect, () =>
@@ -65,7 +68,7 @@ export async function deleteRole(context: Context, name: string): Promise<void> 
   const { client, signal } = context;
   const role = await findRole(context, name);
   const ranges = (role?.ranges ?? []).map((rule) => `${rule.right} ${describeKeys(rule)}`);
-  const lost = ranges.length === 0 ? '' : `, whose permissions of the etcd API were ${ranges.join(', ')}`;
+  const lost = ranges.length === 0 ? '' : `, whose etcd permissions were ${ranges.join(', ')}`;
   const effect = {
     report: role === undefined ? `there is no role ${name}` : `deleted the role ${name}${lost}`,
     undo: (role?.rules ?? []).map((rule) => allowWords(name, rule)),

@@ -36,7 +36,7 @@ export async function listUsers(context: Context): Promise<void> {
 function fetchUsage(context: Context) {
   return fetchTenants(context, TENANTS_LIMIT_MAX).catch((error: unknown) => {
     context.signal.throwIfAborted();
-    warn(`the usage of the limits is unknown: ${messageOf(error)}`);
+    warn(`could not read current usage: ${messageOf(error)}`);
     return [];
   });
 }
@@ -87,7 +87,9 @@ function refuseTokens(words: readonly string[], users: readonly User[]): void {
     const token = tokens.find(({ id }) => ids.includes(id));
     if (token === undefined) continue;
     const command = commandWords('tokens revoke', [name, token.id]).map(quoteForShell).join(' ');
-    throw new Error(`no role was removed, since you gave a token; to revoke that: kv auth ${command}`);
+    throw new Error(
+      `no role was removed, because you passed a token; to revoke the token: kv auth ${command}`,
+    );
   }
 }
 
@@ -135,7 +137,7 @@ function describeDeletion(user: User): Effect {
     ...(tokens.length === 0 ? [] : [tokens.length === 1 ? 'its token' : `its ${tokens.length} tokens`]),
     ...(user.hasPassword ? ['its password'] : []),
   ].join(' and ');
-  const what = `the user ${name}${secrets === '' ? '' : `, with ${secrets}, which can't be restored`}`;
+  const what = `the user ${name}${secrets === '' ? '' : ` and ${secrets} (this can't be undone)`}`;
   const options = [
     ...(roles.length === 0 ? [] : ['--roles', roles.join(',')]),
     ...(requestsPerSecond === undefined ? [] : ['--rate', String(requestsPerSecond)]),

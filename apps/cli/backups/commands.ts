@@ -19,7 +19,7 @@ interface RestoreFlags extends Partial<PrefixFlags> {
   readonly prefix?: string;
 }
 
-const FROM = ['--from <target>', 'the backups.to of the cluster: a directory or s3://bucket/prefix'] as const;
+const FROM = ['--from <target>', "the cluster's backups.to: a directory or s3://bucket/prefix"] as const;
 const PREFIX_FLAGS = ['onlyMissing', 'overwriteExpiring', 'queues', 'dryRun', 'yes'];
 const ARCHIVE_FLAGS = [
   'at',
@@ -36,13 +36,11 @@ const ARCHIVE_FLAGS = [
 
 export function addRestoreCommands(program: KVCommand): void {
   addRestoreCommand(program);
-  const backups = program
-    .command('backups')
-    .description('Look into the archive of automatic backups, or prune it.');
+  const backups = program.command('backups').description('List, verify or prune automatic backups.');
   const list = backups
     .add(
       'list',
-      'List the full backups in a target, and the moments that can be restored. Needs no running node.',
+      "List an archive's full backups and restorable time ranges. Works without a running node.",
       async (context, flags: ArchiveFlags) => (await import('./inspect.js')).listBackups(context, flags),
     )
     .examples('\n  kv backups list --from /mnt/backups\n  kv backups list --from s3://backups/production')
@@ -51,24 +49,30 @@ export function addRestoreCommands(program: KVCommand): void {
   const verify = backups
     .add(
       'verify',
-      'Read every object in a target, and name the gaps and damaged objects. Exits with 1 if there are any.',
+      'Read every object in an archive, and report gaps and damage. Exits with 1 if there are any.',
       async (context, flags: VerifyFlags) => (await import('./inspect.js')).verifyBackups(context, flags),
     )
     .examples('\n  kv backups verify --from s3://backups/production --restore')
     .requiredOption(...FROM)
-    .option('--restore', "also restore the newest moment in TMPDIR, and compare its hash with the cluster's");
+    .option(
+      '--restore',
+      "also test a restore of the latest state in TMPDIR, and compare its hash with the cluster's",
+    );
   addKeyOption(addS3Options(verify));
   const prune = backups
     .add(
       'prune',
-      'Delete the full backups that --keep does not cover, and the changes before them. Needs no running node.',
+      'Delete full backups outside --keep, along with their changes. Works without a running node.',
       async (context, flags: PruneFlags) => (await import('./prune.js')).pruneBackups(context, flags),
     )
     .examples('\n  kv backups prune --from /mnt/backups --keep 2d --dry-run')
     .requiredOption(...FROM)
-    .requiredOption('--keep <amount>', 'as backups.keep: a duration such as 7d, or a number of full backups')
+    .requiredOption(
+      '--keep <amount>',
+      'like backups.keep: a duration such as 7d, or a number of full backups',
+    )
     .option('--dry-run', 'only show the full backups that would be deleted')
-    .option('--force', 'also delete what a restore holds, as one does that was killed');
+    .option('--force', 'also delete backups that a restore still holds, such as after it was killed');
   addS3Options(prune);
 }
 
@@ -76,12 +80,12 @@ function addRestoreCommand(program: KVCommand): void {
   const command = program
     .add(
       'restore',
-      'Start a new cluster from a backup file, or from any moment of the automatic backups: verifies the data ' +
-        'and puts it into the empty data directory of every node, before their first start. Run it on each ' +
-        'machine that has a node. New revisions start above those of the backup, by 30,000 for each second of ' +
-        'its age. Kept changes (kv keep) are restored, but sessions and all other history are not. ' +
-        'With --prefix, it restores some keys ' +
-        'in a running cluster instead, and shows the changes first.',
+      'Start a new cluster from a backup file, or from any point in time in the automatic ' +
+        "backups. Verifies the data and writes it to each node's empty data directory. Run it on " +
+        "every node's machine before the first start. New revisions start above the backup's, by " +
+        '30,000 per second of its age. Kept changes (kv keep) are restored, but sessions and all ' +
+        'other history are not. With --prefix, it instead restores keys into a running cluster, ' +
+        'and shows the changes first.',
       runRestore,
     )
     .examples(`
@@ -90,8 +94,8 @@ function addRestoreCommand(program: KVCommand): void {
   kv restore --from /mnt/backups --at "2026-03-01 14:05:30" --data-dir /var/lib/quorumkv
   kv restore --from /mnt/backups --at "10m ago" --prefix users/
   kv restore --from /mnt/backups --at "1d ago" --only-key config/db`)
-    .summary('Start a new cluster from a backup, or bring back keys.')
-    .argument('[file]', 'a file of kv backup; - reads standard input', parsePath)
+    .summary('Start a new cluster from a backup, or restore keys.')
+    .argument('[file]', 'a file from kv backup; - reads standard input', parsePath)
     .option(
       '--data-dir <directories...>',
       'the raft.dataDir of one or more nodes',
@@ -99,20 +103,22 @@ function addRestoreCommand(program: KVCommand): void {
     )
     .option(
       '--bump-revision <n>',
-      'start this many revisions above the backup, whatever its age; the same for every node',
+      'start this many revisions above the backup, regardless of its age; use the same value on ' +
+        'every node',
       parseRevisionBump,
     )
     .option(...FROM)
     .option(
       '--at <time>',
-      'the moment, such as "2026-03-01 14:05:30", 2026-03-01T13:05:30Z, 14:05 or "10m ago"; default: the newest',
+      'the point in time, such as "2026-03-01 14:05:30", 2026-03-01T13:05:30Z, 14:05 or "10m ' +
+        'ago"; default: the latest',
     )
     .addOption(
       new Option('--revision <n>', 'the last revision to include').argParser(parseCount).conflicts('at'),
     )
     .option(
       '--skip-entry <n>',
-      "leave out the write of this revision that can't be applied; may be repeated",
+      "skip the write at this revision if it can't be applied; repeatable",
       (text: string, earlier: readonly number[] | undefined) => [...(earlier ?? []), parseCount(text)],
     );
   addKeyOption(addS3Options(addPrefixOptions(command)));
@@ -122,16 +128,17 @@ function addRestoreCommand(program: KVCommand): void {
 function addPrefixOptions(command: KVCommand): KVCommand {
   return command
     .addOption(
-      new Option('--prefix <text>', 'restore the keys with this prefix in the running cluster').conflicts([
+      new Option('--prefix <text>', 'restore keys with this prefix into the running cluster').conflicts([
         'dataDir',
         'bumpRevision',
       ]),
     )
     .addOption(
-      new Option(
-        '--only-key <key>',
-        'like --prefix, and with its options, but for exactly this key',
-      ).conflicts(['prefix', 'dataDir', 'bumpRevision']),
+      new Option('--only-key <key>', 'like --prefix, with the same options, but for a single key').conflicts([
+        'prefix',
+        'dataDir',
+        'bumpRevision',
+      ]),
     )
     .addOption(
       new Option(
@@ -139,11 +146,11 @@ function addPrefixOptions(command: KVCommand): KVCommand {
         'with --prefix: also overwrite keys that expire, except locks and keys on a lease',
       ).conflicts('onlyMissing'),
     )
-    .option('--only-missing', 'with --prefix: create missing keys, but overwrite and delete none')
+    .option('--only-missing', 'with --prefix: only create missing keys; never overwrite or delete')
     .addOption(
       new Option(
         '--queues <action>',
-        'with --prefix: restore the queues in it, whose jobs may then run again, or skip them',
+        'with --prefix: restore its queues (jobs may run again), or skip them',
       ).choices(['restore', 'skip']),
     )
     .option('--dry-run', 'with --prefix: only show the changes')
@@ -152,14 +159,11 @@ function addPrefixOptions(command: KVCommand): KVCommand {
 
 function addS3Options(command: KVCommand): KVCommand {
   return command
-    .option('--s3-endpoint <url>', 'a server other than AWS; default: AWS_ENDPOINT_URL')
-    .option('--s3-region <name>', 'the region of the bucket; default: AWS_REGION, otherwise us-east-1')
-    .option('--s3-path-style', 'name the bucket in the path of a URL, which is the default with an endpoint')
-    .option('--no-s3-path-style', 'name the bucket in the host of a URL')
-    .option(
-      '--s3-credential-chain',
-      'find the credentials as the tools of AWS do, also in profiles and roles',
-    );
+    .option('--s3-endpoint <url>', 'an S3 server other than AWS; default: AWS_ENDPOINT_URL')
+    .option('--s3-region <name>', "the bucket's region; default: AWS_REGION, or else us-east-1")
+    .option('--s3-path-style', 'use path-style URLs; the default with a custom endpoint')
+    .option('--no-s3-path-style', 'use virtual-hosted-style URLs')
+    .option('--s3-credential-chain', 'use the AWS credential provider chain, including profiles and roles');
 }
 
 function addKeyOption(command: KVCommand): void {
@@ -175,14 +179,16 @@ async function runRestore(context: Context, file: string | undefined, flags: Res
   if (prefix === undefined) refuseFlags(flags, PREFIX_FLAGS, 'needs --prefix');
   if (from === undefined) {
     refuseFlags(flags, ARCHIVE_FLAGS, 'needs --from');
-    if (file === undefined) throw new Error('give a backup file, or --from with the target of the backups');
-    if (dataDir === undefined) throw new Error('give --data-dir with the data directories of the new nodes');
+    if (file === undefined) throw new Error('pass a backup file, or --from with the location of the backups');
+    if (dataDir === undefined) throw new Error("pass --data-dir with the new nodes' data directories");
     return (await import('../files/backup.js')).restore(context, file, dataDir, flags.bumpRevision);
   }
-  if (file !== undefined) throw new Error('give a file or --from, not both');
+  if (file !== undefined) throw new Error('pass either a file or --from, not both');
   if (prefix !== undefined)
     return (await import('./prefix/restore-prefix.js')).restorePrefix(context, { ...flags, from }, prefix);
   if (dataDir === undefined)
-    throw new Error('give --data-dir for a new cluster, or --prefix for keys of the running one');
+    throw new Error(
+      'pass --data-dir to start a new cluster, or --prefix to restore keys into the running ' + 'cluster',
+    );
   return (await import('./restore-cluster.js')).restoreCluster(context, { ...flags, from }, dataDir);
 }

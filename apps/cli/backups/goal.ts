@@ -15,7 +15,7 @@ export function readGoal({ at, revision, skipEntry }: GoalFlags): Goal {
   const skips = skipEntry && { skipped: skipEntry };
   if (at === undefined) return { index: revision, ...skips };
   const { timeMs, assumedZone } = parseTime(at, Date.now());
-  const zone = assumedZone === undefined ? '' : `, taken to be in the zone ${assumedZone} of this machine,`;
+  const zone = assumedZone === undefined ? '' : ` in this machine's time zone (${assumedZone})`;
   if (formatTime(timeMs) !== at) warn(`${at}${zone} is ${formatTime(timeMs)}`);
   return { timeMs, ...skips };
 }
@@ -23,5 +23,5 @@ export function readGoal({ at, revision, skipEntry }: GoalFlags): Goal {
 export function warnAboutReplay({ timeMs }: Goal, { moment, isNewest, warnings }: Replayed): void {
   for (const warning of warnings) warn(warning);
   if (timeMs !== undefined && isNewest && moment.timeMs < timeMs)
-    warn(`the archive ends before that time, with ${formatMoment(moment)}`);
+    warn(`the archive ends before that time, at ${formatMoment(moment)}`);
 }

@@ -60,11 +60,11 @@ export async function verifyBackups(context: Context, flags: VerifyFlags): Promi
   } else if (trial !== undefined && !isIntact) {
     await printLines(process.stdout, [
       ...problems,
-      'the archive is not intact; a restore does not give what the cluster had',
+      "the archive is not intact; the restored data doesn't match the cluster's",
     ]);
   } else {
     const newest = spans.at(-1)?.to;
-    const outlook = newest ? `the newest moment that can be restored is ${formatMoment(newest)}` : '';
+    const outlook = newest ? `the latest restorable point is ${formatMoment(newest)}` : '';
     await printLines(process.stdout, [
       ...problems,
       ...spans.map(describeSpan),
@@ -80,8 +80,8 @@ export async function verifyBackups(context: Context, flags: VerifyFlags): Promi
 function describeTrial({ moment, keyCount, confirmed }: Trial): string {
   const comparison =
     confirmed === undefined
-      ? 'no hash was compared, since the cluster has recorded none after the full backup'
-      : `the hash at revision ${confirmed.index} is ${confirmed.hash}, as the cluster recorded it`;
+      ? 'no hash was compared, because the cluster has not recorded one since the full backup'
+      : `the hash at revision ${confirmed.index} is ${confirmed.hash}, which matches the cluster's`;
   return `restored the ${keyCount} keys of ${formatMoment(moment)}; ${comparison}`;
 }
 

@@ -34,10 +34,15 @@ export function pruneBackups({ format, signal }: Context, flags: PruneFlags): Pr
     const unknownCount = before.slice(count, -1).filter(({ name }) => !runTimes.has(name)).length;
     if ('durationMs' in retention && unknownCount > 0)
       warn(
-        `the archive does not say how long the cluster ran after ${unknownCount} of the remaining full backups, so they may be older than ${flags.keep}; to delete more, give --keep a number`,
+        `the archive doesn't record how long the cluster ran after ${unknownCount} of the ` +
+          `remaining full backups, so they may be older than ${flags.keep}; to delete more, pass ` +
+          'a number to --keep',
       );
     if (hold === undefined) return EXIT.done;
-    warn(`a restore still reads the rest (${hold.name}); wait for it, or add --force if it was killed`);
+    warn(
+      `a restore is still reading the remaining backups (${hold.name}); wait for it to finish, ` +
+        'or add --force if it was killed',
+    );
     return EXIT.error;
   });
 }
@@ -48,5 +53,7 @@ function parseKeep(keep: string): Retention {
   const duration = readDurationMs(keep, 'ms', { min: 1000, max: Infinity });
   if (duration.ok) return { durationMs: duration.value };
   if (!isCount) throw new Error(`--keep ${keep} ${duration.problem}`);
-  throw new Error(`--keep ${keep} is neither a number of full backups above 0, nor a duration such as 7d`);
+  throw new Error(
+    `--keep ${keep} is not valid; pass a positive number of full backups, or a duration such as 7d`,
+  );
 }

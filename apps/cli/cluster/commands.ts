@@ -17,11 +17,11 @@ export function addClusterCommands(program: KVCommand): void {
   program
     .add(
       'status',
-      'Print the members of the cluster with their snapshots and logs, or one node in detail.',
+      "Print the cluster's members with their snapshots and logs, or one node in detail.",
       (context, id?: string) => (id === undefined ? status.status(context) : status.nodeStatus(context, id)),
     )
     .argument('[id]', 'the node to print in detail')
-    .addHelpText('after', '\nExits with 1 when no leader reports, or when the given node does not.')
+    .addHelpText('after', "\nExits with 1 if no leader responds, or if the given node doesn't.")
     .examples('\n  kv status\n  kv status node2\n  kv status --output json');
   const health =
     'Check whether every node is ready. Exits with 1 if one is not, an alarm is critical or unknown, or the endpoints are in different clusters.';
@@ -29,7 +29,7 @@ export function addClusterCommands(program: KVCommand): void {
   program
     .add(
       'top',
-      'Print the busiest users and addresses of the last seconds, summed over all nodes.',
+      'Show the busiest users and addresses over the last few seconds, across all nodes.',
       listTenants,
     )
     .option('--limit <number>', `the maximum number to print (default: ${TENANTS_LIMIT})`, parseCount)
@@ -46,21 +46,23 @@ export function addClusterCommands(program: KVCommand): void {
         (await import('./debug-bundle.js')).debugBundle(...args),
     )
     .argument('<file>', 'the file; - writes to standard output', parsePath)
-    .option('--profile <list>', 'the pprofAddr of nodes; adds a 5 s CPU profile of each')
-    .addHelpText('after', '\nOnly an administrator gets the settings. Their secrets are masked.')
+    .option('--profile <list>', "the nodes' pprofAddr addresses; adds a 5 s CPU profile of each")
+    .addHelpText('after', '\nSettings are included only for administrators, with secrets masked.')
     .examples('\n  kv debug bundle fault.json.gz\n  kv debug bundle fault.json.gz --profile 10.0.0.1:6061');
   program
-    .add('snapshot', 'Take a snapshot now, on the one node that answers.', members.snapshot)
+    .add('snapshot', 'Take a snapshot now, on the node that handles the request.', members.snapshot)
     .addHelpText(
       'after',
-      '\nThat node then compacts its log, but keeps raft.trailingLog of it.\n`kv status` shows the last snapshot and the log of each node.',
+      '\n' +
+        'That node then compacts its log, except for the last raft.trailingLog.\n' +
+        '`kv status` shows the last snapshot and the log of each node.',
     )
     .examples('\n  kv snapshot\n  kv snapshot --endpoints 127.0.0.1:8090');
   addReclaim(program);
   program
     .add(
       'log',
-      'Print the latest entries of the log, newest first. For a kv-manager, print its own log.',
+      'Print the latest log entries, newest first. For a kv-manager, print its own log.',
       members.log,
     )
     .argument('[limit]', 'the maximum number to print', parseCount)
@@ -84,39 +86,36 @@ function addReclaim(program: KVCommand): void {
   program
     .add(
       'reclaim',
-      'Give the disk space of deleted keys back. It first says what the nodes give up for that, and asks. Exits with 1 if a part of the space is left.',
+      'Reclaim disk space from deleted keys. Lists what will be discarded, and asks first. Exits ' +
+        'with 1 if some space could not be freed.',
       reclaim,
     )
-    .argument('[id...]', 'the members; default: all, one after the other')
-    .option('--keep-history', 'keep the history of changes, with the deleted values in it')
-    .option('-y, --yes', 'do not ask; a script needs this')
+    .argument('[id...]', 'the members; default: all, one at a time')
+    .option('--keep-history', 'keep the change history, including deleted values')
+    .option('-y, --yes', "don't ask; required in scripts")
     .examples('\n  kv reclaim\n  kv reclaim node2 --keep-history --yes');
 }
 
 function addMembers(program: KVCommand): void {
   const parent = program
-    .addGroup(
-      'members',
-      'List and change the members of the cluster. Without a command: list.',
-      members.listMembers,
-    )
+    .addGroup('members', "List or change the cluster's members. Lists them by default.", members.listMembers)
     .examples('\n  kv members\n  kv members promote n4\n  kv members remove n2');
   parent.add('list', 'Print the members, as the leader sees them.', members.listMembers);
   parent
     .add(
       'add <id>',
-      'Add a node, first as a learner, and as a voter once it has caught up.',
+      'Add a node as a learner, and promote it to voter once it has caught up.',
       members.addMember,
     )
     .requiredOption('--raft <address>', 'host:port for Raft messages')
     .requiredOption('--rpc <address>', 'host:port for forwarded requests')
     .requiredOption('--http <address>', 'host:port for clients')
-    .option('--learner', 'keep it as a learner, without a vote');
-  parent.add('remove <id>', 'Remove a member, which may be the leader.', members.removeMember);
-  parent.add('promote <id>', 'Make a learner a voter.', members.promote);
+    .option('--learner', 'keep it as a non-voting learner');
+  parent.add('remove <id>', 'Remove a member, even the leader.', members.removeMember);
+  parent.add('promote <id>', 'Promote a learner to voter.', members.promote);
   parent.add(
     'transfer [id]',
-    'Transfer leadership to this voter, or to the one with the longest log.',
+    'Transfer leadership to this voter; by default, to the most up-to-date one.',
     members.transfer,
   );
 }
@@ -144,17 +143,19 @@ function addSynonyms(program: KVCommand): void {
     .argument('<rpcAddr>', 'host:port for forwarded requests')
     .argument('<httpAddr>', 'host:port for clients')
     .option('--raft <address>', 'host:port for Raft messages; default: as reported by the node, else rpcAddr')
-    .option('--learner', 'keep it as a learner, without a vote');
-  node.add('unregister <id>', 'Remove a node, which may be the leader.', members.removeMember);
+    .option('--learner', 'keep it as a non-voting learner');
+  node.add('unregister <id>', 'Remove a node, even the leader.', members.removeMember);
 }
 
 function addEvents(program: KVCommand): void {
   const { listEvents } = observability;
   const events = program
-    .addGroup('events', 'Print the events of the cluster, newest last.', (context) => listEvents(context, {}))
+    .addGroup('events', 'Print cluster events, newest last.', (context) => listEvents(context, {}))
     .addHelpText(
       'after',
-      '\nHeartbeats are left out. On a terminal, each run of calls between nodes is one line;\n`kv events filter AppendEntries` and `--output plain` show them one by one.',
+      '\n' +
+        'Heartbeats are omitted. In a terminal, consecutive RPCs share one line;\n' +
+        '`kv events filter AppendEntries` and `--output plain` list them separately.',
     )
     .examples('\n  kv events list 50\n  kv events filter RequestVote\n  kv events export events.csv');
   events
@@ -172,10 +173,10 @@ function addEvents(program: KVCommand): void {
   events
     .add(
       'export',
-      'Write the events to a file: CSV if its name ends with .csv, else JSON lines.',
+      'Write the events to a file: CSV if its name ends in .csv, otherwise JSON lines.',
       observability.exportEvents,
     )
     .argument('<file>', 'the file; - writes to standard output', parsePath);
-  const latency = 'Print the latency of calls between nodes, by kind of call and pair of nodes.';
+  const latency = 'Print RPC latency between nodes, by call type and node pair.';
   addNested(program, 'latency stats', latency, observability.latencyStats);
 }

@@ -89,6 +89,6 @@ async function fetchParts(
   });
   const parts = Object.fromEntries(await Promise.all(entries)) as object;
   for (const [reason, names] of missing)
-    warn(`skipped ${names.join(', ')} of ${hideSecrets(endpoint)}: ${reason}`);
+    warn(`skipped ${names.join(', ')} from ${hideSecrets(endpoint)}: ${reason}`);
   return parts;
 }

@@ -35,12 +35,12 @@ async function askEndpoint(context: Context, http: string): Promise<EndpointRepo
   let fault: EndpointReport['fault'];
   if (reason !== undefined) fault = { isSilent: false, text: `is not ready: ${reason}` };
   else if (answer !== undefined && stringIn(answer.body, 'code') === 'unauthenticated')
-    fault = { isSilent: false, text: `refuses the credentials: ${describeAnswer(answer)}` };
+    fault = { isSilent: false, text: `rejected the credentials: ${describeAnswer(answer)}` };
   else if (status === undefined && ready?.status !== 200) {
     const text =
       result.status === 'rejected'
-        ? `does not respond: ${messageOf(result.reason)}`
-        : `leads to no node: ${describeAnswer(result.value)}`;
+        ? `is not responding: ${messageOf(result.reason)}`
+        : `did not respond like a quorumkv node: ${describeAnswer(result.value)}`;
     fault = { isSilent: true, text };
   }
   return { http, clusterId: status?.clusterId ?? ready?.clusterId, status, fault };

@@ -9,18 +9,32 @@ import { describeAnswer, describeOtherCluster, getFrom, stringIn, tryEndpoints, 
 import { DEFAULT_ENDPOINTS } from '../options.js';
 import { print, warn } from '../output.js';
 import { PROBE_MS_MAX, rankEndpoints, surveyEndpoints, type EndpointReport } from './endpoints.js';
+import { warnOfSeparateClusters } from './separate-clusters.js';
+
+export const RECOVERY_HINT =
+  'if most voters are permanently lost, see --force-new-cluster in docs/operations/troubleshooting.md';
 
 /** Probes the readiness of a node; `reason` says why it is not ready. */
 export async function probeNode(context: Context, { id, http }: Pick<MemberStatus, 'id' | 'http'>) {
   const waitMs = Math.min(context.timeoutMs, PROBE_MS_MAX);
   try {
     const { status, body } = await getFrom(context, http, PATHS.readyz, waitMs);
-    const reason = status === 200 ? null : (stringIn(body, 'reason') ?? `it responds with status ${status}`);
+    const reason = status === 200 ? null : (stringIn(body, 'reason') ?? `it returned status ${status}`);
     return { id, http, reason, alive: true, ready: reason === null };
   } catch (error) {
     context.signal.throwIfAborted();
     return { id, http, reason: messageOf(error), alive: false, ready: false };
   }
+}
+
+/** Points to the recovery procedure if too few voters responded to a probe to elect a leader. */
+export function warnOfLostMajority(
+  members: readonly MemberStatus[],
+  probes: readonly { readonly id: string; readonly alive: boolean }[],
+): void {
+  const voters = members.filter(({ voter }) => voter);
+  const down = voters.filter(({ id }) => probes.some((probe) => probe.id === id && !probe.alive));
+  if (down.length > 0 && down.length >= voters.length / 2) warn(RECOVERY_HINT);
 }
 
 /** The status from the best informed endpoint, and a report on each one if there are several. */
@@ -97,7 +111,7 @@ async function examine(context: Context, member: Pick<MemberStatus, 'id' | 'http
     ? await tryToRead(context, readAlarms(context, member.http, waitMs))
     : { alarms: [] };
   const unknown =
-    node.ready && failure !== undefined ? `the alarms of ${node.id} are unknown: ${failure}` : undefined;
+    node.ready && failure !== undefined ? `could not read ${node.id}'s alarms: ${failure}` : undefined;
   // A member without a leader is listed as not ready, while the cluster may well have a leader.
   return { node, alarms: alarms.filter(({ type }) => type !== 'no-leader'), unknown };
 }
@@ -130,7 +144,7 @@ export async function checkHealth(context: Context): Promise<number> {
     Promise.all(probed.map((member) => examine(own, member))),
     tryToRead(
       own,
-      tryEndpoints(own, 'the alarms of the cluster are unknown', (http, ms) => readAlarms(own, http, ms)),
+      tryEndpoints(own, "could not read the cluster's alarms", (http, ms) => readAlarms(own, http, ms)),
     ),
   ]);
   const alarms = mergeAlarms([...shared.alarms, ...examined.flatMap((one) => one.alarms)]);
@@ -138,7 +152,7 @@ export async function checkHealth(context: Context): Promise<number> {
   const nodes = [...examined.map(({ node }) => node), ...strangers];
   const unready = examined.map(({ node }) => node).filter(({ ready }) => !ready);
   // If any node is ready, there is a leader, even if the node that gave the status knows none.
-  const noLeader = unready.length < examined.length ? `${self} knows no leader` : 'no leader';
+  const noLeader = unready.length < examined.length ? `${self} doesn't know of a leader` : 'no leader';
   const problems = [
     ...(strangers.length > 0 ? [describeStrangers(self, strangers)] : []),
     ...(leader === null ? [noLeader] : []),
@@ -164,11 +178,13 @@ export async function checkHealth(context: Context): Promise<number> {
   // These fail no check, since their nodes may have left the cluster, or wait to be added.
   for (const report of faulty) warn(`warning: ${describeFault(report)}`);
   if (healthy) return EXIT.done;
+  await warnOfSeparateClusters(reports);
+  if (leader === null && strangers.length === 0) warnOfLostMajority(members, nodes);
   warn(`unhealthy: ${problems.join('; ') || 'see above'}`);
   return EXIT.error;
 }
 
 function describeStrangers(self: string, strangers: readonly { readonly http: string }[]): string {
   const list = strangers.map(({ http }) => http).join(', ');
-  return `the endpoints are in different clusters: that of ${self} lacks ${list}. A node whose file lists no peers forms a cluster of its own; to merge them, put the same cluster.peers into every file, and restart the nodes. kv status prints that list`;
+  return `the endpoints are in different clusters: ${self}'s cluster does not include ${list}`;
 }

@@ -24,7 +24,7 @@ export async function printLogs(context: Context, ids: readonly string[]): Promi
   const path = `${PATHS.vitals}?since=${Date.now()}`;
   const answer = await getFromAny(context, path).catch((error: unknown) => {
     context.signal.throwIfAborted();
-    warn(`the snapshots and logs are unknown: ${messageOf(error)}`);
+    warn(`could not read snapshot and log details: ${messageOf(error)}`);
   });
   const { nodes } = (answer ?? {}) as Partial<VitalsResponse>;
   if (nodes === undefined) return;

@@ -1,12 +1,13 @@
 /** `kv members …`, `kv node register`, `kv snapshot` and `kv log`. */
 
-import type { ChangeResult, NewMember } from 'quorumkv-client';
+import { type ChangeResult, type NewMember, NoLeaderError, TimeoutError } from 'quorumkv-client';
 import type { ManagerLogResponse } from '../../../api/observability.js';
 import { PATHS } from '../../../api/paths.js';
 import type { StatusResponse } from '../../../api/types.js';
 import type { Context } from '../context.js';
 import { getFrom } from '../http.js';
 import { describeSize, print, printLine, printable } from '../output.js';
+import { RECOVERY_HINT } from './health.js';
 import { printMembers, warnIfUnknown } from './status.js';
 
 /** Short, since the node may not be running yet. */
@@ -34,7 +35,16 @@ export async function addMember(
 }
 
 export async function removeMember({ client, format, signal }: Context, id: string): Promise<void> {
-  await printChange(format, await client.cluster.removeMember(id, { signal }));
+  const result = await client.cluster.removeMember(id, { signal }).catch((error: unknown) => {
+    // An operator who has lost most nodes tries to remove them first, but that needs a majority.
+    if (error instanceof NoLeaderError || error instanceof TimeoutError)
+      throw new Error(
+        `${error.message}; removing a member needs a majority of the voters; ${RECOVERY_HINT}`,
+        { cause: error },
+      );
+    throw error;
+  });
+  await printChange(format, result);
 }
 
 export async function promote({ client, format, signal }: Context, id: string): Promise<void> {
@@ -66,7 +76,7 @@ export async function registerNode(
   context.signal.throwIfAborted();
   const node = response?.status === 200 ? (response.body as StatusResponse) : undefined;
   if (node !== undefined && node.id !== id) {
-    throw new Error(`the node at ${http} has the id ${node.id}, not ${id}: register it with that id`);
+    throw new Error(`the node at ${http} has the id ${node.id}, not ${id}: register it under its own id`);
   }
   const raft = flags.raft ?? node?.addresses.raft ?? rpc;
   return addMember(context, id, { ...flags, raft, rpc, http });
@@ -76,7 +86,7 @@ export async function snapshot({ client, format, signal }: Context): Promise<voi
   const result = await client.cluster.snapshot({ signal });
   if (!result.done) return printChange(format, result);
   const { id, index, term, bytes, node } = result.snapshot;
-  const text = `${node} has taken a snapshot at index ${index}, term ${term}, of ${describeSize(bytes)}`;
+  const text = `${node} took a snapshot at index ${index}, term ${term} (${describeSize(bytes)})`;
   await printLine(format, result.snapshot, printable(id), printable(text));
 }
 

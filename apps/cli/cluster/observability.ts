@@ -34,7 +34,7 @@ async function requestEvents(
 /** Warns if events are missing. */
 async function fetchEvents(context: Context, filter: EventFilter): Promise<readonly ClusterEvent[]> {
   const { events, unreachable = [], warning } = await requestEvents(context, filter);
-  if (unreachable.length > 0) warn(`the events of unreachable nodes are missing: ${unreachable.join(', ')}`);
+  if (unreachable.length > 0) warn(`events from unreachable nodes are missing: ${unreachable.join(', ')}`);
   if (warning !== undefined) warn(warning);
   return events;
 }
@@ -88,7 +88,7 @@ function formatRun(run: EventRun): Cell[] {
   const count = run.reduce((sum, { calls = 1 }) => sum + calls, 0);
   const slowestMs = Math.max(...run.map(({ durationMs = 0 }) => durationMs));
   const { error, to = '' } = run.findLast((event) => event.error !== undefined) ?? {};
-  const failure = error === undefined ? '' : `; the last error, to ${to}: ${error}`;
+  const failure = error === undefined ? '' : `; last error (to ${to}): ${error}`;
   const message = `${count} calls to ${list('to')} since ${first.time}${failure}`;
   return [run.at(-1)?.time, list('node'), list('type'), slowestMs.toFixed(2), message];
 }
@@ -147,7 +147,8 @@ const LATENCY_HEAD = ['call', 'from', 'to', 'calls', 'errors', 'mean ms', 'p50 m
 export async function latencyStats(context: Context): Promise<void> {
   const path = `${PATHS.vitals}?since=${Date.now()}`;
   const { nodes, unreachable = [] } = (await getFromAny(context, path)) as VitalsResponse;
-  if (unreachable.length > 0) warn(`the calls of these nodes are missing: ${unreachable.join(', ')}`);
+  if (unreachable.length > 0)
+    warn(`latency data from unreachable nodes is missing: ${unreachable.join(', ')}`);
   const keyOf = ({ type, isHeartbeat, from, to }: CallStats): string =>
     [type, isHeartbeat === true ? 1 : 0, from, to].join(' ');
   const calls = nodes

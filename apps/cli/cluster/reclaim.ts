@@ -20,7 +20,7 @@ const PART_NAMES: Readonly<Record<DataPart, string>> = {
   state: 'its state',
   snapshots: 'snapshots',
   log: 'its log',
-  'set-aside': 'the folders set-aside-*',
+  'set-aside': 'set-aside-* folders',
   other: 'other files',
 };
 
@@ -40,7 +40,7 @@ export async function reclaim(
   const sizes: string[] = [];
   for (const id of ids) sizes.push(`${printable(id)} (${describeSize((await call(context, id)).bytes)})`);
   await write(process.stderr, describeLosses(sizes, flags));
-  if (flags.yes !== true) await confirm(context, 'Give that up?');
+  if (flags.yes !== true) await confirm(context, 'Discard this data?');
   const nodes = [];
   for (const id of ids) nodes.push(await reclaimOn(context, id, flags));
   const rows = nodes.map(({ id, bytesBefore, bytes }) => [
@@ -53,27 +53,27 @@ export async function reclaim(
 
 function describeLosses(sizes: readonly string[], { keepHistory }: ReclaimFlags): string {
   const history = [
-    '- the history of changes, except its newest 8 MiB at most. Reads of older',
-    '  revisions then fail, and so do watches that start there. With --keep-history,',
-    '  it stays.',
+    '- the change history, except at most the latest 8 MiB. Reads of older',
+    '  revisions will fail, as will watches that start there. To keep the history,',
+    '  pass --keep-history.',
   ];
   return [
-    `To free disk space on ${sizes.join(', ')}, each node gives up:`,
+    `To free disk space on ${sizes.join(', ')}, each node will discard:`,
     ...(keepHistory === true ? [] : history),
-    '- its older snapshots, and the log before a new one. A member that is down or',
-    '  far behind then needs a whole snapshot.',
-    'Keys and backups stay, and the nodes go on serving.\n',
+    '- older snapshots, and the log before its new snapshot. A member that is down',
+    '  or far behind will then need a full snapshot.',
+    'Keys and backups are not affected, and the nodes keep serving.\n',
   ].join('\n');
 }
 
 async function reclaimOn(context: Context, id: string, { keepHistory }: ReclaimFlags) {
   let shown: { readonly step: ReclaimStep; readonly atMs: number } | undefined;
   for (let status = await call(context, id, { keepHistory }); ; status = await call(context, id)) {
-    if (status.run === null) throw new Error(`${id} has restarted meanwhile; run the command again`);
+    if (status.run === null) throw new Error(`${id} restarted while reclaiming space; run the command again`);
     const { step, bytesBefore, problems, kept = [] } = status.run;
     if (step === 'done') {
       for (const { part, bytes, reason } of kept)
-        warn(`${id} keeps ${describeSize(bytes)} in ${PART_NAMES[part]}: ${reason}`);
+        warn(`${id} still uses ${describeSize(bytes)} in ${PART_NAMES[part]}: ${reason}`);
       for (const problem of problems) warn(`${id}: ${problem}`);
       return { id, bytesBefore, bytes: status.bytes, problems, kept };
     }
@@ -89,18 +89,18 @@ function describeStep(step: ReclaimStep, { bytes, unpurgedKeys, historyBytes }: 
   const texts: Readonly<Record<ReclaimStep, string>> = {
     history:
       unpurgedKeys > 0
-        ? `removing deleted keys, of which ${unpurgedKeys} are left`
-        : `cutting the history, which has ${describeSize(historyBytes)}`,
-    snapshot: 'replacing the snapshots and the log by a new snapshot',
+        ? `purging deleted keys (${unpurgedKeys} left)`
+        : `trimming the history (${describeSize(historyBytes)})`,
+    snapshot: 'replacing the snapshots and log with a new snapshot',
     state: 'compacting the state',
   };
   const number = `${RECLAIM_STEPS.indexOf(step) + 1} of ${RECLAIM_STEPS.length}`;
-  return `step ${number}, at ${describeSize(bytes)}: ${texts[step]}`;
+  return `step ${number}, ${describeSize(bytes)} in use: ${texts[step]}`;
 }
 
 /** Asks a member for the state of its run. A request with a body starts a run. */
 async function call(context: Context, id: string, body?: object): Promise<ReclaimResponse> {
   const path = OPERATIONS.reclaim.path.replace('{id}', encodeURIComponent(id));
-  const unsupported = "its release can't give disk space back on request; upgrade it to 0.8.0 or later";
+  const unsupported = "this version doesn't support kv reclaim; upgrade the node to 0.8.0 or later";
   return (await callAny(context, path, { body, unsupported })) as ReclaimResponse;
 }

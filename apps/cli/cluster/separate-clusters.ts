@@ -1,13 +1,11 @@
 /** Warns if the endpoints are in several clusters, as nodes without `cluster.peers` are. */
 
 import type { ClusterStatusResponse } from '../../../api/types.js';
-import type { Context } from '../context.js';
 import { printable, warn, write } from '../output.js';
-import { surveyEndpoints } from './endpoints.js';
+import type { EndpointReport } from './endpoints.js';
 
-export async function warnOfSeparateClusters(context: Context): Promise<void> {
-  if (context.endpoints.length < 2) return;
-  const nodes = (await surveyEndpoints(context)).flatMap(({ status }) => status ?? []);
+export async function warnOfSeparateClusters(reports: readonly EndpointReport[]): Promise<void> {
+  const nodes = reports.flatMap(({ status }) => status ?? []);
   const clusters = [...new Map(nodes.map((node) => [node.clusterId, node])).values()].filter(
     ({ members }) => members.length > 0,
   );
@@ -17,7 +15,10 @@ export async function warnOfSeparateClusters(context: Context): Promise<void> {
     `the endpoints are in ${clusters.length} different clusters, which share no data: ${names.join(', ')}`,
   );
   if (clusters.some(({ members }) => members.length > 1))
-    warn('check --endpoints; to move a node into another cluster, start it with --join and --rejoin');
+    warn(
+      'check --endpoints. If lost nodes were started again after --force-new-cluster, the cluster has split. ' +
+        'To move a node into the cluster that you keep, start it with --join and --rejoin',
+    );
   else await explainMerge(nodes);
 }
 
@@ -25,18 +26,19 @@ export async function warnOfSeparateClusters(context: Context): Promise<void> {
 async function explainMerge(answers: readonly ClusterStatusResponse[]): Promise<void> {
   // Two endpoints may lead to one node.
   const nodes = [...new Map(answers.map((node) => [`${node.clusterId} ${node.id}`, node])).values()];
-  const cause = 'a node whose file has no cluster.peers forms a cluster of its own';
+  const cause = 'a node without cluster.peers in its configuration forms its own cluster';
   const names = nodes.flatMap(({ id, addresses }) => [id, ...new Set(Object.values(addresses))]);
   const shared = names.find((name, at) => names.indexOf(name) !== at);
   if (shared !== undefined) {
     warn(
-      `${cause}. Several nodes call themselves ${shared}: give each its own id, and addresses that the others can reach. Then list all of them in cluster.peers of every file`,
+      `${cause}. Several nodes identify as ${shared}: give each a unique id, and addresses that ` +
+        "the others can reach. Then list all nodes in every node's cluster.peers",
     );
     return;
   }
   const [name = '', ...otherNames] = new Set(nodes.map(({ cluster }) => cluster));
   if (otherNames.length > 0) {
-    warn(`they differ in cluster.name (${[name, ...otherNames].join(', ')}), so check --endpoints`);
+    warn(`their cluster.name settings differ (${[name, ...otherNames].join(', ')}); check --endpoints`);
     return;
   }
   const quote = (text: string): string => printable(JSON.stringify(text));
@@ -44,9 +46,10 @@ async function explainMerge(answers: readonly ClusterStatusResponse[]): Promise<
     ({ id, addresses: { raft, rpc, http } }) =>
       `    - { id: ${quote(id)}, raft: ${quote(raft)}, rpc: ${quote(rpc)}, http: ${quote(http)} }\n`,
   );
-  warn(`${cause}. To form one cluster, put this into every file, and restart the nodes:`);
+  warn(`${cause}. To form one cluster, add this to every configuration file, and restart the nodes:`);
   await write(process.stderr, `\ncluster:\n  name: ${quote(name)}\n  peers:\n${peers.join('')}\n`);
   warn(
-    'if clients have written to several nodes, only one can keep its data: save that of the others with kv export, and start them once with --rejoin',
+    "if clients have written to several nodes, only one can keep its data: save the other nodes' " +
+      'data with kv export, then start them once with --rejoin',
   );
 }

@@ -7,7 +7,8 @@ import type { StatusResponse } from '../../../api/types.js';
 import { EXIT, type Context } from '../context.js';
 import { describeAnswer, getFrom } from '../http.js';
 import { print, printLine, printable, warn, write } from '../output.js';
-import { probeNode } from './health.js';
+import { surveyEndpoints } from './endpoints.js';
+import { probeNode, warnOfLostMajority } from './health.js';
 import { LOG_HEAD, logCells, printLogs } from './logs.js';
 import { warnOfSeparateClusters } from './separate-clusters.js';
 
@@ -21,7 +22,7 @@ export async function status(context: Context): Promise<number> {
   const ids = members.map((member) => member.id);
   if (context.format === 'table' && ids.length > 0) await printLogs({ ...context, clusterId }, ids);
   for (const warning of report.warnings ?? []) warn(warning);
-  await warnOfSeparateClusters(context);
+  if (context.endpoints.length > 1) await warnOfSeparateClusters(await surveyEndpoints(context));
   return checkLeader(context, report);
 }
 
@@ -34,7 +35,7 @@ async function fetchStatus({ client, signal }: Context): Promise<ClusterStatusRe
 /** A node whose leader does not answer it in time lists the members without their state. */
 export function warnIfUnknown(members: readonly MemberStatus[]): boolean {
   const isUnknown = members.length > 0 && members.every(({ reachable }) => reachable === null);
-  if (isUnknown) warn('the state of the members is unknown, since no leader has reported it; try again');
+  if (isUnknown) warn('member status is unknown, because no leader has reported it; try again');
   return isUnknown;
 }
 
@@ -46,13 +47,15 @@ async function checkLeader(context: Context, report: ClusterStatusResponse): Pro
   const missing = nodes.filter(({ alive }) => !alive).map((node) => node.id);
   const own = nodes.find((node) => node.id === id)?.reason;
   if (members.length === 0)
-    warn(`${id} is not in a cluster yet; /readyz of ${addresses.http} says what it is waiting for`);
+    warn(`${id} is not in a cluster yet; ${addresses.http}/readyz shows what it is waiting for`);
   // The other nodes reject this one, which matters more than which nodes are unreachable.
   else if (own?.startsWith('no leader is known: ') === true) warn(`${id}: ${own}`);
   else if (missing.length === 0)
     warn('no leader: every node responds, so an election may be in progress; try again');
-  else
+  else {
     warn(`no leader: ${missing.length} of ${members.length} nodes are unreachable (${missing.join(', ')})`);
+    warnOfLostMajority(members, nodes);
+  }
   return EXIT.error;
 }
 
@@ -102,10 +105,10 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
   try {
     const response = await getFrom({ ...context, clusterId }, member.http, PATHS.status);
     if (response.status === 200 && response.body !== undefined) own = response.body as StatusResponse;
-    else problem = `the status of ${id} is unknown: ${describeAnswer(response)}`;
+    else problem = `could not read ${id}'s status: ${describeAnswer(response)}`;
   } catch (error) {
     context.signal.throwIfAborted();
-    problem = `${id} does not respond at ${member.http}: ${messageOf(error)}`;
+    problem = `${id} is not responding at ${member.http}: ${messageOf(error)}`;
   }
   const [cells, ownCells] = [memberRow(member), logCells(own)];
   const rows = [

@@ -13,12 +13,12 @@ import type { Context } from '../context.js';
 import { getFromAny } from '../http.js';
 import { describeSize, print, warn } from '../output.js';
 
-const HEAD = ['tenant', 'ops/s', 'bytes/s', 'wait ms/s', 'refused/s', 'ops in all', 'nodes'];
+const HEAD = ['tenant', 'ops/s', 'bytes/s', 'wait ms/s', 'refused/s', 'total ops', 'nodes'];
 
 export async function fetchTenants(context: Context, limit: number): Promise<readonly NodeTenants[]> {
   const path = `${PATHS.clusterTenants}?limit=${limit}`;
   const { nodes, unreachable = [] } = (await getFromAny(context, path)) as TenantsResponse;
-  if (unreachable.length > 0) warn(`the tenants of these nodes are missing: ${unreachable.join(', ')}`);
+  if (unreachable.length > 0) warn(`usage from unreachable nodes is missing: ${unreachable.join(', ')}`);
   return nodes;
 }
 
@@ -36,11 +36,11 @@ export async function listTenants(context: Context, { limit = TENANTS_LIMIT }: {
       ...(context.format === 'table' ? [describeLimitUses(listLimitUses(nodes, name))] : []),
     ],
   );
-  await print(context.format, tenants, [...HEAD, LIMITS_HEAD], rows, ['ops in all', 'nodes', 'wait ms/s']);
+  await print(context.format, tenants, [...HEAD, LIMITS_HEAD], rows, ['total ops', 'nodes', 'wait ms/s']);
 }
 
 /** Only tables have this column, since scripts rely on the columns of plain text. */
-export const LIMITS_HEAD = 'limits per node and second';
+export const LIMITS_HEAD = 'per-node limits per second';
 
 /** `120 of 5000 ops, 2 KiB of 10 MiB, 12 of 100 requests`. */
 export function describeLimitUses(uses: readonly LimitUse[]): string | undefined {

@@ -28,7 +28,7 @@ export interface Listing {
 /** `config/prod` would take in `config/prod-eu/`. */
 export function checkPrefix(prefix: string): void {
   if (!/[/:.]$/.test(prefix))
-    throw new Error(`the prefix "${prefix}" must end in a slash, colon or dot, as config/prod/ does`);
+    throw new Error(`the prefix "${prefix}" must end in a slash, colon or dot, like config/prod/`);
 }
 
 /** @param at a past revision */
@@ -58,7 +58,8 @@ export async function readWholePrefix(caller: Caller, prefix: string): Promise<L
   await requireAllKeys(caller, prefix).catch((cause: unknown) => {
     if (!(cause instanceof ForbiddenError)) throw cause;
     throw new Error(
-      `nothing was changed, since you may not read all of ${prefix}; name a narrower prefix, or use a token with more rights`,
+      `nothing was changed, because you don't have permission to read all of ${prefix}; use a ` +
+        'narrower prefix, or a token with more rights',
       { cause },
     );
   });

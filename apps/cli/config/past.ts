@@ -71,12 +71,14 @@ async function traceByRule(caller: Caller, present: Listing, at: number): Promis
   const { changesSince } = await requireExtent(caller, prefix, at);
   refuseKeys(
     traces.filter(({ isGone }) => isGone === true).map(({ key }) => key),
-    `these keys have changed so often, or were so large, that the rule lacks their values of revision ${at}`,
+    `the kv keep rule no longer has these keys' values at revision ${at}, because they changed ` +
+      'too often or were too large',
     OTHER_WAYS,
   );
   refuseKeys(
     at < changesSince ? listDoubtfulCreations(traces) : [],
-    `a rule may have dropped later changes, as it does for a busy key, so it is unknown whether these keys existed at revision ${at}`,
+    `it is unknown whether these keys existed at revision ${at}, because a kv keep rule may have ` +
+      'dropped later changes, as happens for busy keys',
     OTHER_WAYS,
   );
   return traces;
@@ -108,7 +110,7 @@ function isKept(version: Version | undefined): boolean {
 
 async function traceKeys(caller: Caller, keys: ReadonlySet<string>, at: number): Promise<Trace[]> {
   if (keys.size > TRACED_KEYS_MAX)
-    throw new PlanError(`more than ${TRACED_KEYS_MAX} keys have changed after revision ${at}`, OTHER_WAYS);
+    throw new PlanError(`more than ${TRACED_KEYS_MAX} keys changed after revision ${at}`, OTHER_WAYS);
   const traces: Trace[] = [];
   for (const key of keys) traces.push(await traceKey(caller, key, at));
   return traces;
@@ -144,7 +146,7 @@ async function listChanges({ client, signal }: Caller, prefix: string, after: nu
 export async function findLatestRevision(caller: Caller, prefix: string): Promise<number> {
   const [problem, remedy] = [
     'the latest change is unknown',
-    'name it with --revision, as kv apply has printed it',
+    'pass --revision with the revision that kv apply printed',
   ];
   await readExtent(caller, prefix, problem, remedy);
   let latest = 0;
@@ -155,7 +157,7 @@ export async function findLatestRevision(caller: Caller, prefix: string): Promis
     latest = Math.max(latest, Number(revision));
     if (type === 'put') break;
   }
-  if (latest === 0) throw new PlanError(`${problem}: the rule has no change of ${prefix}`, remedy);
+  if (latest === 0) throw new PlanError(`${problem}: the kv keep rule has no changes for ${prefix}`, remedy);
   return latest;
 }
 
@@ -165,7 +167,8 @@ async function requireExtent(caller: Caller, prefix: string, at: number) {
   const extent = await readExtent(caller, prefix, problem, OTHER_WAYS);
   if (at >= extent.keysSince) return extent;
   throw new PlanError(
-    `${problem}, and the rule is too new or too full to go back further than ${extent.keysSince}`,
+    `${problem}, and the kv keep rule is too new or too full ` +
+      `to go back beyond revision ${extent.keysSince}`,
     OTHER_WAYS,
   );
 }
@@ -180,9 +183,10 @@ async function readExtent({ client, signal }: Caller, prefix: string, problem: s
     .request('keptChanges', { query }, (body) => body, { signal })
     .catch((error: unknown) => {
       if (!(error instanceof InvalidArgumentError && error.field === 'extent')) throw error;
-      throw refuse('the nodes need an upgrade to 0.12.0 to revert a prefix from kept changes');
+      throw refuse('reverting a prefix from kept changes requires nodes on 0.12.0 or later');
     });
-  if (keptBy === undefined) throw refuse(`no rule of kv keep covers all of ${prefix}`);
-  if (keysSince === undefined) throw refuse('a large delete is still under way, or has filled the rule');
+  if (keptBy === undefined) throw refuse(`no kv keep rule covers all of ${prefix}`);
+  if (keysSince === undefined)
+    throw refuse('a large delete is still in progress, or has filled the kv keep rule');
   return { keysSince: Number(keysSince), changesSince: Number(changesSince ?? Infinity) };
 }

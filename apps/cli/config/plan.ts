@@ -8,7 +8,7 @@ import { isSame, type Caller, type KeyState, type Keys, type Listing } from './l
 
 const PLAN_BYTES_MAX = 8 * 1024 * 1024;
 const NAMED_KEYS_MAX = 20;
-const SPLIT_REMEDY = 'divide the keys among narrower prefixes, or use kv import or kv restore --prefix';
+const SPLIT_REMEDY = 'split the keys across narrower prefixes, or use kv import or kv restore --prefix';
 
 export interface PlannedChange {
   readonly key: string;
@@ -28,7 +28,7 @@ export interface Plan {
 /** A plan can't be made or committed, and has changed nothing. */
 export class PlanError extends Error {
   constructor(reason: string, remedy: string) {
-    super(`nothing was changed, since ${reason}; ${remedy}`);
+    super(`nothing was changed, because ${reason}; ${remedy}`);
   }
 }
 
@@ -57,11 +57,11 @@ export function createPlan(present: Listing, wanted: Keys, { isWhole }: Pick<Pla
 
 function checkChanges(changes: readonly PlannedChange[]): void {
   const keys = changes.map(({ key }) => key);
-  refuseKeys(keys.filter(isUsedByQueue), 'these keys belong to queues', 'name a prefix without queues');
+  refuseKeys(keys.filter(isUsedByQueue), 'these keys belong to queues', 'use a prefix without queues');
   refuseKeys(
     changes.filter(({ from, to }) => (to ?? from)?.isExpiring === true).map(({ key }) => key),
     'these keys have or had an expiry or a lease, as locks do',
-    'name a prefix without them, or change the keys one by one',
+    'use a prefix without them, or change the keys one by one',
   );
   refuseKeys(
     changes.filter(({ to }) => to !== undefined && to.value === undefined).map(({ key }) => key),
@@ -70,7 +70,7 @@ function checkChanges(changes: readonly PlannedChange[]): void {
   );
   if (keys.length > TXN_OPS_MAX)
     throw new PlanError(
-      `${keys.length} keys differ, and one step changes at most ${TXN_OPS_MAX}`,
+      `${keys.length} keys differ, and one transaction can change at most ${TXN_OPS_MAX}`,
       SPLIT_REMEDY,
     );
   const bytes = changes.reduce(
@@ -79,7 +79,7 @@ function checkChanges(changes: readonly PlannedChange[]): void {
   );
   if (bytes > PLAN_BYTES_MAX)
     throw new PlanError(
-      `the changes have ${bytes} bytes, and one step takes at most ${PLAN_BYTES_MAX}`,
+      `the changes total ${bytes} bytes, and one transaction can hold at most ${PLAN_BYTES_MAX}`,
       SPLIT_REMEDY,
     );
 }
@@ -94,7 +94,10 @@ export async function commitPlan({ client, signal }: Caller, plan: Plan): Promis
     if (error instanceof TooLargeError) throw new PlanError('the changes are too large', error.message);
     if (!(error instanceof ConflictError)) throw error;
   }
-  throw new PlanError(`somebody has changed ${plan.present.prefix} meanwhile`, 'run this again');
+  throw new PlanError(
+    `another client changed ${plan.present.prefix} in the meantime`,
+    'run the command again',
+  );
 }
 
 function listCompares(plan: Plan): Compare<Value>[] {

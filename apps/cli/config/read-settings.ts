@@ -34,7 +34,7 @@ export async function readSettings(
   const [name, text] =
     file === '-'
       ? ['standard input', decodeStdin(await readStdin(context))]
-      : [file, readTextFile(file, 'give a .env, JSON or YAML file')];
+      : [file, readTextFile(file, 'pass a .env, JSON or YAML file')];
   const { values, warnings } = await parseSettings(name, text, options).catch((error: unknown) => {
     const place = error instanceof LineError ? `${name}, line ${error.line}` : name;
     throw new Error(`${place}: ${messageOf(error)}`, { cause: error });
@@ -54,10 +54,10 @@ export async function parseSettings(
   const root = parse(text, (line, reason) => warnings.push(`line ${line}: ${reason}`));
   // A decryption that has failed leaves an empty file, which must not empty the prefix.
   if (root === null || (root instanceof Map && root.size === 0))
-    throw new Error('it has no settings; check the step that wrote it');
+    throw new Error('no settings found; check the step that wrote the file');
   if (!(root instanceof Map))
-    throw new Error('its top level must have names with values; `kv import` reads a list of entries');
-  if (root.has('')) throw new Error('one of its names is empty; remove that setting');
+    throw new Error('the top level must map names to values; for a list of entries, use `kv import`');
+  if (root.has('')) throw new Error('a setting has an empty name; remove it');
   const encode = asJson ? encodeJson : encodeRaw;
   return { values: new Map([...root].map(([name, value]) => [name, encode(value)])), warnings };
 }
@@ -69,7 +69,7 @@ function detectFormat(file: string, text: string): SettingsFormat {
   if (/(^|\.)env([._-]|$)/.test(name)) return 'env';
   // TOML and Java's properties look like a .env file, but have other escapes.
   if (extname(name) !== '')
-    throw new Error('its name does not tell its format; add --format env, json or yaml');
+    throw new Error("can't detect the format from the file name; add --format env, json or yaml");
   const firstLine = /^[ \t]*([^\s#].*)/m.exec(text)?.[1] ?? '';
   if (/^[{[/]/.test(firstLine)) return 'json';
   return /^(---|%YAML|[^=]*:(\s|$))/.test(firstLine) ? 'yaml' : 'env';

@@ -32,13 +32,13 @@ export async function replaceProcess(
   if (execve === undefined)
     throw new Error(
       process.platform === 'win32'
-        ? '--replace does not work on Windows; leave it out'
-        : 'on this system, --replace needs Node.js 22.15 or later; upgrade, or leave it out',
+        ? '--replace is not supported on Windows; omit it'
+        : 'on this system, --replace needs Node.js 22.15 or later; upgrade, or omit the flag',
     );
   // `env` would read such a word as its own argument, and might print all variables.
   if (/^-$|=/.test(command[0] ?? ''))
     throw new Error(
-      'with --replace, a command can neither be - nor have = in its name; set variables before kv',
+      "with --replace, the command name can't be - or contain =; set variables before kv instead",
     );
   // This trial runs nothing, but throws if `env` is missing or the variables are too large.
   await once(spawn(ENV, ['--', '/dev/null', ...command], { env, stdio: 'ignore' }), 'exit');

@@ -18,7 +18,7 @@ export async function revertPrefix(context: Context, prefix: string, flags: Reve
   checkPrefix(prefix);
   const { to } = flags;
   if (to !== undefined) {
-    if (!/^\d{1,15}$/.test(to)) throw new Error('--to must be a revision, as kv history --prefix lists it');
+    if (!/^\d{1,15}$/.test(to)) throw new Error('--to must be a revision from kv history --prefix');
     return runPlan(context, await planReturn(context, prefix, Number(to)), flags);
   }
   const revision = flags.revision ?? (await findLatestRevision(context, prefix));
@@ -28,7 +28,8 @@ export async function revertPrefix(context: Context, prefix: string, flags: Reve
   await warnOfLaterChanges(context, plan, revision);
   if (flags.revision === undefined)
     warn(
-      `this undoes revision ${revision}; a second run would undo this one, so retry only with --revision ${revision}`,
+      `this undoes revision ${revision}; running the command again would undo the revert, so ` +
+        `retry only with --revision ${revision}`,
     );
   return runPlan(context, plan, flags);
 }
@@ -42,7 +43,10 @@ export async function planUndo(caller: Caller, prefix: string, revision: number)
     (key) => !isSame(before.get(key), after.get(key)),
   );
   if (keys.length === 0)
-    throw new PlanError(`revision ${revision} changed no value in ${prefix}`, 'name another with --revision');
+    throw new PlanError(
+      `revision ${revision} changed no value in ${prefix}`,
+      'choose another revision with --revision',
+    );
   // A key that has its old value again is no conflict, so a script may repeat an undo.
   const changedAgain = keys.filter(
     (key) => ![before, after].some((past) => isSame(past.get(key), present.keys.get(key))),

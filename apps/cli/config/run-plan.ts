@@ -18,12 +18,13 @@ export async function runPlan(context: Context, plan: Plan, flags: PlanFlags): P
   const expiring = plan.changes.filter(({ from }) => from?.isExpiring === true).map(({ key }) => key);
   if (expiring.length > 0)
     warn(
-      `these keys lose their expiry or lease, so kv revert --prefix can't undo this step: ${nameKeys(expiring)}`,
+      "these keys will lose their expiry or lease, so kv revert --prefix can't undo this change: " +
+        nameKeys(expiring),
     );
   if (flags.dryRun === true) return;
   if (flags.yes !== true) await confirm(context, 'Make these changes?');
   const revision = await commitPlan(context, plan);
-  await printLine(context.format, { changed, revision }, revision, `done, in revision ${revision}`);
+  await printLine(context.format, { changed, revision }, revision, `done, revision ${revision}`);
   if (expiring.length === 0)
     warn(`to undo this: ${formatRevertCommand(plan.present.prefix, '--revision', revision)}`);
 }

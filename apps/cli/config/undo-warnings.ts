@@ -52,6 +52,7 @@ export async function warnOfLaterChanges(caller: Caller, { changes }: Plan, revi
   }
   if (keys.length > 0)
     warn(
-      `this also takes back later changes, which repeated what revision ${revision} did to these keys: ${nameKeys(keys)}`,
+      `this also undoes later changes that repeated what revision ${revision} did to these keys: ` +
+        nameKeys(keys),
     );
 }

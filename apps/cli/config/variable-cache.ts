@@ -42,7 +42,8 @@ export async function readWithCache(
     if (!(error instanceof Error && 'syscall' in error)) throw error;
     // The file may be another user's, or no cache at all, so it is not replaced.
     warn(
-      `the cache is neither used nor saved, since it can't be read (${error.message}); give it to this user, or give --cache another file`,
+      `ignoring the cache, because it can't be read (${error.message}); make this user its ` +
+        'owner, or pass another file to --cache',
     );
     return (await read()).variables;
   }
@@ -51,7 +52,8 @@ export async function readWithCache(
     // Other reads may lower the revision, since the cluster may have been restored.
     if (isStale && Number(revision) < Number(saved?.revision ?? 0))
       warn(
-        `starting with a stale read of revision ${revision}, while the cache keeps revision ${saved?.revision}; if the cluster was restored, delete ${file}`,
+        `starting with a stale read of revision ${revision}, but the cache has the newer ` +
+          `revision ${saved?.revision}; if the cluster was restored, delete ${file}`,
       );
     else await save(file, { kvExec: source, time: new Date().toISOString(), revision, variables });
     return variables;
@@ -63,7 +65,7 @@ export async function readWithCache(
       warn(`${file} has no cache for these endpoints and prefixes`);
       throw error;
     }
-    warn(`starting with the cache of ${saved.time}, which may be outdated: ${messageOf(error)}`);
+    warn(`starting with the cache from ${saved.time}, which may be outdated: ${messageOf(error)}`);
     return saved.variables;
   }
 }
@@ -80,7 +82,7 @@ async function load(file: string, source: string): Promise<Partial<Cache> | unde
   const text = stats.isFile() ? await readFile(file, 'utf8') : undefined;
   // `--cache .env` must not replace that file.
   if (text === undefined || (text !== '' && !text.startsWith(FILE_START)))
-    throw new Error(`${file} exists, and is not a cache of kv exec; give --cache another file`);
+    throw new Error(`${file} exists and is not a kv exec cache; pass another file to --cache`);
   const cache = tryParseJson(text) as Partial<Cache> | undefined;
   return cache?.kvExec === source ? cache : undefined;
 }
@@ -94,7 +96,8 @@ async function save(file: string, cache: Cache): Promise<void> {
     await rename(partial, file);
     if (target !== undefined)
       warn(
-        `${file} was a link to ${target}, and is now a file; to keep the cache there, give --cache that path`,
+        `${file} was a symlink to ${target} and is now a regular file; to keep the cache there, ` +
+          'pass that path to --cache',
       );
   } catch (error) {
     warn(`the cache was not saved: ${messageOf(error)}`);
@@ -108,9 +111,11 @@ async function deleteAfterRefusal(file: string): Promise<void> {
   try {
     await rm(file, { force: true });
     warn(
-      `the cache ${file} was deleted, since the cluster has refused this client; the next start needs the cluster`,
+      `deleted the cache ${file}, because the cluster denied access to this client; the next ` +
+        'start requires a reachable cluster',
     );
-    if (target !== undefined) warn(`it was a link, and ${target} still has the variables; delete that too`);
+    if (target !== undefined)
+      warn(`the cache was a symlink, and ${target} still contains the variables; delete that file too`);
   } catch (error) {
     warn(`the cache was not deleted: ${messageOf(error)}`);
   }

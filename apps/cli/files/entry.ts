@@ -70,10 +70,11 @@ export function checkIgnorable(kind: 'column' | 'field', name: string): void {
   const unknown = `unknown ${kind} ${JSON.stringify(name)}`;
   if (/^(ttl|timetolive|expir|lease)/.test(normalized))
     throw new Error(
-      `${unknown}: give the time to live in milliseconds as "ttlMs" or a date as "expiresAt", or remove it`,
+      `${unknown}: use "ttlMs" for a time to live in milliseconds or "expiresAt" for a date, or ` +
+        'remove it',
     );
   if (/base64|b64|^encoding$/.test(normalized))
-    throw new Error(`${unknown}: give binary values as "valueBase64", or remove it`);
+    throw new Error(`${unknown}: use "valueBase64" for binary values, or remove it`);
 }
 
 /** The end of an error of `JSON.parse`, with a part of the input that may be a secret. */
@@ -94,13 +95,14 @@ export function parseEntry(text: string, onIgnored?: (what: string) => void, ord
     throw new Error('expected an object with "key" and "value"');
   }
   const twice = duplicateName(text);
-  if (twice !== undefined) throw new Error(`there are two fields ${JSON.stringify(twice)}; remove one`);
+  if (twice !== undefined) throw new Error(`duplicate field ${JSON.stringify(twice)}; remove one`);
   if ('header' in document && 'kvs' in document)
     throw new Error(
-      'this is an answer of etcd: use --from-etcd, or import only its list, as "jq .kvs" prints it',
+      'this is an etcd response: use --from-etcd, or extract its entries with "jq .kvs" and ' +
+        'import those',
     );
   if (!Object.keys(document).some((name) => fieldOf(name, ['key', 'value'])))
-    throw new Error(`this object has no fields "key" and "value"; ${SETTINGS_HINT}`);
+    throw new Error(`this object has no "key" or "value" field; ${SETTINGS_HINT}`);
   const fields: Record<string, unknown> = {};
   const unknown: UnknownField[] = [];
   for (const [name, value] of Object.entries(document)) {
@@ -109,7 +111,7 @@ export function parseEntry(text: string, onIgnored?: (what: string) => void, ord
       checkIgnorable('field', name);
       unknown.push({ name, normalized: normalizeName(name), value });
     } else if (field in fields) {
-      throw new Error(`there are two fields "${field}"; remove one`);
+      throw new Error(`duplicate field "${field}"; remove one`);
     } else if (value !== null) {
       // Data frames and databases write null for a missing field.
       fields[field] = value;
@@ -118,7 +120,7 @@ export function parseEntry(text: string, onIgnored?: (what: string) => void, ord
   const origin = findOrigin(fields, unknown);
   for (const { name } of unknown) {
     const note =
-      name === origin?.marker ? `; this is an export of ${origin.store}, so its base64 is decoded` : '';
+      name === origin?.marker ? `; this is an export from ${origin.store}, so its base64 is decoded` : '';
     onIgnored?.(`the field ${JSON.stringify(name)}${note}`);
   }
   return entryOf(origin === undefined ? fields : decodeFields(fields, origin), order);
@@ -176,7 +178,7 @@ function valueOf(value: unknown, valueBase64: unknown): Value {
   if (value === undefined && valueBase64 === undefined)
     throw new Error('expected one of "value" and "valueBase64"');
   if (value !== undefined && valueBase64 !== undefined)
-    throw new Error('expected one of "value" and "valueBase64", but there are two values; remove one');
+    throw new Error('both "value" and "valueBase64" are set; remove one');
   if (valueBase64 === undefined) {
     if (typeof value !== 'string') throw new Error(`"value" must be a string${quotingHint(value)}`);
     if (!value.isWellFormed())
@@ -195,5 +197,5 @@ function quotingHint(value: unknown): string {
   const text = JSON.stringify(JSON.stringify(value));
   // Parsing may have rounded a long number.
   if (/\d{16}|e\+/.test(text) && typeof value === 'number') return ': put it in quotes';
-  return text.length > 60 || /\d{16}/.test(text) ? ', with JSON in it escaped' : `: write ${text}`;
+  return text.length > 60 || /\d{16}/.test(text) ? '; escape any JSON inside it' : `: write ${text}`;
 }

@@ -44,7 +44,7 @@ export async function importFile(
   given: string | undefined,
   flags: ImportFlags,
 ): Promise<void> {
-  if (given === undefined && process.stdin.isTTY) throw new Error('name a file to import');
+  if (given === undefined && process.stdin.isTTY) throw new Error('pass a file to import');
   const file = given ?? '-';
   const name = file === '-' ? 'standard input' : printable(file);
   const stats = file === '-' ? undefined : await stat(file);
@@ -87,7 +87,7 @@ export async function importFile(
   for (const warning of [repeatedKeys.describe(name), encodedValues.describe(name)])
     if (warning !== undefined) warn(warning);
   const { entries, bytes, expired } = tally;
-  if (expired > 0) warn(`${expired} entries had expired already, so their keys don't exist`);
+  if (expired > 0) warn(`${expired} entries had already expired, so their keys don't exist`);
   const elapsedMs = Math.round(performance.now() - started);
   const perSecond = Math.round((entries * 1000) / Math.max(elapsedMs, 1));
   await printLine(
@@ -108,7 +108,7 @@ class Tally {
   add({ key, value, expiresAt = Infinity, assumedZone }: Entry): void {
     if (assumedZone !== undefined && !this.#hasNamedZone) {
       this.#hasNamedZone = true;
-      warn(`dates without a zone are read in ${assumedZone}; set TZ for another zone`);
+      warn(`dates without a time zone are read as ${assumedZone}; set TZ to use another zone`);
     }
     if (expiresAt <= Date.now() && !isTimedJobKey(key)) this.expired += 1;
     else {
@@ -124,7 +124,10 @@ function createIgnoredWarning(name: string): OnIgnored {
   return (line, what) => {
     if (reported.has(what) || reported.size > WARNINGS_MAX) return;
     reported.add(what);
-    warn(`${name}:${line}: left out ${reported.size > WARNINGS_MAX ? 'more, which is not listed' : what}`);
+    warn(
+      `${name}:${line}: ignored ` +
+        (reported.size > WARNINGS_MAX ? 'more items, which are not listed' : what),
+    );
   };
 }
 
@@ -174,7 +177,7 @@ async function load(
       else if (isRereadable) hasTimedJobs = true;
       else if ((ttlMs ?? expiresAt) === undefined) yield read;
       else if (kept.push(read) > KEPT_JOBS_MAX)
-        throw new LineError(read.line, 'too many delayed jobs to keep in memory; leave out --no-check');
+        throw new LineError(read.line, 'too many delayed jobs to keep in memory; omit --no-check');
     }
     await Promise.all(pending.values());
     yield* kept;

@@ -31,10 +31,10 @@ export function detectBinaryFormat(head: Buffer): BinaryFormat | undefined {
 
 const REMEDIES: Partial<Record<BinaryFormat, string>> = {
   backup: 'this is a backup: use `kv restore` to start a new cluster from it',
-  etcd: 'this is a snapshot of etcd: use `kv import --from-etcd FILE`',
-  zip: 'this is a workbook or a zip archive: save the sheet as "CSV UTF-8"',
+  etcd: 'this is an etcd snapshot: use `kv import --from-etcd FILE`',
+  zip: 'this is a spreadsheet or a zip archive: save the sheet as "CSV UTF-8"',
   tar: 'this is a tar archive: unpack it first',
-  xls: 'this is a workbook of an old Excel version: save the sheet as "CSV UTF-8"',
+  xls: 'this is an old Excel workbook: save the sheet as "CSV UTF-8"',
 };
 
 /** What a pipe must have sent before its format is decided; a file's first chunk has far more. */
@@ -59,7 +59,7 @@ export async function* readText(
     return;
   }
   if (binary !== undefined)
-    throw new Error(REMEDIES[binary] ?? `this is compressed by ${binary}: unpack it first`);
+    throw new Error(REMEDIES[binary] ?? `this file is compressed with ${binary}: unpack it first`);
   yield* decode(bytes, encoding ?? encodingOf(head));
 }
 
@@ -97,7 +97,8 @@ async function* decode(chunks: AsyncIterable<Uint8Array>, encoding: string): Asy
       return decoder.decode(bytes, { stream: bytes !== undefined });
     } catch (error) {
       const remedy =
-        ': save the file as UTF-8, or name its encoding, such as --encoding windows-1252 for older Windows programs';
+        ': save the file as UTF-8, or pass its encoding, such as --encoding windows-1252 for ' +
+        'older Windows programs';
       const reason = `this is not ${encoding.toUpperCase()}${encoding === 'utf-8' ? remedy : ''}`;
       throw new LineError(line, reason, error);
     }
@@ -120,9 +121,12 @@ async function* decode(chunks: AsyncIterable<Uint8Array>, encoding: string): Asy
 /** The file has no name, so that no data stays behind however the process ends. */
 export async function openTemporaryFile(alternative: string): Promise<FileHandle> {
   const directory = await mkdtemp(join(tmpdir(), 'kv-import-')).catch((error: unknown) => {
-    throw new Error(`no temporary file for the input (${messageOf(error)}); set TMPDIR, or ${alternative}`, {
-      cause: error,
-    });
+    throw new Error(
+      `could not create a temporary file (${messageOf(error)}); set TMPDIR, or ${alternative}`,
+      {
+        cause: error,
+      },
+    );
   });
   try {
     return await open(join(directory, 'input'), 'w+', 0o600);

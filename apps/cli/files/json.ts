@@ -26,7 +26,7 @@ export async function* readJson(
   }
   if (splitter.text !== '') yield splitter.take(onIgnored, order);
   if (splitter.isInArray)
-    throw new LineError(splitter.line, 'the "]" of the array is missing: is the file truncated?');
+    throw new LineError(splitter.line, 'the array has no closing "]": is the file truncated?');
 }
 
 /** Finds the end of each entry. */
@@ -49,7 +49,8 @@ class Splitter {
       // Entries contain no objects. Searching for the end might read the whole file.
       if (this.#isNested)
         this.#refuse(
-          `has a nested object or array, or lacks its "}": an import needs "key" and "value" as strings; ${SETTINGS_HINT}`,
+          'has a nested object or array, or is missing its "}": an import needs "key" and ' +
+            `"value" as strings; ${SETTINGS_HINT}`,
         );
     }
     this.text += token;

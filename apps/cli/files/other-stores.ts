@@ -72,7 +72,7 @@ export function findOrigin(fields: Fields, unknown: readonly UnknownField[]): Or
       (/type|format|enc|codec/.test(normalized) && /^(base64|b64)/i.test(text)) ||
       (/^(is)?(binary|encoded)$/.test(normalized) && /^(true|yes|1)$/i.test(text));
     if (isEncoded && fields['value'] !== undefined)
-      throw new Error(`${JSON.stringify(name)} says that the value is encoded: give base64 as "valueBase64"`);
+      throw new Error(`${JSON.stringify(name)} says that the value is encoded: put base64 in "valueBase64"`);
     const store = MARKERS.get(normalized);
     if (store === undefined) continue;
     const encoded = store === 'etcd' ? 'key' : 'value';
@@ -80,7 +80,9 @@ export function findOrigin(fields: Fields, unknown: readonly UnknownField[]): Or
     // A plain file may have such a field too, so neither decoding nor storing the text is safe.
     else if (looksEncoded(fields[encoded]))
       throw new Error(
-        `${JSON.stringify(name)} is no number, but its name is from an export of ${store}, and "${encoded}" looks like base64; set it to 0 if this is such an export, or remove it if the file is plain text`,
+        `${JSON.stringify(name)} is not a number, but exports from ${store} have such a field, ` +
+          `and "${encoded}" looks like base64; set it to 0 if this is such an export, or remove ` +
+          'it if the file is plain text',
       );
   }
   return origin;
@@ -91,7 +93,8 @@ export function decodeFields(fields: Fields, { store, marker }: Origin): Fields 
   const decoded = (name: string, text: unknown): string => {
     if (isBase64(text)) return text;
     throw new Error(
-      `the field ${JSON.stringify(marker)} marks an export of ${store}, but "${name}" is not base64; if the file is plain text, remove that field`,
+      `the field ${JSON.stringify(marker)} marks an export from ${store}, but "${name}" is not ` +
+        'base64; if the file is plain text, remove that field',
     );
   };
   const key =
@@ -109,6 +112,7 @@ export function refuseEncodedRow({ key, value }: Fields, { store, marker }: Orig
   if (encoded === '' || !isBase64(encoded)) return;
   const remedy = store === 'etcd' ? 'import it as JSON' : 'rename the column "value" to "valueBase64"';
   throw new Error(
-    `the column ${JSON.stringify(marker)} marks an export of ${store}, which has base64: ${remedy}, or remove that column if the cells are plain text`,
+    `the column ${JSON.stringify(marker)} marks an export from ${store}, which uses base64: ` +
+      `${remedy}, or remove that column if the cells are plain text`,
   );
 }

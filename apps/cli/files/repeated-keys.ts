@@ -26,6 +26,9 @@ export class RepeatedKeys {
     if (this.#first === undefined) return undefined;
     const { key, line, earlierLine } = this.#first;
     const total = this.#repeats > 1 ? `, and at least ${this.#repeats} entries repeat a key` : '';
-    return `${fileName}:${line}: the key ${JSON.stringify(key)} is also on line ${earlierLine}${total}; the last entry of a key wins`;
+    return (
+      `${fileName}:${line}: the key ${JSON.stringify(key)} is also on line ` +
+      `${earlierLine}${total}; the last entry wins`
+    );
   }
 }

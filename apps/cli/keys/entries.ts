@@ -145,7 +145,7 @@ async function removePrefix({ client, signal }: Context, prefix: string): Promis
   } catch (error) {
     if (!(error instanceof TooLargeError)) throw error;
   }
-  warn('too many keys for one write: deleting them in steps, not atomically');
+  warn('too many keys for one write: deleting them in batches, not atomically');
   let deleted = 0;
   let keys: string[] = [];
   let bytes = 0;
@@ -165,7 +165,7 @@ async function removePrefix({ client, signal }: Context, prefix: string): Promis
     }
     if (keys.length > 0) await flush();
   } catch (error) {
-    warn(`stopped after ${deleted} keys; run it again for the others`);
+    warn(`stopped after ${deleted} keys; run the command again for the rest`);
     throw error;
   }
   return deleted;

@@ -55,10 +55,10 @@ function formatCommand(name: string, key: string, ...options: string[]): string 
 
 function warnOfEarlierValue(key: string, { found, older }: Search): void {
   if (found?.type === 'put')
-    warn(`to go back to its last other value, run: ${formatCommand('revert', key, '--to', found.revision)}`);
+    warn('to restore the last different value, run: ' + formatCommand('revert', key, '--to', found.revision));
   else if (found !== undefined) warn('its earlier values were erased');
   else if (older === undefined) warn(`to look for an earlier value, run: ${formatCommand('history', key)}`);
-  else if (older === 'none') warn('it has had no other value');
+  else if (older === 'none') warn('the key has never had another value');
   else {
     const condition = older === 'unknown' ? 'if the key existed before, its ' : '';
     warn(`${condition}earlier values may be gone from the history; ${BACKUP_HINT}`);
@@ -83,7 +83,7 @@ export async function warnOfUndoneCreation(context: Context, key: string): Promi
   let writes = 0;
   const search = await findVersion(context, key, ({ type }) => type !== 'delete' && (writes += 1) > 1);
   if (search.older === 'none') return;
-  warn(`${key} is now deleted, since its last change had created it; a second revert undoes that`);
+  warn(`${key} is now deleted, because its last change created it; revert again to bring it back`);
   warnOfEarlierValue(key, search);
 }
 
@@ -98,10 +98,13 @@ export async function hintAtCompaction(context: Context, key: string): Promise<v
   if (latest === undefined || older === 'none') return;
   // A compaction keeps the changes of its own revision, with the values that they replaced.
   const revision = Number(latest.revision) + 1;
-  warn(`the earlier values can stay readable, as by a watch, until you run "kv compact ${revision}"`);
   warn(
-    'that also drops the history of all other keys before that revision, except what rules keep: ' +
-      'reverts, reads and watches that need it then fail',
+    'the earlier values may still be readable, for example by a watch, until you run "kv compact ' +
+      `${revision}"`,
+  );
+  warn(
+    "compacting also drops every other key's history before that revision, except kept changes " +
+      '(kv keep); reverts, reads and watches that need that history will fail',
   );
 }
 
@@ -126,7 +129,10 @@ export async function describeFolder(context: Context, name: string): Promise<st
   if (prefix !== name && !(await hasKeptChanges(context, prefix))) return undefined;
   if ((await findVersion(context, name, () => true)).older === undefined) return undefined;
   const [list, undo] = ['history', 'revert'].map((command) => formatCommand(`${command} --prefix`, prefix));
-  return `${name} has no versions as a key; for that folder, "${list}" lists the kept changes, and "${undo}" undoes the latest`;
+  return (
+    `${name} is not a key with any versions; if you meant the folder, "${list}" lists its kept ` +
+    `changes, and "${undo}" undoes the latest`
+  );
 }
 
 /** Reads one page. For a mistyped key, the SDK would search all changes of the rule. */

@@ -20,7 +20,7 @@ export function keep(context: Context, prefix: string | undefined, flags: KeepFl
 
 async function listRules({ client, format, signal }: Context): Promise<void> {
   const rules = await client.historyRules({ signal });
-  if (rules.length === 0 && format === 'table') warn('there are no rules; "kv keep PREFIX" makes one');
+  if (rules.length === 0 && format === 'table') warn('there are no rules; create one with "kv keep PREFIX"');
   else await printRules(format, rules);
 }
 
@@ -29,7 +29,7 @@ async function setRule(context: Context, prefix: string, flags: KeepFlags): Prom
   const { changes: changesMax, bytes: bytesMax } = flags;
   const before = await findRule(context, prefix);
   if (before !== undefined && mayDropChanges(before, flags)) {
-    const question = `Lower the limits of ${printable(prefix)}? The changes beyond them will be dropped.`;
+    const question = `Lower the limits for ${printable(prefix)}? Changes beyond the new limits will be dropped.`;
     await confirmOnTerminal(context, flags, question);
   }
   await client.keepHistory(prefix, { changesMax, bytesMax, signal });
@@ -49,8 +49,7 @@ async function removeRule(context: Context, prefix: string, flags: YesFlag): Pro
     return EXIT.notFound;
   }
   const name = `the rule for ${printable(prefix)}`;
-  if (rule.changes > 0)
-    await confirmOnTerminal(context, flags, `Remove ${name}, and all changes that it has kept?`);
+  if (rule.changes > 0) await confirmOnTerminal(context, flags, `Remove ${name} and all its kept changes?`);
   await client.removeHistoryRule(prefix, { signal });
   await printLine(format, { success: true, prefix }, 'removed', `removed ${name}`);
   return EXIT.done;
@@ -68,5 +67,5 @@ function printRules(format: Format, rules: readonly HistoryRule[]): Promise<void
     { bytes },
     { bytes: bytesMax },
   ]);
-  return print(format, rules, ['prefix', 'changes', 'max for each key', 'bytes', 'max bytes'], rows);
+  return print(format, rules, ['prefix', 'changes', 'max per key', 'bytes', 'max bytes'], rows);
 }

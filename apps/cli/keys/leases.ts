@@ -12,7 +12,7 @@ const HEAD = ['lease', 'ttl', 'left', 'keys'];
 export function addLeaseCommands(program: KVCommand): void {
   const lease = program
     .command('lease')
-    .description('Manage leases. The keys of a lease are deleted together unless it is kept alive.');
+    .description('Manage leases. When a lease expires, its keys are deleted together.');
   lease
     .add('grant', 'Create a lease, and print its id.', grant)
     .examples(`
@@ -23,14 +23,14 @@ export function addLeaseCommands(program: KVCommand): void {
   lease
     .add('keep-alive <id>', 'Keep a lease alive until Ctrl-C.', keepAlive)
     .option('--once', 'renew it once, and exit');
-  lease.add('revoke <id>', 'Delete a lease with its keys. Prints their number.', revoke);
+  lease.add('revoke <id>', 'Delete a lease and its keys, and print the number of keys.', revoke);
   lease.add('list', 'Print all leases.', list);
-  lease.add('timetolive <id>', 'Print the remaining time of a lease, and its keys.', timeToLive);
+  lease.add('timetolive <id>', "Print a lease's remaining time and its keys.", timeToLive);
 }
 
 async function grant({ client, format, signal }: Context, ttlMs: number): Promise<void> {
   const id = await client.leases.grant(ttlMs, { signal });
-  await printLine(format, { id, ttlMs }, id, `lease ${id}, for ${describeDuration(ttlMs)}`);
+  await printLine(format, { id, ttlMs }, id, `granted lease ${id} for ${describeDuration(ttlMs)}`);
 }
 
 /** Runs until Ctrl-C, which makes the delay reject. */
@@ -41,7 +41,7 @@ async function keepAlive(
 ): Promise<void> {
   for (;;) {
     const ttlMs = await client.leases.keepAlive(id, { signal });
-    await printLine(format, { id, ttlMs }, ttlMs, `lease ${id} is kept alive for ${describeDuration(ttlMs)}`);
+    await printLine(format, { id, ttlMs }, ttlMs, `renewed lease ${id} for ${describeDuration(ttlMs)}`);
     if (once) return;
     await delay(ttlMs / 3, undefined, { signal });
   }

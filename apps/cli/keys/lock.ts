@@ -27,7 +27,8 @@ export async function lock(
   command: readonly string[],
   { ttl: ttlMs, wait: waitMs = TIMER_MS_MAX, minHold = 0, permits, holder }: LockFlags,
 ): Promise<number> {
-  if (isPrompt) throw new Error('at the prompt, standard input is used for commands: run kv lock in a shell');
+  if (isPrompt)
+    throw new Error("kv lock can't run at the kv prompt, which uses standard input; run it in a shell");
   const options = { ttlMs, waitMs, holder, signal };
   const held = await (permits === undefined
     ? client.lock(name, options)
@@ -44,7 +45,7 @@ export async function lock(
     return code;
   } finally {
     await held.release().catch((error: unknown) => {
-      warn(`the lock was not released, and expires by itself: ${printable(messageOf(error))}`);
+      warn(`could not release the lock, so it will expire on its own: ${printable(messageOf(error))}`);
     });
   }
 }

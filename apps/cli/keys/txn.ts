@@ -42,7 +42,7 @@ const write = z.discriminatedUnion(
       .refine(
         ({ op, prefix, ...rest }) => (prefix === undefined ? 'key' in rest : Object.keys(rest).length === 0),
         {
-          error: 'expected a "key", or nothing but a "prefix"',
+          error: 'expected a "key", or a "prefix" with no other fields',
         },
       ),
   ],
@@ -141,7 +141,7 @@ async function compareTxn(
     ...job,
     entries: entries.map(({ value, ...entry }) => ({ ...entry, ...wireValue(value) })),
   }));
-  const branch = succeeded ? 'the compares hold: ran "then"' : 'a compare does not hold: ran "else"';
+  const branch = succeeded ? 'all compares succeeded: ran "then"' : 'a compare failed: ran "else"';
   await printLine(
     format,
     { succeeded, revision, results: wireResults },

@@ -48,9 +48,9 @@ export function openQueue(context: Context, name: string, flags: Flags) {
     const namespace = quoteWord((flags.namespace ?? '') + (prefix ?? ''));
     const remedy =
       rest === undefined
-        ? 'give its prefix with --namespace'
-        : `write ${quoteWord(rest)} --namespace ${namespace}`;
-    throw new Error(`the name of a queue must not contain "/"; ${remedy}`);
+        ? 'pass the prefix with --namespace'
+        : `use ${quoteWord(rest)} --namespace ${namespace}`;
+    throw new Error(`a queue name must not contain "/"; ${remedy}`);
   }
   return openNamespace(context, flags).queue(name, { resultCodec: valueCodec });
 }

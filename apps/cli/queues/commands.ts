@@ -21,13 +21,13 @@ export function addQueueCommands(program: KVCommand): void {
   addControlCommands(group);
   addScheduleCommands(group);
   for (const command of group.commands)
-    command.option('--namespace <prefix>', 'the prefix of the namespace that the application uses');
+    command.option('--namespace <prefix>', "the application's namespace prefix");
 }
 
 function parseRate(text: string): { readonly max: number; readonly perMs: number } {
   const [, max, span] = /^(\d+)\/(.*[a-z])$/.exec(text) ?? [];
   if (max === undefined || span === undefined)
-    throw new InvalidArgumentError('Give a number of jobs and a time, such as 5/s or 100/10m.');
+    throw new InvalidArgumentError('Expected jobs per interval, such as 5/s or 100/10m.');
   return { max: parseCount(max), perMs: parseTtl(/^\d/.test(span) ? span : `1${span}`) };
 }
 
@@ -36,36 +36,32 @@ function addRunOptions(command: KVCommand): void {
     .option('--max-attempts <n>', 'a job is dead after this many failures; default: 10', parseCount)
     .option(
       '--backoff <duration>',
-      'the pause after the first failure, which then doubles; default: 1s',
+      'the delay after the first failure, doubled for each retry; default: 1s',
       parseTtl,
     )
-    .option('--group <name>', 'jobs of one group run one at a time, and in order')
+    .option('--group <name>', 'jobs in the same group run one at a time, in order')
     .option('--priority <n>', 'jobs with a higher number run first; default: 0', parseInteger)
-    .option('--run-timeout <duration>', 'an attempt fails after this time', parseTtl)
-    .option('--keep-result <duration>', 'keep a job and its result for this time after its end', parseTtl)
+    .option('--run-timeout <duration>', 'fail an attempt after this time', parseTtl)
+    .option('--keep-result <duration>', 'keep a finished job and its result for this long', parseTtl)
     .option('--keep-dead <duration>', 'delete a dead job after this time; default: never', parseTtl);
 }
 
 function addStatsCommands(group: KVCommand): void {
   group
-    .add(
-      'list',
-      'Print the queues with the numbers of their jobs. A table has the troubled ones first.',
-      queues.list,
-    )
+    .add('list', 'Print queues and their job counts. A table lists queues with problems first.', queues.list)
     .examples(`
   kv queue list
   kv queue list --namespace shop/ --output json`)
     .alias('ls');
-  group.add('stats <queue>', 'Print the numbers of the jobs in one queue, and its limits.', queues.stats);
+  group.add('stats <queue>', "Print a queue's job counts and limits.", queues.stats);
   group.add(
     'workers <queue>',
-    'Print the workers of a queue, and how many jobs each runs.',
+    "Print a queue's workers, and how many jobs each is running.",
     queues.listWorkers,
   );
   group.add(
     'history <queue>',
-    'Print the completed jobs and failed attempts of the last hour, by the minute.',
+    'Print completed jobs and failed attempts per minute for the last hour.',
     queues.history,
   );
 }
@@ -79,12 +75,15 @@ function addJobCommands(group: KVCommand): void {
   kv queue add mail '{}' --group customer-7 --keep-result 1d`)
     .alias('enqueue')
     .argument('<value>', VALUE_HELP)
-    .option('--id <id>', 'add no job if one has this id, or had it in the last day')
-    .option('--delay <duration>', 'hold the job back for this time, such as 90s or 2h', parseTtl)
-    .option('--run-at <date>', 'hold it back until this date, such as 2030-03-01T14:00Z', parseDate)
-    .option('--dedupe <key>', 'add no job while one with this key is waiting, delayed or active')
-    .option('--keep-last', 'with --dedupe: give that job this value, or add one more if it is under way')
-    .option('--replace', 'take the place of a job with that id, unless that is active or between its steps');
+    .option('--id <id>', 'skip the job if this id is in use, or was used in the last day')
+    .option('--delay <duration>', 'delay the job by this long, such as 90s or 2h', parseTtl)
+    .option('--run-at <date>', 'delay the job until this date, such as 2030-03-01T14:00Z', parseDate)
+    .option('--dedupe <key>', 'skip the job if another with this key is waiting, delayed or active')
+    .option(
+      '--keep-last',
+      "with --dedupe: update the existing job's value, or add one more job if it has started",
+    )
+    .option('--replace', 'replace the job with this id, unless it is active or between steps');
   addRunOptions(add);
   group
     .add('jobs <queue>', 'Print the jobs in one state.', jobs.jobs)
@@ -95,7 +94,7 @@ function addJobCommands(group: KVCommand): void {
     .option('--limit <n>', 'the maximum number of jobs', parseCount);
   group.add(
     'get <queue> <id>',
-    'Print a job with its steps and its failed attempts. Exits with 2 if there is none.',
+    'Print a job with its steps and its failed attempts. Exits with 2 if it does not exist.',
     job.get,
   );
   group
@@ -108,20 +107,20 @@ function addJobCommands(group: KVCommand): void {
   kv queue result reports "$(kv queue add reports 2030-01 --keep-result 1h)" --wait 5m`)
     .option('--wait <duration>', 'give up after this time; default: never', parseDuration);
   group
-    .add('events <queue>', 'Print the ends of jobs as they happen.', jobs.events)
-    .option('--after <cursor>', 'go on after the event with this cursor')
+    .add('events <queue>', 'Print an event when a job finishes.', jobs.events)
+    .option('--after <cursor>', 'resume after the event with this cursor')
     .option('--limit <n>', 'exit after this many events', parseCount);
 }
 
 function addChangeCommands(group: KVCommand): void {
   group
-    .add('send <queue> <id> <name>', 'Send a message to a job, which gets it from job.receive.', jobs.send)
+    .add('send <queue> <id> <name>', 'Send a message to a job, which reads it with job.receive.', jobs.send)
     .examples(`
   kv queue send orders order-7 shipped '{"tracking": "1Z99"}'`)
     .argument('[json]', 'the value of the message; - reads standard input; default: null');
   group.add(
     'cancel <queue> <id>',
-    'End a job, and abort its handler if it runs. Exits with 2 if there is none.',
+    'Cancel a job, and abort its handler if it is running. Exits with 2 if it does not exist.',
     jobs.cancel,
   );
   group
@@ -129,7 +128,7 @@ function addChangeCommands(group: KVCommand): void {
     .examples(`
   kv queue retry mail receipt-7        exits with 2 if there is no such job
   kv queue retry mail --dead`)
-    .option('--reset-steps <names...>', 'run these failed steps again, even if their errors are final')
+    .option('--reset-steps <names...>', 'rerun these failed steps, even if their errors are final')
     .option('--dead', 'retry all dead jobs, and print their number');
   group
     .add('remove <queue> [id]', 'Delete a waiting, delayed or dead job.', jobs.remove)
@@ -140,7 +139,7 @@ function addChangeCommands(group: KVCommand): void {
   group
     .add(
       'drain <queue>',
-      'Delete the waiting jobs, and print their number. Schedules and limits stay.',
+      'Delete all waiting jobs, and print how many. Keeps schedules and limits.',
       jobs.drain,
     )
     .option('--delayed', 'delete the delayed jobs too');
@@ -150,22 +149,22 @@ function addControlCommands(group: KVCommand): void {
   group
     .add(
       'configure <queue>',
-      'Set limits for all workers of a queue together, and print them.',
+      "Set and print a queue's limits, which all its workers share.",
       queues.configure,
     )
     .examples(`
   kv queue configure mail --concurrency 20 --rate 5/s
   kv queue configure mail --no-rate`)
-    .option('--concurrency <n>', 'the most jobs that run at a time', parseCount)
-    .option('--rate <n/duration>', 'the most jobs that start within a time, such as 100/10m', parseRate)
-    .option('--no-concurrency', 'remove the limit of the concurrency')
-    .option('--no-rate', 'remove the limit of the rate');
+    .option('--concurrency <n>', 'the maximum number of jobs running at once', parseCount)
+    .option('--rate <n/duration>', 'the maximum job starts per interval, such as 100/10m', parseRate)
+    .option('--no-concurrency', 'remove the concurrency limit')
+    .option('--no-rate', 'remove the rate limit');
   group.add(
     'pause <queue>',
-    'Let no further job start. Active jobs go on, and new ones are accepted.',
+    'Stop starting jobs. Active jobs continue, and new jobs are still accepted.',
     queues.pause,
   );
-  group.add('resume <queue>', 'End a pause.', queues.resume);
+  group.add('resume <queue>', 'Resume a paused queue.', queues.resume);
   group
     .add('delete <queue>', 'Delete a queue with all its jobs and schedules.', queues.deleteQueue)
     .asksFirst();
@@ -175,17 +174,17 @@ function addScheduleCommands(group: KVCommand): void {
   const schedule = group
     .add(
       'schedule <queue> <name>',
-      'Create or replace a schedule, and print its next time.',
+      'Create or replace a schedule, and print its next run time.',
       schedules.schedule,
     )
     .examples(`
   kv queue schedule mail digest '0 7 * * *' '{}' --time-zone Europe/Berlin
   kv queue schedule feeds refresh '@every 90s' '{}'`)
-    .argument('<cron>', 'when a job is due, as five fields in quotes; six fields start with the second')
+    .argument('<cron>', 'a quoted cron expression with five fields, or six with seconds first')
     .argument('<value>', VALUE_HELP)
     .option('--time-zone <name>', 'such as Europe/Berlin; default: UTC')
     .addOption(
-      new Option('--missed <policy>', 'whether times that were missed get one job; default: once').choices([
+      new Option('--missed <policy>', 'add one job for missed runs, or skip them; default: once').choices([
         'once',
         'skip',
       ]),
@@ -193,7 +192,7 @@ function addScheduleCommands(group: KVCommand): void {
     .addOption(
       new Option(
         '--overlap <policy>',
-        'whether a time gets a job while the last one is not done; default: allow',
+        'allow or skip a run while the previous job is unfinished; default: allow',
       ).choices(['allow', 'skip']),
     );
   addRunOptions(schedule);

@@ -17,9 +17,7 @@ function wireResult(value: Value | undefined): object {
 }
 
 function jobNotFound(name: string, id: string): number {
-  return notFound(
-    `the queue ${name} has no job ${id}; to find a job after its end, add it with --keep-result`,
-  );
+  return notFound(`the queue ${name} has no job ${id}; to keep finished jobs, add them with --keep-result`);
 }
 
 export async function get(context: Context, name: string, id: string, flags: Flags): Promise<number> {
@@ -119,5 +117,5 @@ export async function result(
 function printResult(format: Context['format'], id: string, value: Value | undefined): Promise<void> {
   if (format === 'json') return write(process.stdout, jsonLine({ id, ...wireResult(value) }));
   if (format === 'plain') return write(process.stdout, value ?? '');
-  return write(process.stdout, `${printable(cellOf(value ?? `job ${id} is completed, without a result`))}\n`);
+  return write(process.stdout, `${printable(cellOf(value ?? `job ${id} completed without a result`))}\n`);
 }

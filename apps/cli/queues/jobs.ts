@@ -48,7 +48,7 @@ export async function add(
     job,
     id,
     job.duplicate
-      ? `the id ${id} is taken: no job was added`
+      ? `the id ${id} is already in use: no job was added`
       : `${job.replaced === true ? 'replaced' : 'added'} job ${id}`,
   );
 }
@@ -132,9 +132,9 @@ function createSettleCommand(action: 'retry' | 'remove', done: string, states: s
   ): Promise<number> => {
     const { format, signal } = context;
     if ((id === undefined) === (flags.dead === undefined))
-      throw new Error('give either the id of a job, or --dead for all dead jobs');
+      throw new Error('pass either a job id, or --dead for all dead jobs');
     const { resetSteps } = flags;
-    if (id === undefined && resetSteps !== undefined) throw new Error('--reset-steps needs the id of a job');
+    if (id === undefined && resetSteps !== undefined) throw new Error('--reset-steps needs a job id');
     const queue = openQueue(context, name, flags);
     if (id === undefined) {
       await warnIfMissing(context, name, flags);
@@ -150,7 +150,7 @@ function createSettleCommand(action: 'retry' | 'remove', done: string, states: s
 export async function cancel(context: Context, name: string, id: string, flags: Flags): Promise<number> {
   const { format, signal } = context;
   if (!(await openQueue(context, name, flags).cancel(id, { signal })))
-    return notFound(`the queue ${name} has no job ${id}, or that job has ended`);
+    return notFound(`the queue ${name} has no job ${id}, or the job has already finished`);
   await printLine(format, { id, cancelled: 1 }, 'cancelled', `cancelled job ${printable(id)}`);
   return EXIT.done;
 }
@@ -167,11 +167,12 @@ export async function send(
   const text = Buffer.from(await readValue(context, argument ?? 'null')).toString();
   const value = parseJson(text, 'the value of the message is ');
   const state = await openQueue(context, name, flags).send(id, message, value, { signal });
-  if (state === 'missing') return notFound(`the queue ${name} has no job ${id}, or that job has ended`);
+  if (state === 'missing')
+    return notFound(`the queue ${name} has no job ${id}, or the job has already finished`);
   const sentence =
     state === 'sent'
       ? `sent ${message} to job ${id}`
-      : `job ${id} has a message ${message} already, and keeps that one`;
+      : `job ${id} already has a message named ${message}; the first message is kept`;
   await printLine(format, { id, state }, state, printable(sentence));
   return EXIT.done;
 }

@@ -109,7 +109,7 @@ export async function configure(context: Context, name: string, flags: Flags & L
   const { concurrency, rate } = flags;
   if (concurrency === undefined && rate === undefined)
     throw new Error(
-      'give --concurrency, --rate, --no-concurrency or --no-rate; kv queue stats prints the limits',
+      'pass --concurrency, --rate, --no-concurrency or --no-rate; kv queue stats prints the limits',
     );
   const limits = {
     concurrency: concurrency === false ? null : concurrency,

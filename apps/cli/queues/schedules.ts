@@ -27,7 +27,7 @@ export async function schedule(
   const value = await readValue(context, argument);
   const made = await openQueue(context, queue, flags).schedule(name, cron, value, options);
   const next = made.nextAt?.toISOString() ?? 'never';
-  await printLine(format, made, next, `the next job of ${printable(name)} is due: ${next}`);
+  await printLine(format, made, next, `next run of ${printable(name)}: ${next}`);
 }
 
 export async function schedules(context: Context, name: string, flags: Flags): Promise<void> {

@@ -16,7 +16,7 @@ async function startScripts(t: ExecutionContext) {
 
 /** The commands that the messages name, the latest first. */
 const listUndos = (said: readonly string[]): string[] =>
-  said.toReversed().flatMap((line) => line.split(/(?:to undo that:| &&) kv /).slice(1));
+  said.toReversed().flatMap((line) => line.split(/(?:to undo:| &&) kv /).slice(1));
 
 longTest.serial('a quota loses the limit that is not given, and kv says how to restore it', async (t) => {
   const run = await startScripts(t);
@@ -37,11 +37,11 @@ longTest.serial('a quota loses the limit that is not given, and kv says how to r
     stdout: 'shop/\t0\t15\t0\t1048576\nshop/\t0\t20\t0\t-\n',
     said: [
       'kv: created a quota of 10 keys and 1MiB for shop/',
-      'kv: removed the limit of 1MiB from shop/; to undo that: kv auth quota shop/ --keys 20 --bytes 1MiB',
-      'kv: deleted the quota of shop/ (20 keys); to undo that: kv auth quota shop/ --keys 20',
+      'kv: removed the limit of 1MiB from shop/; to undo: kv auth quota shop/ --keys 20 --bytes 1MiB',
+      'kv: deleted the quota for shop/ (20 keys); to undo: kv auth quota shop/ --keys 20',
       'kv: shop/ has no quota',
       String.raw`kv: created a quota of 1025B for '-it'\''s $x'`,
-      String.raw`kv: deleted the quota of '-it'\''s $x' (1025B); to undo that: kv auth quota --bytes 1025B -- '-it'\''s $x'`,
+      String.raw`kv: deleted the quota for '-it'\''s $x' (1025B); to undo: kv auth quota --bytes 1025B -- '-it'\''s $x'`,
     ],
   });
   const { stdout } = await run(...listUndos(changed.said), 'auth quotas');
@@ -76,8 +76,8 @@ test.serial('changes of users and roles name what they create and remove, and ca
       'kv: created the user shpo (did you mean shop?)',
       'kv: created the user nobody',
       'kv: removed the role logs from shop',
-      'kv: replaced the rule deny shop/secret/ of shop',
-      'kv: removed the rule write shop/ of shop',
+      'kv: replaced the rule deny shop/secret/ in role shop',
+      'kv: removed the rule write shop/ from role shop',
       'kv: shop has no rule for other/',
       'kv: created the role lgos',
       'kv: deleted the role logs',
@@ -106,15 +106,15 @@ longTest.serial('a grant that narrows a right names both rules', async (t) => {
     'auth allow editor deny config/keys/',
   );
   t.is(code, 0);
-  const editor = 'overrides write config/ of editor';
+  const editor = 'overrides write config/ (role editor)';
   t.deepEqual(
     said.filter((line) => !line.includes('created')).map((line) => line.split(';')[0]),
     [
-      `kv: ann may not write config/flags/, since the rule read config/flags/ of flags ${editor}`,
-      `kv: ann may not read or write config/secrets/, since the rule deny config/secrets/ of guest ${editor}`,
-      `kv: bob may not write config/flags/, since the rule read config/flags/ of flags ${editor}`,
-      `kv: ann, bob may not write config/limits/, since the rule read config/limits/ of flags ${editor}`,
-      `kv: ann, bob may not write config/db/, since the rule read config/db/ of editor ${editor}`,
+      `kv: ann may not write config/flags/, because the rule read config/flags/ (role flags) ${editor}`,
+      `kv: ann may not read or write config/secrets/, because the rule deny config/secrets/ (role guest) ${editor}`,
+      `kv: bob may not write config/flags/, because the rule read config/flags/ (role flags) ${editor}`,
+      `kv: ann, bob may not write config/limits/, because the rule read config/limits/ (role flags) ${editor}`,
+      `kv: ann, bob may not write config/db/, because the rule read config/db/ (role editor) ${editor}`,
     ],
   );
 });
@@ -138,11 +138,8 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   const { stdout, stderr } = await kv(t, node.url, ['--token', TOKEN], script);
   t.is(String(stdout), `${leaked.id}\n`);
   t.is(stderr.match(/ann has no token [\da-f]{8};/g)?.length, 1 + dashed.length, stderr);
-  t.regex(
-    stderr,
-    /^kv: this revokes only one token[^]*(give the user first[^]*){2}unknown option '--dry-run'/,
-  );
-  t.true(stderr.includes(`only one token, ${leaked.id};`));
+  t.regex(stderr, /^kv: only the first token[^]*(pass the user name first[^]*){2}unknown option '--dry-run'/);
+  t.true(stderr.includes(`only the first token (${leaked.id})`));
   t.false([stderr, ...node.logged].join().includes(leaked.token.slice(3)));
   const { users } = await client.auth.status();
   t.deepEqual(

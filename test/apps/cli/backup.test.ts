@@ -128,7 +128,7 @@ test.serial('a node that hangs while creating the snapshot is skipped, too', asy
   mock.timers.tick(60_000);
   const { message } = await failure;
   t.true(
-    message.includes(`${stuck.address}: its snapshot has shown no progress for 660 s; ${other.address}: 403`),
+    message.includes(`${stuck.address}: its snapshot made no progress for 660 s; ${other.address}: 403`),
     message,
   );
 });

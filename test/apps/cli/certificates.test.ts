@@ -40,10 +40,7 @@ async function errorsOf(
 test('a certificate of an unknown authority: the error names --ca', async (t) => {
   for (const error of await errorsOf(t, {}, false)) {
     // Later releases of Node.js add a hint of their own in between.
-    t.regex(
-      error,
-      /unable to verify the first certificate;.* give the certificate of its authority with --ca\n$/,
-    );
+    t.regex(error, /unable to verify the first certificate;.* CA certificate with --ca\n$/);
     t.notRegex(error, /nodes? running|option ca/);
   }
 });
@@ -51,7 +48,10 @@ test('a certificate of an unknown authority: the error names --ca', async (t) =>
 longTest('an expired certificate or CA: the error says to renew it', async (t) => {
   const errors = [...(await errorsOf(t, { days: -1 }, true)), ...(await errorsOf(t, { caDays: -1 }, true))];
   for (const error of errors) {
-    t.regex(error, /certificate has expired; that is the CA in --ca or the .* node: .*kv certs renew\n$/);
+    t.regex(
+      error,
+      /certificate has expired; .*the CA in --ca or the node's certificate.*: .*kv certs renew\n$/,
+    );
     t.notRegex(error, /nodes? running/);
   }
 });

@@ -71,7 +71,7 @@ test.serial('status of a node that waits for its peers before the first start', 
   const { code, stdout, stderr } = await kv(t, address, ['status']);
   t.is(code, 1);
   t.is(stdout.length, 0);
-  t.is(stderr, 'kv: n1 is not in a cluster yet; /readyz of h:1 says what it is waiting for\n');
+  t.is(stderr, 'kv: n1 is not in a cluster yet; h:1/readyz shows what it is waiting for\n');
 });
 
 longTest.serial('a table is safe for the terminal', async (t) => {

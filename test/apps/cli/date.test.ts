@@ -50,7 +50,7 @@ test('a date without a zone is local, and a day alone is its start', (t) => {
 test('a date with two meanings, or with none, is refused', (t) => {
   const vague = ['', '14:00', 'today', '3/1/2030', '2030-03-01 14:00 CST', '1.9E+12'];
   for (const text of [...vague, '2030-02-30T14:00Z', '20300230140000', '2030-03-01T25:00Z'])
-    t.throws(() => read(text), { message: /has no certain meaning/ }, text);
+    t.throws(() => read(text), { message: /is not a valid, unambiguous date/ }, text);
 });
 
 test('a date of digits means the same with the fraction that a spreadsheet adds', (t) => {
@@ -84,6 +84,6 @@ test('a given order decides between the day and the month, and refuses what cont
     { seed: 1 },
   );
   t.is(read('2031-05-12T00:00Z', 'dmy'), Date.UTC(2031, 4, 12));
-  t.throws(() => read('14/03/2031', 'mdy'), { message: /no such day/ });
-  t.throws(() => read('14/03/31'), { message: /has no certain meaning/ });
+  t.throws(() => read('14/03/2031', 'mdy'), { message: /invalid date/ });
+  t.throws(() => read('14/03/31'), { message: /is not a valid, unambiguous date/ });
 });

@@ -30,7 +30,7 @@ longTest.serial('an import with a row that the cluster refuses changes nothing',
   t.regex(piped.stderr, /standard input:3: .*1000 bytes/);
   t.is(await client.get('rows/good'), undefined);
   const fitting = await kv(t, url, ['import', '-'], `Rows\n${head}rows/large,${'x'.repeat(1000)},\n`);
-  t.is(fitting.stderr, 'kv: standard input:1: left out "Rows", which is above the header\n');
+  t.is(fitting.stderr, 'kv: standard input:1: ignored "Rows", which is above the header\n');
   t.is(await client.get('rows/good'), 'fine');
 });
 

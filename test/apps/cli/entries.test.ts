@@ -201,7 +201,7 @@ test('exports of Consul and etcd are decoded from base64', async (t) => {
       expected,
       text,
     );
-  t.is(ignored[0], 'the field "flags"; this is an export of Consul, so its base64 is decoded');
+  t.is(ignored[0], 'the field "flags"; this is an export from Consul, so its base64 is decoded');
 });
 
 test('a time to live may have the exponent that a spreadsheet gives it', async (t) => {
@@ -213,21 +213,17 @@ test('a time to live may have the exponent that a spreadsheet gives it', async (
 
 test('refused input: the line, the cause and the remedy', async (t) => {
   const cases: [string | Buffer, number, RegExp][] = [
-    [
-      'a,1\nb,2\n',
-      1,
-      /this is not JSON, and has no column "key"; a line must name the columns key and value/,
-    ],
-    ['# made today\n{"key":"a","value":"1"}', 1, /this is not JSON, and has no column "key"/],
-    ['key,value,TTL\na,1,60', 1, /unknown column "TTL": give the time to live in milliseconds/],
+    ['a,1\nb,2\n', 1, /is not JSON, and has no "key" column; the header must list the columns key and value/],
+    ['# made today\n{"key":"a","value":"1"}', 1, /is not JSON, and has no "key" column/],
+    ['key,value,TTL\na,1,60', 1, /unknown column "TTL": use "ttlMs" for a time to live in milliseconds/],
     ['a,1\nkey,value\nz,2', 1, /"a,1" is above the header, but looks like an entry/],
-    ['key,value,valueBase64\na,new,b2xk', 2, /there are two values/],
+    ['key,value,valueBase64\na,new,b2xk', 2, /both "value" and "valueBase64" are set/],
     ['key,value,note\na,1,5,\n', 2, /more cells than there are columns/],
     ['key,value,note\na,{"x":1,"y":2}\n', 2, /quotes .* are ambiguous/],
     ['key\tvalue\na\t"open\nb\t{"x":1}\n', 2, /quotes .* are ambiguous/],
     ['key,value,ttlMs\na,x,5\nTotal,,5\n', 3, /the total row of a spreadsheet/],
     ['key\na\n', 1, /a column is missing/],
-    ['key,value,Value\na,1,2', 1, /two columns "value"/],
+    ['key,value,Value\na,1,2', 1, /duplicate column "value"/],
     ['key,value\na,1\n,2\n', 3, /"key" must not be empty/],
     ['key,value\na,1,2\n', 2, /there is no column for "2": quote values that contain ","/],
     ['key,value,\na,1,2\n', 2, /there is no column for "2"/],
@@ -237,24 +233,32 @@ test('refused input: the line, the cause and the remedy', async (t) => {
     ['key,value,ttlMs\na,1,60.000\n', 2, /"ttlMs" must be a positive integer/],
     [Buffer.from('key,value\na,1\nb,M\xfcller\n', 'latin1'), 3, /not UTF-8: .*--encoding windows-1252/],
     ['{"key":"a","value":"1"}\n{"key":"b"', 2, /not JSON/],
-    ['{"key":"a","value":"1"\n{"key":"b","value":"1"}\n', 1, /or lacks its "}"/],
+    ['{"key":"a","value":"1"\n{"key":"b","value":"1"}\n', 1, /is missing its "}"/],
     ['{"key":"a","value":"1}\n{"key":"b","value":"1"}\n', 1, /not JSON/],
     ['{"key":"a","value":{"x":1}}', 1, /"value" must be a string: write "{\\"x\\":1}"/],
     ['{\n"key":"a",\n"value":{\n"x":1}}', 1, /has a nested object .* "value" as strings/],
-    ['[{"key":"a","value":"1"}\n', 2, /the "]" of the array is missing: is the file truncated\?/],
+    ['[{"key":"a","value":"1"}\n', 2, /no closing "]": is the file truncated\?/],
     ['{"key":"a","value":5}', 1, /"value" must be a string: write "5"/],
     ['{"key":"a","value":7587869753155676165}', 1, /"value" must be a string: put it in quotes$/],
-    ['{"key":"a","value":"1"}\n{"key":"b","value":"1","v\\u0061lue":"2"}', 2, /two fields "value"/],
+    ['{"key":"a","value":"1"}\n{"key":"b","value":"1","v\\u0061lue":"2"}', 2, /duplicate field "value"/],
     ['key,value,ttlMs\na,1,1.2345E+03\n', 2, /"ttlMs" must be a positive integer/],
-    ['{"key":"a","flags":0,"value":"plain text"}', 1, /export of Consul, but "value" is not base64/],
-    ['{"key":"/plain","mod_revision":3,"value":"text"}', 1, /export of etcd, but "key" is not base64/],
-    ['{"header":{"revision":3},"kvs":[{"key":"YQ=="}],"count":1}', 1, /answer of etcd: use --from-etcd/],
-    ['key,flags,value\na,0,cGcx\n', 2, /export of Consul, .* rename the column "value" to "valueBase64"/],
-    ['{"key":"a","flags":null,"value":"cGcx"}', 1, /"flags" is no number, .* Consul, and "value" looks like/],
-    ['{"key":"a","flags":"x","value":"/wA="}', 1, /"flags" is no number/],
-    ['key,flags,value\na,,cGcx\n', 2, /"flags" is no number/],
-    ['{"key":"L2E=","mod_revision":null,"value":""}', 1, /"mod_revision" is no number, .* etcd, and "key"/],
-    ['key,value,mod_revision\nYQ==,,3\n', 2, /export of etcd, .* import it as JSON/],
+    ['{"key":"a","flags":0,"value":"plain text"}', 1, /export from Consul, but "value" is not base64/],
+    ['{"key":"/plain","mod_revision":3,"value":"text"}', 1, /export from etcd, but "key" is not base64/],
+    ['{"header":{"revision":3},"kvs":[{"key":"YQ=="}],"count":1}', 1, /etcd response: use --from-etcd/],
+    ['key,flags,value\na,0,cGcx\n', 2, /export from Consul, .* rename the column "value" to "valueBase64"/],
+    [
+      '{"key":"a","flags":null,"value":"cGcx"}',
+      1,
+      /"flags" is not a number, .* Consul .*"value" looks like/,
+    ],
+    ['{"key":"a","flags":"x","value":"/wA="}', 1, /"flags" is not a number/],
+    ['key,flags,value\na,,cGcx\n', 2, /"flags" is not a number/],
+    [
+      '{"key":"L2E=","mod_revision":null,"value":""}',
+      1,
+      /"mod_revision" is not a number, .* etcd .*"key"/,
+    ],
+    ['key,value,mod_revision\nYQ==,,3\n', 2, /export from etcd, .* import it as JSON/],
     [
       '{"key":"a","value":"cGcx","valueEncoding":"base64"}',
       1,
@@ -268,7 +272,7 @@ test('refused input: the line, the cause and the remedy', async (t) => {
   }
   const bolt = Buffer.concat([Buffer.alloc(16), Buffer.from('edda0ced', 'hex')]);
   for (const snapshot of [bolt, gzipSync(bolt)])
-    await t.throwsAsync(read(snapshot), { message: /a snapshot of etcd: use `kv import --from-etcd/ });
+    await t.throwsAsync(read(snapshot), { message: /an etcd snapshot: use `kv import --from-etcd/ });
   await t.throwsAsync(read('qkvsnap\n...'), { message: /this is a backup: use `kv restore`/ });
   await t.throwsAsync(read('PK\u0003\u0004rest of it'), { message: /save the sheet as "CSV UTF-8"/ });
   await t.throwsAsync(read('nonsense', { format: 'jsonl' }), { message: /not JSON/ });
@@ -408,13 +412,13 @@ test('invalid entries', (t) => {
     ['{"key":"","value":"v"}', /"key" must not be empty/],
     ['{"key":"\\ud800","value":"v"}', /"key" must not contain a lone surrogate/],
     ['{"key":"a"}', /expected one of "value" and "valueBase64"/],
-    ['{"key":"a","value":"v","valueBase64":""}', /expected one of/],
+    ['{"key":"a","value":"v","valueBase64":""}', /both "value" and "valueBase64"/],
     ['{"key":"a","value":5}', /"value" must be a string/],
     ['{"key":"a","value":"\\udc00"}', /"value" must not contain a lone surrogate/],
     ['{"key":"a","valueBase64":"a-_"}', /padded base64/],
     ['{"key":"a","value":"v","ttlMs":0}', /"ttlMs" must be a positive integer/],
     ['{"key":"a","value":"v","ttl":5}', /unknown field "ttl"/],
-    ['{"key":"a","value":"v","Value":"w"}', /two fields "value"/],
+    ['{"key":"a","value":"v","Value":"w"}', /duplicate field "value"/],
   ];
   for (const [line, message] of cases) t.throws(() => parseEntry(line), { message });
 });

@@ -1,6 +1,8 @@
 /** `kv health check` on nodes that do not form one cluster, or not the one that was meant. */
 
+import { execFile } from 'node:child_process';
 import { rm } from 'node:fs/promises';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { classifyEndpoints } from '../../../apps/cli/cluster/health.js';
 import { DEFAULT_ENDPOINTS } from '../../../apps/cli/options.js';
@@ -25,13 +27,46 @@ longTest.serial('health check fails for nodes without peers, each of which is a 
   for (const node of nodes) node.start();
   await Promise.all(nodes.map((node) => node.waitUntilReady()));
   const [first, ...others] = nodes.map(({ address }) => address);
-  const verdict = `different clusters: that of n1 lacks ${others.join(', ')}. `;
+  const verdict = `different clusters: n1's cluster does not include ${others.join(', ')}`;
   for (const endpoints of [[first, ...others].join(), [...others, first].join()]) {
     const { code, stdout, stderr } = await checkUntil(t, endpoints, verdict);
     t.is(code, 1);
-    t.is(String(stdout).match(/leads to another cluster/g)?.length, 2);
-    t.regex(stderr, /lists no peers/);
+    t.is(String(stdout).match(/reaches a different cluster/g)?.length, 2);
+    t.regex(stderr, /without cluster\.peers[^]*peers:\n( {4}- \{ id: "n\d".*\n){3}/);
   }
+});
+
+longTest.serial('kv points to the recovery from a lost majority, and names a split after it', async (t) => {
+  const nodes = await testNodes(t, 3);
+  const [survivor, ...lost] = nodes;
+  for (const node of nodes) node.start(peersOf(nodes));
+  await Promise.all(nodes.map((node) => node.waitUntilReady()));
+  await Promise.all(lost.map((node) => node.stop()));
+  await survivor!.waitForResponse('/cluster/status', ({ text }) => text.includes('"leader":null'));
+  const endpoints = nodes.map(({ address }) => address).join();
+  const commands = [['status'], ['health', 'check'], ['members', 'remove', 'n3', '--timeout', '3s']];
+  for (const args of commands) {
+    const { code, stderr } = await kv(t, endpoints, args);
+    t.is(code, 1);
+    t.regex(stderr, /permanently lost.*--force-new-cluster in docs\/operations\/troubleshooting\.md/);
+  }
+
+  await survivor!.stop();
+  const config = `${survivor!.dataDir}.json`;
+  await promisify(execFile)(process.execPath, [
+    'bin/kv-server.js',
+    '--config',
+    config,
+    '--force-new-cluster',
+  ]);
+  survivor!.start(peersOf(nodes));
+  await survivor!.waitUntilReady();
+  for (const node of lost) node.start(peersOf(nodes));
+  await Promise.all(lost.map((node) => node.waitUntilReady()));
+  const { code, stderr } = await checkUntil(t, endpoints, '2 different clusters');
+  t.is(code, 1);
+  t.regex(stderr, /\(n1, n2, n3\), \(n1\)\n.*the cluster has split.*--rejoin/);
+  t.notRegex(stderr, /cluster\.peers/);
 });
 
 test('health check says what a node waits for that has no cluster yet', async (t) => {
@@ -56,8 +91,8 @@ longTest.serial('health check only warns of silent and waiting non-members, in a
   });
   const cases = [
     { other: waiting!.address, says: 'is not ready: the first start waits' },
-    { other: await refusing(), says: 'does not respond' },
-    { other: otherProgram.address, says: 'leads to no node' },
+    { other: await refusing(), says: 'is not responding' },
+    { other: otherProgram.address, says: 'did not respond like a quorumkv node' },
   ];
   for (const { other, says } of cases)
     for (const endpoints of [`${ready!.address},${other}`, `${other},${ready!.address}`]) {
@@ -69,7 +104,7 @@ longTest.serial('health check only warns of silent and waiting non-members, in a
 
 test('health check warns of silent endpoints only if the user has given them', (t) => {
   const access = { fastPath: true, auth: undefined, tls: undefined };
-  const fault = { isSilent: true, text: 'does not respond' };
+  const fault = { isSilent: true, text: 'is not responding' };
   const reports = DEFAULT_ENDPOINTS.map((http) => ({ http, clusterId: undefined, status: undefined, fault }));
   const countSilent = (endpoints: readonly string[]): number =>
     classifyEndpoints({ access, endpoints }, reports, [{ http: '127.0.0.1:8080' }]).faulty.length;

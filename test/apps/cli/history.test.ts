@@ -44,7 +44,10 @@ test('scripts get four columns under a rule too, and never an erased value', asy
   const changes = rows.filter((row) => row.length > 1).map((row) => row.slice(2).join());
   t.deepEqual(changes.slice(0, 5), ['put,2', 'delete,', 'put,3', 'put,2', 'put,secret']);
   t.deepEqual(changes.slice(5), ['put,2', 'delete,', 'erased,', 'erased,', 'erased,']);
-  t.regex(stderr, /^kv: .*backups.*Rotate it\.\n.*kv compact.*\n.*\nkv: --to must be a revision.*\n$/);
+  t.regex(
+    stderr,
+    /^kv: .*backups.*Rotate it\.\n.*kv compact.*\n.*\nkv: line 5: --to must be a revision.*\n$/,
+  );
 });
 
 test('history says when versions are gone, and where to turn', async (t) => {
@@ -54,7 +57,9 @@ test('history says when versions are gone, and where to turn', async (t) => {
   const advice = 'gone .* a backup .*\n.*kv keep PREFIX"\n';
   t.regex(
     stderr,
-    new RegExp(`^kv: older versions are ${advice}kv: key not found: b\nkv: if it was deleted.*${advice}$`),
+    new RegExp(
+      `^kv: older versions are ${advice}kv: key not found: b\nkv: if it was deleted.*${advice}kv: line 4: .*\n$`,
+    ),
   );
 });
 
@@ -67,7 +72,7 @@ test('keep changes only the given limit, removes a rule, and explains mistakes',
     'keep c/ --changes 101': /--changes.* from 1 to 100/,
     'keep c/ --bytes 1B': /--bytes/,
     'history --prefix c/ --erase': /cannot be used with/,
-    'history --prefix d/': /no changes .* "kv keep"/,
+    'history --prefix d/': /no kept changes .* "kv keep"/,
   };
   const { stdout, stderr } = await run(
     'keep c/ --bytes 2KiB',
@@ -79,13 +84,13 @@ test('keep changes only the given limit, removes a rule, and explains mistakes',
   );
   t.is(stdout, `c/\t0\t20\t0\t2048\n${'c/\t0\t3\t0\t2048\n'.repeat(2)}removed\n`);
   for (const [at, message] of Object.values(mistakes).entries())
-    t.regex(stderr.split('\n')[at] ?? '', message);
+    t.regex(stderr.split('\n').filter((line) => !line.includes('exited with code'))[at] ?? '', message);
 });
 
 test('revert warns of a lost expiry, and a dry run refuses the empty prefix as a delete does', async (t) => {
   const { run } = await startPrompt(t);
   const { stderr } = await run('set a 1 --ttl 1h', 'delete a', 'revert a', 'delete --prefix "" --dry-run');
-  t.regex(stderr, /^kv: .*now permanent.*\nkv: --prefix must not be empty\n$/);
+  t.regex(stderr, /^kv: .*now permanent.*\nkv: line 4: --prefix must not be empty\n$/);
 });
 
 test('a revert says when it has not brought an earlier value back, and names the command that does', async (t) => {
@@ -115,8 +120,8 @@ test('a revert says when it has not brought an earlier value back, and names the
     `.*: kv revert --to ${good.revision} -- -d/a`,
     'lost/a is now deleted.*',
     'if the key existed before, its earlier values may be gone.*',
-    'the key keeps its present expiry.*',
-    'gone is still missing.*',
+    'the key keeps its current expiry.*',
+    'gone still .* exist.*',
     `.*: kv revert gone --to ${good.revision}`,
   ]);
   t.is(code, 0);
@@ -137,7 +142,7 @@ test('erasing names the compaction that takes a secret from watches, and warns i
   );
   t.deepEqual([code, stdout], [0, '1\n0\n0\n']);
   const next = String(Number(revision) + 1);
-  const [notice, ...compaction] = ['.*Rotate it.', `.*readable.*"kv compact ${next}"`, '.*all other keys.*'];
+  const [notice, ...compaction] = ['.*Rotate it.', `.*readable.*"kv compact ${next}"`, '.*every other key.*'];
   assertLines(t, stderr, [
     ...[notice, ...compaction],
     ...['nothing was erased.*', notice, ...compaction],
@@ -177,7 +182,7 @@ test('a deleted folder and a kept version lead to their commands, and a pipe get
   const folder = '.*"kv history --prefix c/d/".*"kv revert --prefix c/d/".*';
   assertLines(t, stderr, [
     'key not found: c/d/',
-    ...[folder, folder, folder],
+    ...[folder, 'line 1: history exited with code 2', folder, folder],
     `.*revision ${revision} in: kv history c/d/a`,
     '(?!.*kv history).*',
   ]);

@@ -38,8 +38,8 @@ longTest('a mistyped name is reported, and a bad option is called as it was type
     ['queue jobs later', undefined],
     ['auth users set shop', /created the user/],
     ['auth revoke shop ap', /shop does not have the role ap$/],
-    ['set k v --if-revision x', /^kv: --if-revision must be a revision/],
-    ['watch k --from-revision x', /^kv: --from-revision must be a revision/],
+    ['set k v --if-revision x', /^kv: line 14: --if-revision must be a revision/],
+    ['watch k --from-revision x', /^kv: line 15: --from-revision must be a revision/],
   ];
   const { stderr } = await kv(t, address, [], cases.map(([command]) => command).join('\n'));
   const lines = stderr.trimEnd().split('\n');
@@ -69,8 +69,8 @@ test('a prefix with a * and a repeated option get warnings, and a key with a * g
   ];
   const { code, stderr } = await kv(t, address, [], lines.join('\n'));
   t.is(code, 0, stderr);
-  t.is(stderr.match(/(?<=no pattern.* did you mean ).*(?=\?)/g)?.join(' '), "a/ b/ c/ d/ e/ f/ g/ h/ ''");
-  t.regex(stderr, /'config\/\*\/secrets\/' matches only keys with a literal \*; name each prefix/);
+  t.is(stderr.match(/(?<=wildcards.* did you mean ).*(?=\?)/g)?.join(' '), "a/ b/ c/ d/ e/ f/ g/ h/ ''");
+  t.regex(stderr, /'config\/\*\/secrets\/' matches only keys with a literal \*; pass each prefix/);
   t.deepEqual(stderr.match(/\S+(?= is given more than once)/g), ['--output', '--ttl', '--token']);
   t.notRegex(stderr, /secret\d/);
 });

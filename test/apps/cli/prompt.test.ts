@@ -40,8 +40,9 @@ test('a script: runs every command, and returns the worst exit code', async (t) 
   t.is(failing.code, 1);
   t.deepEqual(failing.stderr.split('\n'), [
     'kv: key not found: missing',
-    "kv: unknown command 'nonsense'; type help for a list of commands",
-    "kv: missing required argument 'value'; usage: set [options] <key> <value>",
+    'kv: line 1: get exited with code 2',
+    "kv: line 2: unknown command 'nonsense'; type help for a list of commands",
+    "kv: line 3: missing required argument 'value'; usage: set [options] <key> <value>",
     '',
   ]);
   t.deepEqual([...(await store.entries()).keys()], ['k']);
@@ -69,7 +70,7 @@ test('every command, with its options', async (t) => {
   t.regex(stdout.toString(), /Usage: kv get \[options\] <key>/);
   t.regex(
     stderr,
-    /^kv: at the prompt, standard input is used for commands: give a file name\nkv: cannot connect to .*\n$/,
+    /^kv: line 6: standard input is not available.*pass a file name\nkv: line 8: cannot connect to .*\n$/,
   );
   t.is(seen.filter(({ method }) => method === 'POST').length, 3);
 });

@@ -71,7 +71,7 @@ test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', 
   });
   t.like(await kv(t, url, ['queue', 'remove', 'mail']), {
     code: 1,
-    stderr: 'kv: give either the id of a job, or --dead for all dead jobs\n',
+    stderr: 'kv: pass either a job id, or --dead for all dead jobs\n',
   });
 });
 
@@ -144,7 +144,7 @@ test('kv queue: explains a name with its namespace, and a queue that does not ex
   ];
   const { stdout, stderr } = await kv(t, url, [], script.map((line) => `queue ${line}\n`).join(''));
   t.deepEqual(stderr.split('\n'), [
-    'kv: the name of a queue must not contain "/"; write mail --namespace shop/',
+    'kv: line 1: a queue name must not contain "/"; use mail --namespace shop/',
     'kv: there is no queue nosuch; kv queue list shows the queues, with their namespaces',
     '',
   ]);

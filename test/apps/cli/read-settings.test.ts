@@ -60,10 +60,10 @@ test('the first line tells the format of settings from a pipe', async (t) => {
 
 test('a setting that may not be what its author meant is warned of, without its text', async (t) => {
   for (const [file, text, value, warning] of [
-    ['a.env', 'A=1\nPW=hunter#2', 'hunter', /^line 2: the value ends at its #/],
-    ['a.env', 'PW=#hunter', '', /^line 1: the value ends at its #/],
-    ['a.env', 'PW="a\nb"\nPW=hunter', 'hunter', /^line 3: the name of line 1 is repeated/],
-    ['a.env', 'PW=${hunter}', '${hunter}', /^line 1: variables in a value are not expanded/],
+    ['a.env', 'A=1\nPW=hunter#2', 'hunter', /^line 2: the value is cut off at #/],
+    ['a.env', 'PW=#hunter', '', /^line 1: the value is cut off at #/],
+    ['a.env', 'PW="a\nb"\nPW=hunter', 'hunter', /^line 3: this name is also on line 1/],
+    ['a.env', 'PW=${hunter}', '${hunter}', /^line 1: variables in values are not expanded/],
     ['a.yaml', 'A: 1\nPW: #hunter', '', /^line 2: this name has no value/],
   ] as const) {
     const { values, warnings } = await parseSettings(file, text);
@@ -113,26 +113,26 @@ test('hashes, PEM keys and values in single quotes get no warning', async (t) =>
 
 test('broken settings are refused with their place, and without their text', async (t) => {
   for (const [file, text, message] of [
-    ['a.env', 'A="x\ny"\nPW hunter\nB=2', /^line 3: this is not NAME=value/],
-    ['a.env', 'A:\nPW=hunter', /^line 1: this is not NAME=value/],
-    ['a.env', 'PW="hunter\nB="2"', /^line 1: the quote .* is not closed/],
-    ['a.env', '__proto__=hunter', /^line 1: dotenv skips/],
+    ['a.env', 'A="x\ny"\nPW hunter\nB=2', /^line 3: expected NAME=value/],
+    ['a.env', 'A:\nPW=hunter', /^line 1: expected NAME=value/],
+    ['a.env', 'PW="hunter\nB="2"', /^line 1: .* no closing quote/],
+    ['a.env', '__proto__=hunter', /^line 1: dotenv ignores/],
     ['a.env', '# hunter\n', /no settings/],
-    ['a.json', '{"A": 1,\n"PW": hunter}', /^line 2: this is not JSON \(invalid symbol\)/],
-    ['a.json', '{"PW": "hunter"', /^line 1: this is not JSON/],
-    ['a.json', '{"A": 1}\n{"PW": "hunter"}', /^line 2: this is not JSON/],
-    ['a.json', '{"PW": 1,\n"PW": "hunter"}', /^line 2: this name is repeated/],
+    ['a.json', '{"A": 1,\n"PW": hunter}', /^line 2: invalid JSON \(invalid symbol\)/],
+    ['a.json', '{"PW": "hunter"', /^line 1: invalid JSON/],
+    ['a.json', '{"A": 1}\n{"PW": "hunter"}', /^line 2: invalid JSON/],
+    ['a.json', '{"PW": 1,\n"PW": "hunter"}', /^line 2: duplicate name/],
     ['a.json', '["hunter"]', /kv import/],
-    ['a.json', '{"": "hunter"}', /names is empty/],
+    ['a.json', '{"": "hunter"}', /an empty name/],
     ['a.json', '', /no settings/],
     ['a.json', '{}', /no settings/],
     ['a.yaml', '---\n', /no settings/],
     ['a.yaml', 'A: 1\nPW: *hunter', /^line 2: .* alias/],
     ['a.yaml', 'PW: &hunter [*hunter]', /^line 1: this alias/],
     ['a.yaml', 'A: 1\nPW: !hunter', /^line 2: .* tag/],
-    ['a.yaml', 'A: 1\nPW: hunter: 2', /^line 2: this is not YAML/],
-    ['a.yaml', 'PW: {{ hunter }}', /^line 1: this is not YAML/],
-    ['a.yaml', 'A: 1\n---\nPW: hunter', /^line 2: a second document/],
+    ['a.yaml', 'A: 1\nPW: hunter: 2', /^line 2: invalid YAML/],
+    ['a.yaml', 'PW: {{ hunter }}', /^line 1: invalid YAML/],
+    ['a.yaml', 'A: 1\n---\nPW: hunter', /^line 2: a second YAML document/],
     ['a.yaml', 'PW:\u00a0hunter\nA: 1', /^line 1: this line has a no-break space/],
     ['a.toml', 'PW = "hunter"', /--format/],
   ] as const) {

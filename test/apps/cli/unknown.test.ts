@@ -35,7 +35,7 @@ longTest('health check fails if it can’t read the alarms', async (t) => {
     const { code, stdout, stderr } = await kv(t, address, ['health', 'check', '--json']);
     t.is(code, 1);
     t.like(JSON.parse(String(stdout)), { healthy: false, nodes: [{ ready: true }] });
-    t.regex(stderr, /^kv: unhealthy: the alarms of the cluster are unknown: .*the alarms of n1 are unknown/);
+    t.regex(stderr, /^kv: unhealthy: could not read the cluster's alarms: .*could not read n1's alarms/);
   }
 });
 
@@ -44,17 +44,17 @@ test('health check names the member whose own alarms are unknown', async (t) => 
   const { code, stdout, stderr } = await kv(t, await startNode(t, {}, { http: member }), ['health']);
   t.is(code, 1);
   t.regex(String(stdout), /^n1\t.*\tunknown\t/);
-  t.regex(stderr, /^kv: unhealthy: the alarms of n1 are unknown: /);
+  t.regex(stderr, /^kv: unhealthy: could not read n1's alarms: /);
 });
 
 longTest('kv status fails if the leader or the named node has not reported', async (t) => {
   const address = await startNode(t, { '/status': problem('overloaded') }, { reachable: null });
   const cluster = await kv(t, address, ['status']);
   t.is(cluster.code, 1);
-  t.regex(cluster.stderr, /^kv: the state of the members is unknown/);
+  t.regex(cluster.stderr, /^kv: member status is unknown/);
   const node = await kv(t, address, ['status', 'n1', '--json']);
   t.is(node.code, 1);
-  t.regex(node.stderr, /^kv: the status of n1 is unknown/);
+  t.regex(node.stderr, /^kv: could not read n1's status/);
   t.false('requestId' in (JSON.parse(String(node.stdout)) as object));
 });
 
@@ -73,11 +73,11 @@ test('the other reports say which part is missing', async (t) => {
   const commands = ['latency stats', 'auth users -o table', 'members', 'top', `debug bundle ${bundle}`];
   const lines = (await kv(t, address, [], commands.join('\n'))).stderr.split('\n');
   for (const [at, pattern] of [
-    /calls of these nodes are missing: n2$/,
-    /usage of the limits is unknown/,
-    /state of the members is unknown/,
+    /latency data from unreachable nodes is missing: n2$/,
+    /could not read current usage/,
+    /member status is unknown/,
     /no node could serve the request/,
-    /skipped metrics of /,
+    /skipped metrics from /,
   ].entries())
     t.regex(lines[at] ?? '', pattern);
 });

@@ -36,6 +36,20 @@ longTest('kv help describes a subcommand, and refuses an unknown command', async
   });
 });
 
+test('habits from Redis and etcdctl get the matching command, with the line of the script', async (t) => {
+  const script = ['SET k v', '', 'set k v EX 60', 'set k two words', 'get --prefix a/', 'snapshot save a.db'];
+  const { code, stderr } = await kv(t, await refusing(), [], script.join('\n'));
+  t.is(code, 1);
+  for (const hint of [
+    /^kv: line 1: .*Did you mean set\?/m,
+    /^kv: line 3: .*use --ttl/m,
+    /^kv: line 4: .*in quotes/m,
+    /^kv: line 5: .*use kv list/m,
+    /^kv: line 6: .*use kv backup/m,
+  ])
+    t.regex(stderr, hint);
+});
+
 test('kv says why it could not write its output', (t) => {
   // Like a full disk, a file that is open for reading refuses every write.
   const output = openSync('package.json', 'r');
@@ -44,7 +58,7 @@ test('kv says why it could not write its output', (t) => {
     stdio: ['ignore', output, 'pipe'],
   });
   t.is(status, 1);
-  t.regex(String(stderr), /^kv: standard output can't be written: E[A-Z]+: .*\n$/);
+  t.regex(String(stderr), /^kv: could not write to standard output: E[A-Z]+: .*\n$/);
 });
 
 longTest('kv help restore says that kept changes are restored', async (t) => {

@@ -51,7 +51,7 @@ needs(TERMINAL)('the prompt asks too, and Ctrl-C means no', async (t) => {
     ['y\r', 'deleted the quota', 0],
   ] as const) {
     await prompt.typeAfter('kv> ', 'auth quota shop/\r');
-    await prompt.typeAfter('Delete the quota of shop/ (10 keys)?', keys);
+    await prompt.typeAfter('Delete the quota for shop/ (10 keys)?', keys);
     await prompt.typeAfter(outcome, '');
     t.is((await auth.quotas()).length, left);
   }

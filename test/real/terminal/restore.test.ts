@@ -32,7 +32,7 @@ needs(TERMINAL).serial('--prefix asks, and keeps what others write until it has 
   await client.set('app/created', 'written meanwhile');
   child.stdin.write('y\n');
   t.deepEqual(await once(child, 'close'), [1, null]);
-  t.regex(output, /% \| fetching a full backup[^]*app\/created has changed since the comparison/);
+  t.regex(output, /% \| fetching a full backup[^]*skipped app\/created: it changed during the restore/);
   t.deepEqual(
     [await client.get('app/changed'), await client.get('app/created')],
     ['good', 'written meanwhile'],

@@ -17,7 +17,7 @@ needs(TERMINAL).serial('no node is ready: a warning appears early on a terminal'
     step(response, seen, socket);
   });
   const cases: [string, RegExp][] = [
-    [await refusing(), /^kv: no node responds yet at 127\.0\.0\.1:\d+\r\n$/],
+    [await refusing(), /^kv: no node is responding yet at 127\.0\.0\.1:\d+\r\n$/],
     [`${waiting.address},${await refusing()}`, /^kv: no node is ready yet: no leader is known\r\n$/],
   ];
   for (const [endpoints, message] of cases) {
@@ -34,7 +34,7 @@ needs(TERMINAL).serial('kv history shortens a long value, and says how to get it
   await clientOf(t, address).set('k', `a${'😀'.repeat(3000)}`);
   const command = `${process.execPath} bin/kv.js history k --endpoints ${address}`;
   const text = await run(ROOT, ['script', '-qec', command, '/dev/null']);
-  t.regex(text, /a😀{99}… \(12 KiB\)[^]*long values are shortened.*--json/u);
+  t.regex(text, /a😀{99}… \(12 KiB\)[^]*long values are truncated.*--json/u);
 });
 
 needs(TERMINAL).serial('kv events list has one line for each run of calls', async (t) => {
@@ -42,5 +42,5 @@ needs(TERMINAL).serial('kv events list has one line for each run of calls', asyn
   const list = `${process.execPath} bin/kv.js events list --endpoints ${address}`;
   const text = await run(ROOT, ['script', '-qec', `stty cols 200; ${list}; ${list} 2`, '/dev/null']);
   t.is(text.match(/(?<=^\W*T)\d/gm)?.join(''), ['0125', '25'].join(''));
-  t.regex(text, /AppendEntries .* 15 calls to n2, n3 since T3; the last error, to n3: refused/);
+  t.regex(text, /AppendEntries .* 15 calls to n2, n3 since T3; last error \(to n3\): refused/);
 });

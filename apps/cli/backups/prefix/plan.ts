@@ -177,7 +177,8 @@ async function* inOrder<T extends { readonly key: string }>(
     const bytes = bytesOfKey(entry.key);
     if (previous !== undefined && previous.compare(bytes) >= 0)
       throw new Error(
-        'binary keys can be compared only from state format 5 on; finish the upgrade, and restore a later moment',
+        'comparing binary keys requires state format 5 or later; finish the upgrade, then ' +
+          'restore a later point in time',
       );
     previous = bytes;
     yield { entry, bytes };

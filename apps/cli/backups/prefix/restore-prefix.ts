@@ -38,7 +38,7 @@ const SHOWN_MAX = 10;
 
 export async function restorePrefix(context: Context, flags: PrefixFlags, prefix: string): Promise<number> {
   const { client, format, signal } = context;
-  if (flags.onlyKey === '') throw new Error('--only-key is empty; give the key to restore');
+  if (flags.onlyKey === '') throw new Error('--only-key is empty; pass the key to restore');
   if (prefix === '')
     throw new Error('--prefix is empty; to restore all keys, start a new cluster with --data-dir');
   const goal = readGoal(flags);
@@ -52,7 +52,7 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
       return { plan: compared, moment: replayed.moment };
     });
     if (flags.onlyKey !== undefined && Object.values(plan.counts).every((count) => count === 0)) {
-      warn(`key not found, neither now nor at ${formatMoment(moment)}: ${prefix}`);
+      warn(`key not found, either now or at ${formatMoment(moment)}: ${prefix}`);
       return EXIT.notFound;
     }
     await showChanges(context, plan);
@@ -76,7 +76,10 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
     const changed = plan.total - conflicts;
     await printLine(format, { ...result, changed, conflicts }, `changed ${changed} keys`);
     if (conflicts === 0) return EXIT.done;
-    warn(`${conflicts} keys were left, since others have changed them; run this again to restore them too`);
+    warn(
+      `skipped ${conflicts} keys that other clients changed during the restore; run the command ` +
+        'again to restore them too',
+    );
     return EXIT.error;
   });
 }
@@ -86,8 +89,8 @@ function describeChoice({ queues }: Plan): string {
   const [first] = queues;
   const which = queues.size === 1 ? `the queue ${first}` : `${queues.size} queues, such as ${first}`;
   return (
-    `this would change ${which}, and jobs that were completed since that moment would run again: ` +
-    'add --queues skip to leave queues as they are, or stop their workers and add --queues restore'
+    `this would change ${which}, and jobs completed since that time would run again: add ` +
+    '--queues skip to leave queues unchanged, or stop their workers and add --queues restore'
   );
 }
 
@@ -194,7 +197,7 @@ async function applyPlan(context: Context, archive: OpenArchive, { batches, tota
     for await (const batch of batches) {
       for (const key of await applyBatch(context, batch)) {
         archive.hideProgress();
-        warn(`${key} has changed since the comparison`);
+        warn(`skipped ${key}: it changed during the restore`);
         conflicts += 1;
       }
       done += batch.length;
@@ -202,7 +205,8 @@ async function applyPlan(context: Context, archive: OpenArchive, { batches, tota
     }
     return conflicts;
   } catch (error) {
-    const state = `at least ${done - conflicts} of ${total} keys are restored; run this again for the rest`;
+    const state =
+      `at least ${done - conflicts} of ${total} keys were restored; run the command again for ` + 'the rest';
     // After Ctrl-C, no error is printed.
     if (context.signal.aborted) warn(state);
     throw new Error(`${messageOf(error)}; ${state}`, { cause: error });

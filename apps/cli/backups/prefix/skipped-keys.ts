@@ -4,12 +4,12 @@ import { warn } from '../../output.js';
 import type { Reason } from './plan.js';
 
 const REASONS: Readonly<Record<Reason, string>> = {
-  same: 'have the value of that moment',
-  held: 'are on a lease or expire now, as locks do',
-  expiring: 'have another value, but expire; add --overwrite-expiring unless they are locks',
-  ended: 'were on a lease then, or would have expired since',
-  present: 'exist, and --only-missing is given',
-  queued: 'belong to queues, and --queues skip is given',
+  same: 'already match the backup',
+  held: 'currently have a lease or an expiry, as locks do',
+  expiring: 'differ from the backup, but have an expiry; add --overwrite-expiring unless they are locks',
+  ended: 'had a lease in the backup, or would have expired by now',
+  present: 'already exist (--only-missing)',
+  queued: 'belong to queues (--queues skip)',
 };
 
 /** The user has not asked to skip these keys, and so may think that they are restored. */
@@ -28,7 +28,7 @@ export class SkippedKeys {
   report(counts: Readonly<Record<Reason, number>>): void {
     for (const [reason, text] of Object.entries(REASONS) as [Reason, string][]) {
       const count = counts[reason];
-      if (count > 0) warn(`${count} keys are left as they are: they ${text}`);
+      if (count > 0) warn(`${count} keys are left unchanged: they ${text}`);
       for (const key of this.#names.get(reason) ?? []) warn(`  ${key}`);
       if (NAMED.includes(reason) && count > NAMES_MAX) warn(`  and ${count - NAMES_MAX} more`);
     }

@@ -29,17 +29,13 @@ export function parseEnv(text: string, warn: WarnOfLine): Setting {
   for (const match of `${text}\n`.matchAll(STATEMENT)) {
     const { name, quoted, unquoted, broken } = match.groups ?? {};
     if (broken !== undefined)
-      throw new LineError(
-        line,
-        'this is not NAME=value; a comment needs a #, and a value of several lines needs quotes',
-      );
+      throw new LineError(line, 'expected NAME=value; start comments with #, and quote multi-line values');
     if (name !== undefined) {
       if (unquoted !== undefined) checkUnquoted(unquoted, line, warn);
-      if (!values.has(name)) throw new LineError(line, 'dotenv skips this name; choose another one');
+      if (!values.has(name)) throw new LineError(line, 'dotenv ignores this name; rename it');
       warnOfOtherLoaders(quoted ?? unquoted?.split('#', 1)[0]?.trim() ?? '', line, warn);
       const earlier = lineByName.get(name);
-      if (earlier !== undefined)
-        warn(line, `the name of line ${earlier} is repeated, and its last value counts`);
+      if (earlier !== undefined) warn(line, `this name is also on line ${earlier}; the last value wins`);
       lineByName.set(name, line);
     }
     line += match[0].split('\n').length - 1;
@@ -50,9 +46,9 @@ export function parseEnv(text: string, warn: WarnOfLine): Setting {
 function checkUnquoted(value: string, line: number, warn: WarnOfLine): void {
   const quote = /^\s*(['"`])/.exec(value)?.[1];
   if (quote !== undefined && value.indexOf(quote) === value.lastIndexOf(quote))
-    throw new LineError(line, 'the quote that opens this value is not closed at the end of a line; close it');
+    throw new LineError(line, 'this value has no closing quote at the end of a line; add one');
   if (/^([^#]*[^\s#])?#/.test(value))
-    warn(line, 'the value ends at its #, which begins a comment; put the value in quotes to keep all of it');
+    warn(line, 'the value is cut off at #, which starts a comment; quote the value to keep all of it');
 }
 
 /**
@@ -62,11 +58,12 @@ function checkUnquoted(value: string, line: number, warn: WarnOfLine): void {
  */
 function warnOfOtherLoaders(text: string, line: number, warn: WarnOfLine): void {
   if (hasVariable(text))
-    warn(line, 'variables in a value are not expanded; put the value in single quotes if that is meant');
+    warn(line, 'variables in values are not expanded; if that is intended, put the value in single quotes');
   if (hasEscape(text))
     warn(
       line,
-      'a backslash stays in the value, though other loaders take it for an escape; write the value without escapes, in another kind of quotes',
+      'the backslash is kept, though other loaders treat it as an escape; use a different kind ' +
+        'of quotes instead of escapes',
     );
 }
 

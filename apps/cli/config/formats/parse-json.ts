@@ -14,7 +14,7 @@ export function parseJson(text: string): Setting {
     .toLowerCase();
   throw new LineError(
     findLine(text, first.offset),
-    `this is not JSON (${cause}); check its quotes, commas and brackets`,
+    `invalid JSON (${cause}); check the quotes, commas and brackets`,
   );
 }
 
@@ -29,7 +29,7 @@ function convertNode(text: string, node: Node | undefined): Setting {
     const [key, value] = property.children ?? [];
     const name = String(key?.value);
     if (fields.has(name))
-      throw new LineError(findLine(text, property.offset), 'this name is repeated; remove one of the two');
+      throw new LineError(findLine(text, property.offset), 'duplicate name; remove one of the two');
     fields.set(name, convertNode(text, value));
   }
   return fields;

@@ -15,12 +15,12 @@ import { Digits, type Setting, type WarnOfLine } from './settings.js';
 
 /** The messages of the library quote the file, so only its codes are used. */
 const REASONS: Partial<Record<ErrorCode, string>> = {
-  DUPLICATE_KEY: 'this name is repeated; remove one of the two',
-  TAB_AS_INDENT: 'YAML allows no tabs as indentation; use spaces',
+  DUPLICATE_KEY: 'duplicate name; remove one of the two',
+  TAB_AS_INDENT: "YAML doesn't allow tabs for indentation; use spaces",
   TAG_RESOLVE_FAILED: 'a value that begins with ! is a tag in YAML; put the value in quotes',
   BAD_DQ_ESCAPE: 'a backslash begins an escape in double quotes; use single quotes',
 };
-const OTHER_REASON = 'this is not YAML; check the indentation, and put a value with punctuation in quotes';
+const OTHER_REASON = 'invalid YAML; check the indentation, and quote values that contain punctuation';
 
 const OPTIONS = { schema: 'core', merge: true, stringKeys: true, resolveKnownTags: false } as const;
 
@@ -40,13 +40,13 @@ export function parseYaml(text: string, warn: WarnOfLine): Setting {
   if (second !== undefined)
     throw new LineError(
       findLine(second),
-      'a second document begins here; give each document a file of its own',
+      'a second YAML document starts here; put each document in its own file',
     );
   for (const { value } of isMap(document.contents) ? document.contents.items : [])
     if (isScalar(value) && isOmitted(value)) {
       warn(
         findLine(value),
-        'this name has no value, and gets an empty one; a value that begins with # or & needs quotes',
+        'this name has no value, so an empty string is stored; quote values that start with # or &',
       );
       value.value = '';
     }
@@ -70,7 +70,10 @@ function convertDocument(document: Document, findLine: (node: Node) => number): 
           'a value that begins with * is an alias in YAML; put the value in quotes',
         );
       if (ancestors.includes(target))
-        throw new LineError(findLine(node), 'this alias is part of the value that it stands for; remove it');
+        throw new LineError(
+          findLine(node),
+          'this alias refers to a value that contains it; remove the alias',
+        );
     },
   });
   // The default of 100 would refuse a file whose 101 flags share their defaults.

@@ -12,7 +12,8 @@ export const ESCAPABLE = ['key', 'value', 'valueBase64'] as const;
 
 type Column = (typeof COLUMNS)[number];
 
-export const EXPECTED = 'a line must name the columns key and value (or valueBase64), and optionally ttlMs';
+export const EXPECTED =
+  'the header must list the columns key and value (or valueBase64), and optionally ttlMs';
 
 export interface Header {
   readonly names: readonly string[];
@@ -44,7 +45,7 @@ export function parseHeader(names: readonly string[]): Header {
     return column ?? 'ignored';
   });
   const duplicate = COLUMNS.find((column) => columns.indexOf(column) !== columns.lastIndexOf(column));
-  if (duplicate !== undefined) throw new Error(`there are two columns "${duplicate}"; remove one`);
+  if (duplicate !== undefined) throw new Error(`duplicate column "${duplicate}"; remove one`);
   if (!namesKeyAndValue(names)) throw new Error(`a column is missing; ${EXPECTED}`);
   return { names, columns };
 }

@@ -113,7 +113,7 @@ async function readHead(chunks: AsyncIterable<string>, onIgnored: OnIgnored) {
     const first = lines.findIndex((line) => line.trim() !== '');
     throw new LineError(
       first + 1,
-      `this is not JSON, and has no column "key"; ${EXPECTED}; ${SETTINGS_HINT}`,
+      `the file is not JSON, and has no "key" column; ${EXPECTED}; ${SETTINGS_HINT}`,
     );
   }
   const { index, delimiter } = found;

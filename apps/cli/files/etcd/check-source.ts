@@ -55,7 +55,8 @@ export async function checkSource(context: Context, source: Source, options: Che
   else await checkEntries(context, withoutValues(readKeys()), ({ message }) => report(message));
   if (problemCount > 0)
     throw new Error(
-      `nothing was copied, since this will not fit; change it in etcd, or raise the limits of the cluster`,
+      "nothing was copied, because the data exceeds the cluster's limits; change it in etcd, or " +
+        'raise the limits',
     );
 }
 
@@ -116,7 +117,7 @@ async function checkValues(
 
 function checkLeases(leaseCount: number, report: Report): void {
   if (leaseCount > LEASES_MAX)
-    report(`there are ${leaseCount} leases, but a cluster has at most ${LEASES_MAX}`);
+    report(`there are ${leaseCount} leases, but a cluster supports at most ${LEASES_MAX}`);
 }
 
 /** The valid keys, as the entries of a file. */

@@ -68,12 +68,12 @@ async function importSource(
   if (obstacle !== undefined && (flags.follow === true || flags.replace === true))
     throw new Error(`can't use --follow or --replace: ${obstacle}`);
   if (obstacle === undefined && isLive && (await target.isSameAs(source)))
-    throw new Error('--from-etcd names this very cluster; give the client URL of an etcd member');
+    throw new Error('--from-etcd points to this quorumkv cluster; pass the client URL of an etcd member');
   if (flags.follow === true) await checkEmpty(target, flags);
   const isAdmin = obstacle === undefined;
   if (flags.check) await checkSource(context, source, { isAdmin, replace: flags.replace === true });
   if (!isAdmin) {
-    warn(`users stay behind, leases and their keys are left out, and revisions start over: ${obstacle}`);
+    warn(`users, leases and keys on leases are not copied, and revisions start over: ${obstacle}`);
     return copyKeys(source, target, flags.concurrency);
   }
   const copier = new UserCopier(context);
@@ -97,15 +97,20 @@ async function copyAccess(
   const todo = [...copied.todo];
   if (auth.status === 'hidden')
     todo.push(
-      'the users and roles stayed behind, since etcd shows them only to root; create them with "kv auth"',
+      'users and roles were not copied, because etcd shows them only to root; create them with ' +
+        '"kv auth"',
     );
   const isClosed = auth.status !== 'disabled' || etcdCert !== undefined;
   if (isClosed && (await admitsEverybody(context)))
     todo.push(
-      'the cluster admits everybody, but etcd does not; give every node auth.peerSecret, run "kv-server --add-admin NAME", and then "kv auth enable"',
+      'the cluster allows anonymous access, but etcd does not; set auth.peerSecret on every ' +
+        'node, run "kv-server --add-admin NAME", and then "kv auth enable"',
     );
   else if (!(source instanceof EtcdSource) && (await admitsEverybody(context)))
-    warn('the cluster admits everybody; a snapshot does not show whether etcd asked for client certificates');
+    warn(
+      'the cluster allows anonymous access; a snapshot does not show whether etcd required ' +
+        'client certificates',
+    );
   return { ...copied, todo };
 }
 
@@ -123,7 +128,8 @@ export function exportToEtcd(given: Context, to: string, flags: MoveFlags): Prom
         isClosed || (await admitsEverybody(context))
           ? []
           : [
-              'etcd admits everybody, but the cluster does not; create its users, and run "etcdctl auth enable"',
+              'etcd allows anonymous access, but the cluster does not; create users in etcd, and ' +
+                'run "etcdctl auth enable"',
             ];
       const moved = { ...(await move(context, source, target, options)), todo };
       const { keys, ...rest } = moved;
@@ -146,7 +152,7 @@ async function withSignal(
   command: (context: Context) => Promise<void>,
 ): Promise<void> {
   if (follow === true && context.isPrompt)
-    throw new Error('--follow waits for Enter; run it outside of the prompt');
+    throw new Error('--follow waits for Enter; run it in a shell, not at the kv prompt');
   const end = new AbortController();
   try {
     await command({ ...context, signal: AbortSignal.any([context.signal, end.signal]) });
@@ -159,20 +165,21 @@ function describe(
   { leases, revision, isComplete, users = 0, roles = 0, todo }: Outcome,
   source: string,
 ): string {
-  const lines = [`${leases} leases came along, and revisions continue at ${revision}`];
-  if (users + roles > 0) lines.push(`${users} users and ${roles} roles came along`);
+  const lines = [`copied ${leases} leases; revisions continue at ${revision}`];
+  if (users + roles > 0) lines.push(`copied ${users} users and ${roles} roles`);
   if (!isComplete)
     lines.push(
-      `don't switch: ${source} has changed during the copy; stop its writers and use --replace, or use --follow`,
+      `don't switch: ${source} changed during the copy; stop its writers and use --replace, or ` +
+        'use --follow',
     );
-  else if (todo.length > 0) lines.push(`don't switch yet: the keys are complete, but this is left to do`);
+  else if (todo.length > 0) lines.push("don't switch yet: the keys are complete, but these steps remain");
   else lines.push(`it is safe to switch, as long as nothing writes to ${source} again`);
   return [...lines, ...todo.map((step) => `- ${printable(step)}`)].join('\n');
 }
 
 async function checkEmpty(target: Target, { replace }: MoveFlags): Promise<void> {
   if (replace === true || (await target.isEmpty())) return;
-  throw new Error(`${target.name} has keys already; --replace deletes all its keys and leases first`);
+  throw new Error(`${target.name} already has keys; use --replace to delete all its keys and leases first`);
 }
 
 async function openSource(context: Context, from: string, flags: MoveFlags): Promise<Source> {
@@ -189,14 +196,14 @@ function connectToEtcd({ timeoutMs, signal }: Context, address: string, flags: M
     throw new Error(`${hideSecrets(address)} is not an etcd URL; use the form http://host:2379`);
   const { etcdCa, etcdCert, etcdKey } = flags;
   if ((etcdCert === undefined) !== (etcdKey === undefined))
-    throw new Error('give both --etcd-cert and --etcd-key');
+    throw new Error('pass both --etcd-cert and --etcd-key');
   if (url.protocol === 'http:' && (etcdCa ?? etcdCert) !== undefined)
     throw new Error('certificates need an etcd URL with https://');
   const tls = readTlsOptions('--etcd-', { ca: etcdCa, cert: etcdCert, key: etcdKey });
   const remedy =
     url.protocol === 'http:'
-      ? 'give the client URL of an etcd member, with https:// if it uses TLS'
-      : 'give the client URL of an etcd member, and check --etcd-ca, --etcd-cert and --etcd-key';
+      ? 'pass the client URL of an etcd member, with https:// if it uses TLS'
+      : 'pass the client URL of an etcd member, and check --etcd-ca, --etcd-cert and --etcd-key';
   return new Connection({ url, tls, timeoutMs, signal, remedy });
 }
 
@@ -207,7 +214,7 @@ async function connectToCluster(context: Context): Promise<Connection> {
   const address = (serving.find(({ id }) => id === leader?.id) ?? serving[0])?.etcd;
   if (address === undefined) throw new Error('--to-etcd reads through the etcd API; set etcd.addr on a node');
   const url = new URL(`${urlOf(endpoints[0] ?? address, '/', access).protocol}//${address}`);
-  const remedy = 'this is the etcd.addr of a node, which may need --cert and --key';
+  const remedy = "this is a node's etcd.addr, which may require --cert and --key";
   const connection = new Connection({
     url,
     tls: access.tls,
@@ -219,7 +226,10 @@ async function connectToCluster(context: Context): Promise<Connection> {
   try {
     const { header } = await connection.call('Maintenance/Status', {});
     if (Number(header?.cluster_id) === numericId(clusterId ?? '')) return connection;
-    throw new Error(`from here, ${address} leads to another cluster; run kv where it reaches the nodes`);
+    throw new Error(
+      `from this machine, ${address} reaches a different cluster; run kv on a machine that can ` +
+        'reach the nodes',
+    );
   } catch (error) {
     connection.close();
     throw error;
@@ -229,7 +239,7 @@ async function connectToCluster(context: Context): Promise<Connection> {
 async function warnOfExpiringKeys({ client, signal }: Context): Promise<void> {
   for await (const { key, ttlMs } of client.list({ keysOnly: true, signal })) {
     if (ttlMs === undefined) continue;
-    warn(`keys with a time to live of their own, such as ${key}, never expire in etcd`);
+    warn(`keys with their own TTL instead of a lease, such as ${key}, will never expire in etcd`);
     return;
   }
 }
@@ -241,9 +251,13 @@ function admitsEverybody(context: Context): Promise<boolean> {
     ...context,
     access: { ...context.access, auth: undefined, tls: context.access.tls && { ...(ca && { ca }) } },
   };
-  return tryEndpoints(anonymous, 'no node says whether it requires credentials', async (endpoint, ms) => {
-    const { status } = await getFrom(anonymous, endpoint, PATHS.auth, ms);
-    if (status !== 200 && status !== 401) throw new Error(`status ${status}`);
-    return status === 200;
-  });
+  return tryEndpoints(
+    anonymous,
+    'could not check whether the cluster requires credentials',
+    async (endpoint, ms) => {
+      const { status } = await getFrom(anonymous, endpoint, PATHS.auth, ms);
+      if (status !== 200 && status !== 401) throw new Error(`status ${status}`);
+      return status === 200;
+    },
+  );
 }

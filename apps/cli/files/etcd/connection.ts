@@ -164,11 +164,11 @@ export class Connection {
         this.#hasAnswered = true;
         yield response;
       }
-      if (status['grpc-status'] === undefined) throw new Error('no answer in gRPC');
+      if (status['grpc-status'] === undefined) throw new Error('not a gRPC response');
     } catch (error) {
       signal.throwIfAborted();
       const reason = describeFailure(error);
-      throw new GrpcError(GRPC_CODES.unavailable, `${this.origin} does not respond (${reason}); ${remedy}`);
+      throw new GrpcError(GRPC_CODES.unavailable, `${this.origin} is not responding (${reason}); ${remedy}`);
     }
     const code = Number(status['grpc-status']);
     if (code !== 0) throw new GrpcError(code, `${this.origin}: ${unescape(String(status['grpc-message']))}`);

@@ -42,7 +42,9 @@ export class Follower {
   async followUntilEnter(): Promise<void> {
     const { revision } = await this.#source.status();
     await this.#copyWhile(() => this.#revision < revision);
-    warn(`the copy is up to date, and follows ${this.#source.name}; stop all its writers, then press Enter`);
+    warn(
+      `the copy is up to date, and follows ${this.#source.name}; stop all its writers, then ` + 'press Enter',
+    );
     let isPressed = false;
     readEnter(this.#context).then(
       () => (isPressed = true),
@@ -60,7 +62,8 @@ export class Follower {
       if (this.#revision === revision && (await this.isUpToDate())) return;
       if (this.#newest === undefined || performance.now() < remindAtMs) continue;
       warn(
-        `don't switch yet: ${this.#source.name} still changes, such as the key ${keyFromBytes(this.#newest.key)}`,
+        `don't switch yet: ${this.#source.name} is still being written to, for example the key ` +
+          keyFromBytes(this.#newest.key),
       );
       remindAtMs = performance.now() + REMINDER_MS;
     }
@@ -85,11 +88,11 @@ export class Follower {
 
   async #watch(): Promise<void> {
     const onLost = (error: unknown): void => {
-      if (!this.#isLost) warn(`the copy falls behind: ${messageOf(error)}`);
+      if (!this.#isLost) warn(`the copy is falling behind: ${messageOf(error)}`);
       this.#isLost = true;
     };
     for await (const changes of this.#source.watch(this.#revision, onLost)) {
-      if (this.#isLost) warn(`the copy follows ${this.#source.name} again`);
+      if (this.#isLost) warn(`the copy is following ${this.#source.name} again`);
       this.#isLost = false;
       for (const change of changes) {
         this.#queue.push(change);
@@ -104,6 +107,7 @@ export class Follower {
 async function readEnter(context: Context): Promise<void> {
   for await (const chunk of openStdin(context)) if (chunk.includes('\n')) return;
   throw new Error(
-    'standard input has ended, but --follow waits for Enter; run it in a terminal, or on a pipe',
+    'standard input was closed, but --follow waits for Enter; run it in a terminal, or keep the ' +
+      'pipe open',
   );
 }

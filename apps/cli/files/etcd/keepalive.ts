@@ -30,7 +30,7 @@ export class Keepalive {
     const session = this.#session;
     if (session.connecting || session.destroyed) return;
     const { bytesRead } = session.socket;
-    if (bytesRead === this.#bytesAtPing) session.destroy(new Error('no answer to a ping'));
+    if (bytesRead === this.#bytesAtPing) session.destroy(new Error('no response to a ping'));
     // The answer may be behind a large response.
     else if (this.#bytesAtPing !== undefined) this.#bytesAtPing = bytesRead;
     else if (this.#openStreams > 0) {

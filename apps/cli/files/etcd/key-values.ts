@@ -23,7 +23,7 @@ const SHOWN_LENGTH_MAX = 200;
 export function describeKey(bytes: Buffer): string {
   const key = keyFromBytes(bytes);
   const shown = JSON.stringify(key.slice(0, SHOWN_LENGTH_MAX));
-  return `the key ${shown}${key.length > SHOWN_LENGTH_MAX ? `… of ${bytes.length} bytes` : ''}`;
+  return `the key ${shown}${key.length > SHOWN_LENGTH_MAX ? `… (${bytes.length} bytes)` : ''}`;
 }
 
 /** The default of an omitted field is no buffer. */
@@ -33,6 +33,6 @@ function toBuffer(bytes: Uint8Array): Buffer {
 
 /** For a nested message that etcd always sends. */
 export function required<T>(message: T | null, name: string): T {
-  if (message === null) throw new Error(`a response of the etcd API lacks its ${name}`);
+  if (message === null) throw new Error(`an etcd API response is missing its ${name}`);
   return message;
 }

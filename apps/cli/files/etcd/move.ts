@@ -62,7 +62,8 @@ export async function move(
     }
   } catch (error) {
     warn(
-      `the copy in ${target.name} is incomplete; don't switch, but run this again; --replace first deletes all its keys`,
+      `the copy in ${target.name} is incomplete; don't switch, and run the command again ` +
+        '(--replace deletes all keys there first)',
     );
     throw error;
   }

@@ -62,7 +62,8 @@ export class UserCopier {
     const lockedOut = [...users].filter((name) => !canLogIn.has(name));
     if (lockedOut.length > 0)
       this.#todo.push(
-        `these users have no password or token yet: ${lockedOut.join(', ')}; unless one logs in with a certificate, run "kv auth users set NAME --password"`,
+        `these users have no password or token yet: ${lockedOut.join(', ')}; for each that ` +
+          'doesn\'t log in with a certificate, run "kv auth users set NAME --password"',
       );
     return { users: users.size, roles: roles.size, todo: this.#todo };
   }
@@ -87,7 +88,8 @@ export class UserCopier {
       !ranges.every((one) => wanted.some(({ rule }) => isSame(rule, one)))
     ) {
       this.#todo.push(
-        `the cluster has another role ${name} already, which no user was given; grant it with "kv auth grant" if it is right`,
+        `the cluster already has a different role named ${name}, so it was not granted to any ` +
+          'user; if it is correct, grant it with "kv auth grant"',
       );
       return false;
     }
@@ -97,7 +99,8 @@ export class UserCopier {
         ? ['write without reading', 'readwrite']
         : [rule.right, rule.right === 'read' ? 'read' : 'readwrite'];
       this.#todo.push(
-        `the role ${name} lacks its permission to ${what} ${describeKeys(rule)}; grant ${type} with "etcdctl role grant-permission"`,
+        `the role ${name} did not get its permission to ${what} ${describeKeys(rule)}; grant ` +
+          `${type} with "etcdctl role grant-permission"`,
       );
     }
     return true;
@@ -110,14 +113,15 @@ export class UserCopier {
     const missing = roles.filter((role) => !existing.roles.includes(role));
     if (missing.length > 0)
       this.#todo.push(
-        `the cluster has a user ${name} already; if it is the same, run "kv auth grant ${name} ${missing.join(' ')}"`,
+        `the cluster already has a user named ${name}; if it is the same user, run "kv auth ` +
+          `grant ${name} ${missing.join(' ')}"`,
       );
     return true;
   }
 
   /** Resolves with false if the cluster can't have such a user or role. */
   async #write(kind: Kind, name: string, write: () => Promise<void>): Promise<boolean> {
-    let reason = 'a name has up to 64 letters, digits and ._@-';
+    let reason = 'names are limited to 64 letters, digits and ._@-';
     try {
       if (NAME_PATTERN.test(name)) {
         await write();
@@ -129,7 +133,8 @@ export class UserCopier {
       reason = error.message;
     }
     this.#todo.push(
-      `the ${kind} ${JSON.stringify(name)} stayed behind (${reason}); replace it with "kv auth"`,
+      `the ${kind} ${JSON.stringify(name)} was not copied (${reason}); create a replacement with ` +
+        '"kv auth"',
     );
     return false;
   }

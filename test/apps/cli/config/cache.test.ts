@@ -34,7 +34,7 @@ longTest("exec takes a proxy's answer for an outage, unless it is a refusal", as
   for (const answer of [raw(404, '404 page not found'), throttled]) {
     const { stdout, stderr } = await exec(answer);
     t.is(stdout, '10\n');
-    t.regex(stderr, /starting with the cache of .* 4\d\d from/);
+    t.regex(stderr, /starting with the cache from .* 4\d\d from/);
   }
 });
 
@@ -65,10 +65,13 @@ longTest('exec says that it has replaced a link, or deleted its cache', async (t
   renameSync(cache, target);
   const saved = readFileSync(target, 'utf8');
   symlinkSync(target, cache);
-  t.regex((await exec(atRevision('11'))).stderr, /was a link to .*-target, and is now a file/);
-  t.regex((await exec(problem('unauthenticated'))).stderr, /was deleted, since.*\n.*KV_TOKEN/);
+  t.regex((await exec(atRevision('11'))).stderr, /was a symlink to .*-target and is now a regular file/);
+  t.regex((await exec(problem('unauthenticated'))).stderr, /deleted the cache .*denied access.*\n.*KV_TOKEN/);
   t.false(existsSync(cache));
   symlinkSync(target, cache);
-  t.regex((await exec(problem('forbidden'))).stderr, /was deleted.*\n.*-target still has the variables/);
+  t.regex(
+    (await exec(problem('forbidden'))).stderr,
+    /deleted the cache.*\n.*-target still contains the variables/,
+  );
   t.is(readFileSync(target, 'utf8'), saved);
 });

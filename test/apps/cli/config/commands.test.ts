@@ -66,14 +66,14 @@ longTest('apply and revert explain mistakes and partly denied prefixes, and chan
   await write({ 'd/A': '2' });
   const before = await read('');
   const mistakes = {
-    [`apply c/ '${file}' --prune`]: /may not read all of c\//,
-    'apply d/ --from c/': /may not read all of c\//,
-    [`revert --prefix c/ --revision ${revision}`]: /may not read all of c\//,
+    [`apply c/ '${file}' --prune`]: /permission to read all of c\//,
+    'apply d/ --from c/': /permission to read all of c\//,
+    [`revert --prefix c/ --revision ${revision}`]: /permission to read all of c\//,
     [`apply d '${file}'`]: /must end in a slash/,
     'apply d/': /either a file or --from/,
     'apply d/ --from typo/ --prune': /typo\/ has no keys/,
     'apply d/e/ --from d/': /overlap/,
-    'revert --prefix d/': /no rule .* --revision/,
+    'revert --prefix d/': /no kv keep rule .* --revision/,
     [`revert --prefix d/ --revision ${revision}`]: /changed again .*: d\/A;/,
     'revert --prefix d/ --revision 1': /changed no value/,
     'revert --prefix d/ --revision 99999': /no revision 99999 yet/,
@@ -100,7 +100,7 @@ test('exec gives a command its variables and signals, and exits with its code', 
   child.kill('SIGUSR2');
   const { code, stdout, stderr } = await done;
   t.deepEqual([code, String(stdout)], [7, '1,two\nlines,own,--json\n']);
-  t.regex(stderr, /^kv: .* left out.*: c\/sub\/D\nkv: .* keep their values: OWN\n$/);
+  t.regex(stderr, /^kv: skipped keys.*: c\/sub\/D\nkv: .* keep their current values: OWN\n$/);
 });
 
 longTest(
@@ -110,7 +110,7 @@ longTest(
     await write({ 'c/A': '1' });
     const exec = (token: string, ...args: string[]) =>
       run(token, ['exec', '--cache', cache, 'c/', ...args, '--', 'printenv', 'A']);
-    t.regex((await exec(TOKEN, '--cache', file)).stderr, /is not a cache/);
+    t.regex((await exec(TOKEN, '--cache', file)).stderr, /is not a kv exec cache/);
     t.like(await exec(TOKEN), { code: 0, stdout: '1\n', stderr: '' });
     t.is(statSync(cache).mode & 0o777, 0o600);
     const saved = readFileSync(cache);
@@ -125,7 +125,7 @@ longTest(
     node.server.on('connection', (socket: { destroy(): void }) => socket.destroy());
     const cached = await exec(TOKEN, '--timeout', '100ms');
     t.like(cached, { code: 0, stdout: '1\n' });
-    t.regex(cached.stderr, /starting with the cache of \d{4}-/);
+    t.regex(cached.stderr, /starting with the cache from \d{4}-/);
     for (const other of [['d/'], ['--endpoints', await refusing()]])
       t.regex((await exec(TOKEN, '--timeout', '100ms', ...other)).stderr, /has no cache for these/);
   },

@@ -75,7 +75,7 @@ test('a prefix is exported to a private .env file, against which --exit-code fin
   ];
   const { stderr } = await kv(t, node.url, ['--token', TOKEN], script.join('\n'));
   const messages = [
-    /left out.*: c\/lock$/,
+    /skipped keys.*: c\/lock$/,
     /misread these keys: c\/D$/,
     /nothing was written.*: d\/A, d\/B;/,
     /typo\/ has no key/,

@@ -23,7 +23,7 @@ test('a plan changes nothing if one of its keys has changed meanwhile', async (t
     const plan = await prepare(key === 'c/other');
     await write({ [key]: key === 'c/same' ? null : 'theirs' });
     const theirs = await read('c/');
-    await t.throwsAsync(commitPlan(caller, plan), { message: /somebody has changed c\/ meanwhile/ }, key);
+    await t.throwsAsync(commitPlan(caller, plan), { message: /another client changed c\/ / }, key);
     t.deepEqual(await read('c/'), theirs);
   }
   const plan = await prepare(false);

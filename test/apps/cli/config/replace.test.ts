@@ -29,7 +29,7 @@ ifSupported('with --replace, the command has the process id and the streams of k
   const script = 'echo "$$,$A,$OWN,$1,$(cat)"; echo error >&2; exit 7';
   const { pid, code, stdout, stderr } = await replace('sh', '-c', script, '--', '--json');
   t.deepEqual([code, stdout], [7, `${pid},two\nlines, ü,own,--json,input\n`]);
-  t.regex(stderr, /^kv: .* keep their values: OWN\nerror\n$/);
+  t.regex(stderr, /^kv: .* keep their current values: OWN\nerror\n$/);
 });
 
 longOnLinux('with --replace, no signal is ignored, streams block, and names keep their dots', async (t) => {
@@ -56,5 +56,5 @@ longOnLinux('with --replace, a command that cannot start fails clearly, and prin
   await check('./package.json', 126, /package\.json/);
   await check('B=1', 1, /set variables before kv/);
   await write({ 'c/LARGE': 'x'.repeat(1_000_000) });
-  await check('true', 1, /too large for an environment/);
+  await check('true', 1, /too large for environment variables/);
 });

@@ -34,7 +34,7 @@ test('under a default rule, a deploy is undone after a compaction and beside oth
   await churn('c/prod/flag');
   await compact();
   await t.throwsAsync(planUndo(caller, 'c/prod/', deploy), {
-    message: /so often.*: c\/prod\/flag; you can still/,
+    message: /too often.*: c\/prod\/flag; you can still/,
   });
 
   await commitPlan(caller, plan);
@@ -66,7 +66,7 @@ longTest('kept changes prove nothing while a large delete of their prefix is und
   await client.keepHistory('c/');
   const revision = await write({ 'c/small/a': '1' });
   await client.deletePrefix('c/large/');
-  await t.throwsAsync(findLatestRevision(caller, 'c/'), { message: /large delete is still under way/ });
+  await t.throwsAsync(findLatestRevision(caller, 'c/'), { message: /large delete is still in progress/ });
   t.is(await findLatestRevision(caller, 'c/small/'), revision);
 });
 
@@ -75,6 +75,6 @@ test('a revert says that a node which knows no extent needs an upgrade', async (
   const client = new KVClient({ endpoints: address, codec: valueCodec });
   t.teardown(() => client.close());
   await t.throwsAsync(findLatestRevision({ client, signal: new AbortController().signal }, 'c/'), {
-    message: /upgrade to 0\.12\.0 .* --revision/,
+    message: /requires nodes on 0\.12\.0 .* --revision/,
   });
 });

@@ -52,7 +52,7 @@ test('a plan that overwrites an expiring key warns, and prints no undo', async (
   await client.set('c/A', 'old', { ttlMs: 600_000 });
   await write({ 'd/A': 'new', 'd/B': 'new' });
   const stderr = await run('apply c/ --from d/ --dry-run', 'apply c/ --from d/ --yes');
-  t.regex(stderr, /^(kv: these keys lose their expiry or lease.*: c\/A\n){2}$/);
+  t.regex(stderr, /^(kv: these keys will lose their expiry or lease.*: c\/A\n){2}$/);
   t.deepEqual(await read('c/'), { 'c/A': 'new', 'c/B': 'new' });
 });
 
@@ -64,7 +64,7 @@ test('an undo warns of the keys that a later deploy has set or deleted again', a
   await write({ 'c/A': '1', 'c/B': '1', 'c/C': '1' });
   await write({ 'c/A': '2', 'c/B': null });
   const stderr = await run(`revert --prefix c/ --revision ${deploy} --yes`);
-  t.regex(stderr, /^kv: this also takes back later changes.*: c\/A, c\/B\nkv: to undo this/);
+  t.regex(stderr, /^kv: this also undoes later changes.*: c\/A, c\/B\nkv: to undo this/);
   t.deepEqual(await read('c/'), before);
 });
 

@@ -70,9 +70,9 @@ test('a second run changes nothing', async (t) => {
   await addNode(folder, 'localhost:8110');
   t.is(load('node4').raft.dataDir, join(folder, 'node4/data'));
   const before = readAll();
-  await t.throwsAsync(initCluster(folder, FLAGS), { message: /has a cluster already/ });
+  await t.throwsAsync(initCluster(folder, FLAGS), { message: /already contains a cluster/ });
   await t.throwsAsync(initCluster(join(folder, '..'), FLAGS), { message: /is not empty/ });
-  await t.throwsAsync(addNode(folder, 'localhost:8110'), { message: /node4 has localhost:8110 already/ });
+  await t.throwsAsync(addNode(folder, 'localhost:8110'), { message: /node4 already uses localhost:8110/ });
   t.deepEqual(readAll(), before);
 });
 
@@ -93,14 +93,14 @@ test('bad input, or a failed write, leaves no folder behind', async (t) => {
     'fe80::1%lo',
     "a'",
   ])
-    await refuse({ nodes: [node] }, /is not the address of a node/);
+    await refuse({ nodes: [node] }, /is not a valid node address/);
   for (const host of ['10.0.O.3', '1O.0.0.3:8080', '10.0.0.l', '10.0.0.1O', '10.0.0.1-3'])
     await refuse({ nodes: [host] }, /mistyped IP address/);
   await refuse({ extraNames: ['10.0.O.3'] }, /mistyped IP address/);
-  await refuse({ nodes: ['a', 'A:8081'] }, /node1 has a:8081 already/);
+  await refuse({ nodes: ['a', 'A:8081'] }, /node1 already uses a:8081/);
   await refuse({ extraNames: ['a:443'] }, /without a port/);
   await refuse({ name: "it's" }, /^--name/);
-  await refuse({ backups: 'backups' }, /whole path/);
+  await refuse({ backups: 'backups' }, /absolute path/);
   await refuse({ backups: 'gs://backups' }, /is not a target/);
   t.throws(() => writeNewFolder(folder, { 'a/b': 'x', 'a/b/c': 'x' }), { message: /can't create/ });
   t.deepEqual(readdirSync(parent), []);
@@ -165,8 +165,8 @@ test('a renewal that meets a file of another CA changes nothing', async (t) => {
   const { folder, readAll } = await init(t);
   const other = await init(t);
   for (const [name, message] of [
-    ['node3/node.pem', /not a certificate of this CA/],
-    ['ca.key', /does not belong to ca\.pem/],
+    ['node3/node.pem', /not issued by this CA/],
+    ['ca.key', /does not match ca\.pem/],
   ] as const) {
     cpSync(join(other.folder, name), join(folder, name));
     const before = readAll();

@@ -119,7 +119,7 @@ test.serial('kv backups prune deletes what --keep does not cover, unless a resto
   ]);
   t.regex(bad.stderr, /--keep 0 is neither/);
   t.regex(dry.stdout, /would delete [1-9] full backups with their changes, leaving 1/);
-  t.regex(held.stderr, /a restore still reads the rest/);
+  t.regex(held.stderr, /a restore is still reading the remaining backups/);
   t.deepEqual([bad.code, dry.code, held.code], [1, 0, 1]);
   t.deepEqual(await listNames(target), names);
   t.is((await prune('--keep', '1', '--force')).code, 0);
@@ -140,7 +140,7 @@ test.serial('kv backups prune counts the time that the cluster has run, and not 
   await writeRunTimes(target, new Map((await listFullBackups(target)).map(({ name }) => [name, 3_600_000])));
   t.regex((await prune('1h')).stdout, /leaving 2/);
   await target.delete(['run-times.json']);
-  t.regex((await prune('1h')).stderr, /does not say how long the cluster ran after 1 of/);
+  t.regex((await prune('1h')).stderr, /doesn't record how long the cluster ran after 1 of/);
 });
 
 test.serial('a node that stops right after its start finishes its first full backup', async (t) => {

@@ -52,7 +52,7 @@ test('verify --restore compares the restored state with the hashes and full back
   const withHash = copy();
   t.regex(
     (await verify(t, withHash, '--restore')).stdout,
-    /restored the 1 keys of revision \d+ .*; the hash at revision \d+ is [0-9a-f]{16}, as the cluster recorded it\nthe archive is intact/,
+    /restored the 1 keys of revision \d+ .*; the hash at revision \d+ is [0-9a-f]{16}, which matches the cluster's\nthe archive is intact/,
   );
   await falsify(withHash, 'the-right-value');
   t.is((await verify(t, withHash)).code, 0);

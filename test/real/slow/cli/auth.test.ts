@@ -22,7 +22,7 @@ test('roles, users and tokens from the command line', async (t) => {
   };
 
   t.regex(await refused('users', 'set', 'alice', '--roles', 'app'), /there is no role app/);
-  t.regex(await refused('users', 'set', 'alice', '--roles', ''), /Name at least one role/);
+  t.regex(await refused('users', 'set', 'alice', '--roles', ''), /Expected at least one role/);
   await run('allow', 'app', 'write', 'app/');
   await run('allow', 'app', 'deny', 'app/secret/');
   await run('users', 'set', 'alice', '--roles', 'app', '--rate', '100');

@@ -101,7 +101,7 @@ test.serial('without a leader: the missing nodes, and exit code 1', async (t) =>
   for (const args of [['status'], ['cluster', 'status'], ['replication', 'status']]) {
     const { code, stderr } = await kv(t, address, args);
     t.is(code, 1);
-    t.is(stderr, 'kv: no leader: 1 of 2 nodes are unreachable (n2)\n');
+    t.regex(stderr, /^kv: no leader: 1 of 2 nodes are unreachable \(n2\)\nkv: .*--force-new-cluster.*\n$/);
   }
 });
 
@@ -139,7 +139,7 @@ test.serial('nodes: list, show, add and remove', async (t) => {
     one.stdout.toString(),
     /^id\tn1\nrole\tleader\n[^]*\nmatch index\t100\n[^]*\nuptime\t61s\nlast snapshot\t/,
   );
-  t.regex((await run('node', 'status', 'n2')).stderr, /^kv: n2 does not respond at 127\.0\.0\.1:\d+: /);
+  t.regex((await run('node', 'status', 'n2')).stderr, /^kv: n2 is not responding at 127\.0\.0\.1:\d+: /);
   t.deepEqual(await run('status', 'n1'), one);
   const none = await run('node', 'status', 'n9');
   t.is(none.code, 2);
@@ -166,7 +166,7 @@ test.serial('the log of the cluster', async (t) => {
   const own = await kv(t, manager.address, ['log', '3']);
   t.is(own.stdout.toString(), '2026-01-31T12:00:00.000Z\tinfo\tlistening\n');
   t.is(manager.seen.at(-1)!.query.get('limit'), '3');
-  t.regex((await kv(t, address, ['log', 'x'])).stderr, /Give a positive whole number/);
+  t.regex((await kv(t, address, ['log', 'x'])).stderr, /Expected a positive whole number/);
 });
 
 const EVENTS = [
@@ -191,7 +191,7 @@ test.serial('events: the latest, by type, statistics, and all as a table', async
       '2026-01-31T12:00:01.000Z\tn1\tAppendEntries\t1.50\tn1 to n2\n' +
       '2026-01-31T12:00:02.000Z\tn1\tAppendEntries\t2.50\t=refused\n',
   );
-  t.is(listed.stderr, 'kv: the events of unreachable nodes are missing: n3\n');
+  t.is(listed.stderr, 'kv: events from unreachable nodes are missing: n3\n');
   await run('filter', 'RequestVote');
   t.is(node.seen.at(-1)!.query.get('type'), 'RequestVote');
   t.deepEqual(JSON.parse((await run('stats', '-o', 'json')).stdout.toString()), {
@@ -242,7 +242,10 @@ test.serial('a release without events is reported', async (t) => {
   const node = await scripted(t, problem('no-such-route'));
   const { code, stderr } = await kv(t, node.address, ['events']);
   t.is(code, 1);
-  t.is(stderr, `kv: no node could serve the request: ${node.address}: not supported by its release\n`);
+  t.is(
+    stderr,
+    `kv: no node could serve the request: ${node.address}: not supported by this node's version\n`,
+  );
 });
 
 test.serial('a critical alarm makes the cluster unhealthy', async (t) => {
@@ -282,9 +285,12 @@ test('a bundle for troubleshooting reports what it lacks', async (t) => {
   t.is(code, 0, stderr);
   t.regex(
     stderr,
-    /^kv: skipped status, readyz, events, metrics, settings of 127\.0\.0\.1:\d+: .*(hang up|ECONNRESET)/m,
+    /^kv: skipped status, readyz, events, metrics, settings from 127\.0\.0\.1:\d+: .*(hang up|ECONNRESET)/m,
   );
   const forbidden = await pair(t, 'n1', problem('forbidden'));
   const refused = await kv(t, forbidden.address, ['debug', 'bundle', file]);
-  t.regex(refused.stderr, /^kv: skipped status, readyz, events, metrics, settings of 127\.0\.0\.1:\d+: .+$/m);
+  t.regex(
+    refused.stderr,
+    /^kv: skipped status, readyz, events, metrics, settings from 127\.0\.0\.1:\d+: .+$/m,
+  );
 });

@@ -56,7 +56,7 @@ test.serial('a move that cannot work says why, and changes no key', async (t) =>
   await source.client.set('too-long', 'x'.repeat(5000));
   const refusals: readonly (readonly [url: string, args: string[], message: RegExp])[] = [
     [target.url, [...command, ADMIN], /^kv: the key "too-long" .*4096/],
-    [target.url, [...command, WRITER, '--replace'], /needs the rights of an administrator/],
+    [target.url, [...command, WRITER, '--replace'], /admin rights are required/],
     [
       target.url,
       ['import', '--from-etcd', 'me:secret@host'],
@@ -66,9 +66,9 @@ test.serial('a move that cannot work says why, and changes no key', async (t) =>
     [
       source.url,
       ['import', '--from-etcd', source.url],
-      /does not respond .*give the client URL of an etcd member/,
+      /is not responding .*pass the client URL of an etcd member/,
     ],
-    [source.url, ['import', '--from-etcd', source.etcdUrl, '--replace'], /names this very cluster/],
+    [source.url, ['import', '--from-etcd', source.etcdUrl, '--replace'], /points to this quorumkv cluster/],
     [source.url, ['export', '--to-etcd', source.etcdUrl, '--replace'], /would see revisions go back/],
   ];
   for (const [url, args, message] of refusals) {
@@ -91,7 +91,7 @@ test.serial('an etcd that requires a certificate is reported in plain words', as
   await once(server, 'listening');
   const url = `https://${LOOPBACK_HOST}:${(server.address() as AddressInfo).port}`;
   const { code, stderr } = await kv(t, source.url, ['import', '--from-etcd', url, '--etcd-ca', caFile]);
-  t.regex(stderr, /does not respond \([\w/]+ alert handshake failure\); .*--etcd-cert/);
+  t.regex(stderr, /is not responding \([\w/]+ alert handshake failure\); .*--etcd-cert/);
   t.is(code, 1);
 });
 
@@ -101,7 +101,7 @@ test.serial(
     const { target, command } = await nodes();
     const { stdout, stderr } = await kv(t, target.url, [...command, WRITER]);
     t.regex(stdout.toString(), /^imported 1 entries [^\n]*\n$/);
-    t.regex(stderr, /leases and their keys are left out, and revisions start over/);
+    t.regex(stderr, /leases and keys on leases are not copied, and revisions start over/);
     t.is(await target.client.get('plain'), '2');
   },
 );
@@ -123,7 +123,7 @@ test.serial(
 test.serial('--follow never calls a switch safe that nobody has asked for', async (t) => {
   const { target, command } = await nodes();
   const { code, stdout, stderr } = await kv(t, target.url, [...command, ADMIN, '--follow', '--replace']);
-  t.regex(stderr, /is incomplete; don't switch.*\nkv: standard input has ended/);
+  t.regex(stderr, /is incomplete; don't switch.*\nkv: standard input was closed/);
   t.deepEqual([code, stdout.length], [1, 0]);
 });
 
@@ -139,7 +139,7 @@ test.serial('the check names everything that will not fit, before anything is wr
     'kv: the key "big/2" has a value of 9000 bytes, but limits.valueBytes is 4096',
     'kv: the prefix "few/" would have 2 keys, but its quota is 1',
     'kv: the cluster would have 17240 bytes, but limits.dataBytes is 15000',
-    'kv: nothing was copied, since this will not fit; change it in etcd, or raise the limits of the cluster',
+    "kv: nothing was copied, because the data exceeds the cluster's limits; change it in etcd, or raise the limits",
   ]);
   t.is(code, 1);
   t.is(await target.client.get('kept'), '');
@@ -181,6 +181,9 @@ test.serial(
     await waitFor('the change arrives', async () => (await target.client.get('unseen')) === '1');
     child.stdin!.write('\n');
     t.regex((await done).stdout.toString(), /it is safe to switch/);
-    t.regex(output, /the copy falls behind: .* \(no answer to a ping\).*\nkv: the copy follows etcd again/);
+    t.regex(
+      output,
+      /the copy is falling behind: .* \(no response to a ping\).*\nkv: the copy is following etcd again/,
+    );
   },
 );

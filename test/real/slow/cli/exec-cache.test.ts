@@ -31,7 +31,7 @@ for (const locked of ['cache', 'folder'] as const)
       chmodSync(folder, 0o700);
       t.is(code, 0, kv.lastLines());
       t.regex(kv.lastLines(), /^current$/m);
-      t.regex(kv.lastLines(), /^kv: the cache is neither used nor saved.*EACCES/m);
+      t.regex(kv.lastLines(), /^kv: ignoring the cache.*EACCES/m);
       t.is(statSync(cache).size, 0);
     },
   );

@@ -289,14 +289,14 @@ test.serial(
     t.like(await kv(t, address, ['import', '--no-check'], lines.join('\n')), {
       code: 0,
       stderr:
-        'kv: standard input:2: the key "a" is also on line 1, and at least 3 entries repeat a key; the last entry of a key wins\n',
+        'kv: standard input:2: the key "a" is also on line 1, and at least 3 entries repeat a key; the last entry wins\n',
     });
     t.is((await store.entries()).size, 601);
 
     const file = join(await directory(t), 'x.env');
     const { code, stderr } = await kv(t, address, ['export', file, '--prefix', 'a']);
     t.is(code, 0);
-    t.regex(stderr, /x\.env has JSON lines/);
+    t.regex(stderr, /x\.env contains JSON lines/);
     t.is(await readFile(file, 'utf8'), `${repeat('last')}\n`);
   },
 );
@@ -385,7 +385,7 @@ test.serial('an import reads the dates of other programs, and counts expired ent
   await writeFile(file, 'key,value,expiresAt\na,1,20900301140000\nb,1,2090-03-01\nold,1,2020-01-01T00:00Z\n');
   const { stdout, stderr } = await kv(t, address, ['import', file]);
   t.regex(stdout.toString(), /^imported 2 entries/);
-  t.regex(stderr, /without a zone are read in .*\n.*1 entries had expired/);
+  t.regex(stderr, /without a time zone are read as .*\n.*1 entries had already expired/);
   t.deepEqual(
     [...(await store.entries()).values()].map(({ expiresAt }) => expiresAt),
     [new Date(2090, 2, 1, 14).getTime(), new Date(2090, 2, 1).getTime()],

@@ -71,7 +71,7 @@ test.serial('delete --prefix accepts more keys than a node deletes at once', asy
   const { code, stdout, stderr } = await kv(t, address, ['delete', '--prefix', 'a/']);
   t.is(code, 0, stderr);
   t.is(stdout.toString(), '2300\n');
-  t.is(stderr, 'kv: too many keys for one write: deleting them in steps, not atomically\n');
+  t.is(stderr, 'kv: too many keys for one write: deleting them in batches, not atomically\n');
   t.deepEqual([...(await store.entries()).keys()], ['b']);
 });
 
@@ -210,12 +210,12 @@ test.serial('restore: not a backup', async (t) => {
     'kv: this is not a quorumkv backup: use a file written by `kv backup`, or `kv import` for one written by `kv export`\n',
   );
   writeFileSync(file, gzipSync(readFileSync(file)));
-  t.regex((await restore()).stderr, /^kv: this file is compressed by gzip: unpack it first/);
+  t.regex((await restore()).stderr, /^kv: this file is gzip-compressed: unpack it first/);
   writeFileSync(
     file,
     Buffer.from('00000000000000000400000000000000edda0ced02000000'.padEnd(8192, '0'), 'hex'),
   );
-  t.regex((await restore()).stderr, /^kv: this is a snapshot of etcd: .*kv import --from-etcd/);
+  t.regex((await restore()).stderr, /^kv: this is an etcd snapshot: .*kv import --from-etcd/);
 });
 
 test.serial('a full disk: the message of the node, without asking whether it runs', async (t) => {

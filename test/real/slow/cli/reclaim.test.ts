@@ -31,7 +31,7 @@ test('every member gives back the space of small and large values, encrypted or 
 
   const refused = await kv(t, address, ['reclaim']);
   t.is(refused.code, 1);
-  t.regex(refused.stderr, /gives up:\n- the history of changes[^]*nothing was changed; add --yes/);
+  t.regex(refused.stderr, /will discard:\n- the change history[^]*nothing was changed; add --yes/);
 
   await client.compact((await client.set('kept', 'w')).revision);
   const { code, stdout, stderr } = await kv(t, address, ['reclaim', '--yes', '--timeout', '1m']);
@@ -71,7 +71,7 @@ for (const isEncrypted of [false, true])
     t.is(code, 0, stderr);
     const { state: stateBytes } = await measureData(node.dataDir);
     t.true(stateBytes < 1.1 * 220 * 100_000, `the state has ${stateBytes} bytes: ${stdout.toString()}`);
-    t.regex(stderr, /n1 keeps 2\d MiB in its state: .*\n.*n1 keeps \d+ MiB in snapshots: /);
+    t.regex(stderr, /n1 still uses 2\d MiB in its state: .*\n.*n1 still uses \d+ MiB in snapshots: /);
 
     await node.restart();
     await node.waitUntilReady();
@@ -83,6 +83,6 @@ test('a node of an earlier release gets nothing but a question', async (t) => {
   const { address, seen } = await scripted(t, problem('no-such-route'));
   const { code, stderr } = await kv(t, address, ['reclaim', 'n1', '--yes']);
   t.is(code, 1);
-  t.regex(stderr, /its release can't give disk space back on request; upgrade it to 0\.8\.0/);
+  t.regex(stderr, /doesn't support kv reclaim; upgrade the node to 0\.8\.0/);
   t.true(seen.every(({ method }) => method === 'GET'));
 });

@@ -89,5 +89,5 @@ test.serial('a replaced admin token is refused by every node, and no added node 
   t.false(read('node4/node.yaml').includes(leaked));
 
   await reader.run('openssl rand -hex 32 > admin.token');
-  t.regex(await reader.run('kv init ~/cluster --add 10.0.0.5'), /node5 accepts the old token/);
+  t.regex(await reader.run('kv init ~/cluster --add 10.0.0.5'), /node5 will accept the old token/);
 });

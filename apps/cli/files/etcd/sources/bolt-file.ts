@@ -57,7 +57,7 @@ export class BoltFile {
     const second = decodeMeta(await read(first.pageBytes, META.end));
     const meta = second.txid > first.txid ? second : first;
     const bytes = meta.pages * meta.pageBytes;
-    if (fileBytes < bytes) throw new DamagedError(`it ends after ${fileBytes} of ${bytes} bytes`);
+    if (fileBytes < bytes) throw new DamagedError(`the file ends after ${fileBytes} of ${bytes} bytes`);
     return new BoltFile(read, meta);
   }
 
@@ -84,11 +84,11 @@ export class BoltFile {
 
   async #readPage(id: number): Promise<Buffer> {
     const { pageBytes, pages } = this.#meta;
-    if (id >= pages) throw new DamagedError(`page ${id} lies beyond its end`);
+    if (id >= pages) throw new DamagedError(`page ${id} is past the end of the file`);
     const first = await this.#read(id * pageBytes, pageBytes);
     const spanned = 1 + slice(first, 0, PAGE_HEADER_BYTES).readUInt32LE(12);
     if (readInteger(first, 0) !== id || id + spanned > pages)
-      throw new DamagedError(`page ${id} has a wrong header`);
+      throw new DamagedError(`page ${id} has an invalid header`);
     return spanned === 1 ? first : this.#read(id * pageBytes, spanned * pageBytes);
   }
 }
@@ -99,7 +99,7 @@ function decodeMeta(page: Buffer): Meta {
     isBoltFile(page) &&
     page.readUInt32LE(META.version) === VERSION &&
     page.readBigUInt64LE(META.checksum) === fnv1a(page.subarray(META.magic, META.checksum));
-  if (!isIntact) throw new DamagedError('its header is wrong');
+  if (!isIntact) throw new DamagedError('invalid header');
   return {
     pageBytes: page.readUInt32LE(META.pageBytes),
     root: readInteger(page, META.root),
@@ -110,7 +110,7 @@ function decodeMeta(page: Buffer): Meta {
 
 function decodeLeaf(page: Buffer): BoltEntry[] {
   const offsets = elementOffsets(page);
-  if (page.readUInt16LE(8) !== LEAF_PAGE) throw new DamagedError('a page is of an unknown kind');
+  if (page.readUInt16LE(8) !== LEAF_PAGE) throw new DamagedError('unknown page type');
   return offsets.map((at) => {
     const keyAt = at + page.readUInt32LE(at + 4);
     const keyBytes = page.readUInt32LE(at + 8);
@@ -125,7 +125,7 @@ function elementOffsets(page: Buffer): number[] {
 }
 
 function slice(page: Buffer, at: number, length: number): Buffer {
-  if (at + length > page.length) throw new DamagedError('an entry lies beyond its page');
+  if (at + length > page.length) throw new DamagedError('an entry extends past its page');
   return page.subarray(at, at + length);
 }
 

@@ -107,7 +107,8 @@ export class EtcdSource implements LiveSource {
 
   #compacted(): Error {
     return new Error(
-      `${this.name} has compacted revisions that were not copied yet; let it keep a longer history, in Kubernetes with --etcd-compaction-interval`,
+      `${this.name} compacted revisions before they were copied; keep a longer history there (in ` +
+        'Kubernetes, with --etcd-compaction-interval)',
     );
   }
 }

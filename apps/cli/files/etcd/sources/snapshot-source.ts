@@ -57,11 +57,11 @@ async function detectFormat(handle: FileHandle): Promise<BinaryFormat | undefine
 
 function checkFormat(file: string, format: BinaryFormat | undefined): void {
   if (format === 'etcd') return;
-  if (format === 'backup') throw new Error(`${file} is a backup of quorumkv; use "kv restore"`);
+  if (format === 'backup') throw new Error(`${file} is a quorumkv backup; use "kv restore"`);
   if (format === undefined || format === 'xls')
-    throw new Error(`${file} is not a snapshot of etcd; give a file that "etcdctl snapshot save" wrote`);
-  const what = format === 'tar' || format === 'zip' ? `a ${format} archive` : `compressed by ${format}`;
-  throw new Error(`${file} is ${what}; unpack it, and give the snapshot in it`);
+    throw new Error(`${file} is not an etcd snapshot; pass a file from "etcdctl snapshot save"`);
+  const what = format === 'tar' || format === 'zip' ? `a ${format} archive` : `compressed with ${format}`;
+  throw new Error(`${file} is ${what}; unpack it, and pass the snapshot inside`);
 }
 
 /** Into a temporary file, since a database is not read in order. Closes the packed one. */
@@ -95,7 +95,7 @@ async function openVerified(file: string, handle: FileHandle, signal: AbortSigna
   const end = stats.size - DIGEST_BYTES;
   const hash = createHash('sha256');
   for (let at = 0; at < end; at += READ_BYTES) hash.update(await read(at, Math.min(READ_BYTES, end - at)));
-  if (!hash.digest().equals(await read(end, DIGEST_BYTES))) throw new DamagedError('its checksum is wrong');
+  if (!hash.digest().equals(await read(end, DIGEST_BYTES))) throw new DamagedError('checksum mismatch');
   return bolt;
 }
 

@@ -43,7 +43,7 @@ export class ClusterTarget implements Target {
       await this.#client.compact('1', this.#options);
     } catch (error) {
       if (!(error instanceof KVError)) throw error;
-      if (error.code === 'forbidden') return 'that needs the rights of an administrator';
+      if (error.code === 'forbidden') return 'admin rights are required';
       if (error.code === 'upgrade-pending' || error.code === 'no-such-route')
         return 'the cluster must finish its upgrade first';
       if (error.code !== 'revision-compacted') throw error;
@@ -78,7 +78,8 @@ export class ClusterTarget implements Target {
     const first = this.#index;
     if (index - first > EMPTY_WRITES_WARNING)
       warn(
-        `raising the revision takes ${index - first} writes; a new cluster gets there at once from a backup of this one, with "kv restore --bump-revision ${index}"`,
+        `raising the revision takes ${index - first} writes; to skip them, back up this cluster ` +
+          `and restore it as a new one with "kv restore --bump-revision ${index}"`,
       );
     const bar = startBar('{bar} {percentage}% | raising the revision | {eta_formatted}', index - first);
     try {
@@ -106,7 +107,7 @@ export class ClusterTarget implements Target {
           )
         : changes.find(({ key }) => keyError(keyFromBytes(key)) !== undefined);
       if (culprit === undefined) throw error;
-      throw new Error(`${describeKey(culprit.key)} does not fit: ${messageOf(error)}`, { cause: error });
+      throw new Error(`${describeKey(culprit.key)} exceeds a limit: ${messageOf(error)}`, { cause: error });
     }
   }
 

@@ -56,7 +56,7 @@ export class EtcdTarget implements Target {
 
   async holdLease({ id }: Lease): Promise<number> {
     const { TTL: ttl } = await this.#connection.read('Lease/LeaseKeepAlive', { ID: BigInt(id) });
-    if (ttl <= 0) throw new Error(`the lease ${id} has expired in etcd during the copy`);
+    if (ttl <= 0) throw new Error(`lease ${id} expired in etcd during the copy`);
     return ttl * 1000;
   }
 
