@@ -8,7 +8,7 @@ x-node: &node
   image: quorumkv
   # node1 builds the image for all services, since concurrent builds of one tag can collide.
   pull_policy: never
-  # Unlike on-failure, this also holds after a reboot. Stop a node that you remove from the cluster.
+  # Unlike on-failure, this also applies after a reboot. Stop a node that you remove from the cluster.
   restart: unless-stopped
   read_only: true
   stop_grace_period: 30s

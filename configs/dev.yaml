@@ -1,4 +1,4 @@
-# `npm run dev`: one node, a cluster of its own.
+# `npm run dev`: a single-node cluster.
 rpcAddr: '127.0.0.1:8081'
 httpAddr: '127.0.0.1:8080'
 raft:

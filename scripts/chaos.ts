@@ -37,7 +37,7 @@ async function catchUp(node: ClusterNode, leader: ClusterNode, keys: readonly st
   return commitIndex;
 }
 
-await runScenario('The leader of a cluster of three is killed:', async ({ cluster, kv }) => {
+await runScenario('Killing the leader of a three-node cluster:', async ({ cluster, kv }) => {
   const write = (keys: readonly string[]) => Promise.all(keys.map((key) => kv.set(key, valueOf(key))));
   const [before, after] = [keysOf('before'), keysOf('after')];
   await step(`write ${KEYS} keys`, () => write(before));
@@ -50,7 +50,7 @@ await runScenario('The leader of a cluster of three is killed:', async ({ cluste
   const leader = await step(
     'election',
     () => cluster.leader(),
-    ({ id }) => `${id} leads now`,
+    ({ id }) => `${id} is the new leader`,
   );
   await step(`read the ${KEYS} keys`, async () => {
     const values = await kv.getMany(before);

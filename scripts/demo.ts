@@ -13,9 +13,7 @@ await runScenario('A cluster of three nodes on this machine:', async ({ cluster,
     const { value } = await step(`get colour from ${node.id}`, read, (entry) => entry.value);
     expect('the value', value, 'blue');
   }
-  await step('set colour = green, if it is unchanged', () =>
-    kv.set('colour', 'green', { ifRevision: revision }),
-  );
+  await step('set colour = green, if unchanged', () => kv.set('colour', 'green', { ifRevision: revision }));
   expect('the value', await step('get colour', () => kv.get('colour'), String), 'green');
   expect('deleted', await step('delete colour', () => kv.delete('colour')), true);
   const gone = await step(
@@ -28,6 +26,7 @@ await runScenario('A cluster of three nodes on this machine:', async ({ cluster,
     'status',
     () => kv.cluster.status(),
     ({ members, leaderId, term }) =>
-      `${members.map(({ id, role }) => `${id} ${role}`).join(', ')}; ${leaderId} leads term ${term}`,
+      `${members.map(({ id, role }) => `${id} ${role}`).join(', ')}; ${leaderId} is the leader ` +
+      `in term ${term}`,
   );
 });

@@ -66,7 +66,7 @@ export async function withLock(action) {
   const lock = path.join(ROOT, '.preparing');
   for (let tries = 0; !tryLock(lock); tries += 1) {
     // Not on stdout, where `npm pack` prints its result.
-    if (tries === 0) console.error('Waiting for another process that installs or builds here ...');
+    if (tries === 0) console.error('Waiting for another install or build in this folder ...');
     await delay(LOCK_POLL_MS);
   }
   const release = () => rmSync(lock, { force: true });
@@ -109,7 +109,7 @@ export function installReason() {
     // The lock file also lists packages for other platforms, which are not installed.
     if (found === undefined && (entry.optional === true || entry.devOptional === true)) continue;
     if (found?.version !== entry.version || found?.integrity !== entry.integrity) {
-      return `${name} is not what package-lock.json asks for`;
+      return `${name} doesn't match package-lock.json`;
     }
   }
   return undefined;

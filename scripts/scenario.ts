@@ -33,13 +33,14 @@ export async function step<T>(
 
 /** @throws Error with the expected and the actual value */
 export function expect(what: string, actual: unknown, expected: unknown): void {
-  if (actual !== expected) throw new Error(`${what}: ${String(actual)} instead of ${String(expected)}`);
+  if (actual !== expected)
+    throw new Error(`${what}: expected ${String(expected)}, but got ${String(actual)}`);
 }
 
 /** Fetches JSON from this node. */
 export async function readFrom<T>(node: ClusterNode, path: string): Promise<T> {
   const { ok, text } = await ask(node, path);
-  if (!ok) throw new Error(`${node.id} refuses ${path}: ${text}`);
+  if (!ok) throw new Error(`${node.id} rejected ${path}: ${text}`);
   return JSON.parse(text) as T;
 }
 

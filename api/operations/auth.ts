@@ -25,7 +25,7 @@ export const AUTH_OPERATIONS = {
   whoami: {
     ...READ,
     path: '/whoami',
-    summary: 'The name and the rights of this client',
+    summary: "This client's name and rights",
     output: json<WhoamiResponse>(),
     rights: 'user',
     isServedAtStart: true,
@@ -33,7 +33,7 @@ export const AUTH_OPERATIONS = {
   auth: {
     ...READ,
     path: '/auth',
-    summary: 'Users, roles and the ids of tokens',
+    summary: 'Users, roles and token ids',
     output: json<AuthResponse>(),
     rights: 'admin',
   },
@@ -74,7 +74,7 @@ export const AUTH_OPERATIONS = {
     summary: 'Create or change a role, with rights by prefix (longest match wins)',
     body: json<RoleChange>(),
   },
-  deleteRole: { ...CHANGE, method: 'DELETE', path: ROLE, summary: 'Delete a role that no user has' },
+  deleteRole: { ...CHANGE, method: 'DELETE', path: ROLE, summary: 'Delete an unused role' },
   quotas: {
     ...READ,
     path: '/auth/quotas',
@@ -87,7 +87,7 @@ export const AUTH_OPERATIONS = {
     ...CHANGE,
     method: 'PUT',
     path: '/auth/quotas',
-    summary: 'Limit the number or the size of the keys with a prefix',
+    summary: 'Set a quota on the key count or size under a prefix',
     body: json<QuotaRequest>(),
   },
 } as const satisfies Record<string, OperationSpec>;

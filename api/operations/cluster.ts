@@ -59,7 +59,7 @@ export const CLUSTER_OPERATIONS = {
   clusterLog: {
     ...READ,
     path: '/cluster/log',
-    summary: 'The newest entries of the log',
+    summary: 'The latest log entries',
     query: ['limit'],
     output: json<LogResponse>(),
     errors: ['no-leader'],
@@ -68,7 +68,7 @@ export const CLUSTER_OPERATIONS = {
   health: {
     ...PROBE,
     path: '/health',
-    summary: 'Whether this node can serve',
+    summary: 'Whether this node can serve requests',
     output: json<HealthResponse>(),
     statuses: [200, 503],
   },
@@ -81,7 +81,7 @@ export const CLUSTER_OPERATIONS = {
   readyz: {
     ...PROBE,
     path: '/readyz',
-    summary: 'Whether to send requests here',
+    summary: 'Whether this node is ready for traffic',
     query: ['verbose'],
     output: json<ReadyzResponse>(),
     statuses: [200, 503],
@@ -109,7 +109,7 @@ export const CLUSTER_OPERATIONS = {
   backups: {
     ...REPORT,
     path: '/backups',
-    summary: 'The state of the automatic backups, and what their target holds',
+    summary: 'Automatic backup status and archive contents',
     output: json<BackupsResponse>(),
     rights: 'admin',
   },
@@ -152,7 +152,7 @@ export const CLUSTER_OPERATIONS = {
   clusterTenants: {
     ...REPORT,
     path: '/cluster/tenants',
-    summary: 'The users and addresses that keep each node busy',
+    summary: 'The busiest users and addresses on each node',
     query: ['limit'],
     output: json<TenantsResponse>(),
     rights: 'read-all',
@@ -182,7 +182,7 @@ export const CLUSTER_OPERATIONS = {
     ...CHANGE,
     method: 'POST',
     path: '/cluster/members/{id}/promote',
-    summary: 'Make a learner a voter',
+    summary: 'Promote a learner to voter',
   },
   reclaim: {
     ...ADMIN_WRITE,

@@ -72,7 +72,7 @@ export function createListener({
   ): Promise<Reply> {
     const { method = 'GET', url = '/', headers } = request;
     const target = parseTarget(url);
-    if (target === undefined) return problem('bad-request', 'the target of the request is not a URL');
+    if (target === undefined) return problem('bad-request', 'the request target is not a valid URL');
     const ownReply = await answerOwnRoute(target, request, { metrics, localRoutes });
     if (ownReply !== undefined) return ownReply;
     if (pending.requests > 2 * REQUESTS_MAX) return OVERLOADED;
@@ -138,7 +138,7 @@ async function answerOwnRoute(
   if (pathname === PATHS.metrics) return textReply(200, metrics.contentType, await metrics.text());
   const localReply = await localRoutes?.(target, request);
   if (localReply !== undefined || pathname !== PATHS.rpc) return localReply;
-  return problem('no-such-route', '/rpc is for nodes, which call each other directly');
+  return problem('no-such-route', "/rpc is only for calls between nodes, which don't go through the gateway");
 }
 
 /**
@@ -164,8 +164,7 @@ async function readBody(
   let refusal: Reply | undefined;
   for await (const chunk of request as AsyncIterable<Buffer>) {
     length += chunk.length;
-    if (length > bytesMax)
-      refusal ??= problem('too-large', `the body must not be longer than ${bytesMax} bytes`);
+    if (length > bytesMax) refusal ??= problem('too-large', `the body must not exceed ${bytesMax} bytes`);
     else if (!reserve(chunk.length) && length > SMALL_BODY_BYTES)
       refusal ??= problem('overloaded', 'this gateway has too many large requests pending');
     if (refusal === undefined) chunks.push(chunk);

@@ -21,34 +21,34 @@ Examples:
   kv-gateway --config cluster.json
   GATEWAY_ADDR=0.0.0.0:8080 CLUSTER_NODES=host1:50051,host2:50051,host3:50051 kv-gateway
 
-Sends each request to the leader, and retries it on other nodes while that is safe. Tokens of clients are forwarded. If
-the nodes require tokens, set KV_TOKEN to one with the right to write, so that the gateway can retry writes.
-/livez and /metrics are about the gateway itself, /readyz is about the cluster.
+Sends each request to the leader, and retries it on other nodes when that is safe. Client tokens are forwarded. If
+the nodes require tokens, set KV_TOKEN to a token with write access, so that the gateway can retry writes.
+/livez and /metrics report on the gateway itself, and /readyz on the cluster.
 
---cert and --key are read again when they change, and on SIGHUP.
+--cert and --key are reloaded when they change, and on SIGHUP.
 
-Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 70 a fault of this program (please report it).`;
+Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 70 an internal error (please report it).`;
 
 const GRACE_MS = 10_000;
 const TIMEOUT_RANGE = { min: 100, max: 3_600_000 };
 
 function parseArguments(): GatewayOptions {
   const command = new Command('kv-gateway')
-    .description('The HTTP API of a quorumkv cluster, for load balancers and programs without the SDK.')
+    .description("Serves a quorumkv cluster's HTTP API, for load balancers and programs without the SDK.")
     .version(packageVersion())
-    .option('-l, --listen <host:port>', 'address for clients; default: GATEWAY_ADDR, else 127.0.0.1:8000')
-    .option('-e, --endpoints <list>', 'HTTP addresses of nodes: host:port,host:port; also: KV_ENDPOINTS')
-    .option('-c, --config <file>', 'configuration file of the cluster, which lists the nodes', parsePath)
+    .option('-l, --listen <host:port>', 'listen address; default: GATEWAY_ADDR, or else 127.0.0.1:8000')
+    .option('-e, --endpoints <list>', "the nodes' HTTP addresses: host:port,host:port; or set KV_ENDPOINTS")
+    .option('-c, --config <file>', "the cluster's configuration file, which lists the nodes", parsePath)
     .option('--env-file <file>', 'file of environment variables, one NAME=value per line', parsePath)
     .option(
       '--timeout <duration>',
-      'time limit of a request, including retries; default: 10s',
+      'timeout per request, including retries; default: 10s',
       durationOption('--timeout', TIMEOUT_RANGE),
     )
-    .option('--no-discovery', 'connect only to the given nodes, as behind a tunnel or a proxy')
-    .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https', parsePath)
-    .option('--cert <file>', 'certificate for this address, in PEM; enables https', parsePath)
-    .option('--key <file>', 'private key of --cert, in PEM', parsePath)
+    .option('--no-discovery', 'use only the given nodes, such as behind a tunnel or proxy')
+    .option('--ca <file>', "the nodes' CA certificate, in PEM; implies https", parsePath)
+    .option('--cert <file>', "the gateway's certificate, in PEM; enables https", parsePath)
+    .option('--key <file>', 'private key for --cert, in PEM', parsePath)
     .configureOutput(USAGE_OUTPUT)
     .showHelpAfterError('(kv-gateway --help shows the options)')
     .addHelpText('after', HELP)

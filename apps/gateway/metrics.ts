@@ -17,14 +17,14 @@ export function createMetrics() {
   });
   const duration = new Histogram({
     name: 'quorumkv_gateway_request_duration_seconds',
-    help: 'Time from the headers of a request to the end of its answer.',
+    help: "Time from receiving a request's headers to the end of its response.",
     labelNames: ['method', 'status'],
     buckets: BUCKETS_SECONDS,
     registers,
   });
   const retries = new Counter({
     name: 'quorumkv_gateway_retries_total',
-    help: 'Failed attempts that were repeated, by node and error code.',
+    help: 'Failed attempts that were retried, by node and error code.',
     labelNames: ['node', 'code'],
     registers,
   });

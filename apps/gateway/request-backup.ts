@@ -93,7 +93,7 @@ class LivenessCheck {
     this.#bytesRead = bytesRead;
     if (this.#silentMs >= NODE_SILENCE_MS) {
       this.#frozen.abort();
-      this.#download?.destroy(new Error(`the node has sent nothing for ${NODE_SILENCE_MS / 1000} s`));
+      this.#download?.destroy(new Error(`the node sent nothing for ${NODE_SILENCE_MS / 1000} s`));
       return;
     }
     this.#cancelTimer = this.#clock.after(CHECK_MS, () => this.#tick());

@@ -46,7 +46,7 @@ function readPemOption(path: string | undefined, option: string): Buffer | undef
     return option === '--ca' ? readCaCertificates(path) : readPem(path);
   } catch (error) {
     const reason = messageOf(error);
-    throw new ConfigError([`${option}: ${path} can't be read: ${reason}; give the path of a PEM file`]);
+    throw new ConfigError([`${option}: can't read ${path}: ${reason}; pass the path of a PEM file`]);
   }
 }
 
@@ -90,7 +90,8 @@ export function gatewaySettings(
     endpoints === undefined ? [...peers.map(({ http }) => http), ...peerUrls] : splitList(endpoints);
   if (addresses.length === 0)
     throw new ConfigError([
-      'no node is given; use --endpoints host:port,host:port, or --config with the configuration file of the cluster',
+      'no nodes are configured; use --endpoints host:port,host:port, or --config with the ' +
+        "cluster's configuration file",
     ]);
   const token = findVariable(variables, 'KV_TOKEN')?.text;
   const isTls = ca !== undefined || config.tls.certFile !== '';
@@ -103,12 +104,13 @@ export function gatewaySettings(
   const own = client.endpoints.find((endpoint) => isOwnAddress(listen, endpoint));
   if (own !== undefined)
     throw new ConfigError([
-      `${formatAddress(listen)} is the address of a node (${own}); give the gateway one of its own with --listen or GATEWAY_ADDR`,
+      `${formatAddress(listen)} is the address of a node (${own}); choose another address for ` +
+        'the gateway with --listen or GATEWAY_ADDR',
     ]);
   const cert = readPemOption(options.cert, '--cert');
   const key = readPemOption(options.key, '--key');
   if ((cert === undefined) !== (key === undefined))
-    throw new ConfigError(['--cert and --key need each other; give both, or none']);
+    throw new ConfigError(['--cert and --key must be used together; pass both or neither']);
   const problem = cert && key && findKeyPairProblem({ cert, key }, { cert: '--cert', key: '--key' });
   if (problem !== undefined) throw new ConfigError([problem.text]);
   return {

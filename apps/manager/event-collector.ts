@@ -34,7 +34,7 @@ type Query = Record<string, string | number>;
 
 type Failure = 'unreachable' | 'refused';
 
-const NEEDS_TOKEN = 'set KV_TOKEN to a token that may read every key';
+const NEEDS_TOKEN = 'set KV_TOKEN to a token that can read every key';
 
 export class EventCollector {
   readonly #settings: CollectorSettings;
@@ -100,7 +100,7 @@ export class EventCollector {
       } catch (error) {
         const why = messageOf(error);
         if (why !== this.#storeFailure)
-          this.#logger.error({ why }, 'events could not be stored or removed; trying again');
+          this.#logger.error({ why }, 'could not store or remove events; retrying');
         this.#storeFailure = why;
       }
       await sleep(systemClock, POLL_MS, this.#stopping.signal);
@@ -123,7 +123,8 @@ export class EventCollector {
     const nodes = this.#nodesWith('refused');
     return nodes.length === 0
       ? undefined
-      : `kv-manager gets no events, since its credentials are refused by ${nodes.join(', ')}; ${NEEDS_TOKEN}, and restart it`;
+      : `kv-manager is not receiving events, because ${nodes.join(', ')} rejected its ` +
+          `credentials; ${NEEDS_TOKEN}, and restart it`;
   }
 
   #nodesWith(failure: Failure): readonly string[] {
@@ -169,8 +170,8 @@ export class EventCollector {
       const failure = isRefusal ? 'refused' : 'unreachable';
       if (this.#failed.get(host) === failure) return [];
       this.#failed.set(host, failure);
-      const why = isRefusal ? `it refuses the credentials; ${NEEDS_TOKEN}` : messageOf(error);
-      this.#logger.warn({ node: host, why }, 'could not get the events of a node');
+      const why = isRefusal ? `the node rejected the credentials; ${NEEDS_TOKEN}` : messageOf(error);
+      this.#logger.warn({ node: host, why }, "could not fetch a node's events");
       return [];
     }
   }
@@ -202,7 +203,7 @@ export class EventCollector {
   /** Rejects unless the answer is a success; the cause is then its status. */
   async #get<T>(host: string, path: string, searchParams: Query = {}): Promise<T> {
     const { status, body } = await this.#request(host, path, searchParams);
-    if (status !== 200) throw new Error(`it responds with status ${status}`, { cause: status });
+    if (status !== 200) throw new Error(`the node returned status ${status}`, { cause: status });
     return JSON.parse(new TextDecoder().decode(body)) as T;
   }
 

@@ -109,10 +109,12 @@ function explain(error: unknown, file: string): unknown {
 function suggestRemedy(message: string, file: string): string {
   if (/malformed|not a database/.test(message))
     return (
-      `with kv-manager stopped, move ${file}* to another directory: it then starts a new file with the ` +
-      'events that the nodes still have, and the command .recover of sqlite3 reads what is left of the old one'
+      `stop kv-manager and move ${file}* to another directory; it then creates a new file from ` +
+      "the events that the nodes still have, and sqlite3's .recover command can salvage the " +
+      'old file'
     );
-  if (message.includes('is locked')) return 'end the transaction that another program has open in this file';
+  if (message.includes('is locked'))
+    return 'another program has an open transaction on this file; end that transaction';
   if (message.includes('is full')) return 'free some space, or keep events for a shorter time (--keep)';
   return 'check that kv-manager can write to this file and its directory, or choose another with --db';
 }

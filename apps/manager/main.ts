@@ -24,10 +24,10 @@ Examples:
   kv-manager --endpoints node1:8080,node2:8080,node3:8080 --listen :7090
 
 GET /status, /nodes, /nodes/<id> and /events?limit= show the cluster, and /ui is its console; all other requests are
-forwarded to the nodes. On a terminal, it has a prompt with the commands of kv. If the nodes require tokens, set KV_TOKEN
-to one with the right to read.
+forwarded to the nodes. In a terminal, it also opens a kv prompt. If the nodes require tokens, set KV_TOKEN
+to a token with read access.
 
-Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration, usage or database file, 70 a fault of this program (please report it).`;
+Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration, usage or database file, 70 an internal error (please report it).`;
 
 const GRACE_MS = 5_000;
 const RETENTION_MS = 30 * 24 * 3_600_000;
@@ -43,22 +43,18 @@ function parseArguments(): Options {
   const command = new Command('kv-manager')
     .description('Stores the events of all nodes of a quorumkv cluster, and shows its state.')
     .version(packageVersion())
-    .option(
-      '-c, --config <file>',
-      'configuration file of the cluster, with a section manager for this program',
-      parsePath,
-    )
-    .option('-e, --endpoints <list>', 'HTTP addresses of nodes: host:port,host:port; also: KV_ENDPOINTS')
-    .option('-l, --listen <host:port>', 'address for clients and the console; default: manager.httpAddr')
+    .option('-c, --config <file>', "the cluster's configuration file, with a manager section", parsePath)
+    .option('-e, --endpoints <list>', "the nodes' HTTP addresses: host:port,host:port; or set KV_ENDPOINTS")
+    .option('-l, --listen <host:port>', 'listen address for the API and console; default: manager.httpAddr')
     .option('--db <file>', 'SQLite file for events; default: manager.dbPath', parsePath)
-    .option('--output-dir <dir>', 'directory for files events_*.log; default: manager.outputDir', parsePath)
+    .option('--output-dir <dir>', 'directory for events_*.log files; default: manager.outputDir', parsePath)
     .option(
       '--keep <duration>',
-      'time to keep events; default: 30d',
+      'how long to keep events; default: 30d',
       durationOption('--keep', RETENTION_RANGE),
     )
-    .option('--no-discovery', 'connect only to the given nodes, as behind a tunnel or a proxy')
-    .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https', parsePath)
+    .option('--no-discovery', 'use only the given nodes, such as behind a tunnel or proxy')
+    .option('--ca <file>', "the nodes' CA certificate, in PEM; implies https", parsePath)
     .configureOutput(USAGE_OUTPUT)
     .showHelpAfterError('(kv-manager --help shows the options)')
     .addHelpText('after', HELP)

@@ -26,9 +26,9 @@ export function managerRoutes(sources: Sources): LocalRoutes {
     if (isAllowed === undefined)
       return json(503, {
         code: 'unavailable',
-        detail: "no node can check the credentials; use the manager's own token (KV_TOKEN)",
+        detail: "no node is available to check the credentials; use the manager's own token (KV_TOKEN)",
       });
-    const detail = 'the nodes refuse these credentials';
+    const detail = 'the nodes rejected these credentials';
     return json(401, { code: 'unauthenticated', detail }, { 'www-authenticate': 'Bearer' });
   };
 }
@@ -59,7 +59,7 @@ function findHandler(
     return () => {
       const { status, isCurrent, warning } = collector;
       const leader = isCurrent ? (status?.leaderId ?? null) : null;
-      const detail = warning ?? (isCurrent ? undefined : 'no node answers');
+      const detail = warning ?? (isCurrent ? undefined : 'no node is responding');
       return [isCurrent ? 200 : 503, { leader, term: status?.term ?? null, nodes: members(), detail }];
     };
   if (pathname === '/nodes') return () => [200, members()];
@@ -73,7 +73,9 @@ function findHandler(
     };
   const withQuery = (body: (query: EventQuery) => object): Handler => {
     const query = parseQuery(params);
-    const detail = `limit must be a number from 1 to ${EVENTS_LIMIT_MAX}, since a time: 2026-01-31T12:00:00Z`;
+    const detail =
+      `limit must be a number from 1 to ${EVENTS_LIMIT_MAX}, and since must be a time such as ` +
+      '2026-01-31T12:00:00Z';
     return () => (query === undefined ? [400, { code: 'bad-request', detail }] : [200, body(query)]);
   };
   if (pathname === PATHS.events) return withQuery((query) => store.find(query).map(recordOf));

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs the folder of one node, as kv init writes it, and starts the service. Run it as root:
 #   sh install.sh node1
-# It may run again: it replaces no file, and restarts no node. See docs/operations/deploy.md.
+# It is safe to rerun: it never replaces files or restarts nodes. See docs/operations/deploy.md.
 set -eu
 umask 022
 
@@ -29,12 +29,12 @@ as_service() (
 
 check_folder() {
   for file in $required; do
-    [ -f "$1/$file" ] || fail "$1 has no $file; give the folder of one node, such as node1"
+    [ -f "$1/$file" ] || fail "$1 has no $file; pass one node's folder, such as node1"
   done
   grep -q etc/quorumkv/ "$1/node.yaml" ||
-    fail "$1 runs from its own folder; use kv init without --local"
+    fail "$1 was created with --local; run kv init without it"
   [ ! -e "$etc/node.key" ] || cmp -s "$1/node.key" "$etc/node.key" ||
-    fail "$etc has the key of another node; give the folder of this machine"
+    fail "$etc has another node's key; pass this machine's node folder"
 }
 
 # The id is the same on all machines, because they share the files of the backups.
@@ -95,7 +95,7 @@ copy_files() {
       grep -qF "etc/quorumkv/${path##*/}" "$1/node.yaml" "$1/node.env"; then
       copy_tree "$path" "$etc"
     else
-      warn "skipped $path, since neither node.yaml nor node.env names it"
+      warn "skipped $path, because neither node.yaml nor node.env refers to it"
     fi
   done
   copy_once "$(dirname "$0")/quorumkv.service" "$units" root 644
@@ -107,7 +107,7 @@ choose_writable_path() {
   mount_point=$(as_service df -P "$1" | sed -n '2s|^.*[%-]  *\(/.*\)|\1|p')
   case $mount_point in
     /*/*) dirname "$mount_point" && return ;;
-    /) warn "$1 is on this machine's own disk; all nodes need the same backups, so mount them" ;;
+    /) warn "$1 is on this machine's own disk; mount storage that all nodes share there" ;;
     *) warn "the node can't start while $mount_point hangs; mount it below /mnt/quorumkv instead" ;;
   esac
   printf '%s\n' "$1"
@@ -115,16 +115,16 @@ choose_writable_path() {
 
 allow_backups() {
   case $1/ in
-    *[\"\'\\%\$]*) fail "backups.to has a quote, \\, % or \$; give another in $etc/node.yaml" ;;
+    *[\"\'\\%\$]*) fail "backups.to must not contain a quote, \\, % or \$; change it in $etc/node.yaml" ;;
   esac
   for hidden in $hidden_folders; do
     case $1/ in
-      "$hidden"/*) fail "the unit hides $hidden; give another backups.to in $etc/node.yaml" ;;
+      "$hidden"/*) fail "the unit hides $hidden from the node; change backups.to in $etc/node.yaml" ;;
     esac
   done
   # Not as root, who could create it on the local disk while the file system is not mounted.
   as_service sh -c 'mkdir -p -m 700 "$0" && test -w "$0"' "$1" ||
-    fail "the user quorumkv can't write to $1; mount it, allow that, and run this again"
+    fail "the user quorumkv can't write to $1; mount it, grant access, and run this again"
   writable=$(choose_writable_path "$1")
   mkdir -p "$(dirname "$drop_in")"
   printf '%s\n' '[Unit]' After=remote-fs.target '' '[Service]' "ReadWritePaths=\"-$writable\"" \
@@ -133,7 +133,7 @@ allow_backups() {
 
 case $#:${1:-} in
   1:[!-]*) ;;
-  *) fail 'give the folder of one node: sh install.sh node1' ;;
+  *) fail 'pass the folder of one node: sh install.sh node1' ;;
 esac
 [ -n "$root" ] || [ "$(id -u)" -eq 0 ] || fail 'run this as root'
 check_folder "$1"

@@ -188,14 +188,14 @@ async function findLeader(product: Product, nodes: readonly ClusterNode[]): Prom
     // Concurrently, since a suspended node does not answer.
     const checks = nodes.map(async (node) => {
       if (!node.process.isRunning || !(await product.leads(node)))
-        throw new Error(`${node.id} does not lead`);
+        throw new Error(`${node.id} is not the leader`);
       return node;
     });
     const leader = await Promise.any(checks).catch(() => undefined);
     if (leader !== undefined) return leader;
     await delay(POLL_MS);
   }
-  throw new Error(`no node leads after ${START_TIMEOUT_MS} ms`);
+  throw new Error(`no leader was elected within ${START_TIMEOUT_MS} ms`);
 }
 
 /**

@@ -13,7 +13,7 @@ export function chooseDevSettings(env: NodeJS.ProcessEnv, root: string): readonl
   if (taken === undefined) return [];
   const dataDir = `${taken}-dev`;
   console.log(
-    `${taken} belongs to another cluster, such as that of npm start, so this node uses ${dataDir}.`,
+    `${taken} belongs to another cluster, such as the one from npm start, so this node uses ` + `${dataDir}.`,
   );
   return ['--data-dir', dataDir];
 }

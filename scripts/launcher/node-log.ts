@@ -43,7 +43,7 @@ export class NodeLog {
   #giveUpFile(error: unknown): void {
     this.#target = undefined;
     console.log(
-      `${this.#prefix}the log is printed here, since its file can't be written: ${messageOf(error)}`,
+      `${this.#prefix}printing the log here, because its file can't be written: ` + messageOf(error),
     );
   }
 }

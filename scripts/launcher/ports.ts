@@ -44,7 +44,7 @@ export async function findFreePorts(configs: readonly Config[]): Promise<MovedPo
     if ((await findTaken(addresses.map(move))) !== undefined) continue;
     const clients = configs.map(({ httpAddr }) => move(httpAddr)).join(', ');
     return {
-      note: `${taken} is taken, so all ports are raised by ${offset}: clients use ${clients}.`,
+      note: `${taken} is taken, so all ports are shifted by ${offset}: clients use ${clients}.`,
       variables: configs.map(({ httpAddr, rpcAddr, raft, cluster }) => ({
         KV_HTTP_ADDR: move(httpAddr),
         KV_RPC_ADDR: move(rpcAddr),

@@ -52,7 +52,9 @@ export class Subprocess {
       const input = child[stream];
       if (input !== null) createInterface({ input }).on('line', (line) => record(line, stream));
     }
-    child.on('error', ({ message }) => record(`${file} can't be run; is it installed? ${message}`, 'stderr'));
+    child.on('error', ({ message }) =>
+      record(`could not run ${file}; is it installed? ${message}`, 'stderr'),
+    );
     running.add(child);
     this.ended = new Promise((resolve) => {
       child.once('close', (code, signal) => {

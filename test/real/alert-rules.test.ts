@@ -43,7 +43,7 @@ needs(program('promtool'))('a cluster without a leader raises an alert after hal
     exp_labels: { severity: 'critical', job: 'quorumkv' },
     exp_annotations: {
       summary: 'quorumkv has no leader: nothing can be written',
-      description: 'Bring back nodes until a majority is up.',
+      description: 'Restart nodes until a majority is up.',
     },
   });
 });
@@ -58,7 +58,8 @@ needs(program('promtool'))('a certificate that every node warns about raises one
     exp_labels: { severity: 'warning', job: 'quorumkv', node: 'n2' },
     exp_annotations: {
       summary: 'the certificate of n2, or a CA that it trusts, expires soon or has expired',
-      description: 'kv health says which. Get new files from kv certs renew or from your own CA.',
+      description:
+        'kv health shows which certificate. Get new files from kv certs renew or from your own CA.',
     },
   });
 });
@@ -80,8 +81,8 @@ needs(program('promtool'))('a full quota raises its own alert, and adds nothing 
     at: '6m',
     exp_labels: { severity: 'warning', job: 'quorumkv' },
     exp_annotations: {
-      summary: 'the quota of a prefix in quorumkv is full',
-      description: 'kv auth quotas shows which. Have its keys deleted, or raise its quota.',
+      summary: 'a prefix quota in quorumkv is full',
+      description: 'kv auth quotas shows the prefix. Delete keys there, or raise the quota.',
     },
   });
   const errors = createSeries('kv_http_requests_total', 'status="503"', '0+20x120');
@@ -89,8 +90,8 @@ needs(program('promtool'))('a full quota raises its own alert, and adds nothing 
     at: '15m',
     exp_labels: { severity: 'warning', job: 'quorumkv' },
     exp_annotations: {
-      summary: 'quorumkv answers 2 requests a second with an error',
-      description: 'GET /cluster/alarms names what is wrong.',
+      summary: 'quorumkv is returning 2 errors per second',
+      description: 'GET /cluster/alarms shows what is wrong.',
     },
   });
   const refused = createSeries('kv_space_refused_writes_total', 'of="quota"', '0+20x120');
@@ -98,8 +99,8 @@ needs(program('promtool'))('a full quota raises its own alert, and adds nothing 
     at: '15m',
     exp_labels: { severity: 'critical', job: 'quorumkv', instance: 'a', of: 'quota' },
     exp_annotations: {
-      summary: 'a is short of space',
-      description: 'Free space on its disk, or raise limits.dataBytes where that is reached.',
+      summary: 'a is low on space',
+      description: 'Free up disk space, or raise limits.dataBytes if the data has reached it.',
     },
   });
 });
@@ -143,25 +144,25 @@ for (const [alertname, queue, summary, description] of [
     'QuorumkvQueueWithoutWorker',
     'abandoned',
     'abandoned has no worker, and a job has waited for 20m 0s',
-    'Start a worker, or check that it names the same queue and namespace.',
+    'Start a worker, or check that it uses the same queue and namespace.',
   ],
   [
     'QuorumkvQueueSlow',
     'slow',
-    'a job of slow has waited for 20m 0s',
-    'Add workers, raise the limits of the queue, or look for a handler that hangs.',
+    'a job in slow has waited for 20m 0s',
+    'Add workers, raise the queue limits, or look for a handler that hangs.',
   ],
   [
     'QuorumkvJobsFailing',
     'failing',
-    'most attempts in failing fail',
-    'Read their errors: kv queue jobs NAME delayed.',
+    'most attempts in failing are failing',
+    'Check their errors: kv queue jobs NAME delayed.',
   ],
   [
     'QuorumkvDeadJobs',
     'dead',
     'dead has 9 dead jobs',
-    'Read their errors, and then retry or remove them: kv queue jobs NAME dead.',
+    'Check their errors, then retry or remove them: kv queue jobs NAME dead.',
   ],
 ] as const)
   needs(program('promtool'))(`${alertname} names only the ${queue} queue, across a change of leader`, (t) => {

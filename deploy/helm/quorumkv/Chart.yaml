@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorumkv
-description: A distributed, fault-tolerant key-value store on Raft, with the API of etcd
+description: A distributed, fault-tolerant key-value store built on Raft, with an etcd-compatible API
 type: application
 version: 0.15.0
 appVersion: '0.15.0'

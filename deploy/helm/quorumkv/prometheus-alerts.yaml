@@ -1,4 +1,4 @@
-# Alert rules for Prometheus, on the metrics of quorumkv's nodes. `job` is that of the scrape configuration.
+# Alert rules for Prometheus, on the metrics of quorumkv's nodes. `job` is the scrape job.
 #
 # An alert with two severities has two rules. The warning follows the critical rule and ends when
 # that one fires (`unless ALERTS`), so a problem that gets worse has exactly one alert throughout.
@@ -16,7 +16,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} has no leader: nothing can be written'
-          description: 'Bring back nodes until a majority is up.'
+          description: 'Restart nodes until a majority is up.'
       - alert: QuorumkvNodeDown
         # The leader's alarms count only if it misses more nodes than Prometheus does.
         expr: >-
@@ -29,8 +29,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ or $labels.instance $labels.node }} does not answer, and one more failure stops all writes'
-          description: 'Bring it back or replace it, and restart no other node until then.'
+          summary: '{{ or $labels.instance $labels.node }} is not responding, and one more failure will stop all writes'
+          description: 'Bring it back or replace it, and do not restart any other node until then.'
       - alert: QuorumkvNodeDown
         expr: >-
           (
@@ -42,8 +42,8 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ or $labels.instance $labels.node }} does not answer'
-          description: 'If it is gone for good, remove it: kv members remove ID.'
+          summary: '{{ or $labels.instance $labels.node }} is not responding'
+          description: 'If it is permanently lost, remove it: kv members remove ID.'
       - alert: QuorumkvFollowerLags
         expr: >-
           kv_raft_follower_lag_entries > 10000
@@ -52,35 +52,35 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.peer }} is {{ $value }} entries behind its leader'
-          description: 'See whether its disk or its network is slow: kv latency stats.'
+          description: 'Check whether its disk or network is slow: kv latency stats.'
       - alert: QuorumkvLeaderChanges
         expr: increase(kv_raft_leader_changes_total[10m]) > 3
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has seen {{ $value }} leaders within ten minutes'
-          description: 'Slow disks, a busy machine or a flaky network make leaders change: kv events list.'
+          description: 'Slow disks, a busy machine or a flaky network can cause leader changes: kv events list.'
       - alert: QuorumkvSpaceShort
         # Large writes are refused before the last byte of limits.dataBytes is used.
         expr: kv_space_short == 1 or rate(kv_space_refused_writes_total{of="quota"}[5m]) > 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} is short of space'
-          description: 'Free space on its disk, or raise limits.dataBytes where that is reached.'
+          summary: '{{ $labels.instance }} is low on space'
+          description: 'Free up disk space, or raise limits.dataBytes if the data has reached it.'
       - alert: QuorumkvQuotaFull
         expr: max by (job) (kv_alarm{type="quota-full"}) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'the quota of a prefix in {{ $labels.job }} is full'
-          description: 'kv auth quotas shows which. Have its keys deleted, or raise its quota.'
+          summary: 'a prefix quota in {{ $labels.job }} is full'
+          description: 'kv auth quotas shows the prefix. Delete keys there, or raise the quota.'
       - alert: QuorumkvSlowDisk
         expr: max by (job, node) (kv_alarm{type="disk-slow"})
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'the disk of {{ $labels.node }} does not respond'
-          description: 'See what else uses that disk, and check the kernel log.'
+          summary: 'the disk of {{ $labels.node }} is not responding'
+          description: 'Check what else is using that disk, and check the kernel log.'
       - alert: QuorumkvSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (instance, le) (
@@ -90,8 +90,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'synced writes of {{ $labels.instance }} take {{ $value | humanizeDuration }}'
-          description: 'See what else uses that disk.'
+          summary: 'synced writes on {{ $labels.instance }} take {{ $value | humanizeDuration }}'
+          description: 'Check what else is using that disk.'
       # A node without a leader can't know how far the backups are, and has an alert already.
       - alert: QuorumkvBackupLags
         expr: >-
@@ -101,8 +101,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'the backups of {{ $labels.job }} lack more than five minutes of changes'
-          description: 'GET /backups names the cause. The cluster catches up when the target works again.'
+          summary: 'backups of {{ $labels.job }} are more than five minutes behind'
+          description: 'GET /backups shows the cause. The cluster catches up when the target works again.'
       - alert: QuorumkvBackupLags
         expr: >-
           max by (job) (
@@ -114,8 +114,8 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'the backups of {{ $labels.job }} fail, or lack more than a minute of changes'
-          description: 'GET /backups names the cause. The cluster catches up when the target works again.'
+          summary: 'backups of {{ $labels.job }} are failing, or more than a minute behind'
+          description: 'GET /backups shows the cause. The cluster catches up when the target works again.'
       - alert: QuorumkvBackupOld
         expr: >-
           max by (job) (kv_backup_age_seconds > 2 * kv_backup_interval_seconds)
@@ -125,14 +125,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'the newest full backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old'
-          description: 'GET /backups names the cause, or shows the upload that is in progress.'
+          description: 'GET /backups shows the cause, or the upload in progress.'
       - alert: QuorumkvCertificateExpires
         expr: max by (job, node) (kv_alarm{type="certificate-expires",level="critical"})
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'the certificate of {{ $labels.node }}, or a CA that it trusts, has expired'
-          description: 'kv health says which. Get new files from kv certs renew or from your own CA.'
+          description: 'kv health shows which certificate. Get new files from kv certs renew or from your own CA.'
       - alert: QuorumkvCertificateExpires
         expr: >-
           max by (job, node) (kv_alarm{type="certificate-expires"})
@@ -141,7 +141,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'the certificate of {{ $labels.node }}, or a CA that it trusts, expires soon or has expired'
-          description: 'kv health says which. Get new files from kv certs renew or from your own CA.'
+          description: 'kv health shows which certificate. Get new files from kv certs renew or from your own CA.'
       # Every alarm that the rules above don't report, including those of later releases.
       - alert: QuorumkvAlarm
         expr: >-
@@ -154,7 +154,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} has the alarm {{ $labels.type }}{{ with $labels.node }} on {{ . }}{{ end }}'
-          description: 'kv health check says what is wrong, and what to do.'
+          description: 'kv health check shows what is wrong, and what to do.'
       - alert: QuorumkvAlarm
         # A leader without backups.to has no backup metrics, and raises QuorumkvBackupLags instead.
         expr: >-
@@ -172,15 +172,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.job }} has the alarm {{ $labels.type }}{{ with $labels.node }} on {{ . }}{{ end }}'
-          description: 'kv health check says what is wrong, and what to do.'
+          description: 'kv health check shows what is wrong, and what to do.'
       - alert: QuorumkvErrors
         # 507 means a full disk or quota, which have their own rules.
         expr: sum by (job) (rate(kv_http_requests_total{status=~"5..",status!="507"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.job }} answers {{ $value }} requests a second with an error'
-          description: 'GET /cluster/alarms names what is wrong.'
+          summary: '{{ $labels.job }} is returning {{ $value }} errors per second'
+          description: 'GET /cluster/alarms shows what is wrong.'
       # Only the leader reports queues. `max by` lets an alert outlast a change of leader.
       - alert: QuorumkvQueueWithoutWorker
         expr: >-
@@ -192,7 +192,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.queue }} has no worker, and a job has waited for {{ $value | humanizeDuration }}'
-          description: 'Start a worker, or check that it names the same queue and namespace.'
+          description: 'Start a worker, or check that it uses the same queue and namespace.'
       - alert: QuorumkvQueueSlow
         expr: >-
           max by (job, queue) (kv_queue_oldest_job_age_seconds) > 900
@@ -201,8 +201,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'a job of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}'
-          description: 'Add workers, raise the limits of the queue, or look for a handler that hangs.'
+          summary: 'a job in {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}'
+          description: 'Add workers, raise the queue limits, or look for a handler that hangs.'
       - alert: QuorumkvJobsFailing
         expr: >-
           max by (job, queue) (rate(kv_queue_failed_attempts_total[5m]))
@@ -210,12 +210,12 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'most attempts in {{ $labels.queue }} fail'
-          description: 'Read their errors: kv queue jobs NAME delayed.'
+          summary: 'most attempts in {{ $labels.queue }} are failing'
+          description: 'Check their errors: kv queue jobs NAME delayed.'
       - alert: QuorumkvDeadJobs
         expr: max by (job, queue) (kv_queue_jobs{state="dead"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.queue }} has {{ $value }} dead jobs'
-          description: 'Read their errors, and then retry or remove them: kv queue jobs NAME dead.'
+          description: 'Check their errors, then retry or remove them: kv queue jobs NAME dead.'

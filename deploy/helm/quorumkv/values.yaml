@@ -1,17 +1,17 @@
-# The values of the chart, with their defaults. docs/operations/helm.md explains how to use them.
+# The chart's values and their defaults. docs/operations/helm.md explains how to use them.
 
-# The number of nodes, best 3 or 5. Changing it adds and removes members. With 0, the cluster is
+# The number of nodes, usually 3 or 5. Changing it adds or removes members. With 0, the cluster is
 # paused, and keeps its members and volumes.
 replicas: 3
 
 # Build the image from the Dockerfile, and push it to your registry.
 image:
   repository: quorumkv
-  tag: '' # default: the version of the chart
+  tag: '' # default: the chart's version
   pullPolicy: IfNotPresent
   pullSecrets: [] # such as [{ name: registry }]
 
-# The name of the StatefulSet and of the Service. Default: the name of the release, with -quorumkv
+# The name of the StatefulSet and the Service. Default: the release name, with -quorumkv
 # added unless it contains that word. It can't be changed later.
 fullnameOverride: ''
 clusterDomain: cluster.local
@@ -31,55 +31,55 @@ tls:
     # The issuer of the certificate, such as { name: internal-ca, kind: ClusterIssuer }.
     issuerRef: {}
     duration: 2160h
-    renewBefore: 768h # earlier than the nodes warn, which is 30 days before the end
-  # Further host names for a generated or issued certificate, such as that of a load balancer.
+    renewBefore: 768h # before the nodes start warning, 30 days ahead of expiry
+  # Extra host names for a generated or issued certificate, such as a load balancer's.
   extraNames: []
 
-# Serves the API of etcd on port 2379.
+# Serves the etcd API on port 2379.
 etcd:
   enabled: false
 
-# Any further settings of the nodes, as in their file, such as { limits: { dataBytes: 4GiB } }.
-# Entries of auth.clients are added to those of the chart. A change restarts the pods in turn.
+# Additional node settings, as in the configuration file, such as { limits: { dataBytes: 4GiB } }.
+# Entries of auth.clients are added to the chart's own. A change triggers a rolling restart.
 config: {}
 
 # The volume of each node. Kubernetes does not let an upgrade change these.
 storage:
   size: 10Gi
-  className: '' # default: that of the cluster
+  className: '' # default: the cluster's default StorageClass
 
 backups:
-  # Where the cluster archives its data: s3://bucket/prefix, or else a PersistentVolumeClaim of its
-  # own that all pods can mount (ReadWriteMany).
+  # Where the cluster archives its data: s3://bucket/prefix, or a dedicated PersistentVolumeClaim
+  # that all pods can mount (ReadWriteMany).
   to: ''
   existingClaim: ''
   every: 1h
   keep: 24h
-  # Whether pods that all have empty volumes restore the archive: if-exists, always or never.
+  # Whether to restore the archive when all pods start with empty volumes: if-exists, always or never.
   restore: if-exists
   s3:
     endpoint: ''
     region: ''
     # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. If it is empty, the nodes
-    # use the role of their service account.
+    # use their service account's role.
     existingSecret: ''
 
-# One-off actions; see "Recover" in docs/operations/helm.md. A change restarts no pod, so delete those that it
-# concerns. A pod does not repeat an action, so a value that stays here does no harm.
+# One-off actions; see "Recover" in docs/operations/helm.md. Changing them doesn't restart pods, so
+# delete the affected pods. A pod never repeats an action, so it is safe to leave values set.
 recovery:
-  # The present time, as from date -u +%FT%TZ. The next four need it, and hold for an hour.
+  # The current time, from date -u +%FT%TZ. The next four require it, and apply for an hour.
   requestedAt: ''
   forceNewCluster: '' # the pod whose data becomes a new cluster, such as quorumkv-0
-  rejoin: [] # the pods that set their data aside, and get that of the others
-  restoreAt: '' # the moment that pods with empty volumes restore, such as 2026-03-01T13:05:30Z
+  rejoin: [] # the pods that set their data aside, and copy it from the others
+  restoreAt: '' # the point in time to restore into empty volumes, such as 2026-03-01T13:05:30Z
   skipFailedEntry: false # skips an entry that stops every pod; delete all pods
-  # A pod that waits for one of these two writes the value into its log.
-  takeOver: '' # takes the archive from a cluster that may still exist
+  # A pod that is waiting for one of these two settings logs the value to use.
+  takeOver: '' # takes over the archive from a cluster that may still exist
   acceptCopy: [] # starts from copied volumes; one entry for each pod
 
 serviceAccount:
   create: true
-  name: '' # default: that of the StatefulSet
+  name: '' # default: the StatefulSet's name
   annotations: {} # such as { eks.amazonaws.com/role-arn: ... }
 
 service:
@@ -87,9 +87,9 @@ service:
   annotations: {}
 
 networkPolicy:
-  # Only the nodes themselves reach the port of the peers.
+  # Only the nodes can reach the peer port.
   enabled: true
-  # Who reaches the ports for clients, as in "from" of a NetworkPolicy. Default: this namespace.
+  # Who can reach the client ports, as in "from" of a NetworkPolicy. Default: this namespace.
   clients:
     - podSelector: {}
 
@@ -107,7 +107,7 @@ metrics:
     enabled: false
     interval: 30s
     labels: {}
-    # The namespace of Prometheus, which the NetworkPolicy admits.
+    # Prometheus's namespace, which the NetworkPolicy allows.
     prometheusNamespace: monitoring
     # A Secret whose key "token" belongs to a user without roles. If it is empty, Prometheus gets
     # metrics-token, which may also read every key.
@@ -120,13 +120,13 @@ resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 2Gi }
 
-# How long a pod goes on serving when it is told to stop, until no Service leads to it any more.
+# How long a stopping pod keeps serving, so that Services have time to stop routing to it.
 stopDelaySeconds: 5
 
-# Whether to leave out the ids 1000 below, since OpenShift assigns its own: auto, true or false.
+# Whether to omit the user and group ids below, because OpenShift assigns its own: auto, true or false.
 openShift: auto
 
-# These two meet the profile "restricted".
+# These two satisfy the "restricted" Pod Security Standard.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -48,9 +48,10 @@ export function admissionErrors({ rights, path }: DescribedRoute): readonly Erro
 
 const REQUEST_HEADERS: Record<RequestHeader, string> = {
   'If-Match':
-    'Only if the key has one of these revisions, given as `"5"` or as an ETag; with `*`, only if the key exists',
+    'Only if the key has one of these revisions, as `"5"` or an ETag; with `*`, only if the key ' + 'exists',
   'If-None-Match':
-    'Only if the key has none of these revisions, given as `"5"` or as an ETag; with `*`, only if the key is missing',
+    'Only if the key has none of these revisions, as `"5"` or an ETag; with `*`, only if the key ' +
+    'is missing',
   'KV-Session': String(sessionField.meta()?.description),
   'Last-Event-ID': 'Resume after the event with this id, such as `17.2`',
 };
@@ -78,7 +79,7 @@ export function openApiDocument(operations: readonly DescribedRoute[], version: 
       title: 'quorumkv',
       version,
       license: { name: 'MIT', identifier: 'MIT' },
-      description: 'A distributed, fault-tolerant key-value store. Any node answers any request.',
+      description: 'A distributed, fault-tolerant key-value store. Any node serves any request.',
     },
     servers: [{ url: '/' }],
     // Either with a token, or without one if the node requires none.
@@ -93,7 +94,7 @@ export function openApiDocument(operations: readonly DescribedRoute[], version: 
         token: {
           type: 'http',
           scheme: 'bearer',
-          description: 'A token of auth.clients or of a user; needed if the node requires credentials',
+          description: "A user's token, or one from auth.clients; needed if the node requires credentials",
         },
       },
     },
@@ -108,32 +109,34 @@ function jsonSchema(schema: z.ZodType, io: 'input' | 'output'): Json {
 function responseHeaders(): Json {
   const text = (description: string): Json => ({ description, schema: { type: 'string' } });
   return {
-    [HEADERS.cluster]: text('The id of the cluster; a request with another one in this header is refused'),
-    [HEADERS.format]: text('The state format of the cluster, which says what all of its nodes can do'),
-    [HEADERS.revision]: text('The applied index that the answer reflects'),
-    [HEADERS.leader]: text('Id and HTTP address of the leader, when it is known'),
-    [HEADERS.members]: text(
-      'Index of the latest committed configuration that the node knows: it increases when the members change',
+    [HEADERS.cluster]: text('The cluster id; a request that sends a different id in this header is rejected'),
+    [HEADERS.format]: text(
+      "The cluster's state format, which determines the features that all nodes support",
     ),
-    [HEADERS.requestId]: text('Identifies the request in the log of the node'),
-    ETag: text('The revision in double quotes; a hyphen and the name of the representation may follow it'),
+    [HEADERS.revision]: text('The applied index that the response reflects'),
+    [HEADERS.leader]: text("The leader's id and HTTP address, if known"),
+    [HEADERS.members]: text(
+      'The index of the latest committed configuration known to the node; increases when members ' + 'change',
+    ),
+    [HEADERS.requestId]: text("Identifies the request in the node's log"),
+    ETag: text('The revision in double quotes, optionally followed by a hyphen and the representation name'),
     'Retry-After': text('Seconds'),
     'WWW-Authenticate': text('How to authenticate'),
-    Location: text('The same request at the leader'),
+    Location: text("The same request's URL on the leader"),
   };
 }
 
 /** The rights that differ for a user from those of a token in the configuration. */
 const RIGHTS_TEXT: Partial<Record<DescribedRoute['rights'], string>> = {
   user: 'any valid token',
-  'read-all': 'the right to read every key',
+  'read-all': 'read access to every key',
 };
 
 function describe(operation: DescribedRoute): Json {
   const { method, path, summary, details, rights: required } = operation;
   const words = `${method.toLowerCase()} ${path}`.match(/[a-z]+/g) ?? [];
   const needed = required === 'public' ? undefined : levelFor(required);
-  const rights = `If credentials are required, it needs ${RIGHTS_TEXT[required] ?? `${needed} rights`}.`;
+  const rights = `With authentication enabled, requires ${RIGHTS_TEXT[required] ?? `${needed} rights`}.`;
   return {
     operationId: words.join('-'),
     summary,
@@ -207,7 +210,7 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   202: 'Still in progress',
   304: 'The key is still at that revision',
   307: 'Redirect to the leader (redirect=true, or http.onFollower: redirect)',
-  503: 'The node cannot serve now',
+  503: "The node can't serve requests now",
 };
 
 const HEADERS_BY_STATUS: Readonly<Record<number, readonly string[]>> = {

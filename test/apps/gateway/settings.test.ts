@@ -39,14 +39,14 @@ test('a mistyped scheme is refused, also where TLS is the default', async (t) =>
 });
 
 test('invalid settings are refused with the remedy', (t) => {
-  t.regex(refusal(t, {}), /no node is given; use --endpoints/);
+  t.regex(refusal(t, {}), /no nodes are configured; use --endpoints/);
   t.regex(
     refusal(t, { endpoints: 'a:1', listen: 'nowhere' }),
     /^command line --listen: .*the port is missing/,
   );
   t.regex(refusal(t, { endpoints: 'a:1' }, { GATEWAY_ADDR: '80' }), /^environment GATEWAY_ADDR: /);
   t.regex(refusal(t, { endpoints: 'localhost:80', listen: ':80' }), /is the address of a node/);
-  t.regex(refusal(t, { endpoints: 'a:1', cert: '/none.pem' }), /^--cert: .* can't be read/);
+  t.regex(refusal(t, { endpoints: 'a:1', cert: '/none.pem' }), /^--cert: can't read \/none\.pem/);
   t.regex(refusal(t, { endpoints: 'a:1', ca: fileWith(t, 'no PEM') }), /^--ca: .* holds no certificate/);
   t.throws(() => of({ endpoints: 'ftp://a' }), { message: /^endpoints must be/ });
 });

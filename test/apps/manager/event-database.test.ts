@@ -122,10 +122,7 @@ longTest(
     });
     t.teardown(() => void manager.kill());
     const [message] = await Promise.all([text(manager.stderr), once(manager, 'exit')]);
-    t.regex(
-      message,
-      /events\.db: file is not a database; with kv-manager stopped, move .* to another directory/,
-    );
+    t.regex(message, /events\.db: file is not a database; stop kv-manager and move .* to another directory/);
     t.is(manager.exitCode, 1);
     t.is(readFileSync(file, 'utf8'), content);
     t.false(existsSync(`${file}-wal`));
@@ -146,7 +143,7 @@ test('damage that a running manager finds is reported with its remedy, and not b
   t.teardown(() => manager.stop(0));
   const get = async (route: string): Promise<{ readonly detail?: string }> =>
     (await (await fetch(`http://127.0.0.1:${manager.port}${route}`)).json()) as { detail?: string };
-  const remedy = /database disk image is malformed; with kv-manager stopped, move /;
+  const remedy = /database disk image is malformed; stop kv-manager and move /;
   t.regex((await get('/events')).detail ?? '', remedy);
   await waitFor('the remedy in /status', async () => remedy.test((await get('/status')).detail ?? ''));
   t.like(await get('/nodes/n1'), { answers: true });

@@ -36,7 +36,7 @@ test('the log of a manager without the token that nodes require says what to set
   await managerOf(t, node.address, log);
   const warned = () => log.last(10).find(({ level }) => level === 'warning');
   const line = await waitFor('a warning', warned);
-  t.regex(line.message, /refuses the credentials; set KV_TOKEN/);
+  t.regex(line.message, /rejected the credentials; set KV_TOKEN/);
 });
 
 longTest('kv-manager collects events with a KV_TOKEN that ends with a line break', async (t) => {
@@ -69,7 +69,7 @@ test('a manager whose token the nodes refuse says so to clients that they accept
     const answer = await fetch(`http://127.0.0.1:${manager.port}${route}`, { headers });
     return { status: answer.status, body: (await answer.json()) as Record<string, unknown> };
   };
-  const warning = new RegExp(`refused by ${node.address}; set KV_TOKEN to a token`);
+  const warning = new RegExp(`${node.address} rejected its credentials; set KV_TOKEN to a token`);
   const warned = async () => JSON.stringify((await ask('/cluster/events')).body['warning']);
   t.regex(await waitFor('the warning', warned), warning);
   const { status, body } = await ask('/status');

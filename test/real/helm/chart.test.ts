@@ -151,8 +151,11 @@ test('misspelt and contradictory values are refused', async (t) => {
   for (const [values, message] of [
     [{ replicaCount: 5 }, /replicaCount/],
     [{ backups: { to: '/a/folder/of/one/pod' } }, /backups.to/],
-    [{ backups: { to: 's3://bucket', existingClaim: 'archive' } }, /excludes backups\.existingClaim/],
-    [{ tls: { ...OPERATORS.tls, existingSecret: 'own' } }, /excludes tls\.certManager/],
+    [
+      { backups: { to: 's3://bucket', existingClaim: 'archive' } },
+      /can't be combined with  backups\.existingClaim/,
+    ],
+    [{ tls: { ...OPERATORS.tls, existingSecret: 'own' } }, /can't be combined with  tls\.certManager/],
     [{ tls: { enabled: false, existingSecret: 'own' } }, /need tls\.enabled/],
     [{ recovery: { forceNewCluster: 'kv-quorumkv-0' } }, /needs recovery\.requestedAt/],
     [{ recovery: { rejoin: ['quorumkv-0'] } }, /quorumkv-0 is not a pod of this release/],

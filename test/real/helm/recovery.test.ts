@@ -135,7 +135,7 @@ test.serial('a Secret that lacks a key is refused before anything changes', asyn
   );
   const own = { existingSecret: 'own' };
   for (const [values, message] of [
-    [{ tls: own }, /tls\.existingSecret: the Secret own has no key ca\.crt, but only \[tls\.crt, tls\.key\]/],
+    [{ tls: own }, /tls\.existingSecret: the Secret own has no key ca\.crt, only \[tls\.crt, tls\.key\]/],
     [{ auth: own }, /has no key admin-token/],
     [{ backups: { to: 's3://bucket', existingClaim: '', s3: own } }, /has no key AWS_ACCESS_KEY_ID/],
   ] as const)

@@ -44,7 +44,7 @@ etcd:
 {{- end }}
 {{- with .Values.backups }}
 {{- if and .to .existingClaim }}
-{{- fail "backups.to excludes backups.existingClaim; keep one of the two" }}
+{{- fail "backups.to can't be combined with backups.existingClaim; set only one" }}
 {{- end }}
 {{- if or .to .existingClaim }}
 backups:
@@ -86,14 +86,14 @@ $(POD_NAMESPACE).{{ include "quorumkv.name" . }}
 {{- $rejoin := $recovery.rejoin | default list -}}
 {{- range append $rejoin $recovery.forceNewCluster | compact -}}
 {{- if not (regexMatch (printf "^%s-[0-8]$" $name) .) -}}
-{{- fail (printf "recovery: %s is not a pod of this release; write a name such as %s-0" . $name) -}}
+{{- fail (printf "recovery: %s is not a pod of this release; use a name such as %s-0" . $name) -}}
 {{- end -}}
 {{- end -}}
 {{- if has $recovery.forceNewCluster $rejoin -}}
-{{- fail "recovery.rejoin names the pod of recovery.forceNewCluster; list only the others" -}}
+{{- fail "recovery.rejoin includes the recovery.forceNewCluster pod; list only the other pods" -}}
 {{- end -}}
 {{- if and $recovery.restoreAt (eq (dig "backups" "restore" "never" (include "quorumkv.settings" . | fromYaml)) "never") -}}
-{{- fail "recovery.restoreAt needs a target under backups, and a backups.restore other than never" -}}
+{{- fail "recovery.restoreAt needs a backup target, and a backups.restore other than never" -}}
 {{- end -}}
 {{- if or $recovery.forceNewCluster $rejoin $recovery.restoreAt $recovery.skipFailedEntry }}
 {{- $time := required "recovery needs recovery.requestedAt; set it to the output of: date -u +%FT%TZ" $recovery.requestedAt }}

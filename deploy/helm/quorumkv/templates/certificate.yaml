@@ -3,7 +3,7 @@
 {{- $secret := include "quorumkv.tlsSecret" . }}
 {{- $hostNames := include "quorumkv.hostNames" . }}
 {{- if and $tls.existingSecret $tls.certManager.issuerRef }}
-{{- fail "tls.existingSecret excludes tls.certManager.issuerRef; keep one of the two" }}
+{{- fail "tls.existingSecret can't be combined with tls.certManager.issuerRef; set only one" }}
 {{- else if and (not $tls.enabled) (or $tls.existingSecret $tls.certManager.issuerRef) }}
 {{- fail "tls.existingSecret and tls.certManager.issuerRef need tls.enabled" }}
 {{- else if $tls.certManager.issuerRef }}

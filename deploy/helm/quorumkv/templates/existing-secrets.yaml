@@ -16,7 +16,7 @@
 {{- if ne (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name }}
 {{- range $use.keys }}
 {{- if not (or (get $data .) (get $data ($use.unless | default .))) }}
-{{- fail (printf "%s: the Secret %s has no key %s, but only [%s]; add it" $use.value $use.name . (keys $data | sortAlpha | join ", ")) }}
+{{- fail (printf "%s: the Secret %s has no key %s, only [%s]; add it" $use.value $use.name . (keys $data | sortAlpha | join ", ")) }}
 {{- end }}
 {{- end }}
 {{- else if eq (dig "labels" "helm.sh/chart" "" .metadata) "quorumkv-0.4.0" }}

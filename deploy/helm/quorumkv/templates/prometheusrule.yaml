@@ -1,6 +1,6 @@
 {{- if .Values.metrics.prometheusRule.enabled -}}
 {{- if not .Values.metrics.serviceMonitor.enabled -}}
-{{- fail "metrics.prometheusRule needs metrics.serviceMonitor, whose job its rules watch" -}}
+{{- fail "metrics.prometheusRule needs metrics.serviceMonitor, because the rules query its scrape job" -}}
 {{- end -}}
 {{- /* Each metric gets this release's job, or two releases would raise each other's alerts. */ -}}
 {{- $job := printf "job=%q" (include "quorumkv.job" .) -}}

@@ -8,20 +8,20 @@ const tokenId = text.describe('The id used to revoke the token');
 
 const user = z.strictObject({
   name: text.describe('The name of the user'),
-  roles: z.array(text).describe('The names of its roles'),
+  roles: z.array(text).describe("The user's roles"),
   tokens: z
     .array(
       z.strictObject({
         id: tokenId,
         created: z.iso.datetime().describe('When it was created, in RFC 3339'),
-        label: text.describe('What it is for; absent if it has no label').optional(),
+        label: text.describe("The token's label, if any").optional(),
       }),
     )
-    .describe('Its tokens, without their secrets'),
-  hasPassword: z.boolean().describe('Whether it has a password for the etcd API'),
+    .describe("The user's tokens, without their secrets"),
+  hasPassword: z.boolean().describe('Whether the user has an etcd password'),
   requestsPerSecond: z
     .number()
-    .describe('Its own rate limit; absent if `limits.requestsPerSecond` applies')
+    .describe("The user's override for `limits.requestsPerSecond`, if any")
     .optional(),
   operationsPerSecond: z
     .number()
@@ -35,24 +35,24 @@ const role = z.strictObject({
   rules: z.array(ruleSchema).describe("The role's rights by prefix. The longest matching prefix wins"),
   ranges: z
     .array(rangeRuleSchema)
-    .describe('Its rights to single keys and ranges, as granted through the etcd API')
+    .describe('Rights to single keys and ranges, granted through the etcd API')
     .optional(),
 });
 
 const quota = z.strictObject({
-  prefix: text.describe('The prefix of the keys that it limits'),
+  prefix: text.describe('The prefix that the quota covers'),
   keysMax: uint.describe('The maximum number of keys under the prefix; absent if unlimited').optional(),
   bytesMax: uint
     .describe('The maximum total size of those keys and values, in bytes; absent if unlimited')
     .optional(),
-  keys: uint.describe('The number of keys that have the prefix now'),
+  keys: uint.describe('The current number of keys under the prefix'),
   bytes: uint.describe('The size of those keys and their values'),
 });
 
 const keyRanges = z.array(
   z.strictObject({
-    start: text.describe('The first key of the range; absent if it begins before all keys').optional(),
-    end: text.describe('The end of the range, exclusive; absent if it has none').optional(),
+    start: text.describe('The first key of the range; absent if unbounded').optional(),
+    end: text.describe('The end of the range, exclusive; absent if unbounded').optional(),
   }),
 );
 
@@ -60,7 +60,7 @@ export const authAnswers = {
   AuthAnswer: z.strictObject({
     required: z
       .boolean()
-      .describe('Whether every node requires credentials, whatever its configuration says'),
+      .describe('Whether every node requires credentials, regardless of its configuration'),
     users: z.array(user).describe('The users'),
     roles: z.array(role).describe('The roles'),
   }),
@@ -73,8 +73,8 @@ export const authAnswers = {
     name: text
       .nullable()
       .describe('The user, or the name of a configured token; null if the node requires no credentials'),
-    admin: z.boolean().describe('Whether it may change members, users and quotas, and take backups'),
-    read: keyRanges.describe('The ranges of keys that it may read, in order'),
-    write: keyRanges.describe('The ranges of keys that it may write, in order'),
+    admin: z.boolean().describe('Whether the client can change members, users and quotas, and take backups'),
+    read: keyRanges.describe('The key ranges that the client can read, in order'),
+    write: keyRanges.describe('The key ranges that the client can write, in order'),
   }),
 };

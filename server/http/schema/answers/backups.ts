@@ -5,12 +5,12 @@ import { text, uint } from './common.js';
 
 const moment = z.strictObject({
   revision: uint.describe('The revision at that point in time'),
-  time: z.iso.datetime().describe('Its time, in RFC 3339'),
+  time: z.iso.datetime().describe('The time, in RFC 3339'),
 });
 
 const fullBackup = moment.extend({
-  name: text.describe('The name of its object in the target'),
-  bytes: uint.describe('Its size'),
+  name: text.describe('The object name in the target'),
+  bytes: uint.describe('The size in bytes'),
 });
 const span = z.strictObject({
   from: moment.describe('The start of the period'),
@@ -28,7 +28,7 @@ const archive = z.strictObject({
   spans: z.array(span).describe('Periods in which any point in time can be restored, oldest first'),
   gaps: z.array(gap).describe("Periods that can't be restored, oldest first"),
   segments: uint.describe('The number of objects that hold the changes between full backups'),
-  bytes: uint.describe('The size of full backups and segments together'),
+  bytes: uint.describe('The total size of full backups and segments'),
 });
 
 const upload = z.strictObject({
@@ -46,7 +46,7 @@ export const backupsAnswer = z.strictObject({
     ),
   target: text.nullable().describe('The directory or `s3://bucket/prefix`; null if backups are off'),
   error: text.nullable().describe('Why the state is `failing` or `conflict`; otherwise null'),
-  node: text.describe('The node that reports this: the leader, unless it cannot be reached'),
+  node: text.describe('The reporting node: the leader, unless it is unreachable'),
   keep: z
     .union([uint, text])
     .describe('The setting `backups.keep`: a number of full backups, or a duration such as `24h`'),
@@ -59,5 +59,5 @@ export const backupsAnswer = z.strictObject({
   backlogBytes: uint.describe('The size of the log entries waiting to be archived'),
   backlogBytesMax: uint.describe('The maximum backlog size (`backups.backlog`)'),
   upload: upload.nullable().describe('The full backup that is being written, or null'),
-  archive: archive.nullable().describe('What the target holds; null until the leader has listed it'),
+  archive: archive.nullable().describe("The target's contents; null until the leader has listed them"),
 });

@@ -6,7 +6,7 @@ import { leaderHint, success, text, uint } from './common.js';
 
 const role = z
   .enum(['leader', 'follower', 'candidate', 'pre-candidate'])
-  .describe('The role of the node. A pre-candidate asks whether it could win before it starts an election');
+  .describe("The node's role. A pre-candidate checks whether it could win before starting an election");
 const leaderId = text.nullable().describe('The id of the leader; null if none is known');
 const shortOf = z
   .enum(['disk', 'quota'])
@@ -32,9 +32,9 @@ const progress = z
 
 const snapshot = z.strictObject({
   id: text.describe('The name of the snapshot'),
-  index: uint.describe('The last entry of the log that it includes'),
+  index: uint.describe('The last log index that the snapshot includes'),
   term: uint.describe('The term of that entry'),
-  bytes: uint.describe('Its size'),
+  bytes: uint.describe('The size in bytes'),
 });
 
 const space = z.strictObject({
@@ -50,8 +50,8 @@ const space = z.strictObject({
 
 const history = z.strictObject({
   oldestRevision: uint.describe('The oldest revision in the history'),
-  revisions: uint.describe('The number of revisions with changes that it has'),
-  bytes: uint.describe('Their size'),
+  revisions: uint.describe('The number of revisions with changes in the history'),
+  bytes: uint.describe("The history's size in bytes"),
   bytesMax: uint.describe('The size beyond which the oldest revisions are dropped (`watch.historyBytes`)'),
 });
 
@@ -61,16 +61,16 @@ const log = z.strictObject({
   ),
   keptFor: z
     .enum(['next-snapshot', 'trailing-log', 'follower', 'backups', 'next-compaction'])
-    .describe('What keeps the oldest entry from being removed'),
+    .describe('Why the oldest entry is still kept'),
   reason: text.describe('A human-readable reason, such as `raft.trailingLog keeps 64 MiB`'),
 });
 
 /** Loose, since the status may get further fields. */
 export const status = z.looseObject({
   id: text.describe('The id of the node'),
-  state: z.enum(['LEADER', 'FOLLOWER', 'CANDIDATE', 'PRE-CANDIDATE']).describe('`role` in capitals'),
+  state: z.enum(['LEADER', 'FOLLOWER', 'CANDIDATE', 'PRE-CANDIDATE']).describe('`role` in uppercase'),
   role,
-  term: uint.describe('The current term of Raft, which increases with each election'),
+  term: uint.describe('The current Raft term, which increases with each election'),
   currentTerm: uint.describe('The same as `term`'),
   leader: leaderHint.nullable().describe('The leader; null if none is known'),
   leaderId,
@@ -86,54 +86,51 @@ export const status = z.looseObject({
   cluster: text.describe('The name of the cluster (`cluster.name`)'),
   clusterId: text
     .nullable()
-    .describe('The id that the cluster got when it was formed; null while the node does not know it'),
-  version: text.describe('Its version of quorumkv'),
-  engine: text.describe('The npm package of its storage engine; absent while it is starting').optional(),
+    .describe("The id assigned when the cluster was formed; null if the node doesn't know it yet"),
+  version: text.describe('The quorumkv version'),
+  engine: text.describe("The storage engine's npm package; absent during startup").optional(),
   stateFormat: uint
-    .describe('The format of its stored state, which increases once every member supports the next one')
+    .describe('The stored state format, which increases once every member supports the next one')
     .optional(),
-  uptimeMs: uint.describe('The milliseconds since it started'),
+  uptimeMs: uint.describe('The uptime in milliseconds'),
   sync: z
     .strictObject({
-      medianMs: z.number().describe('Their median duration in milliseconds'),
+      medianMs: z.number().describe('The median duration in milliseconds'),
       maxMs: z.number().describe('The longest duration'),
     })
-    .describe('Its latest synced writes to the log: up to 100, within a minute of the last one')
+    .describe('Recent log syncs: up to 100, within a minute of the latest')
     .optional(),
-  snapshot: progress.describe('The snapshot that it is creating, receiving or restoring, or null'),
-  snapshots: z.array(snapshot).describe('The snapshots on its disk, the oldest first'),
-  log: log.describe('How much of its log it keeps, and why; absent while it is starting').optional(),
+  snapshot: progress.describe('The snapshot being created, received or restored, or null'),
+  snapshots: z.array(snapshot).describe('The snapshots on disk, oldest first'),
+  log: log.describe('How much log the node keeps, and why; absent during startup').optional(),
   warnings: z
     .array(text)
     .describe('Configuration problems, such as peers that the cluster does not know')
     .optional(),
-  space: space.describe('The space that it has for more data'),
-  history: history.describe('The past changes that it keeps; absent while it is starting').optional(),
+  space: space.describe('The space available for more data'),
+  history: history.describe("The node's change history; absent during startup").optional(),
 });
 
 const member = z.looseObject({
   id: text.describe('The id of the member'),
   ...addresses,
   voter: z.boolean().describe('False for a learner, which has the data but no vote'),
-  role: z.enum([...role.options, 'unknown']).describe('Its role, as far as it is known'),
-  matchIndex: uint.nullable().describe('The last entry of the log that is known to be on its disk'),
+  role: z.enum([...role.options, 'unknown']).describe("The member's role, if known"),
+  matchIndex: uint.nullable().describe("The last log index known to be on the member's disk"),
   lagEntries: z
     .int()
     .nullable()
     .describe("The number of entries in the leader's log after `matchIndex`; 0 for the leader"),
   lagBytes: z.number().nullable().describe('The approximate size of those entries'),
-  lastContactMs: uint.nullable().describe('The milliseconds since the leader last heard from it'),
+  lastContactMs: uint.nullable().describe('Milliseconds since the leader last heard from it'),
   reachable: z
     .boolean()
     .nullable()
     .describe('Whether the leader has heard from it within an election timeout'),
   receivesSnapshot: z.boolean().nullable().describe('Whether it is so far behind that it needs a snapshot'),
-  version: text.nullable().describe('Its version of quorumkv'),
-  stateFormat: uint
-    .nullable()
-    .describe('The newest format of the state that its version supports')
-    .optional(),
-  etcd: text.describe('The address of its etcd API, as `host:port`, if it has reported one').optional(),
+  version: text.nullable().describe('The quorumkv version'),
+  stateFormat: uint.nullable().describe('The newest state format that the member supports').optional(),
+  etcd: text.describe('The etcd API address as `host:port`, if reported').optional(),
   snapshot: progress.describe(
     'The snapshot that the leader is sending to the member or, for the responding node, its snapshot ' +
       'in progress',
@@ -145,7 +142,7 @@ const members = z.strictObject({
   members: z
     .array(member)
     .describe(
-      'The members as the leader sees them, or as this node does if the leader does not answer. ' +
+      "The members as the leader sees them, or as this node does if the leader doesn't respond. " +
         'Unknown fields are null',
     ),
   waitingFor: text
@@ -154,11 +151,11 @@ const members = z.strictObject({
 });
 
 const logEntry = z.strictObject({
-  index: uint.describe('Its position in the log'),
+  index: uint.describe("The entry's log index"),
   term: uint.describe('The term in which it was appended'),
   type: text.describe('`noop`, `configuration`, or a command such as `set`, `delete` or `txn`'),
   size: uint.describe('Its size in bytes'),
-  key: text.nullable().describe('The first key or the prefix in it; null if it has none'),
+  key: text.nullable().describe("The entry's first key or prefix; null if it has none"),
 });
 
 export const clusterAnswers = {
@@ -166,14 +163,14 @@ export const clusterAnswers = {
   ClusterStatusAnswer: status.extend(members.shape),
   MembersAnswer: members,
   ReclaimAnswer: z.strictObject({
-    bytes: uint.describe('The size of the data directory of the member'),
+    bytes: uint.describe("The size of the member's data directory"),
     unpurgedKeys: uint.describe('The number of keys still on disk after large deletes'),
-    historyBytes: uint.describe('The size of its history of changes'),
+    historyBytes: uint.describe('The size of its change history'),
     run: z
       .strictObject({
         step: z.enum([...RECLAIM_STEPS, 'done']).describe('The current step. Steps run in the order listed'),
         keepHistory: z.boolean().describe('The `keepHistory` option of the request that started the run'),
-        bytesBefore: uint.describe('The size of the data directory when it began'),
+        bytesBefore: uint.describe("The data directory's size when the run began"),
         problems: z.array(text).describe('An explanation for each part that could not be reclaimed'),
         kept: z
           .array(
@@ -187,7 +184,7 @@ export const clusterAnswers = {
           .describe('When finished: the remaining parts of the data directory, and why each is retained'),
       })
       .nullable()
-      .describe('The run in progress, or else the last one since the member has started; null if none'),
+      .describe('The current run, or else the last one since the member started; null if none'),
   }),
   ChangeAnswer: z.strictObject({
     success,
@@ -202,7 +199,7 @@ export const clusterAnswers = {
   WaitingAnswer: z.strictObject({ waitingFor: text.describe('What is still in progress') }),
   HealthAnswer: z.strictObject({
     status: z.enum(['healthy', 'unhealthy']).describe('Whether the node can serve requests'),
-    keys: uint.describe('The number of keys that it has'),
+    keys: uint.describe('The number of keys on this node'),
     role,
     leader: leaderId,
     reason: text.describe('Why it is unhealthy').optional(),

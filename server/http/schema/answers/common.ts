@@ -10,7 +10,7 @@ export const uint = z.int().min(0);
 export const success = z.literal(true).describe('Always true. Failures return a problem body instead');
 export const cursor = text
   .nullable()
-  .describe('Send it as the parameter `cursor` to get the next page; null on the last page');
+  .describe('Pass this as `cursor` to get the next page; null on the last page');
 export const unreachable = z
   .array(text)
   .describe('Nodes that did not respond, and whose data is therefore missing; absent if all responded')
@@ -27,8 +27,8 @@ export const problem = z.strictObject({
   title: text.describe('What the code means; the same for every error with this code'),
   status: uint.describe('The HTTP status'),
   detail: text.describe('A human-readable description of what failed'),
-  code: z.enum(Object.keys(ERRORS)).describe('The kind of error. It stays the same in later versions'),
-  requestId: text.describe('Identifies the request in the log of the node'),
+  code: z.enum(Object.keys(ERRORS)).describe('The error code, which is stable across versions'),
+  requestId: text.describe("Identifies the request in the node's log"),
   retryable: z.boolean().describe('Whether the same request may succeed later'),
   outcome: z
     .enum(['not-applied', 'unknown'])
@@ -45,7 +45,7 @@ export const problem = z.strictObject({
     .optional(),
   currentRevision: anyRevision
     .nullable()
-    .describe('With `revision-mismatch`: the revision that the key has; null if it does not exist')
+    .describe("With `revision-mismatch`: the key's current revision; null if it does not exist")
     .optional(),
   succeeded: z.literal(false).describe('With `check-failed`: always false').optional(),
   failed: z.array(text).describe('With `check-failed`: the keys whose checks failed').optional(),

@@ -7,10 +7,10 @@ import { cursor, text, uint, unreachable } from './common.js';
 
 const lease = z.strictObject({
   id: text.describe('The lease id: a signed 64-bit integer, in decimal'),
-  ttlMs: uint.describe('The time to live in milliseconds with which it was created'),
+  ttlMs: uint.describe('The granted time to live, in milliseconds'),
 });
 const leaseInfo = lease.extend({
-  ttlLeftMs: uint.describe('The milliseconds until it expires; 0 if its keys are about to be deleted'),
+  ttlLeftMs: uint.describe('Milliseconds until the lease expires; 0 if its keys are about to be deleted'),
   keyCount: uint.describe('The number of its keys that the client may read'),
 });
 
@@ -23,20 +23,20 @@ const contender = z.strictObject({
     .optional(),
   address: text.describe('For a waiter that only watches the lock: its IP address').optional(),
   lease: text.describe("For an etcd lock: the id of its key's lease").optional(),
-  ttlLeftMs: uint.describe('The milliseconds until its key expires, unless it is renewed').optional(),
+  ttlLeftMs: uint.describe('Milliseconds until the key expires, unless renewed').optional(),
   createRevision: anyRevision
     .describe('The revision that created its key. For the SDK, this is the fencing token')
     .optional(),
   created: z.iso
     .datetime()
-    .describe('For a holder: the time of that revision, while the history has it')
+    .describe('For a holder: the time of that revision, if still in the history')
     .optional(),
 });
 const lock = z.strictObject({
   name: text.describe('The name of the lock'),
   kind: z
     .enum(['sdk', 'etcd'])
-    .describe("`sdk`: a lock of `kv.lock`. `etcd`: a lock or an election that follows etcd's recipe"),
+    .describe("`sdk`: a lock from `kv.lock`. `etcd`: a lock or an election that follows etcd's recipe"),
   holder: contender.describe('The client that holds it'),
   waiters: z
     .array(contender)
@@ -52,15 +52,13 @@ const lock = z.strictObject({
 const watchTarget = z.strictObject({
   key: text.describe('The key, if a single one is watched').optional(),
   prefix: text.describe('The prefix, if one is watched').optional(),
-  start: text.describe('The first key, if another range is watched').optional(),
-  end: text.describe('The end of that range, exclusive; absent if it has none').optional(),
-  watches: uint.describe('The number of its watches of this target'),
+  start: text.describe('The first key, if a range is watched').optional(),
+  end: text.describe('The end of the range, exclusive; absent if unbounded').optional(),
+  watches: uint.describe("The client's number of watches on this target"),
 });
 const clientWatches = z.strictObject({
-  client: text
-    .describe('The name of its user or token; absent if it did not have to authenticate')
-    .optional(),
-  address: text.describe('Its IP address; absent for the application of an embedded node').optional(),
+  client: text.describe('The user or token name; absent if unauthenticated').optional(),
+  address: text.describe('The IP address; absent for an application that embeds the node').optional(),
   watches: uint.describe('The number of its open watches'),
   lagging: uint.describe('The number of watches that are catching up from the history'),
   targetCount: uint.describe('The number of different keys, prefixes and ranges that it watches'),
@@ -70,12 +68,12 @@ const nodeWatches = z.strictObject({
   id: text.describe('The id of the node'),
   watches: uint.describe('The number of its open watches'),
   clientCount: uint.describe('The number of clients with watches. A client is one user at one IP address'),
-  clients: z.array(clientWatches).describe('Up to `limit` clients, those with the most watches first'),
+  clients: z.array(clientWatches).describe('Up to `limit` clients, most watches first'),
 });
 
 const tenantCounts = z.strictObject({
   operations: z.number().describe('Keys and jobs that were read or written; 100 scanned keys count as one'),
-  bytes: z.number().describe('The size of their names and values'),
+  bytes: z.number().describe('The total size of those keys and values'),
   waitedMs: z.number().describe('The total time that calls spent queued or throttled'),
   refused: z.number().describe('Calls that were rate-limited or timed out in the queue'),
   requests: z.number().describe('Requests for keys, leases and jobs, including rejected ones').optional(),
@@ -98,11 +96,11 @@ const tenantLimits = z.strictObject({
 
 const nodeTenants = z.strictObject({
   id: text.describe('The id of the node'),
-  count: uint.describe('The number of tenants that it knows'),
+  count: uint.describe('The number of tenants tracked by the node'),
   tenants: z
     .array(
       z.strictObject({
-        name: text.describe('A user or token; without one, an address in parentheses'),
+        name: text.describe('The user or token name, or else an address in parentheses'),
         perSecond: tenantCounts.describe('Averages over the last five to ten seconds'),
         total: tenantCounts.describe('Totals since the node started'),
         limits: tenantLimits
@@ -116,14 +114,16 @@ const nodeTenants = z.strictObject({
 
 export const inspectionAnswers = {
   LeaseAnswer: lease,
-  LeaseInfoAnswer: leaseInfo.extend({ keys: z.array(text).describe('Those keys, in order') }),
+  LeaseInfoAnswer: leaseInfo.extend({
+    keys: z.array(text).describe('The readable keys on the lease, in order'),
+  }),
   LeasesAnswer: z.strictObject({
     leases: z
       .array(
         leaseInfo.extend({
           firstKeys: z
             .array(text)
-            .describe('With `limit` or `cursor`: the first three of those keys')
+            .describe('With `limit` or `cursor`: the first three readable keys')
             .optional(),
         }),
       )
@@ -131,11 +131,9 @@ export const inspectionAnswers = {
     cursor: cursor.optional(),
   }),
   LocksAnswer: z.strictObject({
-    locks: z.array(lock).describe('The locks whose keys the client may read, in the order of their names'),
+    locks: z.array(lock).describe('The locks whose keys the client can read, sorted by name'),
     cursor,
-    complete: z
-      .boolean()
-      .describe('False if there were too many keys to search, so that locks may be missing'),
+    complete: z.boolean().describe('False if there were too many keys to search, so locks may be missing'),
     unreachable,
   }),
   TenantsAnswer: z.strictObject({

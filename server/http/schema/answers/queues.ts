@@ -26,14 +26,14 @@ const value = {
   valueBase64: base64Field.describe('The value in base64, if its bytes are not UTF-8').optional(),
 };
 const stored = {
-  until: time('When the wait of the step ends').optional(),
+  until: time("When the step's wait ends").optional(),
   ttlMs: uint.describe('The time remaining until the wait ends').optional(),
   position: uint.describe('The zero-based order in which the handler receives this outcome').optional(),
 };
 
 const enqueued = z.strictObject({
   id,
-  duplicate: z.boolean().describe('True if the id was taken, so that no job was added'),
+  duplicate: z.boolean().describe('True if the id was in use, so no job was added'),
   replaced: flag('True if the job replaced a waiting, delayed or dead job'),
 });
 
@@ -90,12 +90,12 @@ const job = z.strictObject({
   progress: text.describe('The progress last reported by the handler').optional(),
   steps: uint.describe('The number of its steps and messages, if it has any').optional(),
   parent: jobRef
-    .extend({ name: text.describe('The name of the call') })
+    .extend({ name: text.describe("The name of the parent's call") })
     .describe('The parent job')
     .optional(),
   children: uint.describe('The number of child jobs, if any').optional(),
   wasLost: flag('True if its last claim expired'),
-  suspect: flag('True if two of its claims expired. It may crash its workers, so it is claimed alone'),
+  suspect: flag('True if two claims expired. The job may be crashing its workers, so it is claimed alone'),
   needsRoom: flag(
     'True while the worker waits for space to store a step, or its result is delayed beyond runTimeoutMs',
   ),
@@ -107,7 +107,7 @@ const storedJob = job.extend({
   finishedAt: time('When it was completed or cancelled').optional(),
   ttlMs: uint.describe('The time until a delayed job is due, or a claim ends').optional(),
   runAt: time('When a delayed job is due').optional(),
-  wakeOn: z.array(text).describe('The names of the messages that wake it').optional(),
+  wakeOn: z.array(text).describe('The message names that wake the job').optional(),
 });
 
 const listedJob = storedJob.extend({
@@ -115,12 +115,12 @@ const listedJob = storedJob.extend({
 });
 
 const failure = z.strictObject({
-  attempt: uint.describe('The number of the attempt'),
-  worker: text.describe('The worker that made it').optional(),
-  startedAt: time('When it began').optional(),
+  attempt: uint.describe('The attempt number'),
+  worker: text.describe('The worker that ran the attempt').optional(),
+  startedAt: time('When the attempt began').optional(),
   failedAt: time('When it failed'),
   error: text.describe('Why it failed').optional(),
-  stack: text.describe('The name, the stack and the causes of the error').optional(),
+  stack: text.describe("The error's name, stack and causes").optional(),
 });
 
 const step = z.strictObject({
@@ -128,7 +128,7 @@ const step = z.strictObject({
   kind: z.enum([...STEP_KINDS, 'message']).describe('The kind of the step, or `message`'),
   attempt: uint.describe('The attempt that wrote the step').optional(),
   startedAt: time('When the step began, or the message arrived'),
-  finishedAt: time('Unless it is pending: when it finished').optional(),
+  finishedAt: time('When the step finished, unless pending').optional(),
   ...stored,
   number: uint.describe('The sequence number of the step or message, in order of first write').optional(),
   mark: z
@@ -200,10 +200,10 @@ const update = z.strictObject({
 
 const stats = z.strictObject({
   key,
-  waiting: uint.describe('The jobs that wait for a worker, or for their turn in a group'),
-  delayed: uint.describe('The jobs that wait for a time, or for a message'),
-  active: uint.describe('The jobs that are claimed'),
-  dead: uint.describe('The jobs that have no attempt left'),
+  waiting: uint.describe('Jobs waiting for a worker, or for their turn in a group'),
+  delayed: uint.describe('Jobs waiting for a time or a message'),
+  active: uint.describe('Jobs claimed by a worker'),
+  dead: uint.describe('Jobs with no attempts left'),
   schedules: uint.describe('The number of its schedules'),
   oldestAgeMs: uint.nullable().describe('How long the first job has been waiting; null if no job is waiting'),
   completed: uint.describe('The total number of jobs completed since the queue was created').optional(),
@@ -219,7 +219,7 @@ const stats = z.strictObject({
 
 const schedule = z.strictObject({
   name: text.describe('The name of the schedule'),
-  cron: text.describe('When its jobs are due'),
+  cron: text.describe('The cron expression'),
   timeZone: text.describe('The time zone of `cron`'),
   missed: z
     .enum(['once', 'skip'])
@@ -267,10 +267,10 @@ export const queueAnswers = {
     more: z.boolean().describe('True if jobs may remain, in which case you should repeat the request'),
   }),
   WaitAnswer: z.strictObject({
-    ready: z.boolean().describe('True if a claim is worth trying; false if `waitMs` has passed'),
+    ready: z.boolean().describe('True if a job may be available; false if `waitMs` has passed'),
   }),
   PollAnswer: z.strictObject({
-    updates: z.array(update).describe('Empty if `waitMs` has passed, or if a later poll has ended this one'),
+    updates: z.array(update).describe('Empty if `waitMs` has passed, or a later poll replaced this one'),
   }),
   SendAnswer: sent.extend({ revision }),
   QueueSettingsAnswer: settings,
@@ -282,23 +282,23 @@ export const queueAnswers = {
     result: text.describe('Its result, if the bytes are UTF-8').optional(),
     resultBase64: base64Field.describe('Its result in base64, if the bytes are not UTF-8').optional(),
     resultDropped: flag('True if the result was discarded because a quota was full'),
-    failures: z.array(failure).describe(`Its last ${JOB_FAILURES_MAX} failed attempts, the oldest first`),
+    failures: z.array(failure).describe(`The last ${JOB_FAILURES_MAX} failed attempts, oldest first`),
   }),
   StepsAnswer: z.strictObject({
     more: flag('With `journal`: true if more records are available'),
-    steps: z.array(step).describe('The steps and messages, in the order of their first writes'),
+    steps: z.array(step).describe('The steps and messages, in order of first write'),
     cursor,
   }),
   QueueAnswer: stats,
   QueuesAnswer: z.strictObject({
-    queues: z.array(stats).describe('The queues that the client may read, in the order of their keys'),
+    queues: z.array(stats).describe('The queues that the client can read, sorted by key'),
     cursor,
   }),
   JobsAnswer: z.strictObject({
     jobs: z
       .array(listedJob)
       .describe(
-        'Waiting jobs in the order of the queue, and delayed ones by their time. A page may be shorter than `limit`',
+        'Waiting jobs in queue order, and delayed jobs by due time. A page may be shorter than ' + '`limit`',
       ),
     cursor,
   }),

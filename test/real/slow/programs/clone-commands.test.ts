@@ -48,7 +48,7 @@ for (const [command, args] of Object.entries({
     write('client/build.mjs', "(await import('node:fs')).cpSync('.preparing', 'owner'); process.exit(1);");
     write('.preparing', String(process.pid));
     const { child, printed } = start(args);
-    await printed('Waiting for another process');
+    await printed('Waiting for another install');
     rmSync(path.join(cwd, '.preparing'));
     await child.ended;
     t.is(readFileSync(path.join(cwd, 'owner'), 'utf8'), String(child.pid));

@@ -115,7 +115,7 @@ onLinux('a second run replaces no file, and restarts no node', (t) => {
   for (const file of edited) t.is(machine.read(file), 'edited');
   t.is(machine.read('calls'), `${calls}systemctl daemon-reload\nsystemctl enable --now quorumkv\n`);
   machine.write('node1/node.key', 'another');
-  t.regex(machine.install(1), /has the key of another node/);
+  t.regex(machine.install(1), /has another node's key/);
 });
 
 onLinux('the service may write to the parent of the mount point, unless that is the root', (t) => {
@@ -138,7 +138,7 @@ onLinux('the service may write to the parent of the mount point, unless that is 
 onLinux('a wrong folder or user changes nothing', (t) => {
   const machine = new Machine(t);
   for (const folders of [[], [''], ['--help'], ['node1', 'node2'], ['node2']])
-    t.regex(machine.install(1, folders), /give the folder of one node/);
+    t.regex(machine.install(1, folders), /pass the folder of one node/);
   machine.write('node1/node.yaml', '/srv/trial/node1/node.pem');
   t.regex(machine.install(1), /without --local/);
   machine.provide('id', 'echo 1000');

@@ -45,7 +45,7 @@ test('a node that exits: its cause, and the command to start it again', async (t
   t.is(status, 1);
   const command = `npx kv-server --config ${file} --data-dir ${path.join(file, 'n1')}`;
   t.true(stdout.includes(`To start it again: ${command}\n`), stdout);
-  t.regex(stdout, /^n1 \| the log is printed here, since its file can't be written/m);
+  t.regex(stdout, /^n1 \| printing the log here, because its file can't be written/m);
 
   const data = path.join(folder, 'data');
   mkdirSync(data);
