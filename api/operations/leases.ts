@@ -27,7 +27,7 @@ export const LEASE_OPERATIONS = {
     method: 'POST',
     passesBursts: true,
     path: '/leases',
-    summary: 'Create a lease, to which keys can be attached',
+    summary: 'Create a lease that keys can be attached to',
     body: json<{ readonly ttlMs: number; readonly id?: string | undefined }>(),
     output: json<Pick<LeaseResponse, 'id' | 'ttlMs'>>(),
     statuses: [201],
@@ -64,7 +64,7 @@ export const LEASE_OPERATIONS = {
     ...CHANGE,
     method: 'DELETE',
     path: '/leases/{id}',
-    summary: 'Delete a lease with all of its keys',
+    summary: 'Delete a lease and all its keys',
     output: json<DeletePrefixResponse>(),
   },
   lock: {
@@ -78,7 +78,7 @@ export const LEASE_OPERATIONS = {
   unlock: {
     ...LOCK_CHANGE,
     path: '/unlock',
-    summary: 'Release a lock or a permit to the next waiter, or leave its queue',
+    summary: 'Release a lock or permit to the next waiter, or leave the queue',
     body: json<UnlockRequest>(),
     output: json<UnlockResponse>(),
   },

@@ -129,7 +129,10 @@ async function forward(
       if (sequence !== undefined && sequence.session.cluster !== cluster) {
         const next = await takeNumber();
         if (next === undefined || 'failure' in next)
-          return problem('no-leader', next?.failure.message ?? 'the new cluster refuses a session');
+          return problem(
+            'no-leader',
+            next?.failure.message ?? 'the new cluster rejected the session request',
+          );
         sequence.release();
         sequence = next;
         continue;

@@ -246,18 +246,10 @@ test('refused input: the line, the cause and the remedy', async (t) => {
     ['{"key":"/plain","mod_revision":3,"value":"text"}', 1, /export from etcd, but "key" is not base64/],
     ['{"header":{"revision":3},"kvs":[{"key":"YQ=="}],"count":1}', 1, /etcd response: use --from-etcd/],
     ['key,flags,value\na,0,cGcx\n', 2, /export from Consul, .* rename the column "value" to "valueBase64"/],
-    [
-      '{"key":"a","flags":null,"value":"cGcx"}',
-      1,
-      /"flags" is not a number, .* Consul .*"value" looks like/,
-    ],
+    ['{"key":"a","flags":null,"value":"cGcx"}', 1, /"flags" is not a number, .* Consul .*"value" looks like/],
     ['{"key":"a","flags":"x","value":"/wA="}', 1, /"flags" is not a number/],
     ['key,flags,value\na,,cGcx\n', 2, /"flags" is not a number/],
-    [
-      '{"key":"L2E=","mod_revision":null,"value":""}',
-      1,
-      /"mod_revision" is not a number, .* etcd .*"key"/,
-    ],
+    ['{"key":"L2E=","mod_revision":null,"value":""}', 1, /"mod_revision" is not a number, .* etcd .*"key"/],
     ['key,value,mod_revision\nYQ==,,3\n', 2, /export from etcd, .* import it as JSON/],
     [
       '{"key":"a","value":"cGcx","valueEncoding":"base64"}',
