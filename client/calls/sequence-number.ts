@@ -124,9 +124,9 @@ export class SequenceNumber {
   }
 
   /**
-   * The same number, for a write that undoes this one, whose outcome is unknown. The session
-   * applies only the first to arrive. So either this write never takes effect, or the other is
-   * refused, and then follows it under a new number.
+   * Returns the same number, for a write that undoes this write of unknown outcome. The session
+   * applies only the first of the two to arrive. So either this write never takes effect, or the
+   * undo is refused and then resent under a new number.
    */
   reuse(): SequenceNumber {
     return new SequenceNumber(this.session, this.number, true);
@@ -137,7 +137,7 @@ export class SequenceNumber {
     return `${this.session.clientId}/${this.number}/${Math.min(this.session.lowest, this.number)}`;
   }
 
-  /** One more `release` is needed, by another call that is part of the same write. */
+  /** Adds a holder: another call that is part of the same write, and must also call `release`. */
   retain(): void {
     this.#holders += 1;
   }

@@ -192,7 +192,8 @@ function holdLease<V>(
   };
   const revoke = async (signal?: AbortSignal): Promise<number> => {
     isRevoked = true;
-    // A restored cluster may have it too. Its id is random, and so not that of another lease.
+    // The revocation isn't pinned to a cluster, because a cluster restored from a backup may have
+    // this lease too. Lease ids are random, so it can't hit another lease.
     const revoked = revokeLease(unpinned, id, 'idempotent', { signal });
     unpinned.followRelease(revoked, revokeAtClose);
     try {

@@ -15,7 +15,7 @@ export interface Principal {
   readonly level?: Rights;
   /** Another node, which is exempt from the rate limit. */
   readonly isPeer?: boolean;
-  /** Those that replace the settings of the same names. */
+  /** This user's own limits, which override the node's settings of the same names. */
   readonly limits?: UserLimits;
   /** When the token of a login expires, in Unix time; other credentials don't expire. */
   readonly expiresMs?: number;

@@ -1,26 +1,30 @@
 /**
- * Counts the rows that one read gets from the state, and lets it take turns. The store asks before
- * each access, so no kind of read needs an estimate of its own.
+ * Counts the rows that one read gets from the state, and makes the read wait for admission slots.
+ * The store asks before each access, so no kind of read needs its own estimate.
  *
- * For example, a page of 10 keys reads 11 rows, and takes no turn. At an earlier revision, the same
- * page may have to pass 20,000 newer keys. It then takes 20 turns, and counts as 200 operations.
+ * For example, a page of 10 keys reads 11 rows, and needs no slot. At an earlier revision, the same
+ * page may have to skip 20,000 newer keys. It then takes 20 slots, one after another, and counts as
+ * 200 operations.
  */
 
 import type { RowMeter } from '../../store/queries.js';
 import { PAGE_ROWS, calculateScanCost } from './cost.js';
 
-/** So many rows cost less than their request. A read gets them without a turn, or beyond one. */
+/**
+ * This many rows cost less than the request itself, so a read gets them without a slot, or on top
+ * of one.
+ */
 const FREE_ROWS = 32;
-/** A turn is for at least this many rows, so that many short accesses share one. */
+/** A slot covers at least this many rows, so that many short accesses share one. */
 export const SLOT_ROWS_MIN = 100;
 
-/** Ends a turn, given what it has cost. */
+/** Releases a slot, and reports what it has cost. */
 export type ReleaseSlot = (cost: number) => void;
 
 export interface ReadSlots {
-  /** Waits until the tenant may begin a further read that takes turns. */
+  /** Waits until the tenant may begin another read that needs slots. */
   begin(): Promise<ReleaseSlot>;
-  /** Waits for a turn to read this many rows. Rejects if nobody waits for the result. */
+  /** Waits for a slot to read this many rows. Rejects if nobody waits for the result. */
   take(rows: number): Promise<ReleaseSlot>;
   /** For the tenant's limits. */
   charge(rows: number): void;
@@ -28,13 +32,13 @@ export interface ReadSlots {
 
 export class ReadMeter implements RowMeter {
   readonly #slots: ReadSlots;
-  /** What was read since the current turn began, and what it may read. */
+  /** What has been read in the current slot, and how many rows the slot allows. */
   #rows = 0;
   #bytes = 0;
   #rowsMax = 0;
   #endRead: ReleaseSlot | undefined;
   #releaseSlot: ReleaseSlot | undefined;
-  /** Accesses that run side by side wait for the same turn. */
+  /** Concurrent accesses wait for the same slot. */
   #nextSlot: Promise<void> | undefined;
   #isOver = false;
 

@@ -1,16 +1,19 @@
 /**
- * Spreads work on large payloads over several turns of the event loop. Clients choose the size, and
- * a leader that blocks for an election timeout is replaced.
+ * Spreads work on large payloads over time slices, one per event loop iteration. Clients choose the
+ * size, and a leader that blocks for an election timeout is replaced.
  */
 
-/** A turn starts no more of this work after this time. */
+/** A slice starts no more work after this time. */
 const SLICE_MS_MAX = 10;
-/** The same while tenants share the node, since the small call of another takes several turns. */
+/**
+ * The limit while tenants share the node: even a small call of another tenant needs several event
+ * loop iterations.
+ */
 const SHARED_SLICE_MS_MAX = 1;
 /** Smaller payloads are handled at once. */
 const LARGE_BYTES = 64 * 1024;
 
-/** Runs the work now, or in a later turn. */
+/** Runs the work now, or in a later slice. */
 export type TimeSlicer = <T>(work: () => T) => T | Promise<T>;
 
 /** For work on large payloads. */
@@ -26,9 +29,9 @@ export const timeSlicedShared = createTimeSlicer(SHARED_SLICE_MS_MAX);
 export const timeSlicedStart = createTimeSlicer();
 
 /**
- * Like `timeSlicedStart` for requests of HTTP/1.1. Only the first of a turn starts at once. The
- * others start together after all sockets are read, since code runs faster without system calls in
- * between. On 64 connections, that gives about a tenth more requests a second.
+ * Like `timeSlicedStart` for requests of HTTP/1.1. Only the first request of a slice starts at
+ * once. The others start together after all sockets are read, since code runs faster without system
+ * calls in between. On 64 connections, that gives about a tenth more requests a second.
  */
 export const timeSlicedRequest = createTimeSlicer(SLICE_MS_MAX, { gathers: true });
 
@@ -45,10 +48,10 @@ export function timeSlicedIfLarge<T>(length: number, work: () => T, queue = time
   return isLarge(length) ? queue(work) : work();
 }
 
-/** A queue that runs work in order: now, or in a later turn if this one has used up its time. */
+/** A queue that runs work in order: now, or in a later slice if this one has used up its time. */
 function createTimeSlicer(sliceMsMax = SLICE_MS_MAX, { gathers = false } = {}): TimeSlicer {
   const waiting: (() => void)[] = [];
-  /** The end of this turn's time; undefined before its first work. */
+  /** When the current slice ends; undefined before its first work. */
   let endMs: number | undefined;
 
   function hasTime(): boolean {
@@ -84,8 +87,8 @@ function createTimeSlicer(sliceMsMax = SLICE_MS_MAX, { gathers = false } = {}): 
 const CHUNK_CHARS = 64 * 1024;
 
 /**
- * Like `JSON.stringify(build())`, but over several turns. Any iterable becomes an array, whose
- * elements are requested one by one.
+ * Like `JSON.stringify(build())`, but over several time slices. Any iterable becomes an array,
+ * whose elements are requested one by one.
  */
 export async function stringifyInSlices(build: () => object | string, queue = timeSliced): Promise<Buffer> {
   const texts = textsOf(await queue(build));

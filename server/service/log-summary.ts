@@ -12,8 +12,8 @@ export async function summarizeLog(
   limit: number,
 ): Promise<LogEntrySummary[]> {
   const lines: LogEntrySummary[] = [];
-  // Later entries may still be replaced, and earlier ones removed meanwhile. One at a time, since
-  // each may be large.
+  // The entries are read one at a time, since each may be large. Entries after the applied index
+  // may still be replaced, and the oldest ones may be compacted during the loop.
   for (let at = node.appliedIndex; lines.length < limit && at >= node.state.log.firstIndex; at -= 1) {
     if (node.isStopped) throw shuttingDown();
     const [entry] = await new Promise<readonly Entry[]>((resolve) => logStore.read(at, at, 0, resolve));

@@ -1,4 +1,4 @@
-/** The order of the operations of a pipeline on their keys. */
+/** Keeps the operations of a pipeline in order per key. */
 
 import type { OrderKeys } from '../../api/failed-keys.js';
 import type { PipelineOp } from './service.js';
@@ -13,7 +13,7 @@ export function orderKeysOf(op: PipelineOp): OrderKeys {
   return keys;
 }
 
-/** Whether it is a transaction whose result may hold values. */
+/** Whether `op` is a transaction whose result may contain values. */
 export function returnsValues(op: PipelineOp): boolean {
   return (
     !('key' in op) &&
@@ -35,9 +35,9 @@ export interface PlacedOp {
 }
 
 /**
- * The operations of each round, in order: for each key, a run of reads or of writes. An operation
- * with a range has a round of its own. So has a transaction that returns values, whose size is
- * known only afterwards.
+ * Splits a pipeline into rounds that run one after another. In a round, each key is either only
+ * read or only written. An operation on a range gets a round of its own. So does a transaction that
+ * returns values, because their size is known only after it has run.
  */
 export function splitIntoRounds(ops: readonly PipelineOp[]): PlacedOp[][] {
   const isAlone = (op: PipelineOp): boolean =>
@@ -66,12 +66,12 @@ export function splitIntoRounds(ops: readonly PipelineOp[]): PlacedOp[][] {
 }
 
 /**
- * Cuts a round into pieces that may run in any order, since no two name the same key. A piece ends
- * as soon as that is possible after `size` operations.
+ * Cuts a round into pieces that share no key, and so may run in any order. A piece ends at the
+ * first possible point after `size` operations.
  */
 export function cutIntoPieces(round: readonly PlacedOp[], size: number): (readonly PlacedOp[])[] {
   if (round.length <= size) return [round];
-  // An operation with a range has a round of its own.
+  // No operation here is on a range, since those get rounds of their own.
   const keysAt = round.map(({ op }) => orderKeysOf(op));
   const lastAt = new Map<string, number>();
   keysAt.forEach((keys, at) => {

@@ -30,7 +30,8 @@ export class BlockedCommits {
     this.#commit = log.commit;
     this.#matched = matched ?? 0;
     if (now - this.#sinceTick < this.#timeoutTicks) return false;
-    // The follower's disk may be merely slow, and the unreachable voters down.
+    // Stepping down may not help: the follower's disk may be merely slow, and the unreachable
+    // voters down. So wait twice as long the next time.
     this.#timeoutTicks *= 2;
     return true;
   }

@@ -1,7 +1,7 @@
 /**
- * On the leader: decides which schedules step when. Those under one quota, or else those of one
- * queue, form a group, and the groups take turns. Once a job is refused, as at a full quota, its
- * group rests, and only one of its schedules is tried each second.
+ * Runs due schedules on the leader. Schedules under the same quota form a group; without a quota,
+ * those of the same queue do. Groups are served round-robin. When a job is refused, as by a full
+ * quota, its group **rests**: only one of its schedules is tried each second.
  */
 
 import { splitKey } from '../../../state-machine/queues/layout.js';
@@ -11,17 +11,17 @@ import { SET_BACK_MS_MAX, rewindSchedules, stepSchedule, type ScheduleParts } fr
 
 /** A job is late by at most this interval plus one commit. */
 const EVERY_MS = 200;
-/** Nothing reports that the wall clock was set, so the leader sleeps no longer than this. */
+/** The longest sleep of the leader, which gets no event when the wall clock is set. */
 const SLEEP_MS_MAX = 10_000;
 const SCHEDULES_AT_ONCE = 32;
-/** The schedules of one group that step before the index is read again. */
+/** How many schedules of one group run before the index of due schedules is read again. */
 const GROUP_SCHEDULES_MAX = 128;
 const RETRY_EVERY_MS = 1000;
-/** A full disk makes every group rest. */
+/** Limits the retries per second, since a full disk makes every group rest. */
 const RETRIED_GROUPS_MAX = 4;
 
 interface DueGroup {
-  /** The earliest ones. */
+  /** The keys of the group's earliest due schedules. */
   readonly keys: string[];
   count: number;
 }
@@ -34,18 +34,23 @@ interface DueSchedule {
 /** The schedules that are due, and can't add their jobs. */
 export interface BlockedSchedules {
   readonly count: number;
-  /** That of one of their groups. */
+  /** The prefix of one of the blocked groups. */
   readonly prefix: string;
 }
 
 export class ScheduleRunner {
   readonly #parts: ScheduleParts;
-  /** By prefix, as of the last run. */
+  /** The groups with due schedules by prefix, as of the last run. */
   #due = new Map<string, DueGroup>();
-  /** The refusals of each resting group. The one that has rested longest comes first. */
+  /**
+   * The number of refusals of each resting group. The group that has rested longest comes first.
+   */
   readonly #resting = new Map<string, number>();
   #retryAtMs = 0;
-  /** The latest time of day of this leader. A new one can't know those of the others. */
+  /**
+   * The latest time of day that this node has seen as the leader. It starts at infinity, so that a
+   * new leader always checks for schedules that ran ahead under an earlier one.
+   */
   #latestMs = Infinity;
 
   /** Runs until the node stops. */
@@ -75,7 +80,7 @@ export class ScheduleRunner {
       const nowMs = node.store.calendarMs();
       this.#due = firstAt > nowMs ? new Map<string, DueGroup>() : await this.#findDue(firstAt, nowMs);
       const hasStepped = await this.#step([...this.#planRetries(), ...this.#planDue()], nowMs);
-      // Not by the calendar: a jump back may not last.
+      // Not `calendarMs`, which is held back while the clocks disagree, perhaps only briefly.
       await this.#rewind(Math.floor(node.store.timeOfDayMs()));
       if (hasStepped && [...this.#due.values()].some(({ count }) => count > GROUP_SCHEDULES_MAX)) continue;
       const nextAt = firstAt > nowMs ? firstAt : await node.store.queues.nextScheduleAt(nowMs + 1);
@@ -109,7 +114,7 @@ export class ScheduleRunner {
     return groups;
   }
 
-  /** Another schedule of the group each time, since a smaller job may fit. */
+  /** Picks another schedule of each resting group every time, since a smaller job may fit. */
   #planRetries(): DueSchedule[] {
     for (const prefix of this.#resting.keys()) if (!this.#due.has(prefix)) this.#resting.delete(prefix);
     const logTimeMs = this.#parts.node.logTimeMs();
@@ -129,10 +134,11 @@ export class ScheduleRunner {
       .sort((a, b) => a.rank - b.rank);
   }
 
-  /** Resolves with whether a schedule has moved on. */
+  /** Resolves with whether any schedule has advanced to its next time. */
   async #step(schedules: readonly DueSchedule[], nowMs: number): Promise<boolean> {
     const refused = new Set<string>();
-    // A few late schedules catch up with no more work than many punctual ones make.
+    // If few schedules are due, each may serve several missed times at once. The total stays within
+    // `SCHEDULES_AT_ONCE` jobs.
     const timesMax = Math.max(1, Math.floor(SCHEDULES_AT_ONCE / schedules.length));
     let hasStepped = false;
     const take = async ({ prefix, key }: DueSchedule): Promise<void> => {

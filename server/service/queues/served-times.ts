@@ -1,7 +1,9 @@
 /**
- * The due times of a schedule that have had their jobs, as spans without a gap. The latest one
- * would not do: after a clock that was a year ahead is corrected, the times of that year need their
- * jobs, except those that the wrong clock has served.
+ * Records which due times of a schedule have had their jobs, as spans of consecutive times.
+ *
+ * The latest served time alone would not be enough. Say that the clock was a year ahead for a day,
+ * and is then corrected. The due times of the coming year still need their jobs, except for those
+ * of that one day.
  */
 
 import {
@@ -11,7 +13,10 @@ import {
 } from '../../../state-machine/queues/records.js';
 import type { DueTimes } from './cron.js';
 
-/** A release before 0.6.0 notes only the latest time, and repeats none within this time before. */
+/**
+ * Releases before 0.6.0 record only the latest served time. This much time before it counts as
+ * served too.
+ */
 const OLDER_SPAN_MS = 3 * 3_600_000;
 
 export function listServed({ served, lastAt }: ScheduleRecord): readonly TimeSpan[] {
@@ -22,7 +27,7 @@ export function isServed(served: readonly TimeSpan[], dueAt: number): boolean {
   return served.some(([from, to]) => from <= dueAt && dueAt <= to);
 }
 
-/** That due time, or else the next one that has had no job. */
+/** Returns `dueAt`, or, if it has been served, the next due time that has not. */
 export function skipServed(
   served: readonly TimeSpan[],
   times: DueTimes,
@@ -34,7 +39,10 @@ export function skipServed(
   );
 }
 
-/** With too many spans, it closes the shortest gap, if possible one that lies in the past. */
+/**
+ * Adds `dueAt` to the spans. If that makes too many, the two closest spans are joined, preferably
+ * in the past.
+ */
 export function addServed(served: readonly TimeSpan[], times: DueTimes, dueAt: number): readonly TimeSpan[] {
   const before = served.filter(([, to]) => to < dueAt);
   const last = before.at(-1);

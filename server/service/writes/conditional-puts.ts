@@ -32,7 +32,7 @@ export interface ConditionalPut {
   readonly set: SetCommand;
 }
 
-/** Undefined unless the command has that form, and names no other key. */
+/** Recognizes "if the key has this revision, put it, else get it" on a single key. */
 export function matchConditionalPut(txn: Command): ConditionalPut | undefined {
   if (txn.op !== 'compare-txn' || txn.session !== undefined) return undefined;
   const [[compare], [put]] = [txn.compares, txn.then];
@@ -41,7 +41,7 @@ export function matchConditionalPut(txn: Command): ConditionalPut | undefined {
   const { op, key, value, lease, ...options } = put;
   if (value === undefined || lease === 'kept' || Object.keys(options).length > 0) return undefined;
   const namesKey = (part: object): boolean => 'key' in part && part.key === key;
-  // Quotas and size limits count the writes of both branches.
+  // The else branch may only read, since quotas and size limits count the writes of both branches.
   if (!namesKey(compare) || !txn.else.every((one) => one.op === 'get' && namesKey(one))) return undefined;
   const etcdRevision = Number(compare.operand);
   const set = { op, key, value, ifRevision: indexOfRevision(etcdRevision) };
@@ -67,7 +67,8 @@ export class ConditionalPuts {
     try {
       if (await this.#isLikelyToSucceed(put, deadline)) {
         const [decision] = await propose(this.#parts, [put.set], deadline, context);
-        // After an error, the set may have been applied, and the transaction would deny that.
+        // After an error, the set may have been applied. Don't fall back to the transaction, which
+        // would then report a failed compare.
         if (decision === undefined || decision instanceof ServiceError) return decision;
         if (decision.status !== 'revision-mismatch') return toTxnResult(put, decision);
       }
@@ -77,7 +78,10 @@ export class ConditionalPuts {
     }
   }
 
-  /** Of several calls on one key, all but one would fail as sets, and take a second entry. */
+  /**
+   * Requires that the key has the expected revision here, and that no other call on it is in
+   * flight. Of several such calls, all but one would fail as sets, and need a second entry.
+   */
   async #isLikelyToSucceed(
     { set: { key }, etcdRevision }: ConditionalPut,
     deadline: Deadline,

@@ -110,7 +110,8 @@ export function* convertKey(queue: QueueKeys, state: JobState, key: string): Row
   yield* queue.remove(key);
   const target = yield* queue.find(queue.keyIn('records', job.id));
   const other = target.record && (yield* readStoredJob(queue.workingSet, job.id, target.record));
-  // A kept id gives way, as it does when an export of the present layout is imported.
+  // If the id already belongs to a job, drop this record. If the id is only kept after its job has
+  // ended, this job replaces it, as in an import.
   if (other !== undefined && (other.hasValueKey === true || other.value !== undefined)) {
     if (other.hasValueKey !== true) yield* queue.remove(queue.keyIn('jobs', job.id));
     return false;

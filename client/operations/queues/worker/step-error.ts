@@ -1,4 +1,7 @@
-/** The error of a step as JSON. Every run gets it from that, so a `catch` decides alike in all. */
+/**
+ * Converts a step's error to JSON and back. Every run, even the first, gets the error rebuilt from
+ * that JSON, so that a `catch` in the handler behaves the same in all runs.
+ */
 
 import { JOB_ERROR_LENGTH_MAX } from '../../../../api/queues.js';
 import { isUnrecoverable, UnrecoverableError } from '../unrecoverable-error.js';

@@ -33,7 +33,10 @@ export class Waits {
   readonly #unstored: (NewRecord & { readonly kind: StepKind })[] = [];
   readonly #calls: ReadonlyMap<string, Call>;
   readonly #onBackoffEnd: (call: Call) => void;
-  /** The next look counts from the end of the last, or slow reads would leave no turn between. */
+  /**
+   * When the last poll ended. The next one is timed from here, or slow polls would run back to
+   * back.
+   */
   #updatedMs = 0;
   #isUpdating = false;
 
@@ -118,7 +121,10 @@ export class Waits {
     else await journal.write(ends);
   }
 
-  /** Timers end in turn, and each before the messages that the cluster has put after it. */
+  /**
+   * Orders the waits: timers by their time, and each timer before the messages that arrived after
+   * it.
+   */
   #sort(waits: Wait[]) {
     let next = Infinity;
     const latestFirst = waits.sort((a, b) => a.until - b.until).reverse();
