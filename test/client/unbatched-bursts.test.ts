@@ -133,7 +133,7 @@ test('a burst slows down for a node that cannot answer 128 requests within an at
   t.deepEqual(await settle(repeat((prefix) => kv.list({ prefix }).next())), ['ok']);
 });
 
-longTest('a burst does not slow down for a long round trip alone', async (t) => {
+longTest('a long round trip without overload does not make the client throttle a burst', async (t) => {
   const { kv, line, settle } = await setUp({ timeoutMs: 1000, retry: { attemptTimeoutMs: 180 } });
   await settle([kv.count()]);
   t.deepEqual(

@@ -54,7 +54,7 @@ test('a client of the handler keeps its locks and claims, over any number of res
   for (let runs = 0; runs < 2; runs += 1) t.deepEqual(await run(dataDir, 'local'), TAKEN);
 });
 
-test('so does a client of a port that the node has had in between', async (t) => {
+test('a restart keeps the locks and claims of a client that came through a port', async (t) => {
   const dataDir = temporaryTarget(t).location;
   const program = `const { startNode } = await import('quorumkv/node');
     await (await startNode(${JSON.stringify({ raft: { nodeID: 'a', dataDir } })})).stop();`;
@@ -66,7 +66,7 @@ test('so does a client of a port that the node has had in between', async (t) =>
   t.deepEqual(await run(dataDir, 'local'), TAKEN);
 });
 
-test('so does a process that has stopped its node, and still runs', async (t) => {
+test('a restart keeps the locks of a process that has stopped its node but still runs', async (t) => {
   const dataDir = temporaryTarget(t).location;
   const node = await startNode({ raft: { nodeID: 'a', dataDir } });
   await node.kv.lock('locks/one', { ttlMs: 3_600_000 });

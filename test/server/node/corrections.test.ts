@@ -190,7 +190,7 @@ test('jobs that are due together keep their order, over several rounds of the sw
   t.deepEqual(await ids('waiting'), parts);
 });
 
-test('dates and durations are listed and fall due in one order', async (t) => {
+test('jobs with a delay and jobs with a date are listed and become due in one common order', async (t) => {
   const { enqueue, skew, settle, boot, ids } = await start(YEAR_MS);
   const jobs = Array.from({ length: 40 }, (_, at) => ({ id: `j${at}`, delayMs: (at + 1) * HOUR_MS }));
   await enqueue(...jobs.filter((_, at) => at % 3 === 0));
