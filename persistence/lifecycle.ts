@@ -1,6 +1,6 @@
 /**
- * Tracks the operations in flight of a store and whether it has failed. The first failure is final:
- * it is reported once, and nothing is started or called back after it.
+ * Tracks a store's operations in flight, and whether the store has failed. The first failure is
+ * final: it is reported once, and nothing is started or called back after it.
  */
 
 import { storageError, type Fatal } from './errors.js';

@@ -80,7 +80,7 @@ export interface RecoveredLog {
    * + 1`. Empty for an empty log.
    */
   readonly termRuns: readonly Position[];
-  /** `base.index` for an empty log. */
+  /** The index of the last entry; `base.index` if the log is empty. */
   readonly lastIndex: Index;
   /** The newest entries up to `lastIndex`, bounded by the option `tailBytesMax`. */
   readonly tail: readonly Entry[];

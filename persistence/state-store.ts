@@ -27,11 +27,14 @@ export interface Applied extends Position {
 
 export interface StateBatch {
   /**
-   * Its index must be above that of the previous batch, its term not below. `write` throws
-   * otherwise.
+   * The index must be above that of the previous batch, and the term must not be lower. Otherwise
+   * `write` throws.
    */
   readonly applied: Applied;
-  /** The batch may have the index of the previous one, whose last entry it continues. */
+  /**
+   * True if this batch continues the last entry of the previous batch, and so may have the same
+   * index.
+   */
   readonly isContinued?: boolean;
   /**
    * Applied after `deletes`; the last one of a key wins. `isNew` is a hint that saves work: the
@@ -52,8 +55,8 @@ export interface Range {
   readonly lte?: RowKey;
   readonly reverse?: boolean;
   /**
-   * The maximum number of entries. The result also ends with the entry by which keys and values
-   * reach `bytesMax`, so it exceeds that by less than one entry.
+   * The maximum number of entries. The result also ends once its keys and values reach `bytesMax`,
+   * so it exceeds that size by less than one entry.
    */
   readonly limit: number;
   readonly bytesMax: number;
@@ -98,7 +101,7 @@ export interface StateView {
    * values reach `bytesMax`. An empty result means the end.
    */
   next(bytesMax: number, done: (rows: readonly StateRow[]) => void): void;
-  /** The view can't be used any more (it throws). */
+  /** Closes the view. Any later use of it throws. */
   close(done: () => void): void;
 }
 
@@ -129,7 +132,9 @@ export const VIEWS_MAX = 8;
  * wrappers copy them with the spread operator.
  */
 export interface StateStore {
-  /** The position at opening. It is not updated: the node keeps its own. */
+  /**
+   * The applied position when the store was opened. It is never updated: the node tracks its own.
+   */
   readonly recovered: Applied;
 
   /**

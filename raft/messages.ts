@@ -110,7 +110,7 @@ export interface SnapshotChunk {
   /** Identifies the file by its content. */
   readonly snapshotId: string;
   readonly bytesTotal: number;
-  /** Its offset in the file. */
+  /** The chunk's offset in the file. */
   readonly offset: number;
   /** An empty chunk offers the file. The response then gives the offset to start from. */
   readonly data: Uint8Array;

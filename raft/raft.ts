@@ -43,7 +43,7 @@ export type Refusal = 'not-leader' | 'overloaded' | 'transferring';
 export type ProposeResult = { readonly term: Term; readonly firstIndex: Index } | Refusal;
 
 export class Raft {
-  /** For checks and status; only the functions in this folder change it. */
+  /** Exposed for checks and status. Only the functions in this folder change the state. */
   readonly state: Readonly<RaftState>;
   readonly #state: RaftState;
 
@@ -219,7 +219,7 @@ export class Raft {
     traceReady(state);
     traceResponses(state, pendingAppend.messages);
     if (pendingAppend.hardState !== undefined) onOwnVoteDurable(state, pendingAppend.hardState);
-    // What a leader wrote in its own term counts as its own acknowledgement.
+    // A leader's own durable write of entries from its term counts as its acknowledgement.
     if (state.current.role === 'leader' && pendingAppend.last.term === state.term)
       traceReceived(state, ownAck(state, pendingAppend.last.index));
     advanceCommit(state);

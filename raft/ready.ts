@@ -37,7 +37,8 @@ export interface CommittedEntries {
   readonly from: Index;
   readonly to: Index;
   /**
-   * Undefined: no longer in memory; `from`..`to` must be read from disk, and may be a long range.
+   * Undefined if the entries are no longer in memory. The range `from`..`to` must then be read from
+   * disk, and may be long.
    */
   readonly entries: readonly Entry[] | undefined;
 }

@@ -112,8 +112,8 @@ export function traceSent(state: RaftState, message: Message): void {
 }
 
 /**
- * Responses are recorded when they are sent: then everything that they promise is durable, and a
- * `Ready` was recorded.
+ * Responses are traced when they are sent. By then, everything that they promise is durable, and
+ * their `Ready` has been traced.
  */
 export function traceResponses(state: RaftState, messages: readonly Message[]): void {
   if (state.options.trace === undefined) return;

@@ -6,7 +6,10 @@
 /** A slice may pin a buffer of at most this many times its own size. */
 const KEPT_FACTOR_MAX = 4;
 
-/** For bytes that outlive their request: copies them if they are a small part of their buffer. */
+/**
+ * Copies bytes that outlive their request if they are a small part of a buffer, so that they don't
+ * keep the whole buffer alive.
+ */
 export function unshare<Bytes extends Uint8Array>(bytes: Bytes): Bytes | Buffer {
   if (bytes.buffer.byteLength <= KEPT_FACTOR_MAX * bytes.length) return bytes;
   // `Buffer.from` would return another slice of the pool.

@@ -12,8 +12,8 @@ interface Sample {
 }
 
 /**
- * Beyond this many samples, every second one is dropped, which makes estimates less precise. Even,
- * so that the newest one is kept.
+ * Beyond this many samples, every second one is dropped, which makes estimates less precise. The
+ * number is even, so that the newest sample is kept.
  */
 const SAMPLES_MAX = 1024;
 

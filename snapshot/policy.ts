@@ -23,7 +23,9 @@ export interface Growth {
  * §5.1.2; a fifth of all written data is then snapshots.
  */
 const GROWTH_FACTOR = 4;
-/** The log exceeds the state by no more than this, since a node reads all of it at its start. */
+/**
+ * The log may exceed the state by at most this size, since a node reads the whole log at startup.
+ */
 const GROWTH_BYTES_MAX = 2 * 1024 ** 3;
 
 /**
@@ -41,9 +43,9 @@ export function isSnapshotDue(growth: Growth): boolean {
 }
 
 export interface SpaceGain {
-  /** What a new snapshot replaces: the last one, and the log since. */
+  /** The size of what a new snapshot replaces: the last snapshot, and the log after it. */
   readonly replacedBytes: number;
-  /** The probable size of the new one. */
+  /** The probable size of the new snapshot. */
   readonly expectedBytes: number;
   /** Free space beyond `limits.freeBytes`; negative if less is free. */
   readonly spareBytes: number;
@@ -146,9 +148,9 @@ export interface Follower {
 }
 
 /**
- * The positions of followers that can still catch up with the log. Truncating it before them would
- * require a whole snapshot for each, and then another, if restoring takes longer than the interval
- * of snapshots.
+ * The positions of followers that can still catch up from the log. If the log were truncated past
+ * them, each would need a whole snapshot, and then another one if restoring takes longer than the
+ * interval between snapshots.
  */
 export function retainedIndexes(
   followers: readonly Follower[],

@@ -125,7 +125,9 @@ export class ScratchState {
     return this.#call((done) => this.#storage.state.getMany(rows, done));
   }
 
-  /** The rows of a range, in order and page by page: a promise for each row costs too much. */
+  /**
+   * The rows of a range, in order. They come in pages, since a promise per row would be too slow.
+   */
   async *scan(bounds: Pick<Range, 'gte' | 'lt'>): AsyncGenerator<readonly StateRow[]> {
     for (let range: Range = { ...bounds, ...PAGE }; ;) {
       const { entries, more } = await this.#call<Scan>((done) => this.#storage.state.scan(range, done));

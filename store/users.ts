@@ -48,7 +48,7 @@ export function followUsers(state: SharedState, listener: AuthListener): void {
   });
 }
 
-/** They are copies, since a restore reuses its buffers. */
+/** Returns copies of the records, since a restore reuses its buffers. */
 export function findAuthRecords(rows: RowChanges['puts']): AuthRecord[] {
   const records: AuthRecord[] = [];
   for (const [row, stored] of rows)

@@ -1,6 +1,6 @@
 /**
- * Consecutive calls on a queue are sent as one operation with many jobs. That is one command for
- * the cluster, with the sequence number of the first call.
+ * Consecutive calls on a queue are sent as one operation with many jobs. The cluster applies that
+ * operation as one command, under the sequence number of the first call.
  */
 
 import { asBatchRefusal, badResponse, type CallResponse } from '../transport/response.js';
@@ -63,7 +63,7 @@ export class JobGroup implements SharedOperation {
   }
 }
 
-/** Whether the job of a call may be sent in one operation with that of the call before it. */
+/** Whether `call` may put its job into the same operation as the call before it. */
 export function mayShareOperation(earlier: BatchedCall, call: BatchedCall): boolean {
   if (earlier.jobGroup !== undefined) return call.jobGroup === earlier.jobGroup;
   if (!earlier.mayGroup || !call.mayGroup) return false;

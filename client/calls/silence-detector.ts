@@ -81,7 +81,7 @@ export class SilenceDetector {
     this.#connectionsMax = platform.connectionsPerNodeMax ?? Infinity;
   }
 
-  /** Sends a request. If it is repeatable and its node goes silent, it fails as a timeout. */
+  /** Sends a request. A repeatable request fails as a timeout if its node goes silent. */
   async guard<T extends Target, R extends Result>(request: T, send: (request: T) => Promise<R>): Promise<R> {
     const node = this.#getNode(request.origin);
     const mayEndEarly = request.isRepeatable === true && this.#retry.leavesSilentNodes;
@@ -148,7 +148,7 @@ export class SilenceDetector {
     const startMs = this.#clock.nowMs();
     void this.#probe(node).then((answer) => {
       if (answer.kind !== 'response') return;
-      // A node that is slow to answer a probe gets its next one later.
+      // The longer a node takes to answer a probe, the later it gets the next probe.
       node.responseTime.recordProbe(this.#clock.nowMs() - startMs);
       this.#restart(node);
       this.#recordLeader(node, answer.headers);

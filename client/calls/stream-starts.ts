@@ -17,7 +17,9 @@ type Overtaker = Promise<bigint | undefined>;
 export class StreamStarts {
   /** Pending starts and waiting writes, in call order. The first item is always a pending start. */
   readonly #queue = new LinkedList<Promise<unknown> | (() => void)>();
-  /** For the read of each pending start: the writes that have not waited for it. */
+  /**
+   * Maps the read of each pending stream start to the writes that have not waited for that read.
+   */
   readonly #pending = new Map<Promise<unknown>, Overtaker[]>();
 
   get isPending(): boolean {

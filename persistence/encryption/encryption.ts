@@ -5,9 +5,9 @@ import { derivedKey, writeDataKey } from './data-key.js';
 import { wrappingKey, type WrappingKey } from './key-ring.js';
 
 export class Encryption {
-  /** For log and state. */
+  /** Encrypts the log and the state. */
   readonly aead: Aead;
-  /** For the files of snapshots, and for their names. */
+  /** The keys for the contents of snapshot files, and for their names. */
   readonly snapshots: { readonly data: WrappingKey; readonly names: Uint8Array };
   readonly #dataDir: string;
   readonly #key: Uint8Array;
@@ -34,7 +34,9 @@ export class Encryption {
     return writeDataKey(directory, this.#key, this.#masterKey);
   }
 
-  /** Wraps the data key with another master key. If it throws, the previous one stays valid. */
+  /**
+   * Wraps the data key with another master key. If that fails, the previous master key stays valid.
+   */
   async rotate(masterKey: WrappingKey): Promise<void> {
     await writeDataKey(this.#dataDir, this.#key, masterKey);
     this.#masterKey = masterKey;

@@ -1,4 +1,4 @@
-/** The index from each row to where its latest version is. It exists in memory only. */
+/** Maps each row to the location of its latest version. This index exists only in memory. */
 
 import { BTree } from '../btree.js';
 import type { PageRows, RowName } from './pages.js';
@@ -115,7 +115,7 @@ export class PageTable {
     return pages;
   }
 
-  /** Call it for the oldest pages, once they have no current rows left. */
+  /** Retires the oldest pages. Call it once they have no current rows left. */
   retire(pages: readonly Page[]): void {
     this.#retirements += 1;
     for (const page of pages) {

@@ -26,7 +26,7 @@ const ROW_OVERHEAD_BYTES = 128;
 const PAGES_PER_TURN = 16;
 /** Pages are cleaned in steps of twice this size. */
 const CLEAN_STEP_BYTES = 512 * 1024;
-/** A sync cleans only a state of at most this size, since it may have to write all of it again. */
+/** A sync cleans the state only up to this size, since cleaning may rewrite all of it. */
 const CLEAN_LIVE_BYTES_MAX = 16 * 1024 * 1024;
 const CLEAN_STEPS_MAX = 64;
 /**
@@ -50,7 +50,7 @@ interface WriterParts {
 /** Its methods must be called one at a time. */
 export class PageWriter {
   readonly #parts: WriterParts;
-  /** For the pages of a run; the inner engine copies them. */
+  /** A reused buffer for the pages of a run. Reuse is safe, since the inner engine copies them. */
   readonly #memory = reusedMemory();
   readonly #unwritten = new Map<RowName, Buffer | undefined>();
   /** The size of all writes since the last run, including rows that were overwritten since. */
@@ -130,7 +130,10 @@ export class PageWriter {
     return this.#end.number;
   }
 
-  /** One step of cleaning the pages up to the number `last`, however few rows are outdated. */
+  /**
+   * Flushes, and does one step of cleaning the pages up to number `last`, even if few of their rows
+   * are outdated.
+   */
   async flushAndCleanUpTo(last: number): Promise<void> {
     await this.#flush();
     const pages = this.#parts.table.oldestPages(2 * CLEAN_STEP_BYTES, last);

@@ -84,7 +84,7 @@ export interface EngineDatabase {
   iterator(range: RowRange): RowIterator;
   /** Absent if iterations never meet a tombstone: an encrypted database has its index in memory. */
   readonly tables?: Tables;
-  /** An encrypted database has this in place of `tables`. */
+  /** Set instead of `tables` if the database is encrypted. */
   readonly pages?: Pages;
   /** The table files that the database needs now. Absent if the engine can't list them. */
   readonly listTableFiles?: (() => Promise<readonly TableFile[]>) | undefined;
@@ -97,7 +97,7 @@ export interface EngineDatabase {
 export interface EngineOptions {
   /** Must exist. Opening a database that another process has open fails with a lock error. */
   readonly directory: string;
-  /** With Snappy, if the engine has it. */
+  /** Whether to compress with Snappy, if the engine supports it. */
   readonly compression: boolean;
   /** Cache for blocks of table files. */
   readonly cacheBytes: number;

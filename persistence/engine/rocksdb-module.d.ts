@@ -10,7 +10,7 @@ declare module 'rocksdb' {
 
     interface OpenOptions {
       createIfMissing: boolean;
-      /** With Snappy. */
+      /** Whether to compress with Snappy. */
       compression: boolean;
       /** Block cache and memtable, in bytes. */
       cacheSize: number;

@@ -4,7 +4,7 @@ declare module 'rocksdb-native' {
     constructor(directory: string, options: RocksDB.Options);
     /** Opens the database. */
     ready(): Promise<void>;
-    /** Of a snapshot: releases it, once its reads are done. */
+    /** On a snapshot, releases the snapshot once its reads are done. */
     close(): Promise<void>;
     /** A view of the database as of the call. */
     snapshot(): RocksDB;

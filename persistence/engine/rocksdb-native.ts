@@ -29,7 +29,8 @@ import { parseTableList } from './table-list.js';
 const Database = createRequire(import.meta.url)('#rocksdb-native') as typeof RocksDB;
 
 const SETTINGS = Object.freeze({
-  // One flush and one compaction, so that the event loop keeps a core of a small machine.
+  // At most one flush and one compaction at a time, so that a small machine has a core left for the
+  // event loop.
   maxBackgroundJobs: 2,
   maxOpenFiles: 1000,
   tableBlockSize: 4096,
@@ -190,7 +191,7 @@ function iterate(database: RocksDB, range: RowRange): RowIterator {
   const next = async (): Promise<readonly EngineRow[]> => {
     const limit = Math.min(rowsLeft, ROWS_PER_READ_MAX, Math.ceil(readAheadBytes / rowBytes));
     if (limit === 0 || gte.compare(lt) >= 0) return [];
-    // With spare capacity, the binding needs no second read to find the end.
+    // One slot more than the limit lets the binding detect the end without a second read.
     const rows = await collectRows(snapshot.iterator({ gte, lt, reverse, limit, capacity: limit + 1 }));
     rowsLeft = rows.length < limit ? 0 : rowsLeft - limit;
     const [lastKey] = rows.at(-1) ?? [];

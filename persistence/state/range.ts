@@ -4,8 +4,8 @@ import type { Position } from '../../raft/entry.js';
 import type { Range, RowKey, StateBatch, StateRow } from '../state-store.js';
 
 /**
- * The first key of a range, and the first one after it (undefined: it has no upper bound). Of two
- * bounds on one side, the stricter one counts.
+ * The first key of a range, and the first key after it, which is undefined without an upper bound.
+ * If one side has two bounds, the stricter one counts.
  */
 export function boundsOf({ gte = '', gt, lt, lte }: Range): { from: RowKey; end: RowKey | undefined } {
   const above = gt === undefined ? gte : nextKey(gt);

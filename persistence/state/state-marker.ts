@@ -31,8 +31,8 @@ export type StateMarker = z.infer<typeof markerSchema>;
 const UNREADABLE: StateMarker = { kind: 'damaged', what: 'it was found to be unusable' };
 
 /**
- * Synchronous, since the process exits afterwards. If it can't be written, the next start finds the
- * fault again. The file is replaced atomically, since its whole content is needed.
+ * Writes the marker synchronously, since the process exits afterwards. If the write fails, the next
+ * start finds the fault again. The file is replaced atomically, since a partial marker is useless.
  */
 export function writeStateMarker(dataDir: string, marker: StateMarker): void {
   try {

@@ -30,7 +30,10 @@ export class TermRuns {
     while (this.#runs.length > 0 && (this.#runs.at(-1)?.index ?? 0) >= index) this.#runs.pop();
   }
 
-  /** Removes everything at or before `index`; the run that continues after it starts there. */
+  /**
+   * Removes everything at or before `index`. A run that continues past `index` then starts at the
+   * next entry.
+   */
   compactTo(index: Index): void {
     const run = this.#runAt(index + 1);
     const term = this.#runs[run]?.term;

@@ -65,8 +65,8 @@ export class Progress {
   /** Whether an acknowledgement has arrived since the last heartbeat. */
   recentlyAcked = true;
   /**
-   * Catching up is measured in rounds: each ends when everything up to `target`, the end of the log
-   * at its start, is acknowledged (thesis §4.2.1).
+   * Catching up is measured in rounds (thesis §4.2.1). `target` is the end of the log when the
+   * round began. The round ends when the follower has acknowledged everything up to there.
    */
   catchUpRound: { readonly target: Index; readonly startTick: number };
   /**

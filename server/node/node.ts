@@ -137,8 +137,8 @@ export class Node implements Inbox {
   }
 
   /**
-   * Ends every wait. A node that is no longer a member does this before it stops: it would never
-   * hear the outcome, and its clients can ask another node.
+   * Ends every pending wait. A node that is no longer a member does this before it stops, since it
+   * would never learn the outcomes. Its clients can then ask another node.
    */
   abandon(): void {
     this.#isAbandoned = true;
@@ -222,7 +222,9 @@ export class Node implements Inbox {
     return this.store.stateFormat;
   }
 
-  /** False until the state has a format in which this node serves keys. It never goes back. */
+  /**
+   * False until the state has reached a format in which this node serves keys. Then it stays true.
+   */
   get hasServedFormat(): boolean {
     return this.store.stateFormat >= this.#options.oldestServedFormat;
   }

@@ -30,7 +30,7 @@ function partsOf(op: PipelineOp): readonly object[] {
 
 export interface PlacedOp {
   readonly op: PipelineOp;
-  /** Its position in the pipeline. */
+  /** The operation's position in the pipeline. */
   readonly at: number;
 }
 

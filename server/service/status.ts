@@ -169,7 +169,7 @@ export class StatusReport {
     const reachable = lastContactMs <= unreachableAfterMs;
     // A new leader does not know how much of the log a lost member has.
     const isKnown = reachable || matchIndex > 0;
-    // The leader has every entry of its log, also those that are still on their way to its disk.
+    // The leader itself has no lag: it holds every entry, even those that are not on its disk yet.
     const heldIndex = id === state.id ? lastIndex : matchIndex;
     return {
       matchIndex: isKnown ? matchIndex : null,

@@ -45,7 +45,7 @@ export interface ContentSource extends SideReads {
   readonly next: () => Promise<readonly StateRow[]>;
 }
 
-/** What the view leaves out. */
+/** The tables that the view leaves out of a snapshot. */
 export function skippedTables(format: number): readonly RowBounds[] {
   return !supports(format, 'versionRows') ? [] : [...HISTORY_TABLES, rowsUnder(blobRowAt(0, 0).charAt(0))];
 }

@@ -9,7 +9,10 @@ import { KEY_BYTES, SEAL_BYTES, createAead, type Aead } from '../../persistence/
 import type { WrappingKey } from '../../persistence/encryption/key-ring.js';
 import { MAGIC, PREFIX_BYTES } from '../format.js';
 
-/** Higher than those of plain files, so that releases without encryption refuse it as newer. */
+/**
+ * Higher than the versions of plain files, so that releases without encryption refuse the file as
+ * too new.
+ */
 const VERSION = 100;
 const ID_BYTES = 4;
 const KEY_AT = PREFIX_BYTES + ID_BYTES;

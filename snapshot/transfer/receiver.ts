@@ -40,7 +40,8 @@ interface Transfer {
   readonly id: SnapshotId;
   readonly incoming: IncomingSnapshot;
   /**
-   * The term of the leader that offered it; 0 after a restart, so that any leader may replace it.
+   * The term of the leader that offered the snapshot; 0 after a restart, so that any leader may
+   * replace the transfer.
    */
   readonly term: Term;
 }
@@ -73,7 +74,7 @@ export class SnapshotReceiver {
   /**
    * Takes a chunk, or an offer, which has no data.
    *
-   * @param term of the leader that sends it
+   * @param term the term of the sending leader
    */
   async take(chunk: SnapshotChunk, term: Term): Promise<ReceiverAnswer> {
     const refusal = this.#refusal;
@@ -214,8 +215,9 @@ function refused(refusal: SnapshotRefusal): ChunkResult {
 }
 
 /**
- * The size of the intact frames at the start of the file. Anything may follow them after a crash.
- * The end of the snapshot is requested again, so that the transfer is completed as usual.
+ * The size of the intact frames at the start of the file; after a crash, garbage may follow them.
+ * The snapshot's last frame is never counted, so that it is requested again and the transfer ends
+ * as usual.
  */
 async function intactBytesOf(incoming: IncomingSnapshot): Promise<number> {
   const decoder = new SnapshotDecoder(incoming);

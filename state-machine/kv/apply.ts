@@ -71,7 +71,7 @@ export interface EntryOf<C> {
   readonly stampMs: number;
 }
 
-/** What must be known of the state before its rows are read. */
+/** The facts about the state that are needed before its rows can be read. */
 export interface StateFacts {
   readonly stateFormat: number;
   /** See `PREVIOUS_SINCE_ROW`; 0: there is none. */
@@ -82,7 +82,7 @@ export interface StateFacts {
    * The `metadata` that the previous batch has returned; undefined if the state was replaced since.
    */
   readonly metadata?: Metadata | undefined;
-  /** Called before each entry of a batch, so that the rows which it scans can be counted for it. */
+  /** Called before each entry of a batch, so that scanned rows can be attributed to that entry. */
   readonly onEntry?: (index: number) => void;
 }
 

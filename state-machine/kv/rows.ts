@@ -103,7 +103,8 @@ export function isBlobRow(row: Row): boolean {
 }
 
 /**
- * All rows that start with `prefix`. It is never all 0xff, since it starts with a table's letter.
+ * All rows that start with `prefix`. A prefix is never all 0xff, since it starts with a table's
+ * letter.
  */
 export function rowsUnder(prefix: Row): RowBounds {
   let last = prefix.length - 1;

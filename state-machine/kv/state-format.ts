@@ -128,7 +128,7 @@ export const FIRST_FORMAT = {
   checkedRecords: 8,
   /** Steps are stored in a numbered journal, and a job is a suspect only after two lost claims. */
   stepJournal: 8,
-  /** The ids that the cluster chooses differ between queues. */
+  /** The job ids that the cluster generates are unique across queues. */
   uniqueJobIds: 8,
   /** Finished jobs are announced and listed, dead jobs may expire, and results hold no ids. */
   jobEnds: 8,

@@ -116,7 +116,7 @@ export class WorkingSet {
   #readTime: ClusterTime | undefined;
   /** The index of the current entry, which is the revision of its writes. */
   revision = 0;
-  /** Its log time. */
+  /** The log time of the current entry. */
   logTimeMs = 0;
   /** The position of the current command in that entry. */
   commandIndex = 0;
@@ -136,7 +136,7 @@ export class WorkingSet {
   readonly purged: { readonly revision: number; readonly change: KeyChange }[] = [];
   /** The number of changes that earlier batches of the entry have made. */
   firstChangeIndex = 0;
-  /** What `takeKeyChanges` has returned, for watches. */
+  /** The changes that `takeKeyChanges` has returned so far, kept for watches. */
   readonly entryChanges: EntryChanges[] = [];
   /** Where this batch has changed the number or size of the keys, for the node's stretches. */
   readonly usageChanges: UsageChange[] = [];

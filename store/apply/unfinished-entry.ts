@@ -17,7 +17,9 @@ import type { WorkingSet } from '../../state-machine/kv/working-set.js';
 export interface UnfinishedEntry {
   /** Whether the row is the same before, during and after the entry. */
   readonly isUnchanged: (row: Row) => boolean;
-  /** Covers the keys that it writes or deletes; undefined if it only moves rows. */
+  /**
+   * A range that covers the keys that the entry writes or deletes; undefined if it only moves rows.
+   */
   readonly changedKeys: KeyRange | undefined;
 }
 

@@ -42,7 +42,7 @@ export class KeyCounts {
   /** Gets the changes of each batch. */
   onBatch: ((revision: Index, changes: readonly UsageChange[]) => void) | undefined;
 
-  /** They change with every batch; see `whenSettled`. */
+  /** The stretches change with every batch; see `whenSettled`. */
   get stretches(): readonly Stretch[] {
     return this.#stretches;
   }

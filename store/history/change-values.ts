@@ -29,7 +29,7 @@ export interface ListedChange {
   readonly key: string;
   readonly revision: number;
   readonly etcdRevision: number;
-  /** Its number within the revision, from 1. */
+  /** The change's number within its revision, from 1. */
   readonly n: number;
   readonly valueBytes: number;
   readonly previousBytes: number;

@@ -82,7 +82,9 @@ export async function findVersions(
   return found;
 }
 
-/** Adds to `found`; resolves with how many of the sorted keys it has reached, at least one. */
+/**
+ * Adds to `found`. Resolves with how many of the sorted keys the scan has reached, at least one.
+ */
 async function scanVersions(
   state: StateReads,
   keyRows: readonly Row[],

@@ -49,7 +49,7 @@ export async function readLeases(
     .filter(({ keyCount }) => keyCount > 0);
 }
 
-/** With its keys, in order; undefined if there is no such lease. */
+/** Reads a lease with its keys, in order; undefined if there is no such lease. */
 export async function readLease(
   { state, store }: Reader,
   id: LeaseId,

@@ -18,7 +18,7 @@ export class Page {
   readonly rows: StateRow[] = [];
   /** Whether a row was refused. */
   more = false;
-  /** The keys that were offered, whether it took them or not. */
+  /** The number of keys that were offered to the page, whether it took them or not. */
   keysSeen = 0;
   readonly #query: ListQuery;
   readonly #delimiter: string;

@@ -17,7 +17,7 @@ interface PendingRead {
   readonly reject: (error: unknown) => void;
 }
 
-/** The values that are read together, unless they belong to one request. */
+/** The size limit of the values that are read together. A single request may exceed it. */
 export const BATCH_BYTES_MAX = 64 * 1024 * 1024;
 
 /**

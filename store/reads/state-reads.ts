@@ -52,7 +52,7 @@ export class StateReads {
     this.unmetered = metered?.unmetered ?? this;
   }
 
-  /** The same reads for one call, each of which waits for the meter and reports its rows to it. */
+  /** Returns a copy for one call, whose reads wait for the meter and report their rows to it. */
   through(meter: RowMeter): StateReads {
     return new StateReads(this.#state, this.#store, { meter, unmetered: this.unmetered });
   }
@@ -62,7 +62,10 @@ export class StateReads {
     return this.pendingDeletes().then((pending) => this.scanKeys(range, pending));
   }
 
-  /** A large delete that is applied meanwhile may be seen in part; see `Applier.continuedIndex`. */
+  /**
+   * The result may reflect part of a large delete that is applied meanwhile; see
+   * `Applier.continuedIndex`.
+   */
   async scanKeys(range: Range, pending: readonly PendingDelete[]): Promise<Scan> {
     if (pending.length === 0) return this.scanStored(range);
     const entries: StateRow[] = [];
@@ -154,7 +157,7 @@ export class StateReads {
     });
   }
 
-  /** Visits rows until one is refused, and resolves with whether one was. It reads page by page. */
+  /** Visits rows, page by page, until `visit` returns false. Resolves with whether it did. */
   async visitWhile({ gte, lt }: RowBounds, visit: (row: StateRow) => boolean): Promise<boolean> {
     for (let range: Range = { gte, lt, ...PAGE }; ;) {
       const { entries, more } = await this.scan(range);

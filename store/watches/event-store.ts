@@ -115,7 +115,9 @@ export class EventStore {
     this.#pages.clear();
   }
 
-  /** Adds `replaced` to events of the applier; undefined if one of them has been compacted. */
+  /**
+   * Adds `replaced` to events from the applier; undefined if one of the changes has been compacted.
+   */
   async addPrevious(events: readonly ChangeEvent[]): Promise<readonly ChangeEvent[] | undefined> {
     const fresh = events.filter((event) => hasPrevious(event) && !this.#withPrevious.has(event));
     if (fresh.length > 0) {

@@ -13,7 +13,7 @@ export type Access = 'write' | 'read' | 'append' | 'follow';
 export interface OrderingKey {
   readonly access: Access;
   readonly key: string;
-  /** It stands for all keys that begin with `key`. */
+  /** True if this entry stands for all keys that begin with `key`. */
   readonly isPrefix?: boolean;
   /** The call waits only for earlier calls that name this very key, and for none with a prefix. */
   readonly passesPrefixes?: boolean;

@@ -14,7 +14,10 @@ const EVENT_CHARS_MAX = 400 << 20;
 export class EventReader {
   /** Once it is set, the rest of the stream can't be read. */
   failure: Failure | undefined;
-  /** What the last keep-alive has said; undefined without one, as from nodes before 0.14.0. */
+  /**
+   * Whether the node had a leader at the last keep-alive. Undefined without keep-alives, as from
+   * nodes before 0.14.0.
+   */
   hasLeader: boolean | undefined;
   #watchId = 0;
   #messages = new Map<number, EventSourceMessage[]>();

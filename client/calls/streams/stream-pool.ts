@@ -1,4 +1,7 @@
-/** The streams of a client. Its watches share one, since a browser has only six connections. */
+/**
+ * The streams of a client. All its watches share one stream, since a browser allows only six
+ * connections.
+ */
 
 import { isUnanswered } from '../silence-detector.js';
 import type { Channel } from '../attempt.js';
@@ -6,8 +9,8 @@ import { SharedStream } from './shared-stream.js';
 import type { Subscription } from './subscription.js';
 
 /**
- * A watch that could not join this many streams opens one of its own. One rejection is normal, when
- * a stream has just ended. Further ones come from a proxy that spreads requests over the nodes.
+ * A watch that this many streams have rejected opens its own stream. One rejection is normal when a
+ * stream has just ended. More come from a proxy that spreads requests over the nodes.
  */
 const REJECTIONS_MAX = 2;
 
@@ -30,7 +33,7 @@ export class StreamPool {
     return origin;
   }
 
-  /** @param isAlone it gets a stream of its own, which no other watch joins */
+  /** @param isAlone whether the watch gets its own stream, which no other watch joins */
   subscribe(origin: string, subscription: Subscription, isAlone = false): void {
     const mayJoin = !isAlone && subscription.rejections < REJECTIONS_MAX;
     const shared = mayJoin ? this.#streams.get(origin) : undefined;

@@ -1,4 +1,6 @@
-/** One watch on one stream: the messages that wait for its consumer, and why there are no more. */
+/**
+ * One watch on one stream: the messages that wait for its consumer, and why it has ended, if so.
+ */
 
 import type { EventSourceMessage } from 'eventsource-parser';
 import type { AddedWatch } from '../../../api/watch-stream.js';
@@ -8,7 +10,7 @@ import type { ResponseHeaders } from '../../transport/transport.js';
 /** A watch with this much unread leaves its stream, rather than hold up the other watches. */
 export const UNREAD_CHARS_MAX = 1 << 20;
 
-/** What a message takes besides its data. */
+/** The estimated memory of a message besides its data. */
 const MESSAGE_CHARS = 100;
 
 export type WatchRequest = Omit<AddedWatch, 'id'> & { readonly lastEventId: string };
@@ -27,7 +29,7 @@ export interface Publisher {
 
 export class Subscription {
   readonly request: WatchRequest;
-  /** False if it has ended before a node accepted it. */
+  /** Resolves with false if the watch ended before a node accepted it. */
   readonly opened: Promise<boolean>;
   publisher: Publisher | undefined;
   /** How many streams have not let it join. */

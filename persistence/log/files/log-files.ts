@@ -36,7 +36,7 @@ const RECORDS_PER_SEGMENT = 64;
 export interface LogFilesOptions {
   /** Identifies the node. The log of another one is rejected. */
   readonly owner: string;
-  /** Bound of `recovered.tail`, as `entryBytes` counts it. */
+  /** The size limit of `recovered.tail`, as `entryBytes` counts it. */
   readonly tailBytesMax: number;
   readonly fatal: Fatal;
   /** Encrypts the entries. Absent: they are not encrypted. */
@@ -96,7 +96,7 @@ async function open(directory: LogDirectory, options: LogFilesOptions): Promise<
   const recovered = await recover(files, replayed, options.tailBytesMax);
   const file = await reopen(directory, replayed);
   const { segments } = replayed;
-  // Without the tail, so that the log does not keep it in memory.
+  // Copy the fields without the tail, so that the log does not keep the tail in memory.
   const { base, lastIndex, termRuns, hardState } = recovered;
   const shape = { base, lastIndex, termRuns, hardState };
   const size = (): LogSize => ({

@@ -13,8 +13,8 @@ import { crc32 } from 'node:zlib';
 /** Stored on disk: a number must never change its meaning. */
 export const KINDS = Object.freeze({
   /**
-   * Describes the log from here on, regardless of earlier records. Every file starts with one;
-   * compaction and reset write one, too.
+   * A header describes the log from here on, regardless of earlier records. Every file starts with
+   * a header, and a compaction or reset also writes one.
    */
   header: 1,
   /** Entries of a batch that continues in the next record. */

@@ -61,7 +61,7 @@ export class SegmentWriter {
     return this.#newest;
   }
 
-  /** Returns when all of it is on disk. One write at a time. */
+  /** Resolves once the whole write is on disk. Only one write may be in progress. */
   async write(encoded: EncodedWrite): Promise<WritePosition> {
     if (this.#file === undefined || this.#end >= this.#files.segmentBytes) await this.#beginSegment();
     return this.#put(encoded);

@@ -26,7 +26,7 @@ const SPAN_KEYS_MAX = 2 * SCAN_KEYS_MAX;
 
 /** Names are strings on the heap, which each full garbage collection must visit. */
 const NAME_BYTES_MAX = 16 * 1024 * 1024;
-/** What a name, an element of an array and a span take in memory, besides their characters. */
+/** The memory that a name, an array element and a span take, besides their characters. */
 const OVERHEAD_BYTES = { name: 40, element: 8, span: 256 };
 /**
  * A name is charged at least this share of its row's size. The rows of all spans then fit into half

@@ -12,7 +12,7 @@ import type { QuotaGuard } from '../proposals/quota-guard.js';
 import type { DiskState } from '../proposals/quota-ledger.js';
 import { NEXT_INTERVAL } from '../scheduler.js';
 
-/** A disk is critical with less than half of its reserve, unless it still has this much. */
+/** A disk is critical if less than half of its reserve is free, unless this much is still free. */
 const CRITICAL_BYTES_MAX = 32 * 1024 * 1024;
 
 const CHECK_EVERY_MS = 200;
@@ -39,7 +39,7 @@ export interface SpaceGuardOptions {
   readonly quotas?: QuotaGuard;
   /** Free space on the disk of the data; rejects if it is unknown. */
   readonly diskFreeBytes: () => Promise<number>;
-  /** The free space is unknown; called once until it is known again. */
+  /** Called when the free space can't be determined, and not again until it has been known. */
   readonly unknown: (error: unknown) => void;
   /**
    * Transfers leadership to a node with free disk space; resolves with whether there is one.

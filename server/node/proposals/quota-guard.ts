@@ -36,7 +36,9 @@ import type { ProposalOutcome } from './waiters.js';
 import { QuotaLedger, assumeProposed, fitsDisk, type DiskState } from './quota-ledger.js';
 import { SpaceRefusals, type FullQuotas, type RefusalCause } from './space-refusals.js';
 
-/** Changes no key. Once it is applied, so is everything that was proposed before it. */
+/**
+ * A command that changes no key. Once it is applied, so is everything that was proposed before it.
+ */
 const BARRIER = encodeCommand({ op: 'expire-keys', keys: [] });
 
 /** The proposer tries again, with whichever node leads by then. */
@@ -57,7 +59,7 @@ export interface QuotaGuardOptions {
 export interface WaitingCommand {
   readonly command: Command;
   readonly bytes: Buffer;
-  /** As it was when the command arrived. */
+  /** The state of the disk when the command arrived. */
   readonly disk: DiskState;
   /** Whether it must not be proposed any more. */
   readonly isCancelled: () => boolean;
@@ -310,7 +312,7 @@ export class QuotaGuard {
   }
 }
 
-/** Why the command has no room; undefined if it fits by the count alone. */
+/** Why there is no room for the command; undefined if it fits according to the count alone. */
 function findCause({ command, disk }: WaitingCommand, counted: QuotaLedger, count: Count) {
   return fitsDisk(disk, command, count) ? counted.findExceeded(command, count) : 'disk';
 }

@@ -47,7 +47,7 @@ export class QuotaLedger {
     for (const quota of quotas) this.#accounts.set({ ...quota });
   }
 
-  /** For a quota that may have changed: nothing more fits until it is counted again. */
+  /** Marks a quota that may have changed: nothing more fits into it until it is recounted. */
   invalidate(prefix: string): void {
     this.#accounts.set({ prefix, keysMax: 1, bytesMax: 1, keys: Infinity, bytes: Infinity });
   }

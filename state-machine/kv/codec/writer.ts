@@ -4,8 +4,8 @@
 const BUFFER_BYTES = 16 * 1024;
 
 /**
- * Fields are collected in one buffer that is used again, since allocating one for each field takes
- * several times as long as writing it.
+ * Collects encoded fields in one reused buffer. Allocating a buffer for each field would take
+ * several times as long as writing the field.
  */
 export class Writer {
   readonly buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);

@@ -215,7 +215,7 @@ export type StoreResult =
   /** The format of the state from now on. */
   | { readonly status: 'upgraded'; readonly format: number }
   | { readonly status: 'attested'; readonly node: string; readonly index: number; readonly chain: ChainHash }
-  /** `isRaised` is false if the history was compacted that far already. */
+  /** `isRaised` is false if the history had already been compacted up to that revision. */
   | { readonly status: 'compacted'; readonly isRaised: boolean }
   | { readonly status: 'clock-set' };
 

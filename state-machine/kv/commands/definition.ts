@@ -32,18 +32,18 @@ export interface ApplyPoint {
 /** How a command is encoded. Some commands also have an older, shorter layout. */
 export interface Layout<C extends NamedCommand> {
   /**
-   * The feature (`state-format.ts`) that introduced it. A new command needs a new feature, so that
-   * it waits until every member can read it.
+   * The feature (`state-format.ts`) that introduced the command. A new command needs a new feature,
+   * so that it isn't proposed until every member can read it.
    */
   readonly feature: StateFeature;
   /** The state format that its options and operations need, if some were introduced later. */
   formatOfOptions?(command: C): number;
-  /** Its body. A `session` in it makes the command apply exactly once. */
+  /** The codec of the command's body. A `session` field makes the command apply exactly once. */
   readonly codec: Field<Omit<C, 'op'>>;
 }
 
 export interface CommandDefinition<C extends NamedCommand, Result> extends Layout<C> {
-  /** Its `op` byte. 8 and 12 were used by earlier releases; 11 is a batch of writes. */
+  /** The command's `op` byte. 8 and 12 were used by earlier releases; 11 is a batch of writes. */
   readonly code: number;
   /** The keys that the command names. Their records are prefetched, possibly without values. */
   keys?(command: C, format?: number): readonly string[];

@@ -32,7 +32,7 @@ export interface KeyState {
   readonly row: Row;
   /** Undefined if the key does not exist. */
   readonly header: RecordHeader | undefined;
-  /** Its record, possibly without the value. */
+  /** The key's record, possibly without the value. */
   readonly record: Buffer | undefined;
 }
 

@@ -123,7 +123,7 @@ function liveLease(workingSet: ReadonlyWorkingSet, id: LeaseId): Lease | undefin
 }
 
 /**
- * Why a key can't be attached to the lease, or undefined if it can.
+ * Returns why a key can't be attached to the lease, or undefined if it can be.
  *
  * @param record the record of the key, if it exists
  */
@@ -177,8 +177,8 @@ function putLease(workingSet: WorkingSet, id: LeaseId, ttlMs: number, ttlLeftMs 
 }
 
 /**
- * Deletes the lease, and its keys through `removeKeys`, which returns their number. An expiry does
- * nothing if a keep-alive has moved the deadline since it was proposed.
+ * Deletes the lease. `removeKeys` deletes its keys and returns their number. An expiry does nothing
+ * if a keep-alive has moved the deadline since the expiry was proposed.
  */
 export function endLease(
   workingSet: WorkingSet,

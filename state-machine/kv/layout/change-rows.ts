@@ -60,7 +60,7 @@ export interface StoredChange {
 
 export interface RevisionTimes {
   readonly logTimeMs: number;
-  /** Since the Unix epoch; 0 if it is unknown. */
+  /** Milliseconds since the Unix epoch; 0 if unknown. */
   readonly wallTimeMs: number;
 }
 

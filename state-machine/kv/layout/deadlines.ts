@@ -55,7 +55,7 @@ const CALENDAR: DeadlineClock = {
   last: DATE_MS_MAX,
   skippedMs: ({ doubtMs = 0 }) => doubtMs,
 };
-/** For durations (`corrections.ts`). */
+/** The clocks for deadlines that were given as durations (`corrections.ts`). */
 const STOPWATCHES = Array.from({ length: STOPWATCHES_MAX }, (_, at): DeadlineClock => ({
   first: CALENDAR.last + at * SPAN_MS + 1,
   last: CALENDAR.last + (at + 1) * SPAN_MS,
@@ -114,7 +114,10 @@ export function deadlineAt(date: number): number {
   return -Math.max(1, date);
 }
 
-/** The end of a wait that begins now. Unlike a time to live, it counts outages. */
+/**
+ * The deadline of a wait that begins now. Unlike a time to live, the wait also elapses while the
+ * cluster is down.
+ */
 export function deadlineAfter(durationMs: number, workingSet: ClockState): number {
   if (durationMs === Infinity) return 0;
   const stopwatch = supports(workingSet.format, 'corrections')

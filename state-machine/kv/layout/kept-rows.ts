@@ -39,7 +39,7 @@ export interface Author {
 }
 
 export interface Origin {
-  /** The time of day. */
+  /** The time of day at which the change was made. */
   readonly timeMs: number;
   /** Absent for a change by the cluster, such as an expiry. */
   readonly author?: Author | undefined;

@@ -10,7 +10,7 @@ export const QUOTA_ROWS: RowBounds = rowsUnder(QUOTA_PREFIX);
 /** Holds the number of quota rows. */
 export const QUOTA_COUNT_ROW: Row = 'mquotacount';
 
-/** Before state format 10, it holds all quotas one after the other; absent if there are none. */
+/** Before state format 10, this one row holds all quotas. It is absent if there are none. */
 export const QUOTAS_ROW: Row = 'mquotas';
 
 export interface QuotaLimits {

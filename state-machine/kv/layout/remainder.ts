@@ -10,7 +10,7 @@ import type { Row, RowBounds } from '../rows.js';
 /** Holds the `Remainder`; absent between entries. */
 export const REMAINDER_ROW: Row = 'mresume';
 
-/** Their order is part of the format. */
+/** The order of these kinds is part of the format. */
 const TASK_KINDS = [
   'delete-keys',
   'stage-keys',

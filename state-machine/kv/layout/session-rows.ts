@@ -34,7 +34,7 @@ export interface SessionTag {
 
 export interface Session {
   readonly ttlMs: number;
-  /** Log time of its last write, or of its registration. */
+  /** The log time of the session's last write, or of its registration. */
   readonly lastActiveMs: number;
   /**
    * The client has the results of all lower sequence numbers, so they are not stored. Invariant:
@@ -114,8 +114,8 @@ export interface StoredResult {
 }
 
 /**
- * The results in one bucket. They stay encoded, since each batch that adds one writes the whole row
- * again, and only a retry reads one.
+ * The session results in one bucket. They stay encoded, because every batch that adds a result
+ * rewrites the whole row, and only a retry needs to decode one.
  */
 export class ResultBucket {
   readonly #firstSeq: number;

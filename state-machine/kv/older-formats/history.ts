@@ -20,8 +20,8 @@ export interface TrimHistoryCommand {
   readonly op: 'trim-history';
   readonly revisions: readonly number[];
   /**
-   * The total size of their rows and blobs. The command carries this and the list of blobs, so that
-   * no node has to read those rows again.
+   * The total size of those revisions' rows and blobs. The command carries this size and the list
+   * of blobs, so that no node has to read the rows again.
    */
   readonly bytes: number;
   readonly values: readonly BlobRef[];

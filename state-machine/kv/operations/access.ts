@@ -1,4 +1,6 @@
-/** What a command reads and writes. Rights follow from it, whichever API has sent the command. */
+/**
+ * Lists what a command reads and writes. The rights that it needs follow from that, for every API.
+ */
 
 import type { LeaseId } from '../codec/integers.js';
 import type { KeyOrRange } from './operation.js';

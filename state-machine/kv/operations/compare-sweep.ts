@@ -18,7 +18,9 @@ import {
 
 export interface RangeCompare extends RowBounds {
   readonly compare: Compare;
-  /** The position of its transaction, among those that are evaluated together. */
+  /**
+   * The position of this compare's transaction among the transactions that are evaluated together.
+   */
   readonly txn: number;
 }
 

@@ -19,7 +19,7 @@ export const NUMBER_TARGETS = [
 ] as const;
 export type NumberTarget = (typeof NUMBER_TARGETS)[number];
 
-/** For a range, it must hold for every key; an empty range counts as a missing key. */
+/** A compare on a range must hold for every key in it. An empty range counts as a missing key. */
 export type Compare = KeyOrRange & { readonly operator: Operator } & (
     | { readonly target: NumberTarget; readonly operand: Int64 }
     /** Never holds for a missing key. Values are ordered by their bytes. */

@@ -23,11 +23,11 @@ import { type PlanningView } from './txn-view.js';
 
 export interface OperationDefinition<Op extends NamedOp, Refusal = OpRefusal, Outcome = OpOutcome> {
   /**
-   * The feature (`state-format.ts`) that introduced it. A new operation needs a new feature, so
-   * that a command with it waits until every member can read it.
+   * The feature (`state-format.ts`) that introduced the operation. A new operation needs a new
+   * feature, so that it isn't proposed until every member can read it.
    */
   readonly feature: StateFeature;
-  /** Its options, each with the feature of the state that it needs. */
+  /** The operation's options, each with the state feature that it needs. */
   readonly options?: Readonly<Record<string, { readonly feature: StateFeature }>>;
   readonly codec: Field<VariantOf<Op, 'op', Op['op']>>;
   /**

@@ -1,6 +1,7 @@
 /**
  * `expire`: sets or removes the deadline of an existing key. Records never change, since the
- * history and watches refer to them. So it writes the key again, with the same value and lease.
+ * history and watches refer to them. So the operation writes the key again, with the same value and
+ * lease.
  */
 
 import { WRITE_OPTIONS } from '../../../api/write-options.js';

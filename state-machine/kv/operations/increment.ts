@@ -12,7 +12,7 @@ import { optionsField } from './codec.js';
 import type { PlainOperation } from './definition.js';
 import type { OpOutcome, Increment, IncrementFailure } from './operation.js';
 
-/** The length of -(2^53 - 1). */
+/** The length of the longest counter in decimal, which is -(2^53 - 1). */
 const COUNTER_BYTES_MAX = 17;
 const LONGEST_COUNTER = Buffer.alloc(COUNTER_BYTES_MAX);
 
@@ -72,8 +72,8 @@ export function readIncremented(
 }
 
 /**
- * The record of a key, unless its deadline has passed: a counter starts over on time, however late
- * the leader deletes it.
+ * The record of a key, or undefined if its deadline has passed. So a counter restarts on time, even
+ * if the leader is late in deleting the expired key.
  */
 function liveRecord(workingSet: ReadonlyWorkingSet, { record, header }: KeyState): Buffer | undefined {
   return header && timeLeftMs(header.deadlineMs, workingSet) !== 0 ? record : undefined;

@@ -36,7 +36,7 @@ const LOOKUPS_MAX = 1000;
 
 export interface FoundKeys {
   readonly count: number;
-  /** The rows of the first ones, in order. They are in the working set. */
+  /** The rows of the first keys that were found, in order. They are loaded in the working set. */
   readonly rows: readonly Row[];
   /** The expired keys that a delete has deferred. `count` leaves them out. */
   readonly deferredExpired?: number;
@@ -133,7 +133,7 @@ export class TxnView {
     return fetchValues(this.workingSet, rows);
   }
 
-  /** These existing keys will be part of the result. */
+  /** Counts these existing keys toward the size of the result. */
   willReturn(rows: readonly Row[]): void {
     for (const row of rows) {
       this.#returnedBytes += this.measureEntry(row);
@@ -174,7 +174,10 @@ export class TxnView {
     this.#isTooLarge ||= bytes > this.#limit.bytesMax;
   }
 
-  /** Finds the keys to delete. Unless they are returned, most of them may be deferred. */
+  /**
+   * Finds the keys to delete. If they are not returned to the client, the removal of most of them
+   * may be deferred.
+   */
   *findAll(keys: KeyOrRange, areReturned: boolean): RowReads<FoundKeys> {
     if ('key' in keys) return this.findKey(keys.key);
     const bounds = this.workingSet.order.rangeRows(keys);
