@@ -10,7 +10,7 @@ import { ORIGIN, type Position, type Term } from '../raft/entry.js';
 export interface Watermark {
   readonly term: Term;
   readonly vote: NodeId | undefined;
-  /** The last entry of the durable log, at most `WATERMARK_LAG_MS_MAX` old. */
+  /** The last entry of the durable log, as of at most `WATERMARK_LAG_MS_MAX` ago. */
   readonly last: Position;
 }
 

@@ -42,7 +42,8 @@ export function onElectionTimeout(state: RaftState): void {
   if (leader !== undefined && isProbablyAlive(state, leader, state.leaderTick)) return;
   if (!mayCampaign(state) || isWritingVote(state)) return;
   state.leaderTick = undefined;
-  // A candidate asks again, since a call may have been lost, or have timed out on a slow disk.
+  // A candidate repeats its vote requests, since one may have been lost, or timed out on a slow
+  // disk.
   if (state.current.role === 'candidate') requestVotes(state, false);
   else becomePreCandidate(state);
   if (!isBackingOff(state)) requestPreVotes(state);
@@ -192,7 +193,8 @@ export function ignoresVoteRequest(state: RaftState, message: RequestVote): bool
 /** The message's term is the current one now (see `Raft.step`). */
 export function onRequestVote(state: RaftState, message: RequestVote): void {
   const granted = (state.vote === undefined || state.vote === message.from) && isUpToDate(state, message);
-  // A candidate that repeats its request must not keep this node from campaigning.
+  // Only the first grant resets the election timer, or a candidate that repeats its request could
+  // keep this node from campaigning.
   if (granted && state.vote === undefined) {
     grantVote(state, message.from);
     resetElectionTimer(state);

@@ -65,8 +65,8 @@ function jointRefusal(
 }
 
 /**
- * The nodes that are unreachable or have lost their state, in each group of `configuration` that
- * has no majority without them.
+ * For each voter group of `configuration` that lacks a working majority, lists the voters that are
+ * unreachable or have lost their state.
  */
 function missingVoters(state: RaftState, lead: LeaderState, configuration: Configuration): readonly NodeId[] {
   const missing = electorate(configuration).flatMap((ids) => {

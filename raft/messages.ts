@@ -102,7 +102,7 @@ export interface HeartbeatResponse extends Envelope {
   readonly hasClients?: boolean;
 }
 
-/** The round in the response to a heartbeat of an earlier term, which confirms nothing. */
+/** The round number in a response to a heartbeat from an earlier term. It confirms no read. */
 export const NO_ROUND = 0;
 
 /** A part of a snapshot file. The core does not read it. */

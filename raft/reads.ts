@@ -161,7 +161,8 @@ export function isConfirmedBySender(state: RaftState, lead: LeaderState, sender:
  * commit anything, and should not keep clients waiting.
  */
 export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
-  // `isProbablyAlive` may start a probe, which is needless while a majority answers.
+  // Check the simple case first: `isProbablyAlive` may start a probe, which is needless while a
+  // majority answers.
   if (isMajority(state, (id) => !isInactive(state, lead, id))) return true;
   return isMajority(
     state,

@@ -105,7 +105,9 @@ export function traceReady(state: RaftState): void {
   });
 }
 
-/** Requests are recorded when created: their sender may have another role when they are sent. */
+/**
+ * Requests are traced when they are created, since the node's role may change before they are sent.
+ */
 export function traceSent(state: RaftState, message: Message): void {
   if (state.options.trace !== undefined && kindOf(message) !== undefined)
     state.options.trace({ ...eventOf(state, 'Send'), message });
@@ -157,7 +159,7 @@ function asHeartbeat({ from, to, term }: InstallSnapshot): Heartbeat {
   return { type: 'heartbeat', from, to, term, commit: 0, round: NO_ROUND };
 }
 
-/** The chunk that decides the outcome represents the whole snapshot. */
+/** Traces the chunk that decides the transfer's outcome as if it were the whole snapshot. */
 export function traceSnapshotReceived(state: RaftState, message: InstallSnapshot): void {
   state.options.trace?.({ ...eventOf(state, 'Receive'), message });
 }

@@ -81,7 +81,7 @@ export class LogCompactor {
     await (this.#compaction ??= this.#compactDurably().finally(() => (this.#compaction = undefined)));
   }
 
-  /** Compacts as on a disk without spare space, which keeps no trailing log. */
+  /** Compacts the log as far as possible: as on a full disk, no trailing log is kept. */
   async reclaim(): Promise<void> {
     await this.#compaction;
     this.#isReclaiming = true;

@@ -56,7 +56,7 @@ export class LogSizes {
     return Math.max(0, this.#sampleAt('index', to).bytes - this.#sampleAt('index', from).bytes);
   }
 
-  /** The largest index with at least `bytes` of entries after it, up to `end`; as far as known. */
+  /** Estimates the largest index that has at least `bytes` of entries after it, up to `end`. */
   indexBefore(end: Index, bytes: number): Index {
     const { index } = this.#sampleAt('bytes', this.#sampleAt('index', end).bytes - bytes);
     return Math.min(end, Math.floor(index));
@@ -66,7 +66,7 @@ export class LogSizes {
     return this.#samples.at(-1) ?? { index: 0, bytes: 0 };
   }
 
-  /** Where the log reaches this index or size; its start or end if that is beyond. */
+  /** Estimates where the log reaches this index or size, clamped to the log's start and end. */
   #sampleAt(field: keyof Sample, value: number): Sample {
     const after = this.#samples.findIndex((sample) => sample[field] > value);
     const high = this.#samples[after] ?? this.#newest;

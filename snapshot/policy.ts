@@ -9,7 +9,7 @@ import type { SnapshotFile, SnapshotId } from './snapshot-id.js';
 export interface Growth {
   /** Size of the log since the last snapshot, or since the start. */
   readonly logBytes: number;
-  /** Size of the state in the last snapshot, or at least of its file; 0 if there is none. */
+  /** The size of the state in the last snapshot, or else of that snapshot's file; 0 without one. */
   readonly stateBytes: number;
   /** `raft.snapshotThreshold`. */
   readonly thresholdBytes: number;
@@ -116,7 +116,7 @@ export function countKeptSnapshots(files: readonly SnapshotFile[], baseIndex: In
   return Math.min(AUTO_FILES_MAX, files.length - 1 - newestUnwanted);
 }
 
-/** A member applies a byte of the log at about this many times the cost of a byte of a snapshot. */
+/** Applying a byte of log costs a member about this many times as much as a byte of snapshot. */
 const LOG_COST_FACTOR = 4;
 
 /**

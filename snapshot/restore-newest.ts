@@ -17,7 +17,10 @@ export interface RestoreParts {
     restored(file: SnapshotFile): void;
     /** The file is removed, since it would fail again. */
     damaged(file: SnapshotFile, error: SnapshotError): void;
-    /** The file is kept: it may be intact, and all that is left of the data. */
+    /**
+     * Reports a snapshot that can't be read. The file is kept, since it may be intact, and the only
+     * copy of the data.
+     */
     unreadable(file: SnapshotFile, error: SnapshotError): void;
   };
 }

@@ -47,8 +47,8 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<ReadSnap
       throw new SnapshotError('damaged', 'the snapshot changed while it was being restored');
     checkCancelled();
   } catch (error) {
-    // When cancelled, the store is about to be closed, which drops the new state, and must not be
-    // called any more.
+    // After a cancel, the store is about to be closed and must not be called. Closing drops the new
+    // state.
     if (!isCancelled()) await new Promise<void>((resolve) => restore.abandon(resolve));
     throw error;
   }

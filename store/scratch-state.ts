@@ -66,7 +66,7 @@ export class ScratchState {
     this.#storage = storage;
     this.#failure = failure;
     const state: GatedState = storage.state;
-    // A restore drops the history. From format 5 on, no command reads it.
+    // Leaves out the history: a restore drops it anyway, and from format 5 on, no command reads it.
     const write: StateStore['write'] = (batch, done) =>
       state.write(
         !supports(this.stateFormat, 'versionRows')

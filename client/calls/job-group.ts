@@ -11,7 +11,9 @@ export class JobGroup implements SharedOperation {
   readonly body: SharedOperation['body'];
   readonly sequence: SequenceNumber | undefined;
   readonly #positions: ReadonlyMap<BatchedCall, number>;
-  /** The attempts to send the group, without those that were certainly not applied. */
+  /**
+   * The number of attempts to send the group, not counting those that were certainly not applied.
+   */
   #attempts = 0;
 
   /**

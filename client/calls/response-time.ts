@@ -19,7 +19,10 @@ export class ResponseTime {
   #peakMs = 0;
   #updatedMs = 0;
   #lastMs = Infinity;
-  /** The faster of the last two responses. A distant node stays slow while its client is idle. */
+  /**
+   * The faster of the last two responses, below which the estimate never decays. So a distant node
+   * still counts as slow after the client has been idle.
+   */
   #minMs = INITIAL_MS;
 
   constructor(clock: Clock) {

@@ -17,7 +17,10 @@ export class Session {
   readonly clientId: number;
   /** The session lasts at least this long after each write that is applied. */
   readonly ttlMs: number;
-  /** In any other cluster, the same `clientId` belongs to another client. */
+  /**
+   * The cluster that opened the session. In any other, the same `clientId` belongs to another
+   * client.
+   */
   readonly cluster: KnownCluster;
   #hasEnded = false;
   /** When the last write that got a result, or the request that opened the session, was sent. */
@@ -52,8 +55,9 @@ export class Session {
   }
 
   /**
-   * A write in a session that may have expired must wait for its response. If an attempt ended
-   * without a response, the write couldn't safely be resent in a new session, and would fail.
+   * Whether the session may have expired. A write in such a session must wait for its response: if
+   * an attempt ended without one, the write couldn't safely be resent in a new session, and would
+   * fail.
    */
   mayHaveExpired(nowMs: number): boolean {
     return nowMs - this.#usedMs >= this.ttlMs;

@@ -264,7 +264,7 @@ function isNewLeader({ origin }: NodeState, before: string | undefined, leader: 
   return leader !== before && !origin.endsWith(`//${leader}`);
 }
 
-/** A router that reports a machine as unreachable says the same as the machine's silence. */
+/** An "unreachable" error from a router counts the same as silence from the machine. */
 function isUnreachable(probe: Exchange): boolean {
   if (probe.kind !== 'failed') return false;
   const errors: readonly unknown[] =

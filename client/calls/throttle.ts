@@ -73,7 +73,8 @@ export class Throttle {
   }
 
   recordRefusal(refusal: Failure): void {
-    // The paused calls that fail with this refusal were not part of the refused request.
+    // Paused calls that fail with this refusal were not in the refused request, so they weren't
+    // applied.
     this.refusal = { ...refusal, outcome: 'not-applied', isBatchRefusal: false };
     if (this.#isPaused) return;
     this.#isPaused = true;

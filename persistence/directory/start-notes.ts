@@ -18,7 +18,9 @@ const notesSchema = z.object({
    * This directory is a copy, and its original has answered at the address recorded in the data.
    */
   hasSeenOriginal: z.boolean().optional(),
-  /** The value of `cluster.acceptCopy` that this directory waits for. */
+  /**
+   * The value that the operator must give `cluster.acceptCopy` to accept this directory as a copy.
+   */
   copyId: z.string().optional(),
   /** The Raft address at which an operator, or the other members, have accepted this directory. */
   acceptedAt: z.string().optional(),

@@ -12,7 +12,7 @@ export const TAG_BYTES = 16;
 /** Added by encryption. */
 export const SEAL_BYTES = NONCE_BYTES + TAG_BYTES;
 
-/** Offset of the ciphertext in a result. It is as long as the plaintext. */
+/** The offset of the ciphertext in a sealed result. The ciphertext is as long as the plaintext. */
 export const CIPHERTEXT_AT = NONCE_BYTES;
 
 /** The rest of a nonce is a counter. */

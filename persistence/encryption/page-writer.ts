@@ -154,7 +154,7 @@ export class PageWriter {
       pages.filter(({ live }) => live > 0),
       true,
     );
-    // A page of an earlier release may have several versions of a row, of which the last counts.
+    // A page from an earlier release may hold several versions of a row. The last version counts.
     const rows = new Map<RowName, Buffer | undefined>();
     for (const [page, text] of plain)
       for (const [name, value] of rowsIn(text)) if (table.locate(name) === page) rows.set(name, value);

@@ -11,7 +11,7 @@ import { valueIn, type RowName } from './pages.js';
 
 /** Bound of the read-ahead. */
 const READ_AHEAD_BYTES_MAX = 4 * 1024 * 1024;
-/** Decrypted in one turn of the event loop, which takes less than a millisecond. */
+/** How many pages are decrypted per event loop iteration, which takes less than a millisecond. */
 const PAGES_PER_TURN = 16;
 const ROWS_PER_TURN = 1000;
 

@@ -22,9 +22,9 @@ const ROWS_PER_READ_MAX = 1000;
 /** LevelDB's default of 2 MiB makes 500 files per gigabyte, and it keeps at most 1,000 open. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 /**
- * A read through the thread pool costs ten times the CPU time of a direct one from memory. On a
- * slow disk, the keys that are left after this time are read in the pool, so that the event loop is
- * not blocked.
+ * A read through the thread pool costs ten times the CPU time of a synchronous read from memory. So
+ * keys are read synchronously for up to this time. On a slow disk, the remaining keys are read in
+ * the pool, so that the event loop is not blocked.
  */
 const DIRECT_READS_MS_MAX = 2;
 const { gte: NO_ROW, lt: AFTER_ALL_ROWS } = ALL_ROWS;

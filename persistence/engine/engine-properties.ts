@@ -38,7 +38,7 @@ export function withProperties(engine: Engine): {
  * were requested but aren't reported yet, and the gap between two flushes.
  */
 const QUIET_MS = 100;
-/** Upper bound of the wait: on a disk that hangs, the work never ends. */
+/** The longest wait for the engine, whose work would never end on a disk that hangs. */
 const WAIT_MS_MAX = 5000;
 const STEP_MS = 10;
 

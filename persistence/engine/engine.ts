@@ -124,7 +124,10 @@ export interface Engine {
   open(options: EngineOptions): Promise<EngineDatabase>;
 }
 
-/** An engine only syncs along with a write, so this deletes a record that no store ever has. */
+/**
+ * An engine can only sync as part of a write. This harmless write deletes a record that never
+ * exists.
+ */
 export const SYNC_OPERATIONS: readonly Operation[] = [{ type: 'del', key: ALL_ROWS.gte }];
 
 /**

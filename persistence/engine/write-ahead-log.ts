@@ -71,7 +71,7 @@ export async function truncateAtGap(directory: string): Promise<void> {
   const gap = await findGap(directory);
   if (gap === undefined) return;
   const files = await logFiles(directory);
-  // The newest first: after a crash in between, the gap is still found.
+  // Remove the newest files first, so that the gap is still found after a crash in between.
   for (const file of files.slice(files.indexOf(gap.file) + 1).reverse()) await rm(path.join(directory, file));
   await truncateFile(path.join(directory, gap.file), gap.offset);
   await syncDirectory(directory);

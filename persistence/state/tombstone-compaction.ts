@@ -116,7 +116,9 @@ class Compactor {
   /** Deleted keys as latin1, oldest first. */
   #samples: string[] = [];
   #slowest: Scan | undefined;
-  /** The time that the last compaction took, less the time that scans have lost since. */
+  /**
+   * The time that the last compaction took, minus the time that scans have lost on garbage since.
+   */
   #debtMs = 0;
   #pausedUntilMs = 0;
 

@@ -42,7 +42,7 @@ export class TermRuns {
       this.#runs.unshift({ index: index + 1, term });
   }
 
-  /** The largest index <= `index` with a term <= `term`; 0 if there is none. */
+  /** The largest index up to `index` whose term is at most `term`; 0 if there is none. */
   lastIndexOfTermAtMost(index: Index, term: Term): Index {
     let end = index;
     for (let run = this.#runAt(index); run >= 0; run -= 1) {

@@ -20,7 +20,8 @@ export function sendHeartbeats(state: RaftState, lead: LeaderState, omitsSpares 
   if (!omitsSpares) lead.releasedRound = round;
   for (const [to, progress] of lead.progress) {
     if (omitsSpares && isSpare(progress, 'reads')) continue;
-    // Limited to what the follower has acknowledged: the rest of its log may differ.
+    // The commit index sent is capped at what the follower has acknowledged, since the rest of its
+    // log may differ.
     const commit = Math.min(progress.match, state.log.commit);
     progress.commitSent(commit);
     const request: Heartbeat = { type: 'heartbeat', from: state.id, to, term: state.term, commit, round };

@@ -54,7 +54,10 @@ export class Progress {
    * it does not.
    */
   needsSnapshot: Index = 0;
-  /** Consecutive transfers that did not help, and the tick of the next possible one. */
+  /**
+   * The number of consecutive snapshot transfers that did not help, and the earliest tick for the
+   * next one.
+   */
   #uselessTransfers = 0;
   #nextTransferTick = 0;
   sentCommit: Index = 0;

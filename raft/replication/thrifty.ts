@@ -22,8 +22,8 @@ import type { Progress } from './progress.js';
 export const MAJORITY_WAIT_MS = 8;
 
 /**
- * Spares are chosen for each kind of traffic, since the follower with the quickest disk need not
- * have the quickest network.
+ * Spares are chosen separately for entries and for reads, since the follower with the fastest disk
+ * need not have the fastest network.
  */
 export type Traffic = 'entries' | 'reads';
 

@@ -153,7 +153,10 @@ export class Node implements Inbox {
     return this.#scheduler.schedule(intervalMs, task);
   }
 
-  /** Schedules a task that never sleeps, since it looks at something outside of this node. */
+  /**
+   * Schedules a task that runs at every interval, for work that depends on something outside the
+   * node.
+   */
   every(intervalMs: number, task: () => unknown): () => void {
     return this.schedule(intervalMs, () => Promise.resolve(task()).then(() => NEXT_INTERVAL));
   }
@@ -362,7 +365,7 @@ export class Node implements Inbox {
     this.#ticker.nothingExpiresAt = index;
   }
 
-  /** Callers may turn errors into answers, but a violated invariant must not be caught. */
+  /** Callers may turn errors into responses, but a violated invariant must crash the process. */
   #guard<T>(decide: () => T): T {
     try {
       return decide();
@@ -380,7 +383,7 @@ export class Node implements Inbox {
     return this.#guard(action);
   }
 
-  /** All input of one turn of the event loop shares an iteration, which results in group commit. */
+  /** Schedules one iteration for all input of this event loop turn, which gives group commit. */
   #wake(): void {
     if (this.#isProcessingDue) return;
     this.#isProcessingDue = true;

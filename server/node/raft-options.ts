@@ -13,7 +13,7 @@ export const TICK_MS = 10;
  */
 export const CATCH_UP_TICKS_MAX = 3;
 
-/** Size of the batches in which entries are applied, unless there is only one. */
+/** The size limit of a batch of entries to apply. A single entry may be larger. */
 const APPLY_BYTES_MAX = 1024 * 1024;
 
 /**

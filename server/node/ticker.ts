@@ -50,7 +50,7 @@ export class Ticker {
   /** The time and tick at which the timer was set, and the tick at which it is due. */
   #sleep = { sinceMs: 0, fromTick: 0, untilTick: 0 };
   #checkedTick = 0;
-  /** The commit index that has not advanced since this tick, although the log has later entries. */
+  /** A commit index that has been stuck since this tick, although the log has later entries. */
   #commitWait: { readonly commit: Index; readonly sinceTick: number } | undefined;
   /** Nothing in the state can expire, as of this index. */
   nothingExpiresAt: Index | undefined;
@@ -206,7 +206,9 @@ export class Ticker {
   }
 }
 
-/** The ticks until the next one in which the core may act, or in which a leader counts as lost. */
+/**
+ * How many ticks the node may sleep before the core may need to act, or a leader counts as lost.
+ */
 function countTicksToSleep(state: Readonly<RaftState>, ticksMax: number): number {
   const { current, now, leaderTick, log, options } = state;
   if (state.stalled) return 1;

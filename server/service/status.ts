@@ -167,7 +167,7 @@ export class StatusReport {
     const silentTicks = progress === undefined ? 0 : state.now - progress.contactTick;
     const lastContactMs = silentTicks * TICK_MS;
     const reachable = lastContactMs <= unreachableAfterMs;
-    // A new leader does not know how much of the log a lost member has.
+    // A new leader does not know how much of the log an unreachable member has.
     const isKnown = reachable || matchIndex > 0;
     // The leader itself has no lag: it holds every entry, even those that are not on its disk yet.
     const heldIndex = id === state.id ? lastIndex : matchIndex;

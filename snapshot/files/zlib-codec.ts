@@ -46,7 +46,7 @@ export const ZLIB_CODEC: Codec = {
 
 /** Undefined if the block would not become shorter, or there is not enough memory. */
 async function deflate(block: Buffer): Promise<Buffer | undefined> {
-  // Each chunk of output waits for a turn of the event loop, which is long on a busy node.
+  // Use large chunks: each one waits for an event loop iteration, which is long on a busy node.
   const chunkSize = Math.min(CHUNK_BYTES_MAX, Math.max(constants.Z_MIN_CHUNK, block.length));
   const compressed = await deflateAsync(block, { level: LEVEL, chunkSize }).catch(() => block);
   return compressed.length < block.length ? compressed : undefined;

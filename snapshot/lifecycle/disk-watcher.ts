@@ -5,7 +5,7 @@ import { isSpaceGained, trailingBytesWithin } from '../policy.js';
 import { freeUpSpace } from './disk-space.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
-/** The least that a snapshot must free, as a share of `limits.freeBytes`. */
+/** The minimum space that a snapshot must free, as a fraction of `limits.freeBytes`. */
 const GAIN_SHARE_MIN = 1 / 256;
 /** While disk space is low, the state is synced during this many checks after each change. */
 const SYNCS_AFTER_CHANGE = 3;

@@ -47,8 +47,8 @@ interface Transfer {
 }
 
 /**
- * Where the next chunk starts, or why there is none; `received`: the snapshot is complete, verified
- * and durable.
+ * The offset of the next chunk, or why the transfer is refused. `received`: the snapshot is
+ * complete, verified and durable.
  */
 export type ReceiverAnswer = ChunkResult | 'received';
 

@@ -198,7 +198,8 @@ function resultRowsToFetch(workingSet: WorkingSet, entries: readonly EntryOf<Nam
       if (clientId === last?.clientId && resultBucketOf(seq) === resultBucketOf(last.seq)) continue;
       last = command.session;
       const row = resultsRow(clientId, resultBucketOf(seq));
-      // A new bucket has no row; looking that up would cost a call to the engine.
+      // Don't fetch the row of a new bucket: it doesn't exist, and the lookup would cost an engine
+      // call.
       if (resultBucketOf(workingSet.session(clientId)?.highest ?? -1) < resultBucketOf(seq))
         workingSet.addFetched(row, undefined);
       else rows.push(row);

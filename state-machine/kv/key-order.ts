@@ -11,7 +11,7 @@ export interface KeyRange {
 
 /** How keys become part of rows, which decides their order. */
 export interface KeyOrder {
-  /** The key as part of a row. These strings compare as the keys do. */
+  /** Encodes a key for use in a row. The encoded strings sort in the same order as the keys. */
   readonly encodeKey: (key: string) => string;
   readonly decodeKey: (encoded: string) => string;
   readonly keyRow: (key: string) => Row;

@@ -26,7 +26,7 @@ const DROPPED_ROWS = [SESSION_COUNT_ROW, ...EXTENT_ROWS];
  * rows that refer to it.
  */
 export function restoreFilter(): (pair: RowWithRecord) => boolean {
-  /** Blobs that only the history refers to. Limited by the history in the backup. */
+  /** The blobs that only the history refers to. The backup's history bounds their number. */
   const orphans = new Set<Row>();
   return ([row, record]) => {
     if (isKeyRow(row)) {

@@ -34,7 +34,10 @@ export interface RowPage {
   readonly more: boolean;
 }
 
-/** A computation that reads from the store. It is resumed after `take` has been called. */
+/**
+ * A computation that reads from the store. It yields each read, and is resumed once the read's
+ * `take` has been called with the result.
+ */
 export type RowReads<T = void> = Generator<GetRequest | ScanRequest, T, void>;
 
 /** Distinguishes a generator that still has to read rows from an immediate result. */

@@ -441,7 +441,7 @@ export class WorkingSet {
     return session;
   }
 
-  /** Results below `lowestPending` are dropped when the bucket is written: the client has them. */
+  /** When the bucket is written, results below `lowestPending` are dropped: the client has them. */
   #bucket(clientId: number, bucket: number): DecodedRow<ResultBucket> {
     const buckets = this.#results.get(clientId) ?? new Map<number, DecodedRow<ResultBucket>>();
     let results = buckets.get(bucket);

@@ -41,7 +41,7 @@ const ALL_ROWS = { limit: Infinity, bytesMax: Infinity };
 export interface CountQuery {
   readonly bounds: RowBounds;
   readonly at: Moment;
-  /** The end of the range, if its further pages will be counted at the same moment. */
+  /** The end of the range, if further pages of the range will be counted at the same moment. */
   readonly pagedTo?: string | undefined;
   /** When this returns true, reading stops, and the result must be discarded. */
   readonly isAbandoned: () => boolean;
@@ -149,7 +149,10 @@ export class RangeCounter {
     return (await this.#undoChanges(stretches, toEtcdRevision(at))) ? stretches : undefined;
   }
 
-  /** Takes the stretches back to that etcd revision; false if the history does not reach it. */
+  /**
+   * Rewinds the stretches' counts to an etcd revision; false if the history does not reach back to
+   * it.
+   */
   async #undoChanges(stretches: readonly DatedStretch[], at: number): Promise<boolean> {
     if (isCurrent(await readExtent(this.#state), at)) return true;
     const isKept = async (): Promise<boolean> => {

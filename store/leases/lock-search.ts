@@ -73,7 +73,7 @@ export async function searchLocks(
   return { sdk, etcd, isComplete: hasAllLeased && hasAllExpiring };
 }
 
-/** The name of the holder, if this is the record of a lock of the SDK. */
+/** The holder's name, if the record is that of a lock taken by the SDK. */
 export function findSdkHolder(record: Buffer | undefined): string | undefined {
   if (record === undefined) return undefined;
   const { deadlineMs, valueBytes } = decodeHeader(record);

@@ -72,7 +72,9 @@ export class DueKeys {
   }
 }
 
-/** The folder of a queue, or else the first part of the key, such as `sessions/` or `cache:`. */
+/**
+ * The group of a key: its queue's folder, or else its first part, such as `sessions/` or `cache:`.
+ */
 function findGroup(key: string): string {
   const parts = splitKey(key);
   return parts === undefined ? (/^.[^/:]*[/:]/.exec(key)?.[0] ?? '') : parts.queue + parts.folder;

@@ -89,7 +89,7 @@ class Pruner {
     | undefined;
   /** Whether the last step has left rows that may be due. */
   isBehind = false;
-  /** The log time at which the oldest row is due by its age, as of the last step. */
+  /** The log time at which the oldest row becomes old enough to prune, as of the last step. */
   dueAtMs = Infinity;
 
   constructor(store: StoreInternals, state: SharedState, retention: Retention) {

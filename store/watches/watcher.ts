@@ -35,7 +35,7 @@ export class Watcher implements Watch, ChunkReader {
   onReadable: (() => void) | undefined;
   readonly #context: WatcherContext;
   readonly #group: Group<Watcher>;
-  /** The changes up to this revision are left out, also if they are still to come. */
+  /** Changes up to this revision are left out, even if this node has yet to apply them. */
   readonly #after: Index;
   /** The changes from `from` up to the revision `through` are not in the queue. */
   #gap: { from: WatchPosition; through: Index } | undefined;

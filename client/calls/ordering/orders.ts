@@ -1,4 +1,4 @@
-/** The order in which a new call takes its place: the client's, or a `KeyOrderSlot`'s. */
+/** Decides which `CallOrder` a new call joins: the client's, or that of a `KeyOrderSlot`. */
 
 import { CallOrder } from './call-order.js';
 import type { AsyncContext } from '../../platform.js';
@@ -26,7 +26,7 @@ export class Orders {
     return this.#context !== undefined;
   }
 
-  /** The calls of the task take their places in this order, until it is closed. */
+  /** Runs the task. The calls that it makes join this order, until the order is closed. */
   run<R>(order: CallOrder, task: () => R): R {
     this.#open.add(order);
     this.#running = order;

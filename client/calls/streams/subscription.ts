@@ -7,7 +7,10 @@ import type { AddedWatch } from '../../../api/watch-stream.js';
 import type { Failure } from '../../transport/failure.js';
 import type { ResponseHeaders } from '../../transport/transport.js';
 
-/** A watch with this much unread leaves its stream, rather than hold up the other watches. */
+/**
+ * A watch with this much unread data leaves its stream, so that it doesn't hold up the other
+ * watches.
+ */
 export const UNREAD_CHARS_MAX = 1 << 20;
 
 /** The estimated memory of a message besides its data. */
@@ -58,7 +61,7 @@ export class Subscription {
     this.#settle(true);
   }
 
-  /** Takes all of these messages or none, so an event of any size gets through. */
+  /** Accepts all of these messages or none, so that an event of any size gets through. */
   push(messages: readonly EventSourceMessage[]): void {
     this.open();
     if (this.#chars >= UNREAD_CHARS_MAX) {

@@ -15,7 +15,7 @@ export interface Extent {
   readonly last: Index;
 }
 
-/** The extents of `all` from position `start` up to, but without, position `end`. */
+/** The extents of `all` from position `start` up to, but not including, position `end`. */
 export interface ExtentRange {
   readonly all: readonly Extent[];
   readonly start: number;

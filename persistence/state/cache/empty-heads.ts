@@ -20,7 +20,9 @@ export interface Head {
   end: RowKey;
 }
 
-/** Heads that don't overlap, so that a written row takes one binary search. */
+/**
+ * A sorted set of non-overlapping heads, so that checking a written row takes one binary search.
+ */
 export class Heads<T extends Head = Head> {
   readonly #sortedStarts: RowKey[] = [];
   /** In the order in which they were found. */

@@ -24,7 +24,9 @@ const SCAN_KEYS_MAX = 1024;
 /** The longest that a span may grow through writes, since each insertion shifts its array. */
 const SPAN_KEYS_MAX = 2 * SCAN_KEYS_MAX;
 
-/** Names are strings on the heap, which each full garbage collection must visit. */
+/**
+ * Limits the cached names, which are strings on the heap that every full garbage collection visits.
+ */
 const NAME_BYTES_MAX = 16 * 1024 * 1024;
 /** The memory that a name, an array element and a span take, besides their characters. */
 const OVERHEAD_BYTES = { name: 40, element: 8, span: 256 };
@@ -50,7 +52,9 @@ export interface ListedKeysOptions {
   readonly bytesMax: number;
   /** Scans the rows as they are at the call, including those that the engine still lacks. */
   readonly scanStore: StateStore['scan'];
-  /** Runs a task in a later turn, so that a listing of many pages does not hold the event loop. */
+  /**
+   * Runs a task in a later event loop iteration, so that a long listing does not block the loop.
+   */
   readonly defer: (task: () => void) => void;
 }
 

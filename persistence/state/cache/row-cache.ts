@@ -32,11 +32,11 @@ const HEADER_WORDS = 5;
 
 /** In place of the value's length: the row is known not to exist. */
 const MISSING = -1;
-/** In place of the value's length: the row is outdated and in no bucket. */
+/** Stored in place of the value's length if the row is outdated, and so is in no bucket. */
 const DROPPED = -2;
 
 const RING_BYTES_MIN = 16 * 1024 * 1024;
-/** Rows that are only written make the ring grow to this size, and no further. */
+/** Rows that were written but never read can grow the ring only up to this size. */
 const WRITTEN_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * A full ring doubles if at least this share of it holds current values. From `WRITTEN_BYTES_MAX`

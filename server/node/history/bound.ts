@@ -34,7 +34,7 @@ export function boundHistory({
   shareOf,
 }: BoundOptions): HistoryBound {
   const fixed = configured === 'auto' ? AUTO_BYTES_MIN : configured;
-  /** Undefined until the first check, before which a long history must not be cut. */
+  /** Undefined until the first check of the disk. A long history must not be cut before then. */
   let free: number | undefined;
   const followsDisk = configured === 'auto' && !isEncrypted;
   let lastUsedBytes = 0;

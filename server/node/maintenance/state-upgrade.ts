@@ -43,7 +43,7 @@ export function upgradeState(node: Node, formatOf: FormatOf, wallMs?: () => numb
     // release.
     return node.raftStatus.role === 'leader' ? NEXT_INTERVAL : UNTIL_CHANGE;
   });
-  // Immediately after the election, since clients wait for this entry.
+  // Run immediately after an election, since clients wait for the upgrade entry.
   const first = node.watchRaftStatus(({ role }) => role === 'leader', FIRST_ELECTION_MS);
   void first.reached.then(check);
 }

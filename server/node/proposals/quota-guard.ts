@@ -94,7 +94,8 @@ export class QuotaGuard {
 
   /** Whether the command may be proposed at once. If so, it is counted as proposed. */
   admits(command: Command, disk: DiskState): boolean {
-    // A range may hold any key, so it neither overtakes a waiting command nor is overtaken.
+    // A command on a range may touch any key, so it keeps its order relative to all waiting
+    // commands.
     if (this.#waiting.size > 0 && namesRange(command)) return false;
     if (this.#ranges.size > 0 && keysOf(command).length > 0) return false;
     if (command.op === 'quota') this.#noteChange(command.prefix);
@@ -171,7 +172,7 @@ export class QuotaGuard {
 
   async #recountAll(): Promise<void> {
     this.#isRecounting = true;
-    // The other commands of the same request share the first recount.
+    // Yield first, so that the other commands of the same request share the first recount.
     await Promise.resolve();
     while (this.#waiting.size > 0) await this.#recount();
     this.#isRecounting = false;
@@ -238,7 +239,9 @@ export class QuotaGuard {
     return batch;
   }
 
-  /** Waits until all that was proposed, also by earlier leaders, is applied; false if it is not. */
+  /**
+   * Waits until everything proposed so far, even by earlier leaders, is applied; false on failure.
+   */
   async #drain(term: number): Promise<boolean> {
     const { node, timeoutMs } = this.#options;
     // Pending proposals may not have an index yet.

@@ -197,8 +197,9 @@ function changesOf(command: Command, { sizes, known }: KeyFacts): Branches {
 }
 
 /**
- * Lowers `sizes` to what the keys have at least after the command, whichever of its conditions
- * hold, and forgets their values. A later write of such a key is then charged enough.
+ * Updates the facts for a command that was just proposed. Lowers `sizes` to the smallest sizes that
+ * its keys can have afterwards, whichever conditions hold, and forgets their values. So a later
+ * write of such a key is never undercharged.
  */
 export function assumeProposed(
   facts: KeyFacts & { readonly sizes: Map<string, number> },

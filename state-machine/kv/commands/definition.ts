@@ -36,7 +36,10 @@ export interface Layout<C extends NamedCommand> {
    * so that it isn't proposed until every member can read it.
    */
   readonly feature: StateFeature;
-  /** The state format that its options and operations need, if some were introduced later. */
+  /**
+   * The state format that this command's options and operations need, if any of them is newer than
+   * the command itself.
+   */
   formatOfOptions?(command: C): number;
   /** The codec of the command's body. A `session` field makes the command apply exactly once. */
   readonly codec: Field<Omit<C, 'op'>>;
@@ -55,7 +58,9 @@ export interface CommandDefinition<C extends NamedCommand, Result> extends Layou
   branches?(command: C, known?: KnownKeys): readonly (readonly PlannedOp[])[];
   /** Whether the command needs its own batch, because it scans or changes how rows are read. */
   isAlone?(command: C): boolean;
-  /** An exception to `isAlone`: the command may be part of the batch that has this working set. */
+  /**
+   * An exception to `isAlone`: returns true if the command may join the batch of this working set.
+   */
   mayShare?(workingSet: WorkingSet, command: C): boolean;
   /**
    * Applies the command. It is a generator (`row-reads.ts`) if it needs rows beyond `keys` and

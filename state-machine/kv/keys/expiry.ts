@@ -24,7 +24,7 @@ export interface RemovalResult {
   readonly count: number;
 }
 
-/** The keys must be in the working set. Returns how many of them existed. */
+/** Removes the expired keys, which must be in the working set. Returns how many of them existed. */
 export function* removeExpiredKeys(workingSet: WorkingSet, keys: readonly string[]): RowReads<number> {
   const handled = yield* workingSet.hooks.beforeExpiry(keys);
   let { count } = handled;

@@ -19,7 +19,7 @@ export interface PurgeCommand {
   readonly rowsMax: number;
 }
 
-/** A purge ends with the row that reaches this size. Part of the format. */
+/** A purge ends once its rows reach this size. The value is part of the state format. */
 const PURGE_BYTES_MAX = 1024 * 1024;
 
 /** Purges the next rows of a delete. It does nothing if that delete is no longer pending. */

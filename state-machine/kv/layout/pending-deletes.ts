@@ -20,7 +20,7 @@ export const PENDING_RANGES_MAX = 256;
 export interface PendingRange extends RowBounds {
   /** The rows before this one have been purged. */
   readonly next: Row;
-  /** Covers the keys of the range that have been set since the delete. */
+  /** A range that covers the keys that have been set again since the delete. */
   readonly refilled?: RowBounds | undefined;
 }
 
@@ -34,7 +34,7 @@ export interface PendingDelete {
   readonly origin?: Origin | undefined;
   /** How many changes of the delete's revision are in the history so far. */
   readonly changeCount: number;
-  /** The keys that are still stored. Each adds a change when it is purged. */
+  /** The number of deleted keys that are still stored. Each adds a change when it is purged. */
   readonly keysLeft: number;
   /** The deleted ranges, which never overlap. */
   readonly ranges: readonly PendingRange[];

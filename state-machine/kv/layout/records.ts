@@ -42,7 +42,7 @@ export interface BlobRef {
   readonly changeIndex: number;
 }
 
-/** Tells the records of one key apart, and says how large the value is. */
+/** Identifies one record among those of a key, and gives the size of its value. */
 export interface RecordId extends Pick<RecordHeader, 'changeIndex' | 'valueBytes'> {
   readonly etcdRevision: number;
 }

@@ -1,7 +1,7 @@
 /**
- * What is left to do of an entry that takes several batches. The entry's first batch decides its
- * result and stores this record; each continuation shortens it, and the last one deletes it. So
- * after a crash the entry is finished from the state alone.
+ * The remaining work of an entry that takes several batches. The entry's first batch decides its
+ * result and stores this record. Each continuation shortens the record, and the last one deletes
+ * it. So after a crash, the entry can be finished from the state alone.
  */
 
 import { INTEGER, VALUE, decode, encode, oneOf, rest, struct, type Field } from '../codec/fields.js';

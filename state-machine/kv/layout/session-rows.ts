@@ -137,7 +137,7 @@ export class ResultBucket {
     return undefined;
   }
 
-  /** The bucket must not have a result for `seq` yet. Returns the added bytes. */
+  /** Adds the result for `seq`, which the bucket must not have yet. Returns the added bytes. */
   add(seq: number, { fingerprint, result }: StoredResult): Buffer {
     const part = Buffer.allocUnsafe(RESULT_HEADER_BYTES + result.length);
     const at = part.writeDoubleBE(fingerprint, part.writeUInt8(seq - this.#firstSeq, 0));

@@ -74,7 +74,7 @@ export class Waiter {
   }
 }
 
-/** Compares from the end of `head`, where the values of locks differ. */
+/** Compares backwards from the end of `head`, since that is where the values of locks differ. */
 export function startsWith(bytes: Uint8Array, head: Uint8Array, start = 0, end = bytes.length): boolean {
   if (end - start < head.length) return false;
   for (let at = head.length - 1; at >= 0; at -= 1) if (bytes[start + at] !== head[at]) return false;

@@ -33,7 +33,7 @@ export function* findFailedTxns(
   const ranges: RangeCompare[] = [];
   for (const [txn, { compares }] of txns.entries())
     for (const compare of compares) {
-      // In an older format, every key of every compare counts against the bounds of the entry.
+      // In an older state format, every key of every compare counts against the entry's limits.
       if (!('key' in compare) && supports(format, 'largeReads'))
         ranges.push({ compare, txn, ...order.rangeRows(compare) });
       else if (!(yield* holdsAlone(view, compare, budget))) failed.add(txn);
@@ -41,7 +41,7 @@ export function* findFailedTxns(
     }
   if (ranges.length === 0) return failed;
   ranges.sort((one, other) => (one.gte === other.gte ? 0 : one.gte < other.gte ? -1 : 1));
-  // Values are read even for a transaction that has failed, since they may be too large.
+  // Values are read even for a transaction that has already failed, to check if they are too large.
   const ofValues = ranges.filter(({ compare }) => compare.target === 'value');
   const rows = yield* keepKeysOfValues(view, ofValues, budget);
   if (isTooLarge()) return undefined;
@@ -111,7 +111,10 @@ function* keepKeysOfValues(
   return rows;
 }
 
-/** Adds to `failed`. It stops reading once all transactions of these compares have failed. */
+/**
+ * Evaluates the numeric compares, and adds failing transactions to `failed`. Stops reading once all
+ * of them have failed.
+ */
 function* checkNumbers(view: PlanningView, compares: readonly RangeCompare[], failed: Set<number>): RowReads {
   const undecided = new Set(compares.map(({ txn }) => txn));
   const sweep = new CompareSweep(compares, (txn) => {

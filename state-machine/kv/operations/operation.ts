@@ -30,7 +30,8 @@ export interface GetOptions {
    */
   readonly isExternal?: boolean;
   /**
-   * The caller's read has failed: if this branch is taken, the result is `aborted` with this id.
+   * Marks a read that the caller already knows to fail. If this branch is taken, the result is
+   * `aborted` with this id.
    */
   readonly failureId?: number;
 }

@@ -31,7 +31,7 @@ const NO_READS: ReadLimit = { bytesMax: 0, countsKeys: false };
 /** The size of an entry in a result, without its key and value. */
 const ENTRY_BYTES = 64;
 
-/** A count that has to look up more keys than this reads its range instead. */
+/** If a count would have to look up more keys than this, it scans its range instead. */
 const LOOKUPS_MAX = 1000;
 
 export interface FoundKeys {
@@ -63,7 +63,7 @@ export class TxnView {
   readonly #added: Row[] = [];
   /** The keys whose values are needed, and come from the state. */
   readonly #stored: Row[] = [];
-  /** The keys of the store whose deadlines have passed, once a count has needed them. */
+  /** Caches the stored keys whose deadlines have passed. Filled when a count first needs them. */
   #due: readonly Row[] | 'too-many' | undefined;
   #returnedBytes = 0;
   #copiedBytes = 0;
