@@ -324,3 +324,175 @@ needs(program('promtool'))('a leader without backups.to raises one alert', (t) =
     expectFiring(ledBy('a'), { 10: unset, 17: [...unset, 'BackupLags critical'] }),
   ]);
 });
+
+/** A test that this alert fires, with this severity, in every minute of a range, and then ends. */
+function expectLasting(input: Input, alert: string, [first, last]: readonly [number, number]): object {
+  const [name, severity, label = ''] = alert.split(' ');
+  const expr = `group(ALERTS{alertname="Quorumkv${name}",severity="${severity}",alertstate="firing",${label}})`;
+  return {
+    ...expectFiring(input, {}),
+    name: alert,
+    promql_expr_test: Array.from({ length: last - first + 2 }, (_, at) => ({
+      expr,
+      eval_time: `${first + at}m`,
+      exp_samples: first + at > last ? [] : [{ labels: '{}', value: 1 }],
+    })),
+  };
+}
+
+/** In the following sequences, things get worse in minute 33, and all is well from minute 41 on. */
+const UNTIL_WORSE = '1x32 stale';
+const WHILE_WORSE = '_x33 1x7 stale';
+const DOWN_WHILE_WORSE = '1x32 0x7 1x9';
+const LASTING = [32, 40] as const;
+
+const until = (name: string, values: string, labels = ''): Input =>
+  metric(name, 'a', `${values}x32 stale`, labels);
+const ofQueue = (name: string, values: string, labels = ''): Input =>
+  until(`kv_queue_${name}`, values, `queue="q",${labels}`);
+
+const SLOW_SYNCS = {
+  ...until('kv_log_sync_duration_seconds_bucket', '0', 'le="1"'),
+  ...until('kv_log_sync_duration_seconds_bucket', '0+9', 'le="+Inf"'),
+};
+const FAILING_JOBS = { ...ofQueue('failed_attempts_total', '0+9'), ...ofQueue('completed_jobs_total', '0') };
+
+/** What raises each alert, as reported by the instance `a`. */
+const CAUSES: Readonly<Record<string, Input>> = {
+  'NodeDown critical': {
+    ...alarm('node-unreachable', 'warning', UNTIL_WORSE),
+    ...alarm('no-quorum-margin', 'critical', UNTIL_WORSE, ''),
+  },
+  'NodeDown warning': alarm('node-unreachable', 'warning', UNTIL_WORSE),
+  'FollowerLags warning': until('kv_raft_follower_lag_entries', '20000', 'peer="n3"'),
+  'LeaderChanges warning': metric('kv_raft_leader_changes_total', 'a', '0+1x26 26x5 stale'),
+  'SpaceShort critical': until('kv_space_short', '1', 'of="disk"'),
+  'QuotaFull warning': alarm('quota-full', 'warning', UNTIL_WORSE, ''),
+  'SlowDisk critical': alarm('disk-slow', 'critical', UNTIL_WORSE),
+  'SlowDisk warning': SLOW_SYNCS,
+  'BackupLags critical': alarm('backup-failing', 'critical', UNTIL_WORSE, ''),
+  'BackupLags warning': until('kv_backup_lag_seconds', '90'),
+  'BackupOld warning': {
+    ...until('kv_backup_age_seconds', '900'),
+    ...until('kv_backup_interval_seconds', '60'),
+  },
+  'CertificateExpires critical': alarm('certificate-expires', 'critical', UNTIL_WORSE),
+  'CertificateExpires warning': alarm('certificate-expires', 'warning', UNTIL_WORSE),
+  'Alarm critical': alarm('clock-differs', 'critical', UNTIL_WORSE),
+  'Alarm warning': alarm('clock-differs', 'warning', UNTIL_WORSE),
+  'Errors warning': until('kv_http_requests_total', '0+600', 'status="503"'),
+  'QueueWithoutWorker warning': {
+    ...ofQueue('oldest_job_age_seconds', '90'),
+    ...ofQueue('workers', '0'),
+    ...ofQueue('jobs', '0', 'state="active"'),
+  },
+  'QueueSlow warning': ofQueue('oldest_job_age_seconds', '1200'),
+  'JobsFailing warning': FAILING_JOBS,
+  'DeadJobs warning': ofQueue('jobs', '9', 'state="dead"'),
+};
+
+needs(program('promtool'))('no alert resolves or weakens when the cluster loses its leader', (t) => {
+  const rules = readFileSync(RULES, 'utf8').matchAll(/- alert: Quorumkv(\w+)[^]*?severity: (\w+)/g);
+  t.deepEqual(
+    [...rules].map(([, name, severity]) => `${name} ${severity}`),
+    ['NoLeader critical', ...Object.keys(CAUSES)],
+  );
+  const outage = metric('kv_raft_has_leader', 'b', DOWN_WHILE_WORSE);
+  runPromtool(
+    t,
+    Object.entries(CAUSES).map(([alert, cause]) => expectLasting({ ...cause, ...outage }, alert, LASTING)),
+  );
+});
+
+needs(program('promtool'))('no alert resolves when the node that it is about dies', (t) => {
+  const byNode = [
+    'FollowerLags warning',
+    'SlowDisk critical',
+    'CertificateExpires critical',
+    'Alarm warning',
+  ];
+  const byInstance = ['SpaceShort critical', 'SlowDisk warning'];
+  const dead = {
+    ...alarm('node-unreachable', 'warning', WHILE_WORSE),
+    ...metric('up', 'a', DOWN_WHILE_WORSE),
+  };
+  const otherDead = {
+    ...alarm('node-unreachable', 'warning', WHILE_WORSE, 'n2'),
+    ...metric('up', 'a', '1x50'),
+  };
+  runPromtool(t, [
+    ...[...byNode, ...byInstance].map((alert) =>
+      expectLasting({ ...CAUSES[alert], ...dead }, alert, LASTING),
+    ),
+    // The death of another node doesn't keep an alert whose cause is gone.
+    ...[...byNode, 'SpaceShort critical'].map((alert) =>
+      expectLasting({ ...CAUSES[alert], ...otherDead }, alert, [32, 32]),
+    ),
+  ]);
+});
+
+needs(program('promtool'))('QuorumkvNodeDown stays critical until the danger is over', (t) => {
+  const margin = (values: string) => alarm('no-quorum-margin', 'critical', values, '');
+  const missed = (values: string) => alarm('node-unreachable', 'warning', values);
+  const scraped = metric('up', 'a', '1x50');
+  const firstDead = {
+    ...scraped,
+    ...metric('up', 'c', '0x40 1x9'),
+    ...missed(UNTIL_WORSE),
+    ...margin(UNTIL_WORSE),
+  };
+  const secondDies = {
+    ...metric('up', 'b', DOWN_WHILE_WORSE),
+    ...metric('kv_raft_has_leader', 'a', DOWN_WHILE_WORSE),
+  };
+  // The survivor's last sample still has a leader, but no sample is from that leader.
+  const leaderDies = {
+    ...metric('kv_raft_role', 'a', '0x50', 'role="leader"'),
+    ...metric('kv_raft_role', 'b', '1x32 stale _x7 1x9', 'role="leader"'),
+  };
+  const lasting = { ...scraped, ...missed('1x40 stale'), ...margin('1x40 stale') };
+  const alert = 'NodeDown critical instance="c"';
+  runPromtool(t, [
+    expectLasting({ ...firstDead, ...secondDies }, alert, LASTING),
+    expectLasting({ ...firstDead, ...leaderDies }, alert, LASTING),
+    // Service discovery drops the target.
+    expectLasting({ ...lasting, ...metric('up', 'c', '0x32 stale') }, alert, LASTING),
+    // A node that only its leader has missed dies.
+    expectLasting(
+      { ...lasting, ...metric('up', 'c', DOWN_WHILE_WORSE) },
+      'NodeDown critical node="n3"',
+      LASTING,
+    ),
+    // The node returns before the majority does, or the margin returns without the node.
+    expectLasting({ ...firstDead, ...secondDies, ...metric('up', 'c', '0x35 1x9') }, alert, [32, 35]),
+    expectLasting({ ...firstDead, ...missed('1x50') }, alert, [32, 32]),
+  ]);
+});
+
+needs(program('promtool'))('an alert lasts at least until the alert for a worse state fires', (t) => {
+  const conflict = alarm('backup-conflict', 'critical', WHILE_WORSE, '');
+  const workersDie = {
+    ...metric('kv_queue_oldest_job_age_seconds', 'a', '1200x40 0x9', 'queue="q"'),
+    ...metric('kv_queue_workers', 'a', DOWN_WHILE_WORSE, 'queue="q"'),
+    ...metric('kv_queue_jobs', 'a', DOWN_WHILE_WORSE, 'queue="q",state="active"'),
+  };
+  const storeFills = {
+    ...alarm('quota-near', 'critical', '1x40 stale', ''),
+    ...metric('kv_space_short', 'a', WHILE_WORSE, 'of="quota"'),
+  };
+  const otherDiskHangs = {
+    ...metric('kv_log_sync_duration_seconds_bucket', 'a', '0x50', 'le="1"'),
+    ...metric('kv_log_sync_duration_seconds_bucket', 'a', '0+9x36 324x9', 'le="+Inf"'),
+    ...alarm('disk-slow', 'critical', WHILE_WORSE),
+  };
+  runPromtool(t, [
+    ...['BackupLags critical', 'BackupLags warning', 'BackupOld warning'].map((alert) =>
+      expectLasting({ ...CAUSES[alert], ...conflict }, alert, LASTING),
+    ),
+    expectLasting(workersDie, 'QueueSlow warning', [32, 34]),
+    expectLasting(workersDie, 'QueueWithoutWorker warning', [35, 40]),
+    expectLasting({ ...workersDie, ...FAILING_JOBS }, 'JobsFailing warning', [32, 41]),
+    expectLasting(storeFills, 'Alarm critical', LASTING),
+    expectLasting(otherDiskHangs, 'SlowDisk warning', LASTING),
+  ]);
+});

@@ -104,7 +104,11 @@ test('cert-manager is asked for both usages, and the alert rules watch only this
   });
   const rules = find('PrometheusRule')!.spec as { groups: { rules: { expr: string }[] }[] };
   for (const { expr } of rules.groups.flatMap((group) => group.rules))
-    t.is(expr.split(`{job="${job}"`).length - 1, expr.match(/\b(kv_\w+|up)\b/g)!.length, expr);
+    t.is(
+      expr.split(`{job="${job}"`).length - 1,
+      expr.match(/\b(kv_\w+|up|ALERTS|quorumkv:\w+)\b/g)!.length,
+      expr,
+    );
   const folder = temporaryFolder(t);
   writeFileSync(path.join(folder, 'rules.json'), JSON.stringify(rules));
   t.regex(await run(folder, ['promtool', 'check', 'rules', 'rules.json']), /SUCCESS/);

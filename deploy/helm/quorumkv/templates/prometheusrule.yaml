@@ -7,7 +7,7 @@
 {{- $rules := .Files.Get "prometheus-alerts.yaml" | fromYaml -}}
 {{- range $group := $rules.groups -}}
 {{- range $rule := $group.rules -}}
-{{- $expr := regexReplaceAll "\\b(kv_\\w+|up)\\b(?:\\{([^}]*)\\})?" $rule.expr (printf "${1}{%s,${2}}" $job) -}}
+{{- $expr := regexReplaceAll "\\b(kv_\\w+|up|ALERTS|quorumkv:\\w+)\\b(?:\\{([^}]*)\\})?" $rule.expr (printf "${1}{%s,${2}}" $job) -}}
 {{- $_ := set $rule "expr" (replace ",}" "}" $expr) -}}
 {{- end -}}
 {{- end -}}
