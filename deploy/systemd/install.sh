@@ -13,6 +13,7 @@ service_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 hidden_folders='/home /root /tmp /var/tmp'
 drop_in=$units/quorumkv.service.d/backups.conf
 required='node.key node.pem ca.pem node.env node.yaml'
+generated="$required storage.key"
 
 warn() { printf 'install.sh: %s\n' "$*" >&2; }
 
@@ -64,40 +65,55 @@ copy_once() {
   mv "$target.partial" "$target"
 }
 
-# copy_tree PATH DIRECTORY. The subshell keeps the variables of each level apart.
-copy_tree() (
-  if [ -f "$1" ]; then
-    copy_once "$1" "$2" quorumkv 640
-  elif [ -d "$1" ]; then
-    folder=$2/${1##*/}
-    if [ ! -d "$folder" ]; then
-      mkdir "$folder"
-      set_access "$folder" quorumkv 750
-    fi
-    for child in "$1"/* "$1"/.[!.]*; do copy_tree "$child" "$folder"; done
-  fi
-)
-
-# The service must not get the administrator's secrets, or .ssh if the folder is a home directory.
-is_ordinary_file() {
-  case ${1##*/} in
-    .* | ca.key | admin.token | admin.env) return 1 ;;
-  esac
-  [ -f "$1" ]
+# The settings without comments. Whatever may end a path, such as a quote, becomes a space.
+read_settings() {
+  sed 's/^#.*//; s/[[:space:]]#.*//' "$1/node.yaml" "$1/node.env" |
+    tr "\n\r\t\"',]}" '        ' | sed 's|/ | |g; s|/\{0,1\}$| |'
 }
 
-copy_files() {
-  mkdir -p "$etc" "$units"
-  [ -e "$etc/node.key" ] || set_access "$etc" quorumkv 750
+# is_named NAME. Whether the settings have exactly this path, so that ca.pem doesn't stand for ca.
+is_named() {
+  case $named in *"etc/quorumkv/$1 "*) return 0 ;; esac
+  return 1
+}
+
+is_generated() {
+  for file in $generated; do [ "$1" != "$file" ] || return 0; done
+  return 1
+}
+
+has_named_children() {
+  case $named in *"etc/quorumkv/$1/"*) return 0 ;; esac
+  return 1
+}
+
+# copy_folder FOLDER PREFIX IS_NAMED. The folder may hold an administrator's secrets, which the
+# service must not get. The subshell keeps the variables of each level apart.
+copy_folder() (
   for path in "$1"/* "$1"/.[!.]*; do
     [ -e "$path" ] || continue
-    if is_ordinary_file "$path" ||
-      grep -qF "etc/quorumkv/${path##*/}" "$1/node.yaml" "$1/node.env"; then
-      copy_tree "$path" "$etc"
+    name=$2${path##*/}
+    is_wanted=$3
+    if is_named "$name" || is_generated "$name"; then is_wanted=true; fi
+    if [ -f "$path" ] && $is_wanted; then
+      copy_once "$path" "$(dirname "$etc/$name")" quorumkv 640
+    elif [ -d "$path" ] && { $is_wanted || has_named_children "$name"; }; then
+      if [ ! -d "$etc/$name" ]; then
+        mkdir "$etc/$name"
+        set_access "$etc/$name" quorumkv 750
+      fi
+      copy_folder "$path" "$name/" $is_wanted
     else
       warn "skipped $path, because neither node.yaml nor node.env refers to it"
     fi
   done
+)
+
+copy_files() {
+  mkdir -p "$etc" "$units"
+  [ -e "$etc/node.key" ] || set_access "$etc" quorumkv 750
+  named=$(read_settings "$1")
+  copy_folder "$1" '' false
   copy_once "$(dirname "$0")/quorumkv.service" "$units" root 644
 }
 

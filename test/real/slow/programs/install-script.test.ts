@@ -90,19 +90,42 @@ onLinux('it creates the user, hides the files from others, and starts the servic
   t.regex(machine.read('calls'), /^useradd --system --uid 850 [^]*enable --now quorumkv\n$/);
 });
 
-onLinux('extra files are installed, and whatever is skipped is named', (t) => {
-  const machine = new Machine(t);
-  const installed = ['bucket-ca.pem', 'two words', '.aws/profiles/config'];
-  const skipped = ['ca.key', 'admin.token', '.ssh/id'];
-  for (const name of [...installed, ...skipped]) machine.write(`node1/${name}`, name);
-  machine.write('node1/node.env', 'AWS_CONFIG_FILE=/etc/quorumkv/.aws/profiles/config');
-  t.deepEqual(machine.install(0).match(/(?<=skipped node1\/)[^,]+/g), ['admin.token', 'ca.key', '.ssh']);
-  for (const name of installed) {
-    t.is(machine.read(`etc/quorumkv/${name}`), name);
-    t.is(statSync(join(machine.root, 'etc/quorumkv', name)).mode & 0o777, 0o640);
-  }
-  for (const name of skipped) t.false(machine.has(`etc/quorumkv/${name}`));
-});
+onLinux(
+  'only generated files and paths that the settings name are installed, and the rest is listed',
+  (t) => {
+    const machine = new Machine(t);
+    const installed = ['bucket-ca.pem', 'two words', '.aws/profiles/config', 'certs/a.pem', 'keys/old.key'];
+    const skipped = [
+      ...['admin.token', 'admin.token.old', 'bucket', 'ca/ca.key', 'ca.key', 'ca.key.bak', 'former.key'],
+      ...['keys/new.key', 'remark.key', '.aws/credentials', '.ssh/id'],
+    ];
+    for (const name of [...installed, ...skipped]) machine.write(`node1/${name}`, name);
+    const variables = [
+      'AWS_CONFIG_FILE=/etc/quorumkv/.aws/profiles/config',
+      'NODE_EXTRA_CA_CERTS=/etc/quorumkv/bucket-ca.pem\r',
+      'SSL_CERT_DIR=/etc/quorumkv/certs/',
+      '#KEY=/etc/quorumkv/former.key',
+    ];
+    machine.write('node1/node.env', variables.join('\n'));
+    const settings = [
+      "caFile: '/etc/quorumkv/ca.pem' # not /etc/quorumkv/remark.key",
+      'files: ["/etc/quorumkv/two words", /etc/quorumkv/keys/old.key]',
+    ];
+    machine.write('node1/node.yaml', settings.join('\n'));
+    t.deepEqual(
+      machine
+        .install(0)
+        .match(/(?<=skipped node1\/)[^,]+/g)!
+        .sort(),
+      skipped.map((name) => name.replace(/^(ca|\.ssh)\/.*/, '$1')).sort(),
+    );
+    for (const name of installed) {
+      t.is(machine.read(`etc/quorumkv/${name}`), name);
+      t.is(statSync(join(machine.root, 'etc/quorumkv', name)).mode & 0o777, 0o640);
+    }
+    for (const name of skipped) t.false(machine.has(`etc/quorumkv/${name}`), name);
+  },
+);
 
 onLinux('a second run replaces no file, and restarts no node', (t) => {
   const machine = new Machine(t);
