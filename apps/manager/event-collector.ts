@@ -93,6 +93,14 @@ export class EventCollector {
   }
 
   async #run(): Promise<void> {
+    await this.#store
+      .hideStoredKeyNames(this.#stopping.signal)
+      .catch((error: unknown) =>
+        this.#logger.error(
+          { why: messageOf(error) },
+          'could not mask the key names in stored events; restart kv-manager to try again',
+        ),
+      );
     while (!this.#stopping.signal.aborted) {
       try {
         await this.#poll();

@@ -3,9 +3,11 @@
 import { appendFile, mkdir, readdir, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { hideKeyNames } from '../../api/hide-key-names.js';
 import type { ClusterEvent } from '../../api/observability.js';
 import { EventDatabase } from './event-database.js';
 import { chooseIndex, COUNT_TOTALS, INDEXES, TABLES } from './event-schema.js';
+import { hideStoredKeyNames } from './hide-stored-key-names.js';
 
 /** Requests are served between two steps of a removal. */
 const REMOVAL_STEP_ROWS = 1_000;
@@ -96,7 +98,7 @@ export class EventStore {
       const insert = connection.prepare(
         'INSERT OR IGNORE INTO rpc_events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
       );
-      for (const event of events) {
+      for (const event of events.map((one) => hideKeyNames(one))) {
         const record = recordOf(event);
         const columns = Object.values<string | number>({
           ...record,
@@ -109,8 +111,12 @@ export class EventStore {
       }
       connection.prepare('INSERT OR REPLACE INTO cursors VALUES (?, ?)').run(node, last.id);
     });
-    for (const [day, lines] of linesByDay)
-      await appendFile(path.join(this.#directory, `events_${day}.log`), lines);
+    for (const [day, lines] of linesByDay) await appendFile(this.#locateDayFile(day), lines);
+  }
+
+  /** See `hideStoredKeyNames`. */
+  hideStoredKeyNames(signal: AbortSignal): Promise<void> {
+    return hideStoredKeyNames(this.#database, (time) => this.#locateDayFile(time), signal);
   }
 
   /** The matching events, oldest first. */
@@ -162,6 +168,10 @@ export class EventStore {
 
   close(): void {
     this.#database.close();
+  }
+
+  #locateDayFile(time: string): string {
+    return path.join(this.#directory, `events_${time.slice(0, 10)}.log`);
   }
 
   #select(sql: string, ...parameters: readonly (string | number)[]): readonly Row[] {

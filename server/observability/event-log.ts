@@ -10,6 +10,7 @@
  */
 
 import { mkdir } from 'node:fs/promises';
+import { DELETE_EVENT } from '../../api/hide-key-names.js';
 import { EVENTS_LIMIT_MAX } from '../../api/limits.js';
 import type { ClusterEvent } from '../../api/observability.js';
 import { ifExists } from '../../persistence/files.js';
@@ -30,8 +31,6 @@ const EVENT_FILES_MAX = { events: 4, routine: 3, deletes: 2 };
 /** Longer details are omitted. */
 const DETAILS_CHARS_MAX = 4_096;
 const FLUSH_MS = 1_000;
-
-export const DELETE_EVENT = 'prefix-deleted';
 
 type Series = keyof typeof EVENT_FILES_MAX;
 

@@ -2,6 +2,8 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { hideKeyNames } from '../../../api/hide-key-names.js';
+import type { EventsResponse } from '../../../api/observability.js';
 import { hideSecrets, hideSecretsIn } from '../../../api/secrets.js';
 import { messageOf } from '../../../configs/problem.js';
 import { DEBUG_PATHS, PATHS } from '../../../api/paths.js';
@@ -78,6 +80,8 @@ async function fetchParts(
       // A node that is not ready says why with the status 503.
       if (status !== 200 && stringIn(body, 'reason') === undefined)
         recordMissing(name, describeAnswer({ status, body }));
+      const { events } = (body ?? {}) as Partial<EventsResponse>;
+      if (Array.isArray(events)) return [name, { ...(body as object), events: events.map(hideKeyNames) }];
       // Metrics and settings are not JSON.
       return [name, body ?? text];
     } catch (error) {

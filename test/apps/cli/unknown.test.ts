@@ -1,5 +1,6 @@
 /** What a report could not read is unknown, and never fine. */
 
+import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { fileWith } from '../../configs/fixture.js';
 import { ok, problem, raw, scripted, type Step } from '../../client/scripted-server.js';
@@ -80,4 +81,17 @@ test('the other reports say which part is missing', async (t) => {
     /skipped metrics from /,
   ].entries())
     t.regex(lines[at] ?? '', pattern);
+});
+
+test('a debug bundle has the deletes of prefixes, but not their names', async (t) => {
+  const details = { prefix: 'users/alice/', count: 2, revision: '7' };
+  const events = [
+    { type: 'prefix-deleted', message: 'deleted 2 keys with the prefix "users/alice/"', details },
+  ];
+  const { stdout } = await kv(t, await startNode(t, { '/events': ok({ events }) }), ['debug', 'bundle', '-']);
+  const text = String(gunzipSync(stdout));
+  t.notRegex(text, /alice/);
+  t.like(JSON.parse(text), {
+    nodes: { n1: { events: { events: [{ details: { count: 2, revision: '7' } }] } } },
+  });
 });

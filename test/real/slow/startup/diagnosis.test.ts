@@ -85,6 +85,18 @@ test.serial('every API that deletes a range leaves one event, also through a fol
   await call(leader!.address, 'DELETE', '/kv?prefix=b/');
   const { events } = await call<EventsResponse>(address, 'GET', '/cluster/events?calls=false&limit=20');
   t.is(events.filter(({ type }) => type === 'prefix-deleted').length, 5);
+
+  // Frequent deletes stop being recorded, but a larger one still is.
+  for (const keys of [...Array<number>(15).fill(1), 10]) {
+    await post('/txn', {
+      ops: Array.from({ length: keys }, (_, at) => ({ op: 'set', key: `c/${at}`, value: 'v' })),
+    });
+    await call(address, 'DELETE', '/kv?prefix=c/');
+  }
+  t.deepEqual(
+    (await readEvents()).slice(19).map(({ details }) => details?.['count']),
+    [1, 10],
+  );
 });
 
 test.serial('every node reports the one that missed a new peer secret, until its reload', async (t) => {
