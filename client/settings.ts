@@ -140,6 +140,7 @@ const CALL_OPTIONS = Object.freeze({
   namespace: ['codec', 'failFast'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs', 'holder'],
   campaign: [...CALL_NAMES, 'ttlMs', 'waitMs'],
+  lead: ['signal', 'ttlMs', 'onError'],
   token: [...CALL_NAMES, 'label'],
   count: RANGE_NAMES,
   history: [...CALL_NAMES, 'consistency', 'limit', 'onDecodeError'],

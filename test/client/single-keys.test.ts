@@ -43,7 +43,7 @@ const UNSHARED = ['history', 'historyPages', 'revert', 'eraseHistory'];
 
 /** These are on many keys or on none, or return an object whose methods make the calls. */
 const OTHERS = `constructor atomic close compact count deletePrefix election lease list listPages mirror
-  namespace publish queue queues semaphore subscribe transact transaction watch
+  namespace publish queue queues register semaphore subscribe transact transaction watch
   historyRules keepHistory keptChanges listPage removeHistoryRule`.split(/\s+/);
 
 test('each method of the client is known to be on a single key, or not', (t) => {

@@ -121,6 +121,18 @@ test('the release of a lost lock frees its copy in a restored cluster', async (t
   t.deepEqual(await readValues(old), {});
 });
 
+test('a registration replaces the outdated key of a restored cluster', async (t) => {
+  const { next, replace, kv, newcomer } = await setUp(t);
+  await (await newcomer.lease({ ttlMs: '1h' })).set('web/1', 'outdated');
+  const registration = await kv.register('web/1', 'current', { ttlMs: '1h' });
+  const changes: boolean[] = [];
+  registration.onChange((isRegistered) => changes.push(isRegistered));
+  replace();
+  await waitFor('the registration returns', () => changes.length === 2);
+  t.deepEqual(changes, [false, true]);
+  t.deepEqual(await readValues(next), { 'web/1': 'current' });
+});
+
 for (const kind of ['update', 'transact'])
   test(`${kind} does not write into one cluster what it has read in another`, async (t) => {
     const { old, next, replace, kv } = await setUp(t);

@@ -27,6 +27,7 @@ import { quota } from './quota.js';
 import { refusedConnections } from './refused-connections.js';
 import { results } from './results.js';
 import { schedules } from './schedules.js';
+import { services } from './services.js';
 import { silentNode } from './silent-node.js';
 import { socketIo } from './socket-io.js';
 import { tickets } from './tickets.js';
@@ -70,4 +71,5 @@ export const ACTORS: readonly Actor[] = [
   orders,
   plainHttp,
   burst,
+  services,
 ];

@@ -77,7 +77,7 @@ async function writeFenced(context: ActorContext, key: string, ttlMs: number): P
   const acquire = async () => (isLock ? kv.lock(key, { ttlMs }) : kv.election(key).campaign('me', { ttlMs }));
   const { value: held } = await context.call('acquire', acquire, rules);
   if (held === undefined) return;
-  const token = Number('token' in held ? held.token : held.revision);
+  const token = Number(held.token);
   const findEnd = () =>
     swarm.ledger
       .versions(prefix + key)
@@ -91,7 +91,7 @@ async function writeFenced(context: ActorContext, key: string, ttlMs: number): P
     );
     if (result === undefined) continue;
     const end = findEnd()?.revision ?? Infinity;
-    const isHeld = 'token' in held ? held.isHeld() : held.isLeader();
+    const isHeld = 'isHeld' in held ? held.isHeld() : held.isLeader();
     if (result.ok) invariant(Number(result.revision) <= end, 'a check is wrong: its lock had ended');
     else invariant(end < Infinity || !isHeld, 'a check is wrong: its lock is still held');
   }

@@ -255,6 +255,11 @@ export const OPTIONS = {
   } satisfies Table<Sdk.MirrorOptions>,
   LeaseOptions,
   CampaignOptions,
+  LeadOptions: {
+    ttlMs: 'The actor `services` draws it.',
+    signal: 'The actor `services` aborts it at the end.',
+    onError: 'The actor `services` checks the errors.',
+  } satisfies Table<Sdk.LeadOptions>,
   LockOptions: {
     ...CampaignOptions,
     holder: sometimes(0.3, (random) => drawText(random, '', HOLDER_LENGTH_MAX)),

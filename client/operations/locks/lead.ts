@@ -1,0 +1,83 @@
+/** Runs a function whenever this client leads, like Curator's `LeaderSelector`. */
+
+import { KVError, messageOf } from '../../errors.js';
+import type { Namespace } from '../../namespace.js';
+import type { CampaignOptions, LeadOptions } from '../../options.js';
+import { warn } from '../../platform.js';
+import { checkFunction, checkOptions } from '../../settings.js';
+import { linkedController, onAbort, sleep } from '../../transport/signals.js';
+import type { FencedLeadership } from '../../types.js';
+import { drawPauseMs, isTransient } from '../background-retries.js';
+import { findHold, registerHold } from '../checks.js';
+
+type Work = (leadership: FencedLeadership) => unknown;
+
+export async function lead(
+  namespace: Namespace<unknown>,
+  key: string,
+  campaign: (options: CampaignOptions) => Promise<FencedLeadership>,
+  work: Work,
+  options: LeadOptions,
+): Promise<void> {
+  checkFunction('work', work);
+  checkOptions('lead', options);
+  const { ttlMs, signal, onError } = options;
+  if (onError !== undefined) checkFunction('onError', onError);
+  const warnOf = (cause: unknown): void =>
+    warn(new Error(`election ${JSON.stringify(key)}: ${messageOf(cause)}`, { cause }));
+  const report = (error: unknown): void => {
+    // Whoever has closed the client gets a `ClosedError` from the next campaign.
+    if (namespace.closed.some(({ aborted }) => aborted)) return;
+    new Promise((resolve) => resolve((onError ?? warnOf)(error))).catch(warnOf);
+  };
+  const isStopped = (): boolean => signal?.aborted === true;
+  while (!isStopped()) {
+    try {
+      if (await runTerm(namespace, await campaign({ ttlMs, signal }), work, signal, report)) return;
+    } catch (error) {
+      if (isStopped() && (isAbort(error, signal?.reason) || isTransient(error, namespace))) return;
+      if (!isTransient(error, namespace)) throw error;
+      report(error);
+    }
+    const stop = linkedController([signal, ...namespace.closed]);
+    await sleep(namespace.clock, drawPauseMs(namespace.context), stop.signal);
+    stop.abort();
+  }
+}
+
+/**
+ * Resolves with true if `work` has finished while still leading. The client resigns only after
+ * `work` has returned, even if `signal` aborts, so the next leader's work can't overlap with it.
+ */
+async function runTerm(
+  namespace: Namespace<unknown>,
+  leadership: FencedLeadership,
+  work: Work,
+  signal: LeadOptions['signal'],
+  report: (error: unknown) => void,
+): Promise<boolean> {
+  const ended = new AbortController();
+  const removers = [signal, leadership.signal].map(
+    (one) => one && onAbort(one, () => ended.abort(one.reason)),
+  );
+  removers.push(onAbort(leadership.signal, () => report(leadership.signal.reason)));
+  const term = Object.freeze({ ...leadership, signal: ended.signal });
+  registerHold(term, findHold(leadership, namespace));
+  try {
+    if (!ended.signal.aborted) await work(term);
+    return leadership.isLeader();
+  } catch (error) {
+    if (leadership.isLeader() || !leadership.signal.aborted) throw error;
+    // The loss may have caused any error, such as a database's refusal of the old token.
+    if (!isAbort(error, leadership.signal.reason)) report(error);
+    return false;
+  } finally {
+    for (const remove of removers) remove?.();
+    await leadership[Symbol.asyncDispose]();
+  }
+}
+
+function isAbort(error: unknown, reason: unknown): boolean {
+  if (error instanceof KVError && error.code === 'aborted') return true;
+  return error === reason || (error instanceof Error && error.name === 'AbortError');
+}

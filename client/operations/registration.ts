@@ -1,0 +1,229 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+/**
+ * Keeps a key present while its process runs, like Curator's `PersistentNode`. The key is checked
+ * by polling, because a watch would keep a process alive that has nothing else to do.
+ */
+
+import { codecs } from '../codec.js';
+import { createError, type KVError, messageOf } from '../errors.js';
+import type { Namespace } from '../namespace.js';
+import type { CallOptions, LeaseOptions, SetOptions } from '../options.js';
+import { runInBackground, warn } from '../platform.js';
+import { checkFunction, checkOptions } from '../settings.js';
+import type { KnownCluster } from '../transport/known-cluster.js';
+import { linkedController, onAbort, sleep } from '../transport/signals.js';
+import type { Lease } from '../types.js';
+import { calculateAttemptMs, isTransient, retryInBackground } from './background-retries.js';
+import { encodeValue, fullKey } from './encoding.js';
+import { entryIfFound, getOperation } from './keys.js';
+import { abandonLease, acquireLease, isLeaseNotFound, resumeLease } from './leases.js';
+import { RENEWAL_FRACTION, ttlMsOf } from './renewer.js';
+
+const CHECK_MS_MAX = 3000;
+/** How often one check starts over because the key or the lease has changed in the meantime. */
+const ROUNDS_MAX = 3;
+
+/** A key that the client keeps present until it is closed. */
+export interface Registration<V = string> extends AsyncDisposable {
+  readonly key: string;
+  /** False while the client can't confirm that the key is present and belongs to it. */
+  readonly isRegistered: boolean;
+  /** Why `isRegistered` is false. Undefined while it is true, and after `close`. */
+  readonly error: KVError | undefined;
+  /**
+   * Calls the listener when the registration is lost or restored, and returns a function that
+   * removes it. Without a listener, each loss emits a process warning.
+   */
+  onChange(listener: (isRegistered: boolean) => void): () => void;
+  /**
+   * Changes the value. If this call fails in an outage, the value is written afterwards.
+   *
+   * @throws {ConflictError} another client has taken over the key.
+   */
+  update(value: V): Promise<void>;
+  /**
+   * Deletes the key, unless another client has taken it over. It never rejects: after an outage,
+   * the client deletes the key in the background.
+   */
+  close(): Promise<void>;
+  /** Calls `close`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export async function register<V>(
+  namespace: Namespace<V>,
+  key: string,
+  value: V,
+  options: LeaseOptions,
+): Promise<Registration<V>> {
+  checkOptions('lease', options);
+  fullKey(namespace.prefix, key);
+  const registration = new KeptKey(namespace, key, value, ttlMsOf(options));
+  await registration.start({ signal: options.signal, timeoutMs: options.timeoutMs });
+  return registration;
+}
+
+class KeptKey<V> implements Registration<V> {
+  readonly key: string;
+  readonly #encode: (value: V) => Uint8Array;
+  readonly #namespace: Namespace<Uint8Array>;
+  readonly #ttlMs: number;
+  readonly #closed: AbortController;
+  readonly #listeners = new Set<(isRegistered: boolean) => void>();
+  #value: Uint8Array;
+  #lease: Lease<Uint8Array> | undefined;
+  /** Where the key last belonged to this registration. Undefined if another client has it. */
+  #owned: { readonly cluster: KnownCluster; readonly leaseId: string } | undefined;
+  #error: KVError | undefined;
+  /** Checks run one at a time, and all callers that arrive during one share the next. */
+  #lastCheck: Promise<unknown> = Promise.resolve();
+  #nextCheck: Promise<void> | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(namespace: Namespace<V>, key: string, value: V, ttlMs: number) {
+    this.key = key;
+    this.#encode = (given) => {
+      const encoded = encodeValue(namespace.codec, given);
+      return typeof encoded === 'string' ? new TextEncoder().encode(encoded) : encoded;
+    };
+    this.#value = this.#encode(value);
+    this.#namespace = namespace.withCodec(codecs.bytes);
+    this.#ttlMs = ttlMs;
+    this.#closed = linkedController(namespace.closed);
+  }
+
+  get isRegistered(): boolean {
+    return !this.#closed.signal.aborted && this.#lease?.isAlive() === true && this.#error === undefined;
+  }
+
+  get error(): KVError | undefined {
+    return this.isRegistered || this.#closed.signal.aborted ? undefined : this.#error;
+  }
+
+  onChange(listener: (isRegistered: boolean) => void): () => void {
+    checkFunction('listener', listener);
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  async update(value: V): Promise<void> {
+    if (this.#closed.signal.aborted)
+      throw createError({ code: 'closed', message: 'the registration is closed', key: this.key });
+    this.#value = this.#encode(value);
+    await this.#requestCheck(undefined);
+  }
+
+  close(): Promise<void> {
+    this.#closed.abort();
+    return (this.#closing ??= this.#lastCheck.then(() => this.#lease?.[Symbol.asyncDispose]()));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** The first write is unconditional, so a restarted process doesn't wait for its old lease. */
+  async start(limits: CallOptions): Promise<void> {
+    try {
+      await this.#write(await this.#ensureLease(limits), limits);
+    } catch (error) {
+      this.#closed.abort();
+      if (this.#lease !== undefined) void abandonLease(this.#namespace, this.#lease);
+      throw error;
+    }
+    void runInBackground(() => this.#keep());
+  }
+
+  async #keep(): Promise<void> {
+    const namespace = this.#namespace;
+    const { signal } = this.#closed;
+    const intervalMs = Math.min(CHECK_MS_MAX, this.#ttlMs * RENEWAL_FRACTION);
+    const check = () => this.#requestCheck(calculateAttemptMs(namespace));
+    while (!signal.aborted) {
+      await sleep(namespace.clock, intervalMs * (1 - namespace.context.platform.random() / 3), signal, true);
+      await check().catch(async (error: unknown) => {
+        if (isTransient(error, namespace)) await retryInBackground(namespace, check);
+      });
+    }
+  }
+
+  #requestCheck(timeoutMs: number | undefined): Promise<void> {
+    this.#nextCheck ??= this.#lastCheck.then(() => {
+      this.#nextCheck = undefined;
+      return this.#check({ signal: this.#closed.signal, timeoutMs });
+    });
+    this.#lastCheck = this.#nextCheck.catch((error: unknown) => {
+      // During an outage, the key is safe for as long as its lease, which reports its own loss.
+      if (!isTransient(error, this.#namespace)) this.#setError(error as KVError);
+    });
+    return this.#nextCheck;
+  }
+
+  async #check(limits: CallOptions, round = 1): Promise<void> {
+    const namespace = this.#namespace;
+    const lease = await this.#ensureLease(limits);
+    const read = { ...limits, verbose: true, consistency: 'linearizable' } as const;
+    const get = getOperation(namespace, this.key, read, (body) => entryIfFound(namespace, body));
+    const entry = await namespace.call(get, limits);
+    const isOwn = entry?.lease !== undefined && [lease.id, this.#owned?.leaseId].includes(entry.lease);
+    // A backup may have the key under the lease of an earlier process, which nobody renews.
+    if (entry !== undefined && !isOwn && this.#owned?.cluster.isReplaced() !== true) {
+      this.#owned = undefined;
+      throw this.#createConflict('another client has taken over the key');
+    }
+    if (entry === undefined) this.#setError(this.#createConflict('the key was deleted'));
+    try {
+      if (!lease.isAlive()) throw lease.signal.reason;
+      if (entry?.lease === lease.id && isEqual(entry.value, this.#value)) this.#confirm(lease);
+      else
+        await this.#write(lease, { ifAbsent: entry === undefined, ifRevision: entry?.revision, ...limits });
+    } catch (error) {
+      if (isLeaseNotFound(error)) void lease[Symbol.asyncDispose]();
+      const isOutdated = !lease.isAlive() || (error as KVError).code === 'revision-mismatch';
+      if (!isOutdated || round === ROUNDS_MAX) throw error;
+      await this.#check(limits, round + 1);
+    }
+  }
+
+  /** Revoking a lost lease would delete the key, which the cluster keeps during an outage. */
+  async #ensureLease(limits: CallOptions): Promise<Lease<Uint8Array>> {
+    if (this.#lease?.isAlive() === true) return this.#lease;
+    const resumed = this.#lease && (await resumeLease(this.#namespace, this.#lease, limits));
+    const lease = resumed ?? (await acquireLease(this.#namespace, { ttlMs: this.#ttlMs, ...limits }));
+    this.#lease = lease;
+    onAbort(lease.signal, () => this.#setError(lease.signal.reason as KVError));
+    return lease;
+  }
+
+  async #write(lease: Lease<Uint8Array>, options: SetOptions): Promise<void> {
+    await lease.set(this.key, this.#value, options);
+    this.#confirm(lease);
+  }
+
+  #confirm(lease: Lease<Uint8Array>): void {
+    this.#owned = { cluster: this.#namespace.cluster, leaseId: lease.id };
+    if (lease.isAlive()) this.#setError(undefined);
+  }
+
+  #createConflict(message: string): KVError {
+    return createError({ code: 'revision-mismatch', message, key: this.key, retryable: false });
+  }
+
+  #setError(error: KVError | undefined): void {
+    const hasChanged = (error === undefined) !== (this.#error === undefined);
+    this.#error = error;
+    if (!hasChanged || this.#closed.signal.aborted) return;
+    const name = `the registration of ${JSON.stringify(this.key)}`;
+    if (error !== undefined && this.#listeners.size === 0)
+      warn(new Error(`${name} is interrupted: ${error.message}`, { cause: error }));
+    for (const listener of [...this.#listeners])
+      new Promise((resolve) => resolve(listener(error === undefined))).catch((cause: unknown) =>
+        warn(new Error(`a listener of ${name} threw: ${messageOf(cause)}`, { cause })),
+      );
+  }
+}
+
+function isEqual(a: Uint8Array, b: Uint8Array): boolean {
+  return a.length === b.length && a.every((byte, at) => byte === b[at]);
+}

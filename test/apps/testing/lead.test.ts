@@ -1,0 +1,120 @@
+import { once } from 'node:events';
+import test from 'ava';
+import { checkLock, type FencedLeadership, type Leadership, type LeadOptions } from 'quorumkv-client';
+import { simulateCluster } from '../../../apps/testing/index.js';
+
+function setUp() {
+  const cluster = simulateCluster({ seed: 1, nodes: 1 });
+  const [kv, other] = [cluster.client(), cluster.client()];
+  const errors: unknown[] = [];
+  const stop = new AbortController();
+  const lead = (work: (leadership: FencedLeadership) => unknown, options: LeadOptions = {}) =>
+    kv
+      .election('leader')
+      .lead('me', work, { signal: stop.signal, onError: (error) => errors.push(error), ...options });
+  const readLeader = () => cluster.until(() => other.get('leader'));
+  return { cluster, kv, other, errors, stop, lead, readLeader };
+}
+
+const untilAborted = ({ signal }: Leadership) => once(signal, 'abort');
+
+test('lead waits for a cluster that is down, and leads again after an outage of an hour', async (t) => {
+  const { cluster, lead, errors } = setUp();
+  const tokens: bigint[] = [];
+  await cluster.run('1s');
+  cluster.crash('n1');
+  void lead((leadership) => (tokens.push(BigInt(leadership.token)), untilAborted(leadership)));
+  for (const runs of [1, 2]) {
+    await cluster.skip('1h');
+    cluster.heal();
+    await cluster.run('3s');
+    t.is(tokens.length, runs);
+    cluster.crash('n1');
+  }
+  t.true(tokens[1]! > tokens[0]!);
+  t.regex(errors.join(), /is lost: it could not be renewed in time/);
+});
+
+test('the next run waits for a run that is slow to stop, whatever that run throws', async (t) => {
+  const { cluster, other, lead, errors } = setUp();
+  const log: string[] = [];
+  void lead(async (leadership) => {
+    log.push('start');
+    await untilAborted(leadership);
+    await cluster.sleep('5s');
+    log.push('end');
+    throw new Error('the database refuses the token');
+  });
+  await cluster.run('1s');
+  await cluster.until(() => other.delete('leader'));
+  await cluster.run('7s');
+  t.deepEqual(log, ['start', 'end', 'start']);
+  t.regex(errors.join(), /another client changed the key.*refuses the token$/);
+});
+
+test('after its signal aborts, lead keeps the leadership until the work has stopped', async (t) => {
+  const { cluster, kv, lead, stop, errors, readLeader } = setUp();
+  const leading = lead(async (leadership) => {
+    await untilAborted(leadership);
+    await cluster.sleep('12s');
+    t.like(await checkLock(kv.atomic(), leadership).set('state', 'saved').commit(), { ok: true });
+    leadership.signal.throwIfAborted();
+  });
+  await cluster.run('1s');
+  stop.abort();
+  await cluster.until(() => leading);
+  t.is(await readLeader(), undefined);
+  t.deepEqual(errors, []);
+});
+
+test('lead ends promptly if its signal aborts while it waits for its turn or for the cluster', async (t) => {
+  for (const isDown of [false, true]) {
+    const { cluster, other, lead, stop } = setUp();
+    await cluster.until(() => other.election('leader').campaign('other'));
+    if (isDown) cluster.crash('n1');
+    const leading = lead(() => t.fail());
+    await cluster.run('1s');
+    stop.abort();
+    await t.notThrowsAsync(cluster.until(() => leading, 1));
+  }
+});
+
+test('lead resigns and ends when the work returns or throws while still leading', async (t) => {
+  const { cluster, lead, readLeader } = setUp();
+  await cluster.until(() => lead(({ token, revision }) => t.is(token, revision)));
+  t.is(await readLeader(), undefined);
+  const bug = new TypeError('a bug');
+  await t.throwsAsync(
+    cluster.until(() => lead(() => Promise.reject(bug))),
+    { is: bug },
+  );
+  t.is(await readLeader(), undefined);
+});
+
+test('the work runs again if one of its calls fails in an outage that the leadership outlasts', async (t) => {
+  const { cluster, kv, lead } = setUp();
+  let runs = 0;
+  const work = async () => {
+    runs += 1;
+    if (runs === 1) cluster.crash('n1');
+    await kv.set('report', 'done');
+  };
+  const leading = lead(work, { ttlMs: '1h' });
+  await cluster.run('30s');
+  cluster.heal();
+  await cluster.until(() => leading, '3s');
+  t.is(runs, 2);
+});
+
+test('lead rejects for invalid arguments, and when its client is closed', async (t) => {
+  const { cluster, kv, lead, errors } = setUp();
+  await t.throwsAsync(
+    cluster.until(() => lead(untilAborted, { ttlMs: 1 })),
+    { name: 'InvalidArgumentError' },
+  );
+  await t.throwsAsync(lead('work' as never), { message: 'work must be a function' });
+  const rejected = t.throwsAsync(lead(untilAborted), { name: 'ClosedError' });
+  await cluster.run('1s');
+  await cluster.until(() => Promise.all([kv.close(), rejected]));
+  t.deepEqual(errors, []);
+});

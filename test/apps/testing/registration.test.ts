@@ -1,0 +1,135 @@
+import test from 'ava';
+import { codecs, type Registration } from 'quorumkv-client';
+import { simulateCluster } from '../../../apps/testing/index.js';
+
+function setUp() {
+  const cluster = simulateCluster({ seed: 1, nodes: 1 });
+  const [kv, other] = [cluster.client(), cluster.client()];
+  const register = async (value: string, client = kv, key = 'web/1') => {
+    const registration = await cluster.until(() => client.register(key, value));
+    return { registration, changes: recordChanges(registration) };
+  };
+  const readHistory = () =>
+    cluster.until(async () => {
+      const values = [];
+      for await (const version of other.history('web/1'))
+        values.unshift(version.type === 'put' ? version.value : 'deleted');
+      return values;
+    });
+  return { cluster, kv, other, register, readHistory };
+}
+
+function recordChanges(registration: Registration): string[] {
+  const changes: string[] = [];
+  registration.onChange((isRegistered) => changes.push(isRegistered ? 'back' : registration.error!.message));
+  return changes;
+}
+
+for (const outage of ['12s', '1h'])
+  test(`a registered key is not deleted by an outage of ${outage}`, async (t) => {
+    const { cluster, register, readHistory } = setUp();
+    const { registration, changes } = await register('a');
+    cluster.crash('n1');
+    await cluster.skip(outage);
+    t.false(registration.isRegistered);
+    cluster.heal();
+    await cluster.run('3s');
+    t.like(registration, { isRegistered: true, error: undefined });
+    await cluster.run('12s');
+    t.regex(changes.join(), /^the lease \d+ is lost: it could not be renewed in time,back$/);
+    t.deepEqual(await readHistory(), ['a']);
+  });
+
+test('a registered key returns after it is deleted, and after its lease has ended', async (t) => {
+  const { cluster, kv, other, readHistory } = setUp();
+  const changes = recordChanges(await cluster.until(() => kv.register('web/1', 'a', { ttlMs: '1h' })));
+  await cluster.until(() => other.delete('web/1'));
+  await cluster.run(3100);
+  await cluster.until(async () => other.leases.revoke((await other.leases.list())[0]!.id));
+  await cluster.run(3100);
+  t.deepEqual(await readHistory(), ['a', 'deleted', 'a', 'deleted', 'a']);
+  t.deepEqual(changes, ['the key was deleted', 'back', 'the key was deleted', 'back']);
+});
+
+test('a restarted process takes over its key, which then outlives the old lease', async (t) => {
+  const { cluster, kv, other, register, readHistory } = setUp();
+  await register('old');
+  await cluster.until(() => kv.close());
+  await register('new', other);
+  await cluster.run('12s');
+  t.deepEqual(await readHistory(), ['old', 'new']);
+});
+
+test('of two live processes, the later one keeps the key until it closes', async (t) => {
+  const { cluster, other, register, readHistory } = setUp();
+  const first = await register('first');
+  const second = await register('second', other);
+  await cluster.run('12s');
+  await t.throwsAsync(
+    cluster.until(() => first.registration.update('third')),
+    { name: 'ConflictError' },
+  );
+  await cluster.until(() => second.registration.close());
+  await cluster.run(3100);
+  t.deepEqual(await readHistory(), ['first', 'second', 'deleted', 'third']);
+  t.deepEqual([first.changes, second.changes], [['another client has taken over the key', 'back'], []]);
+});
+
+test('closing a registration leaves the key of its successor alone', async (t) => {
+  const { cluster, register, readHistory } = setUp();
+  const { registration } = await register('first');
+  await register('second');
+  await cluster.until(() => registration.close());
+  t.deepEqual(await readHistory(), ['first', 'second']);
+  await t.throwsAsync(registration.update('third'), { name: 'ClosedError' });
+});
+
+test('an update and a close that meet an outage take effect afterwards', async (t) => {
+  const { cluster, register, readHistory } = setUp();
+  const { registration } = await register('a');
+  for (const call of [() => t.throwsAsync(registration.update('b')), () => registration.close()]) {
+    cluster.crash('n1');
+    await cluster.until<unknown>(call);
+    cluster.heal();
+    await cluster.run('3s');
+  }
+  t.deepEqual(await readHistory(), ['a', 'b', 'deleted']);
+});
+
+test('a registration uses the prefix and the codec of its namespace', async (t) => {
+  const { cluster, kv, readHistory } = setUp();
+  const web = kv.namespace('web/', { codec: codecs.json<{ port: number }>() });
+  await cluster.until(async () => {
+    await using registration = await web.register('1', { port: 80 });
+    await Promise.all([registration.update({ port: 81 }), registration.update({ port: 82 })]);
+    // @ts-expect-error the value is missing
+    await t.throwsAsync(registration.update(undefined), { name: 'InvalidArgumentError' });
+  });
+  t.deepEqual(await readHistory(), ['{"port":80}', '{"port":82}', 'deleted']);
+});
+
+test('register rejects while the cluster is down, and writes nothing later', async (t) => {
+  const { cluster, register, readHistory } = setUp();
+  await cluster.run('1s');
+  cluster.crash('n1');
+  await t.throwsAsync(register('a'), { code: 'unavailable' });
+  cluster.heal();
+  await cluster.run('5s');
+  t.deepEqual(await readHistory(), []);
+});
+
+test('clients that have lost their registrations together return at different times', async (t) => {
+  const { cluster, register } = setUp();
+  const timesMs: number[] = [];
+  for (let at = 0; at < 30; at += 1) {
+    const { registration } = await register('a', cluster.client(), `web/${at}`);
+    registration.onChange((isRegistered) => isRegistered && timesMs.push(cluster.nowMs));
+  }
+  cluster.crash('n1');
+  await cluster.run('12s');
+  cluster.heal();
+  await cluster.run('3s');
+  t.is(timesMs.length, 30);
+  const countNear = (ms: number) => timesMs.filter((other) => other >= ms && other < ms + 50).length;
+  t.true(Math.max(...timesMs.map(countNear)) <= 10, timesMs.join());
+});
