@@ -28,7 +28,7 @@ const SECTIONS = {
   'Build an application': {
     'Call the store': [
       'client/STORES.md',
-      ...inFolder('docs/applications', 'feature-flags', 'publish', 'etcd', 'runtimes'),
+      ...inFolder('docs/applications', 'feature-flags', 'coordination', 'publish', 'etcd', 'runtimes'),
     ],
     'Run jobs': inFolder(
       'docs/applications',
