@@ -70,7 +70,7 @@ class KeptKey<V> implements Registration<V> {
   readonly #namespace: Namespace<Uint8Array>;
   readonly #ttlMs: number;
   readonly #closed: AbortController;
-  readonly #listeners = new Set<(isRegistered: boolean) => void>();
+  readonly #listeners = new Set<(isRegistered: boolean) => unknown>();
   #value: Uint8Array;
   #lease: Lease<Uint8Array> | undefined;
   /** Where the key last belonged to this registration. Undefined if another client has it. */

@@ -48,9 +48,14 @@ for (const page of ['queues', 'steps'])
     checkProgram(t, readPrograms(`docs/applications/${page}.md`)),
   );
 
+longTest('the examples of the guide to coordination compile and print what they show', (t) =>
+  checkProgram(t, readPrograms('docs/applications/coordination.md'), 1),
+);
+
 async function checkProgram(
   t: ExecutionContext,
   blocks: readonly { readonly text: string }[],
+  shownMin = 6,
 ): Promise<void> {
   const { address } = await (await startProxiedNode(t)).serve();
   const source = blocks.map(({ text }) => text).join('\n');
@@ -91,6 +96,6 @@ async function checkProgram(
   t.is(compiled, '');
   const { stdout } = await run(process.execPath, [join(folder, 'main.js')], { timeout: WAIT_MS });
   const shown = [...source.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map(([, text]) => text);
-  t.true(shown.length > 5);
+  t.true(shown.length >= shownMin);
   t.deepEqual(stdout.trim().split('\n'), shown);
 }

@@ -25,10 +25,12 @@ export async function lead(
   if (onError !== undefined) checkFunction('onError', onError);
   const warnOf = (cause: unknown): void =>
     warn(new Error(`election ${JSON.stringify(key)}: ${messageOf(cause)}`, { cause }));
+  // The listener may be asynchronous, and must not end the campaign by throwing.
+  const listener: (error: unknown) => unknown = onError ?? warnOf;
   const report = (error: unknown): void => {
     // Whoever has closed the client gets a `ClosedError` from the next campaign.
     if (namespace.closed.some(({ aborted }) => aborted)) return;
-    new Promise((resolve) => resolve((onError ?? warnOf)(error))).catch(warnOf);
+    new Promise((resolve) => resolve(listener(error))).catch(warnOf);
   };
   const isStopped = (): boolean => signal?.aborted === true;
   while (!isStopped()) {

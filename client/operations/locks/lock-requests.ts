@@ -152,8 +152,8 @@ export class LockRequests {
   }
 
   /**
-   * Gives up its place, or a lock that it may have got, even if the client is being closed. Resolves
-   * with false if they may still exist.
+   * Gives up its place, or a lock that it may have got, even if the client is being closed.
+   * Resolves with false if they may still exist.
    */
   async abandon(): Promise<boolean> {
     try {

@@ -1,7 +1,7 @@
 /** A release that fails in an outage is finished in the background. */
 
 import test from 'ava';
-import { type KVClient, KVError } from 'quorumkv-client';
+import { type KVClient, KVError } from 'quorumkv';
 import { simulateCluster } from '../../../apps/testing/index.js';
 
 function setUp(nodes = 1) {

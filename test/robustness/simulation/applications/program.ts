@@ -25,7 +25,8 @@ export interface Machine {
   readonly servers: Map<number, { readonly program: Program; readonly handler: Handler }>;
 }
 
-const AsyncFunction = (async () => undefined).constructor as new (
+/** Any async function has this constructor, which allows a top-level `await` in the source. */
+const AsyncFunction = sleep.constructor as new (
   ...texts: string[]
 ) => (...values: unknown[]) => Promise<void>;
 

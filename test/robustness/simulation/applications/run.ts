@@ -116,9 +116,9 @@ class Run {
     return this.#programs.filter(([kind, one]) => kind === wanted && one.isAlive).map(([, one]) => one);
   }
 
-  async #run(ms: number, isDone?: () => boolean): Promise<void> {
+  async #run(ms: number, isDone?: () => boolean): Promise<boolean> {
     await drainTicks();
-    await this.#cluster.run(this.#cluster.world.nowMs + ms, isDone, drainTicks);
+    return this.#cluster.run(this.#cluster.world.nowMs + ms, isDone, drainTicks);
   }
 
   async #injectFaults(): Promise<void> {
@@ -140,14 +140,15 @@ class Run {
       hasBegun = true;
       this.#begin(trouble, Math.min(ms, 2 * UNSKIPPED_MS), locker);
     };
-    await this.#run(EXPIRY_MS, () => hasBegun);
-    if (locker.onNextLine !== undefined) throw new Error('the lock example does not get its lock');
+    if (!(await this.#run(EXPIRY_MS, () => hasBegun)))
+      throw new Error('the lock example does not get its lock');
     if (trouble === 'the holders die') return EXPIRY_MS;
     // The cluster keeps working in these troubles, so nothing more happens once the keys expire.
     const isClusterUp = trouble === 'the holders freeze' || trouble === 'the programs are cut off';
     await this.#run(Math.min(ms, UNSKIPPED_MS));
     const skippedMs = isClusterUp ? 0 : ms - 2 * UNSKIPPED_MS;
-    if (skippedMs > 0) await skipTime(this.#cluster, skippedMs, (stepMs) => this.#run(stepMs));
+    if (skippedMs > 0)
+      await skipTime(this.#cluster, skippedMs, async (stepMs) => void (await this.#run(stepMs)));
     await this.#run(Math.max(0, Math.min(ms - UNSKIPPED_MS, UNSKIPPED_MS)));
     if (trouble !== 'the holders die in an outage') return RECOVERY_MS;
     // Keys don't expire in an outage, so their time only starts to run once the cluster is back.
