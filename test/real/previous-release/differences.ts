@@ -60,7 +60,11 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.14.0': KNOWN_METHODS,
+  '0.14.0': {
+    ...KNOWN_METHODS,
+    'a lock on a key that holds data waits for its deletion, and otherwise names the cause':
+      'It matches the wording of a message, whose code and type are unchanged.',
+  },
   '0.13.0': KNOWN_METHODS,
   '0.12.0': KNOWN_METHODS,
   '0.11.0': {
