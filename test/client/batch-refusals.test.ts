@@ -1,10 +1,11 @@
 /** A call that is refused because of others in its batch does not use up an attempt. */
 
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { TooLargeError } from 'quorumkv-client';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
-import { ok, problem, refusing, scripted, written, type Step } from './scripted-server.js';
+import { startProxiedNode } from './proxied-node.js';
+import { ok, problem, raw, refusing, scripted, written, type Seen, type Step } from './scripted-server.js';
 
 /** Nothing is tried twice. */
 const ONCE = { retry: { ...QUICK, attemptsMax: 1 } };
@@ -60,4 +61,54 @@ test('a batch error about the cluster counts as an attempt of every call', async
     ['no-leader', 'no-leader'],
   );
   t.is(node.seen.length, 1);
+});
+
+/** A node behind a proxy that accepts bodies of up to 100 kB. */
+async function startBehindBodyLimit(t: ExecutionContext) {
+  const node = await startProxiedNode(t);
+  const isTooLarge = ({ bytes }: Seen): boolean => bytes.length > 100_000;
+  const refuse: Step = (response, seen, socket) => {
+    response.removeHeader('kv-cluster');
+    raw(413, 'Request Entity Too Large')(response, seen, socket);
+  };
+  const proxy = await node.serve((response, seen, socket) =>
+    (isTooLarge(seen) ? refuse : node.step)(response, seen, socket),
+  );
+  const kv = clientOf(t, proxy.address, { ...PIPELINED, ...ONCE });
+  return { node, kv, countRefusals: () => proxy.seen.filter(isTooLarge).length };
+}
+
+const padded = (n: number): string => String(n).padEnd(2000);
+const NUMBERS = Array.from({ length: 100 }, (_, n) => n);
+
+test('a batch that a proxy finds too large is split, in order and without a double write', async (t) => {
+  const { node, kv, countRefusals } = await startBehindBodyLimit(t);
+  const writeAll = () => Promise.all(NUMBERS.map((n) => kv.set(`k${n % 4}`, padded(n))));
+  const revisions = (await writeAll()).map(({ revision }) => Number(revision));
+  t.true(revisions.every((revision, n) => revision >= (revisions[n - 4] ?? 0)));
+  t.deepEqual(await kv.getMany(['k0', 'k1', 'k2', 'k3']), [96, 97, 98, 99].map(padded));
+  t.is(await node.writes(), NUMBERS.length);
+  const refusals = countRefusals();
+  await writeAll();
+  t.is(countRefusals(), refusals, 'later batches are small enough');
+});
+
+test('only the write that is too large for a proxy by itself fails', async (t) => {
+  const { kv } = await startBehindBodyLimit(t);
+  const before = kv.set('k', 'before');
+  const large = errorOf(t, kv.set('k', 'v'.repeat(150_000)));
+  await Promise.all([before, kv.set('k', 'after')]);
+  t.true((await large) instanceof TooLargeError);
+  t.is(await kv.get('k'), 'after');
+});
+
+test('jobs that are too large for a proxy together are enqueued once, in order', async (t) => {
+  for (const hasOtherCalls of [false, true]) {
+    const { kv } = await startBehindBodyLimit(t);
+    const queue = kv.queue('mail');
+    await Promise.all([hasOtherCalls && kv.set('k', 'v'), ...NUMBERS.map((n) => queue.enqueue(padded(n)))]);
+    const values: unknown[] = [];
+    for await (const job of queue.jobs('waiting')) values.push(job.value);
+    t.deepEqual(values, NUMBERS.map(padded));
+  }
 });
