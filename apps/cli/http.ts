@@ -3,9 +3,12 @@
 import { text as textOf } from 'node:stream/consumers';
 import { messageOf } from '../../configs/problem.js';
 import { PATHS } from '../../api/paths.js';
+import { systemClock } from '../../client/clock.js';
+import { countAddresses } from '../../client/transport/address-order.js';
 import { createAgents, Timeouts } from '../../client/transport/http.js';
 import { readFacts } from '../../client/transport/node-facts.js';
 import { chooseSender, type HttpResponse } from '../../client/transport/send.js';
+import { withTimeout } from '../../client/transport/signals.js';
 import type { Access, Context } from './context.js';
 import { remedyOf, warn } from './output.js';
 
@@ -67,15 +70,16 @@ const REFUSALS: readonly (string | undefined)[] = ['bad-request', 'membership-co
  * all fail, rejects with an `AggregateError`.
  */
 export async function tryEndpoints<T>(
-  { endpoints, access, timeoutMs, signal }: RequestContext,
+  context: RequestContext,
   failure: string,
   attempt: (endpoint: string, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
+  const { endpoints, access, timeoutMs, signal } = context;
   const errors: unknown[] = [];
   const hostsByReason = new Map<string, string[]>();
   for (const endpoint of endpoints) {
     try {
-      return await attempt(endpoint, timeoutMs / endpoints.length);
+      return await tryAddresses(context, endpoint, timeoutMs / endpoints.length, attempt);
     } catch (error) {
       signal.throwIfAborted();
       if (error instanceof RefusalError) throw error;
@@ -86,6 +90,35 @@ export async function tryEndpoints<T>(
   }
   const reasons = [...hostsByReason].map(([reason, hosts]) => `${hosts.join(', ')}: ${reason}`);
   throw new AggregateError(errors, `${failure}: ${reasons.join('; ')}`, { cause: errors.at(-1) });
+}
+
+/** A node that doesn't answer `/livez` within this time is skipped, as the SDK skips a hung node. */
+const LIVEZ_MS_MAX = 3_000;
+
+/**
+ * Tries each address of the endpoint's name; a failure moves new connections to the next one. An
+ * attempt may be slow, so it gets all of the remaining time, and a quick check precedes it instead.
+ */
+async function tryAddresses<T>(
+  context: RequestContext,
+  endpoint: string,
+  timeoutMs: number,
+  attempt: (endpoint: string, timeoutMs: number) => Promise<T>,
+): Promise<T> {
+  const endMs = performance.now() + timeoutMs;
+  const remainingMs = (): number => Math.max(1, endMs - performance.now());
+  const url = urlOf(endpoint, PATHS.livez, context.access);
+  const counted = await withTimeout(systemClock, countAddresses(url.hostname), LIVEZ_MS_MAX, context.signal);
+  if (!counted.settled || counted.value === 1) return attempt(endpoint, timeoutMs);
+  for (let left = counted.value; left > 1; left -= 1) {
+    try {
+      (await openStream(context, url, Math.min(LIVEZ_MS_MAX, remainingMs() / left))).destroy();
+      return await attempt(endpoint, remainingMs());
+    } catch (error) {
+      if (error instanceof RefusalError || context.signal.aborted || performance.now() >= endMs) throw error;
+    }
+  }
+  return attempt(endpoint, remainingMs());
 }
 
 /** GETs JSON from the first endpoint that succeeds, for routes that the SDK has no method for. */
