@@ -51,7 +51,7 @@ export async function readArchiveEnd(
   // A takeover that was interrupted has fixed the revision, for nodes that resume it too.
   const resumed = isUnused || (lacksBase && lost?.firstIndex !== firstIndex) ? generation?.after : undefined;
   const closedAt = record?.closedAt ?? -1;
-  const cut = `its cluster has closed it at revision ${closedAt}, but it ends with revision ${lastIndex}`;
+  const cut = `its cluster closed it at revision ${closedAt}, but it ends at revision ${lastIndex}`;
   const named = owner ?? record;
   return {
     index: resumed ?? Math.max(lastIndex, firstIndex),
@@ -80,7 +80,7 @@ export async function findLostGeneration(
     if (!(await lacksBase(firstIndex))) return undefined;
     // A running cluster may have written its first one meanwhile.
     if ((await hasServed(target, { firstIndex, endIndex, keys }, call)) && (await lacksBase(firstIndex))) {
-      const message = `the generation from revision ${firstIndex} on has lost its full backups, without which its writes can't be restored; put one back into full/`;
+      const message = `the archive generation that starts at revision ${firstIndex} has lost its full backups, so its writes can't be restored; put one of them back in full/`;
       return { firstIndex, message };
     }
     endIndex = firstIndex;

@@ -24,6 +24,6 @@ export async function recordFork(target: Target, call: TargetCall): Promise<void
 export async function describeForks(target: Target, call: TargetCall): Promise<string[]> {
   if (!(await listGenerations(target, call)).isForked) return [];
   return [
-    `two clusters on copies of the same data have used the archive, and it lacks the writes of the one with the alarm backup-conflict; stop that one or give it another backups.to, and then delete ${FORK_NAME}`,
+    `two clusters with copies of the same data wrote to this archive, and the writes of the cluster that reports the backup-conflict alarm are missing; stop that cluster or set a different backups.to on it, and then delete ${FORK_NAME}`,
   ];
 }

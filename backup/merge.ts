@@ -89,7 +89,8 @@ async function* formGroups(
   let previousMs = -Infinity;
   for await (const { object, stored } of fetchAhead(target, batch, { signal, isWanted: isSmall })) {
     progress?.(LARGE_BYTES);
-    if (stored === undefined && isSmall(object)) throw new Error(`${object.name} was deleted meanwhile`);
+    if (stored === undefined && isSmall(object))
+      throw new Error(`${object.name} was deleted in the meantime`);
     // One that is damaged, or has an unknown key, may yet be of use to somebody.
     const segment = stored && (await decodeObject(object, stored, keys).catch(() => undefined));
     // `--at` finds a clock that was set back by the names of the segments on either side.

@@ -42,7 +42,7 @@ export class ReplacedError extends ArchiveError {
   constructor({ location }: Target, { clusterId, firstIndex }: Generation) {
     super(
       'conflict',
-      `the cluster ${clusterId} was restored from ${location}, and has replaced this one at revision ${firstIndex}`,
+      `cluster ${clusterId} was restored from ${location} and replaced this cluster at revision ${firstIndex}`,
     );
   }
 }
@@ -96,8 +96,8 @@ async function readCopy(target: Target, firstIndex: Index, call?: TargetCall): P
   if (marker !== undefined && (marker.firstIndex === undefined ? isUsed : marker.firstIndex === firstIndex))
     return marker;
   const remedy = isUsed
-    ? `${MARKER_NAME} has no copy of it; put it back, or set another backups.to, after "kv restore --from" if the nodes have no data`
-    : 'its cluster has served nobody; stop its nodes, empty their data directories, and then delete it';
+    ? `${MARKER_NAME} has no copy of it; put the file back, or set a different backups.to (if the nodes have no data, run "kv restore --from" first)`
+    : "its cluster never served any clients; stop that cluster's nodes, empty their data directories, and then delete the file";
   throw new ArchiveError(
     'damaged',
     `${generationName(firstIndex)} in ${target.location} is damaged, and ${remedy}`,
@@ -121,7 +121,7 @@ export async function beginGeneration(
 export async function checkMounted(target: Target, call?: TargetCall): Promise<void> {
   if (!target.canBeUnmounted || (await readMarker(target, call)) !== undefined) return;
   if ((await listSegments(target, 0, call).next()).done !== true) return;
-  const remedy = 'mount it again, or give every node a new backups.to';
+  const remedy = 'mount it again, or set a new backups.to on every node';
   throw new ArchiveError('unavailable', `the archive is no longer in ${target.location}; ${remedy}`);
 }
 
@@ -171,20 +171,20 @@ async function checkObjects(target: Target, own: Owner, { wasUsed, keys, signal 
   const stored = newest && (await readObject(target, newest.name, { signal }));
   const segment = stored && (await decodeSegment('', stored, keys).catch(() => undefined));
   if (segment === undefined ? wasUsed === true : segment.clusterId === own.clusterId) return;
-  throw conflict(target, segment === undefined ? 'another cluster' : `the cluster ${segment.clusterId}`, own);
+  throw conflict(target, segment === undefined ? 'another cluster' : `cluster ${segment.clusterId}`, own);
 }
 
 function checkOwner(target: Target, { clusterId, clusterName }: Owner, own: Owner): void {
-  if (clusterId !== own.clusterId) throw conflict(target, `the cluster ${clusterName} (${clusterId})`, own);
+  if (clusterId !== own.clusterId) throw conflict(target, `cluster ${clusterName} (${clusterId})`, own);
 }
 
 function conflict({ location }: Target, owner: string, { clusterId }: Owner): ArchiveError {
-  const message = `${location} holds the archive of ${owner}, but this is the cluster ${clusterId}`;
+  const message = `${location} holds the archive of ${owner}, but this is cluster ${clusterId}`;
   return new ArchiveError('conflict', message);
 }
 
 function notReturned({ location }: Target): ArchiveError {
-  return new ArchiveError('unavailable', `${location} does not return what was written to it`);
+  return new ArchiveError('unavailable', `${location} did not return the data that was written to it`);
 }
 
 function encodeOwner(owner: Owner): Buffer {
@@ -196,13 +196,13 @@ async function readOwner(target: Target, name: string, call?: TargetCall): Promi
   if (stored === undefined) return undefined;
   const parsed = OWNER.safeParse(jsonOf(stored.toString()));
   if (!parsed.success) {
-    const remedy = 'delete it, and its cluster writes it again';
+    const remedy = 'delete it so that its cluster writes it again';
     throw new ArchiveError('damaged', `${name} in ${target.location} is damaged; ${remedy}`);
   }
   const { format, ...owner } = parsed.data;
   if (format === FORMAT) return owner;
   throw new ArchiveError(
     'unsupported',
-    `the archive in ${target.location} has the format ${format} of a later release; use that release`,
+    `the archive in ${target.location} has format ${format}, which needs a later release; use that release`,
   );
 }

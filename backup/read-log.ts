@@ -125,7 +125,7 @@ export async function checkSegment(
   if (segment.clusterId === clusterId) return segment;
   throw new ArchiveError(
     'conflict',
-    `${object.name} is of the cluster ${segment.clusterId}, not of ${clusterId}`,
+    `${object.name} belongs to cluster ${segment.clusterId}, not ${clusterId}`,
   );
 }
 
@@ -158,7 +158,7 @@ export async function* readLog(
     if (object.index <= last.index) continue;
     if (object.firstIndex > last.index + 1) {
       const missing = `${last.index + 1} to ${object.firstIndex - 1}`;
-      failure ??= new ArchiveError('damaged', `the revisions ${missing} are missing before ${object.name}`);
+      failure ??= new ArchiveError('damaged', `revisions ${missing} are missing before ${object.name}`);
       continue;
     }
     try {
@@ -179,7 +179,7 @@ function entriesAfter(last: EntryId, segment: Segment, { name, firstIndex }: Seg
   if (!isSameEntry(last, overlapping === undefined ? segment.previous : identifyEntry(overlapping)))
     throw new ArchiveError(
       'conflict',
-      `${name} continues another history than revision ${last.index} before it`,
+      `${name} belongs to a different history than the preceding revision ${last.index}`,
     );
   let { clock } = segment;
   return segment.entries

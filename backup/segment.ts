@@ -150,7 +150,7 @@ async function decodePlain(plain: Buffer): Promise<Segment> {
   if (version !== VERSION)
     throw new SnapshotError(
       'unsupported',
-      `it has the format ${version} of a later release; use that release`,
+      `it has format ${version}, which needs a later release; use that release`,
     );
   const cursor = new Cursor(checked, MAGIC.length + 1);
   const { rawBytes, isCompressed, ...header } = HEADER.read(cursor);
@@ -181,7 +181,7 @@ function decodeEntries(raw: Buffer, previous: Position): Entry[] {
   while (cursor.remaining > 0) {
     const index = previous.index + entries.length + 1;
     const type = ENTRY_TYPES[cursor.uint8()];
-    if (type === undefined) throw new Error(`the entry ${index} has an unknown type`);
+    if (type === undefined) throw new Error(`entry ${index} has an unknown type`);
     entries.push({ index, type, term: cursor.integer(), data: cursor.bytes(cursor.uint32()) });
   }
   return entries;

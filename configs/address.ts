@@ -19,7 +19,7 @@ export const PORT_MAX = 65_535;
 const HOST_NAME = /^(?!-)[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*\.?$/;
 const HOST_NAME_LENGTH_MAX = 253;
 const LOOKS_LIKE_IPV4 = /^[\d.]+$/;
-const USAGE = 'write "host:port", ":port" for every interface, or "[IPv6]:port"';
+const USAGE = 'use "host:port", ":port" for every interface, or "[IPv6]:port"';
 
 function isHost(host: string): boolean {
   if (LOOKS_LIKE_IPV4.test(host)) return isIPv4(host);
@@ -38,11 +38,11 @@ function splitHost(text: string): { host: string; port: string } | undefined {
 }
 
 function hint(text: string): string {
-  if (/^[a-z]+:\/\//i.test(text)) return 'leave the scheme and the path off: write "host:port"';
+  if (/^[a-z]+:\/\//i.test(text)) return 'remove the scheme and the path: use "host:port"';
   if (isIPv6(text) || /^[\da-f:]*::[\da-f:]*$/i.test(text))
     return 'put an IPv6 address in brackets: "[::1]:8080"';
-  if (/^\d+$/.test(text)) return `write ":${text}" for port ${text} on every interface, or "host:${text}"`;
-  if (isHost(text)) return `the port is missing: write "${text}:8080"`;
+  if (/^\d+$/.test(text)) return `use ":${text}" for port ${text} on every interface, or "host:${text}"`;
+  if (isHost(text)) return `the port is missing: use "${text}:8080"`;
   return USAGE;
 }
 
@@ -57,7 +57,7 @@ export function readAddress(value: unknown): ParseResult<Address> {
   const parts = splitHost(text);
   if (parts === undefined) return bad(`${show(value)} is not an address; ${hint(text)}`);
   const port = Number(parts.port);
-  if (port > PORT_MAX) return bad(`${show(value)} has no valid port; give one from 0 to ${PORT_MAX}`);
+  if (port > PORT_MAX) return bad(`${show(value)} has no valid port; use a port from 0 to ${PORT_MAX}`);
   return good({ host: parts.host === '' ? undefined : parts.host, port });
 }
 
@@ -97,18 +97,18 @@ export function readReachableAddress(value: unknown, allowPort0: boolean): Parse
   if (!result.ok) return result;
   const { host, port } = result.value;
   if (isWildcardHost(host))
-    return bad(`${show(value)} names no machine; give the host that other nodes reach it by`);
+    return bad(`${show(value)} is not a specific host; use the host that other nodes use to reach this node`);
   if (port === 0 && !allowPort0)
-    return bad(`${show(value)} has port 0, which nobody can connect to; give the real port`);
+    return bad(`${show(value)} has port 0, which can't be connected to; use the actual port`);
   return good(formatAddress(result.value));
 }
 
 /** Why a server can't listen on this address, and what to do about it. */
 export function listenProblem(address: string, { code, message }: NodeJS.ErrnoException): string {
   const remedies: Readonly<Record<string, string>> = {
-    EADDRINUSE: 'another process listens there; stop it, or give another address',
+    EADDRINUSE: 'another process is listening on it; stop that process, or use a different address',
     EADDRNOTAVAIL:
-      'this machine has no such address; listen on one that it has, and give the other as the advertised one',
+      'this machine has no such address; listen on one of its own addresses, and set this one as the advertised address',
   };
-  return `can't listen on ${address}: ${remedies[code ?? ''] ?? `${message}; give another address`}`;
+  return `can't listen on ${address}: ${remedies[code ?? ''] ?? `${message}; use a different address`}`;
 }

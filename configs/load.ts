@@ -25,7 +25,7 @@ import { findAddressWarnings } from './checks/warnings.js';
 function remedyFor(path: string): string {
   const sample = `configs/${basename(path)}`;
   if (!existsSync(path) && existsSync(sample)) return `did you mean --config ${sample}?`;
-  const remedy = 'give --config the path of a YAML or JSON file';
+  const remedy = 'pass the path of a YAML or JSON file to --config';
   if (existsSync(path) || !/^config[123]\.yaml$/.test(basename(path))) return remedy;
   // This file, like each bundle that contains it, is two folders below the root of the package.
   const installed = fileURLToPath(new URL(`../../${sample}`, import.meta.url));
@@ -69,10 +69,10 @@ function render(problems: readonly Problem[], { name, isFile, document, override
 function missingId({ raft, ...settings }: FileConfig, { isFile, isEmbedded = false }: Source): Conflict[] {
   if (raft.nodeID !== undefined) return [];
   const peers = peersOf(settings).map(({ id }) => `--id ${id}`);
-  let remedy = 'give this node one that no other node of its cluster has, such as nodeID: node1';
-  if (!isFile && !isEmbedded) remedy = 'set KV_NODE_ID, pass --id, or name a file with --config';
+  let remedy = 'set an id that is unique in the cluster, such as nodeID: node1';
+  if (!isFile && !isEmbedded) remedy = 'set KV_NODE_ID, pass --id, or pass a file with --config';
   else if (peers.length > 0 && !isEmbedded)
-    remedy = `the file is for ${peers.length} nodes: say which one this is with ${peers.slice(0, 3).join(', ')}`;
+    remedy = `the file describes ${peers.length} nodes: select this one with ${peers.slice(0, 3).join(', ')}`;
   return [{ path: pathOf('raft.nodeID'), message: `is missing; ${remedy}`, compared: [] }];
 }
 
@@ -82,7 +82,7 @@ function missingId({ raft, ...settings }: FileConfig, { isFile, isEmbedded = fal
  */
 function emptyFile({ raft }: FileConfig, { isFile, document }: Source): Problem[] {
   if (!isFile || raft.nodeID === undefined || document.tree !== null) return [];
-  return [{ path: [], message: 'holds no settings; write them there, or start without --config' }];
+  return [{ path: [], message: 'contains no settings; add some, or start without --config' }];
 }
 
 /** Returns a test for whether a setting has a problem, contains one, or lies within one. */
@@ -142,7 +142,7 @@ export function loadConfig(
   const problems = withoutId ? [] : environment.problems;
   const warnings = findUnknownVariables(variables).map(
     ({ name, nearest }) =>
-      `${origins?.get(name) ?? `environment ${name}`}: is not a known variable, and is ignored${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
+      `${origins?.get(name) ?? `environment ${name}`}: is not a known variable and is ignored${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
   );
   for (const [name, warning] of cutOff ?? [])
     if (VARIABLES.has(name) || document.references.has(name)) warnings.push(warning);
@@ -204,7 +204,7 @@ function checkedConfig(source: Source, additions: Additions) {
 function expandPath(text: string): string {
   const result = readPath(text);
   if (result.ok) return result.value;
-  throw new ConfigError([`startNode: the path of the file ${result.problem}`]);
+  throw new ConfigError([`startNode: the file path ${result.problem}`]);
 }
 
 /** What a node advertises for a port that it does not open. */
@@ -226,7 +226,7 @@ export function loadEmbeddedConfig(
 ): Config {
   const isFile = typeof given === 'string';
   const document = isFile
-    ? readDocument(readTextFile(expandPath(given), 'give startNode the path of a YAML or JSON file'), env)
+    ? readDocument(readTextFile(expandPath(given), 'pass the path of a YAML or JSON file to startNode'), env)
     : { ...readDocument('', env), tree: given };
   const source = {
     name: isFile ? given : 'startNode',

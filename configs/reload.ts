@@ -75,7 +75,7 @@ function findDifferences(assignments: readonly Assignment[], variables: readonly
     })
     .map(
       ({ from }) =>
-        `${from}: systemd passes another value than this check has read; write it on one line and in single quotes`,
+        `${from}: systemd passes a different value than this check read; write the value on one line, in single quotes`,
     );
 }
 
@@ -174,7 +174,8 @@ function refuseAmbiguous(variables: readonly FileVariable[], rest: NodeJS.Proces
   const problems = variables
     .filter(({ name, isPlain }) => !isPlain && rest[name] === undefined)
     .map(
-      ({ from }) => `${from}: programs read this line differently; write only the value, in single quotes`,
+      ({ from }) =>
+        `${from}: different programs parse this line differently; write only the value, in single quotes`,
     );
   if (problems.length > 0) throw new ConfigError(problems);
 }

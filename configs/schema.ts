@@ -16,7 +16,9 @@ function strict<Shape extends z.ZodRawShape>(name: string, shape: Shape) {
   return z.strictObject(shape, {
     error: (issue) =>
       // The value is not shown, since it may be a token in the place of a client.
-      issue.code === 'invalid_type' ? 'is not a mapping; write its keys, indented, one to a line' : undefined,
+      issue.code === 'invalid_type'
+        ? 'is not a mapping; list its keys below it, indented, one per line'
+        : undefined,
   });
 }
 
@@ -47,7 +49,7 @@ export const FILE_SCHEMA = strict('', {
     maxSnapshots: field.countOrAuto(1, 1000),
     trailingLog: field.sizeBytes(0),
     electionTimeout: z.tuple([electionTimeout(), electionTimeout()], {
-      error: 'takes two durations, the shortest and the longest; write ["150ms", "300ms"]',
+      error: 'expects two durations, a minimum and a maximum, such as ["150ms", "300ms"]',
     }),
     heartbeatInterval: field.durationMs(),
     slowNodeTimeout: field.durationMsOrAuto(10),
@@ -72,9 +74,9 @@ export const FILE_SCHEMA = strict('', {
         rpc: field.peerAddress(),
         http: field.peerAddress(),
       }),
-      { error: 'takes a list; write one { id, raft, rpc, http } for each node' },
+      { error: 'expects a list with one { id, raft, rpc, http } for each node' },
     ),
-    join: z.array(field.peerAddress(), { error: 'takes a list of rpc addresses; write ["host:port"]' }),
+    join: z.array(field.peerAddress(), { error: 'expects a list of rpc addresses, such as ["host:port"]' }),
     discovery: section('cluster.discovery', {
       dns: field.emptyOr(field.readPeerAddress),
     }),
@@ -89,13 +91,15 @@ export const FILE_SCHEMA = strict('', {
         httpAddr: field.peerAddress().exactOptional(),
         pprofAddr: field.emptyOr(field.readListenAddress).exactOptional(),
       }),
-      { error: 'takes a list; write one { id, rpcAddr, httpAddr } for each node' },
+      { error: 'expects a list with one { id, rpcAddr, httpAddr } for each node' },
     )
     .exactOptional(),
   http: section('http', {
     requestTimeout: field.durationMs(),
     onFollower: field.oneOf(['forward', 'redirect']),
-    cors: z.array(field.origin(), { error: 'takes a list of origins; write ["https://app.example.com"]' }),
+    cors: z.array(field.origin(), {
+      error: 'expects a list of origins, such as ["https://app.example.com"]',
+    }),
     connectionsMax: field.count(1, 1_000_000),
     headersTimeout: field.durationMs(),
     keepAliveTimeout: field.durationMs(),
@@ -121,7 +125,7 @@ export const FILE_SCHEMA = strict('', {
         sha256: field.sha256Digest().exactOptional(),
         rights: field.oneOf(['read', 'write', 'admin']),
       }),
-      { error: 'takes a list; write one { name, sha256, rights } for each client' },
+      { error: 'expects a list with one { name, sha256, rights } for each client' },
     ),
     peerSecret: field.emptyOr(field.readSecret),
   }),
@@ -187,7 +191,7 @@ export const FILE_SCHEMA = strict('', {
   recovery: section('recovery', {
     requestedAt: field.emptyOr(field.readTime),
     forceNewCluster: field.word(),
-    rejoin: z.array(field.plainName(), { error: 'takes a list of node ids; write [node2, node3]' }),
+    rejoin: z.array(field.plainName(), { error: 'expects a list of node ids, such as [node2, node3]' }),
     restoreAt: field.emptyOr(field.readTime),
     skipFailedEntry: field.boolean(),
   }),

@@ -55,7 +55,7 @@ export function configuration(clusterId: string, members: readonly Member[]): Co
   const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
   for (let i = 1; i < sorted.length; i += 1) {
     const id = sorted[i]?.id;
-    if (id !== undefined && id === sorted[i - 1]?.id) throw new Error(`the member ${id} is listed twice`);
+    if (id !== undefined && id === sorted[i - 1]?.id) throw new Error(`member ${id} is listed twice`);
   }
   return { clusterId, members: sorted };
 }
@@ -137,7 +137,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 }
 
 function listOf(value: unknown, name: string): readonly unknown[] {
-  if (!Array.isArray(value)) throw new Error(`${name} of a configuration is not a list`);
+  if (!Array.isArray(value)) throw new Error(`a configuration's ${name} is not a list`);
   return value;
 }
 

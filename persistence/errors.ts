@@ -84,7 +84,7 @@ export function openError(directory: string, error: unknown): StorageError {
   const reason = oneLine(error);
   if (reason.startsWith('Corruption')) return damaged(directory, reason, error);
   if (isInUse(error)) {
-    const remedy = 'stop that process, or give this node a raft.dataDir of its own';
+    const remedy = 'stop that process, or use a separate raft.dataDir for this node';
     return new StorageError('unusable', `${directory} is in use by a running process: ${remedy}`, error);
   }
   const code = errorCode(error);
@@ -94,7 +94,7 @@ export function openError(directory: string, error: unknown): StorageError {
   const remedy =
     'pnp' in process.versions
       ? PNP_REMEDY
-      : 'raft.dataDir must name a directory that this process may read and write';
+      : 'raft.dataDir must be a directory that this process can read and write';
   return new StorageError('unusable', `${directory} cannot be opened: ${reason}; ${remedy}`, error);
 }
 
@@ -104,7 +104,7 @@ export function storageError(directory: string, error: unknown): StorageError {
     return new StorageError(error.fault, `${directory}: ${error.message}`, error.cause);
   const message = `${directory}: reading failed: ${oneLine(error)}`;
   if (!lacksDescriptors(error)) return new StorageError('damaged', message, error);
-  const remedy = 'allow more open files (ulimit -n), and start the node again';
+  const remedy = 'raise the open file limit (ulimit -n) and start the node again';
   return new StorageError('recoverable', `${message}; ${remedy}`, error);
 }
 

@@ -58,7 +58,7 @@ export function checksumOf(key: Uint8Array, body: Uint8Array): Buffer {
  */
 export function verifyChecksum(what: string | (() => string), key: Uint8Array, record: Buffer): Buffer {
   const name = (): string => (typeof what === 'string' ? what : what());
-  if (record.length < CRC_BYTES) throw damaged(name(), `only ${record.length} bytes are left of it`);
+  if (record.length < CRC_BYTES) throw damaged(name(), `only ${record.length} bytes of it remain`);
   const body = record.subarray(CRC_BYTES);
   if (record.readUInt32BE(0) !== extendChecksum(keyChecksum(key), body))
     throw damaged(name(), 'its checksum does not match');
@@ -68,7 +68,7 @@ export function verifyChecksum(what: string | (() => string), key: Uint8Array, r
 /** @throws StorageError `damaged` for a number that is not a safe integer */
 export function readSafeInteger(what: string, body: Buffer, offset: number): number {
   const number = body.readUInt32BE(offset) * UINT32_VALUES + body.readUInt32BE(offset + 4);
-  if (!Number.isSafeInteger(number)) throw damaged(what, `it holds the number ${number}`);
+  if (!Number.isSafeInteger(number)) throw damaged(what, `it contains the invalid number ${number}`);
   return number;
 }
 
@@ -92,7 +92,7 @@ export function encodeApplied(key: Uint8Array, applied: Applied): Buffer {
 
 /** @throws StorageError `damaged` */
 export function decodeApplied(key: Uint8Array, record: Buffer): Applied {
-  const what = 'the record of the applied position';
+  const what = 'the applied-position record';
   const body = verifyChecksum(what, key, record);
   if (body.length < APPLIED_HEADER_BYTES) throw damaged(what, 'it is too short');
   const json = body.subarray(APPLIED_HEADER_BYTES);

@@ -226,7 +226,7 @@ export function newState(options: RaftOptions, initial: RaftInitialState): RaftS
   const [min, max] = options.electionTicks;
   invariant(options.heartbeatTicks < min && min <= max, 'heartbeats must be more frequent than elections');
   const log = new RaftLog({ ...initial.log, commit: initial.hardState.commit }, options.entryCacheBytes);
-  invariant(initial.hardState.term >= log.lastTerm, 'the term is at least that of the last entry');
+  invariant(initial.hardState.term >= log.lastTerm, "the term must be at least the last entry's term");
   const { configuration } = latestOf(initial.configurations);
   // Earlier configurations count too: a leader that has since been removed may still rely on a
   // lease.
@@ -363,8 +363,8 @@ export function becomeCandidate(state: RaftState): void {
 
 /** §5.2; the no-op of §8 commits the entries of earlier terms. */
 export function becomeLeader(state: RaftState): void {
-  invariant(state.current.role === 'candidate', 'only a candidate becomes the leader');
-  invariant(state.vote === state.id, 'a leader voted for itself');
+  invariant(state.current.role === 'candidate', 'only a candidate can become the leader');
+  invariant(state.vote === state.id, 'a leader must have voted for itself');
   const { log } = state;
   const next = log.lastIndex + 1;
   const progress = new Map<NodeId, Progress>();
@@ -406,6 +406,6 @@ export function leaderOf(state: RaftState): NodeId | undefined {
 export function refuse(state: RaftState, message: Message, why: string): void {
   const REFUSALS_MAX = 16;
   if (state.refusals.length < REFUSALS_MAX) {
-    state.refusals.push(`${message.type} of ${message.from} in term ${message.term}: ${why}`);
+    state.refusals.push(`${message.type} from ${message.from} in term ${message.term}: ${why}`);
   }
 }

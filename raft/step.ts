@@ -51,7 +51,7 @@ function enterTerm(state: RaftState, message: Message): boolean {
   } else if (fromLeader) {
     const known = leaderOf(state);
     if (known !== undefined && known !== message.from) {
-      refuse(state, message, `${known} leads this term`);
+      refuse(state, message, `${known} is the leader of this term`);
       return false;
     }
     if (known === undefined) becomeFollower(state, state.term, message.from);

@@ -34,7 +34,7 @@ const READY_POLL_MS = 100;
 /** After this time without a successful /readyz, the launcher prints what the node waits for. */
 const READY_HINT_MS = 15_000;
 /** What /readyz says while a node needs the data of another one. */
-const LOST_DATA = /has lost its state|can't go on with its data/;
+const LOST_DATA = /has lost its state|can't use its data/;
 /** On a terminal, one Ctrl-C arrives twice: directly, and forwarded by npm. */
 const SAME_SIGNAL_MS = 500;
 

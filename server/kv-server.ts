@@ -58,20 +58,20 @@ interface Options extends NodeInputs {
 
 const HELP = `
 Examples:
-  kv-server --config configs/config1.yaml            one node of the cluster in the file
-  kv-server --config cluster.json --id 1             node 1 of a file that all nodes share
+  kv-server --config configs/config1.yaml            run the node that the file describes
+  kv-server --config cluster.json --id 1             run node 1 from a file that all nodes share
   kv-server --config cluster.json --id 4 --join 127.0.0.1:8001
-                                                     a fourth node, while the cluster runs
+                                                     add a fourth node to a running cluster
   kv-server --config configs/config1.yaml --check    validate the file, print the effective settings
   kv-server --id n1 --listen 127.0.0.1:9101 --data-dir data/n1 \\
             --peers n1=127.0.0.1:9101,n2=127.0.0.1:9102,n3=127.0.0.1:9103
 
-configs/default.yaml explains every key. Each has a variable that overrides the file: backups.to is
-KV_BACKUPS_TO, httpAddr is KV_HTTP_ADDR. Without --config, --listen and --peers, a .env in the
-working directory is read, too, if it sets NODE_ID.
+configs/default.yaml explains every key. Each key has an environment variable that overrides the
+file, such as KV_BACKUPS_TO for backups.to and KV_HTTP_ADDR for httpAddr. Without --config, --listen
+and --peers, a .env file in the working directory is also read if it sets NODE_ID.
 
 SIGHUP reloads the configuration of a running node: tokens, peer secret, certificates, encryption
-key, CORS, log level, limits. Renewed certificates are read without it, too.
+key, CORS, log level, limits. Renewed certificates are also picked up without SIGHUP.
 
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 2 the data directory can't be used,
 3 the disk failed or a file was lost while running: start the node again,
@@ -79,31 +79,35 @@ Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 2 the 
 
 function parseArguments(version: string): Options {
   const command = new Command('kv-server')
-    .description('One node of quorumkv, a distributed key-value store on Raft.')
+    .description('Run one node of quorumkv, a distributed key-value store built on Raft.')
     .version(version)
     .option('-c, --config <file>', 'configuration file, YAML or JSON', parsePath)
-    .option('--env-file <file>', 'environment variables for this node, one NAME=value per line', parsePath)
+    .option(
+      '--env-file <file>',
+      'file with environment variables for this node, one NAME=value per line',
+      parsePath,
+    )
     .option('--check', 'validate the configuration, print it with every default filled in, and exit')
     .option('--id <id>', "this node's id")
-    .option('--listen <host:port>', 'one address for clients, control plane and consensus')
+    .option('--listen <host:port>', 'a single address for clients, RPC and Raft')
     .option('--peers <list>', 'the initial voters, including this node: n1=host:port,n2=host:port')
-    .option('--join <list>', 'join a running cluster, by the rpc addresses of members: host:port,host:port')
+    .option('--join <list>', "join a running cluster, using its members' rpc addresses: host:port,host:port")
     .option('--data-dir <dir>', 'where this node keeps its data')
     .option(
       '--rejoin',
-      "set this node's data aside and rejoin its cluster: for a directory that is outdated, or was restored from a copy",
+      "set this node's data aside and rejoin its cluster; use it if the data directory is outdated or was restored from a copy",
     )
     .option(
       '--force-new-cluster',
-      'turn this node into a cluster of its own and exit, if the others are lost permanently; writes that it had not received are lost',
+      'make this node a single-node cluster and exit; use it only if the other nodes are permanently lost. Writes that this node had not received are lost. Never start the lost nodes again without --rejoin',
     )
     .option(
       '--skip-failed-entry',
-      'skip the entry of the log that stops every node, once all members have this option and none can apply it',
+      'skip the log entry that stops every node; takes effect once all members have this option and none of them can apply the entry',
     )
     .option(
       '--add-admin <name>',
-      'create an administrator, print its token, and exit; the node may be running, or be started later',
+      'create an administrator, print its token, and exit; works whether or not the node is running',
     )
     .allowExcessArguments(false)
     .configureOutput(USAGE_OUTPUT)
@@ -167,7 +171,7 @@ function runInProcess(config: Config, load: () => ReloadedConfig): NodeRunner {
 }
 
 function kill(logger: Logger): void {
-  logger.fatal('the node is killed, since its disk does not respond; acknowledged writes are safe');
+  logger.fatal('killing the node, because its disk is not responding; acknowledged writes are safe');
   // `exit` would wait for pending system calls.
   process.kill(process.pid, 'SIGKILL');
 }
@@ -194,7 +198,7 @@ function sleepSync(ms: number): void {
 
 /** Exits at once: after a failed write or a broken invariant, nothing may be acknowledged. */
 function crash(error: unknown, logger: Logger): never {
-  logger.fatal({ err: error }, 'the node stops');
+  logger.fatal({ err: error }, 'the node is stopping');
   printError(error);
   awaitIdleEngine(engineProperties, sleepSync);
   process.exit(exitCodeOf(error));
@@ -240,9 +244,9 @@ async function createAdmin({ raft }: Config, name: string): Promise<void> {
   if (!isValidName(name)) throw new ConfigError([`--add-admin: ${name} is not a valid user name`]);
   const { token, isActive } = await addAdmin(raft.dataDir, name);
   process.stdout.write(`${token}\n`);
-  const when = isActive ? 'now' : 'once this node runs in its cluster';
+  const when = isActive ? 'now' : 'once this node is running in its cluster';
   process.stderr.write(
-    `kv-server: ${name} is an administrator ${when}; the token above is not shown again\n`,
+    `kv-server: ${name} is an administrator ${when}; the token above will not be shown again\n`,
   );
 }
 

@@ -37,7 +37,7 @@ export class LogOutput {
       return;
     }
     if (this.#dropped > 0) {
-      const msg = `${this.#dropped} log lines were dropped, since its reader was too slow`;
+      const msg = `${this.#dropped} log lines were dropped because the log reader was too slow`;
       this.#print(`${JSON.stringify({ level: 40, time: Date.now(), msg })}\n`);
       this.#dropped = 0;
     }

@@ -47,7 +47,7 @@ export class NodeRunner {
     this.#events = new EventLog({
       node: config.raft.nodeID,
       now: Date.now,
-      onError: (error) => this.logger.warn({ err: error }, 'the event history is kept in memory only'),
+      onError: (error) => this.logger.warn({ err: error }, 'the event history is only kept in memory'),
     });
     host.output.onLine = (line) => recordLogLine(this.#events, line);
     for (const note of config.notes) this.logger.info(note);
@@ -105,7 +105,7 @@ export class NodeRunner {
   /** Applies the settings that a running node can change. */
   reload(load: () => ReloadedConfig): void {
     if (this.#running === undefined) {
-      this.logger.warn('the configuration is not reloaded yet: the node is still starting');
+      this.logger.warn('the configuration was not reloaded yet: the node is still starting');
       this.#deferredLoad = load;
       return;
     }
@@ -118,7 +118,7 @@ export class NodeRunner {
       if (!(error instanceof ConfigError)) throw error;
       this.logger.error(
         { problems: error.problems },
-        `the configuration is unchanged: ${error.problems.join('; ')}`,
+        `the configuration was not changed: ${error.problems.join('; ')}`,
       );
     }
   }
@@ -128,7 +128,7 @@ export class NodeRunner {
     const { raft, kubernetes } = this.#config;
     if (kubernetes.statefulSet === '' || this.isStopping) return false;
     this.logger.warn(
-      `${raft.nodeID} was removed from the cluster, but its pod runs: it does as with --rejoin`,
+      `${raft.nodeID} was removed from the cluster, but its pod is still running, so it is rejoining as if started with --rejoin`,
     );
     return true;
   }
@@ -192,4 +192,4 @@ export function describeFailure(error: unknown): readonly string[] {
 }
 
 /** The remedy for any failed write. Acknowledged writes are safe on this disk or on other nodes. */
-const DISK_REMEDY = 'free space on that disk, or replace it, and start the node again';
+const DISK_REMEDY = 'free up space on that disk or replace it, and start the node again';

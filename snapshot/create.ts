@@ -91,7 +91,7 @@ function createSource(options: CreateOptions, view: StateView, blockBytes: () =>
       return rows.map((row, at): StateRow => {
         const record = records[at];
         if (record !== undefined) return [row, record];
-        throw new SnapshotError('cancelled', 'the state no longer has a row that the snapshot refers to');
+        throw new SnapshotError('cancelled', 'the snapshot refers to a row that is no longer in the state');
       });
     },
   };

@@ -97,16 +97,15 @@ export class SnapshotDecoder {
     const offset = this.#offset;
     const digest = this.#hash.digest('hex');
     if ((await this.#take(DIGEST_BYTES)).toString('hex') !== digest)
-      throw damagedAt(offset, 'the digest of the file does not match');
-    if (this.#offset < this.#source.bytes) throw damagedAt(this.#offset, 'data follows its end');
+      throw damagedAt(offset, "the file's digest does not match");
+    if (this.#offset < this.#source.bytes) throw damagedAt(this.#offset, 'there is extra data after its end');
     return { kind: 'end', totals, digest };
   }
 
   async #frame(isFirst: boolean): Promise<FrameHeader & { readonly payload: Buffer }> {
     const header = decodeFrameHeader(await this.#takeAndHash(FRAME_HEADER_BYTES), this.#offset, isFirst);
     const payload = await this.#takeAndHash(header.storedBytes);
-    if (crc32(payload) !== header.crc)
-      throw damagedAt(header.offset, 'the checksum of a frame does not match');
+    if (crc32(payload) !== header.crc) throw damagedAt(header.offset, "a frame's checksum does not match");
     return { ...header, payload };
   }
 
@@ -146,7 +145,7 @@ function checkPrefix(prefix: Buffer): void {
     throw damagedAt(0, 'it does not start with the magic bytes of a snapshot');
   const version = prefix.readUInt32BE(MAGIC.length);
   if (version < OLDEST_VERSION || version > NEWEST_VERSION) {
-    const message = `the snapshot is of format version ${version}; this version of quorumkv reads ${OLDEST_VERSION} to ${NEWEST_VERSION}`;
+    const message = `the snapshot has format version ${version}; this version of quorumkv reads ${OLDEST_VERSION} to ${NEWEST_VERSION}`;
     throw new SnapshotError('unsupported', message, { offset: MAGIC.length });
   }
 }
@@ -163,7 +162,7 @@ const BYTES_MAX: Readonly<Record<number, number>> = {
 function decodeFrameHeader(head: Buffer, end: number, isFirst: boolean): FrameHeader {
   const offset = end - FRAME_HEADER_BYTES;
   if (crc32(head.subarray(0, 9)) !== head.readUInt32BE(9)) {
-    throw damagedAt(offset, 'the checksum of the lengths of a frame does not match');
+    throw damagedAt(offset, "the checksum of a frame's length fields does not match");
   }
   const kind = head.readUInt8(0);
   const rawBytes = head.readUInt32BE(1);
@@ -174,7 +173,7 @@ function decodeFrameHeader(head: Buffer, end: number, isFirst: boolean): FrameHe
     (rawBytes === storedBytes || kind === FRAME_KINDS.compressedBlock);
   if (!isValid) {
     const frame = `a frame of kind ${kind} with ${storedBytes} bytes, ${rawBytes} uncompressed,`;
-    throw damagedAt(offset, `${frame} does not belong there`);
+    throw damagedAt(offset, `${frame} is not valid at this position`);
   }
   return { offset, kind, rawBytes, storedBytes, crc: head.readUInt32BE(13) };
 }

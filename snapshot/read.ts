@@ -44,7 +44,7 @@ export async function readSnapshot(options: ReadOptions): Promise<ReadSnapshot> 
   const decoder = new SnapshotDecoder(source);
   const header = await decoder.header();
   if (header.codec !== 0 && header.codec !== codec.id) {
-    const message = `the snapshot is compressed by method ${header.codec}, which this version does not support`;
+    const message = `the snapshot is compressed with method ${header.codec}, which this version does not support`;
     throw new SnapshotError('unsupported', message);
   }
   const found = { rows: 0, bytes: 0 };
@@ -68,7 +68,7 @@ export async function readSnapshot(options: ReadOptions): Promise<ReadSnapshot> 
   }
   const { totals, digest } = frame;
   if (found.rows !== totals.rows || found.bytes !== totals.bytes)
-    throw damagedAt(0, `it holds ${found.rows} rows, not ${totals.rows}`);
+    throw damagedAt(0, `it contains ${found.rows} rows, not ${totals.rows}`);
   if (identity !== undefined) checkIdentity(header, digest, identity);
   return { header, totals, digest, bytes: source.bytes };
 }
@@ -80,7 +80,7 @@ function checkIdentity(
 ): void {
   const { position } = expected;
   if (digest === expected.digest && index === position.index && term === position.term) return;
-  const found = `it is of index ${index}, term ${term}, digest ${digest}`;
+  const found = `it has index ${index}, term ${term}, digest ${digest}`;
   throw new SnapshotError('damaged', `the snapshot does not match its name: ${found}`, { offset: 0 });
 }
 

@@ -100,7 +100,7 @@ export class SnapshotStore {
    * with the last pin. Rejects if there is none.
    */
   async remove(id: SnapshotId): Promise<void> {
-    if (!this.#files.delete(id)) throw new SnapshotError('io', `the snapshot ${id} does not exist`);
+    if (!this.#files.delete(id)) throw new SnapshotError('io', `snapshot ${id} does not exist`);
     if (this.#pins.has(id)) this.#removeWhenUnpinned.add(id);
     else await this.#directory.remove(id + COMPLETE);
   }
@@ -133,7 +133,7 @@ export class SnapshotStore {
 
   /** Starts a transfer. There must be no other. */
   beginIncoming(offer: IncomingOffer): IncomingSnapshot {
-    if (this.#incoming !== undefined) throw new Error('a snapshot is being received already');
+    if (this.#incoming !== undefined) throw new Error('a snapshot is already being received');
     return this.#receive({ name: `${snapshotId(offer)}.${offer.totalBytes}${INCOMING}`, bytes: 0, offer });
   }
 

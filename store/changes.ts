@@ -114,7 +114,7 @@ export class CompactedError extends ServiceError {
   readonly oldestEtcdRevision: number;
 
   constructor(oldestRevision: number, oldestEtcdRevision: number) {
-    const message = `changes are kept from revision ${oldestRevision} on; read the keys again and watch from there`;
+    const message = `changes are only kept from revision ${oldestRevision} onward; read the keys again and watch from there`;
     super('revision-compacted', message, { oldestRevision });
     this.oldestEtcdRevision = oldestEtcdRevision;
   }

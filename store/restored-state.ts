@@ -190,7 +190,7 @@ export class RestoredState {
       const name = names[at];
       if (name === undefined) return { row };
       const value = values.next().value;
-      if (value === undefined) throw new Error('the restored state lacks the value of a key');
+      if (value === undefined) throw new Error("the restored state is missing a key's value");
       return { row, blob: [name, value] };
     });
   }

@@ -38,7 +38,7 @@ export async function readKeyFile(file: string): Promise<KeyRing> {
 export async function readBackups(target: Target, signal: AbortSignal): Promise<Catalog> {
   const catalog = await readCatalog(target, { signal });
   if (catalog.fullBackups.length > 0) return catalog;
-  throw new Error(`${target.location} has no full backup; give the backups.to of the cluster`);
+  throw new Error(`${target.location} has no full backup; use the location from the cluster's backups.to`);
 }
 
 /**
@@ -69,10 +69,7 @@ export async function readFullBackup(
     if (header.applied.index !== full.index || header.applied.term !== full.term)
       throw new ArchiveError('damaged', `${name} is damaged: its content does not match its name`);
     if (clusterId !== undefined && header.clusterId !== clusterId)
-      throw new ArchiveError(
-        'conflict',
-        `${name} is of the cluster ${header.clusterId}, not of ${clusterId}`,
-      );
+      throw new ArchiveError('conflict', `${name} belongs to cluster ${header.clusterId}, not ${clusterId}`);
     return header;
   } catch (error) {
     if (!(error instanceof SnapshotError) || (error.fault !== 'damaged' && error.fault !== 'unsupported'))

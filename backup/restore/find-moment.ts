@@ -55,10 +55,10 @@ export async function findMoment(
   const [chosen, ...rivals] = candidates;
   if (chosen === undefined || rivals.length > 0)
     throw new Error(
-      `${new Date(timeMs).toISOString()} is ambiguous, since the clock was set: that time came after ${describe(candidates)}; choose one with --revision`,
+      `${new Date(timeMs).toISOString()} is ambiguous because the clock was changed: that time occurred after ${describe(candidates)}; choose one with --revision`,
     );
   const jumps = crossings.filter((one) => one !== chosen && one.moment !== TOO_EARLY);
-  const warning = `the clock also jumped across that time, after ${describe(jumps)}; --revision restores such a moment`;
+  const warning = `the clock also jumped across that time, after ${describe(jumps)}; use --revision to restore one of those points`;
   return { moment: chosen.moment, obstacle: chosen.obstacle, warnings: jumps.length > 0 ? [warning] : [] };
 }
 

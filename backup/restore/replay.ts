@@ -102,7 +102,7 @@ async function planReplay(access: ArchiveAccess, catalog: Catalog, goal: Goal): 
   const index = found?.moment.index ?? goal.index ?? newest.index;
   if (index > newest.index)
     throw new Error(
-      `${location} ends with ${formatMoment(newest)}; --revision takes the revisions that kv prints, and those of the etcd API are 1,024 times larger`,
+      `${location} ends at ${formatMoment(newest)}; --revision expects a revision as kv prints it, and etcd API revisions are 1,024 times larger`,
     );
   const [base, ...older] = fullBackups
     .filter((full) => full.index <= Math.min(index, goal.baseIndexMax ?? index))
@@ -116,7 +116,7 @@ async function planReplay(access: ArchiveAccess, catalog: Catalog, goal: Goal): 
       isNewest: index === newest.index,
     };
   const oldest = formatMoment(fullBackups[0] ?? newest);
-  throw new Error(`the oldest moment that can be restored from ${location} is ${oldest}`);
+  throw new Error(`the oldest point that can be restored from ${location} is ${oldest}`);
 }
 
 async function followPlan(
@@ -142,8 +142,8 @@ async function followPlan(
   const { moment, obstacle = plan.obstacle } = await applyLog(access, { base, header }, plan.index, apply);
   if (obstacle !== undefined) {
     const next = fullBackups.find((full) => full.index > plan.index);
-    const later = next === undefined ? '' : `; the next one after it is ${formatMoment(next)}`;
-    const remedy = `the newest moment before that which can be restored is ${formatMoment(moment)}, with --revision ${moment.index}`;
+    const later = next === undefined ? '' : `; the next restorable point is ${formatMoment(next)}`;
+    const remedy = `the latest earlier point that can be restored is ${formatMoment(moment)}, with --revision ${moment.index}`;
     throw new Error(`${[...damage, obstacle].join('; ')}; ${remedy}${later}`);
   }
   const { result } = comparison;
@@ -160,7 +160,7 @@ async function followPlan(
       ...(await describeForks(target, { signal })),
       ...(lost === undefined ? [] : [lost.message]),
       ...(result.difference === undefined ? [] : [result.difference]),
-      ...damage.map((one) => `${one}; the restore does without it`),
+      ...damage.map((one) => `${one}; the restore did not use it`),
     ],
   };
 }
@@ -170,7 +170,7 @@ function describeLosses(entry: Entry, rest: Entry): string[] {
     type === 'command' ? commandsOf(data).map((one) => `${one.op} ${JSON.stringify(keysOf(one))}`) : [];
   const kept = new Set(describe(rest));
   return describe(entry).flatMap((one) =>
-    kept.has(one) ? [] : `left out of revision ${entry.index}: ${one}`,
+    kept.has(one) ? [] : `omitted from revision ${entry.index}: ${one}`,
   );
 }
 
@@ -210,7 +210,7 @@ async function applyLog(
     }
   } catch (error) {
     if (error instanceof EntryError) {
-      const remedy = `restore with the release that has archived it, or leave its failing write out with "kv restore --skip-entry ${error.index}"`;
+      const remedy = `restore with the release that archived it, or skip the failing write with "kv restore --skip-entry ${error.index}"`;
       throw new Error(`${error.message}; ${remedy}`, { cause: error });
     }
     if (!isFaultOfObject(error)) throw error;

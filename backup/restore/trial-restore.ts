@@ -32,7 +32,7 @@ export async function restoreOnTrial(access: ArchiveAccess): Promise<Trial> {
   const problems = [...new Set([newest.difference, second?.difference])].filter((one) => one !== undefined);
   if (second !== undefined && (second.digest !== newest.digest || second.hash !== newest.hash))
     problems.push(
-      `the full backup of revision ${baseIndex} differs from what the one before it and the changes give`,
+      `the full backup at revision ${baseIndex} does not match the result of replaying the changes on the previous full backup`,
     );
   const ofFull = second && { index: baseIndex, hash: newest.baseHash };
   return {

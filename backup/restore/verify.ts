@@ -87,8 +87,7 @@ async function verifyGeneration(
     if (reached !== undefined && full.index <= reached) continue;
     const { to, failure } = await followLog(target, full, options, onSegment);
     if (failure !== undefined && (await readOldestIndex()) > full.index) continue;
-    if (reached !== undefined)
-      problems.add(`there is a gap between the revisions ${reached} and ${full.index}`);
+    if (reached !== undefined) problems.add(`there is a gap between revisions ${reached} and ${full.index}`);
     if (failure !== undefined) note(failure);
     spans.push({ from: { index: full.index, timeMs: full.timeMs }, to });
   }

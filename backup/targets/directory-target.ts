@@ -140,7 +140,7 @@ export class DirectoryTarget implements Target {
   /** A volume may go after the caller's check. One object in its mount point would hide that. */
   async #checkMounted(): Promise<void> {
     if (this.#hasWritten && this.canBeUnmounted && (await readdir(this.location)).length === 0)
-      throw new Error('it is empty now; mount it again');
+      throw new Error('the directory is now empty; mount it again');
   }
 
   /** Never creates the target itself: it may be on a volume that is not mounted now. */

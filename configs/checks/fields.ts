@@ -25,7 +25,7 @@ const SIZE_BYTES_MAX = 1024 ** 4;
 function field<T>(read: (value: unknown) => ParseResult<T>) {
   return z.unknown().transform((value, context): T => {
     let result: ParseResult<T> = bad('is missing; add it');
-    if (value === null) result = bad('has no value; give it one, or remove the key');
+    if (value === null) result = bad('has no value; set one, or remove the key');
     else if (value !== undefined) result = read(value);
     if (result.ok) return result.value;
     context.addIssue({ code: 'custom', message: result.problem });
@@ -111,7 +111,7 @@ function readCount(value: unknown, min: number, max: number): ParseResult<number
   if (separator !== undefined) return bad(`${show(value)} ${separator}`);
   return typeof number === 'number' && Number.isInteger(number) && number >= min && number <= max
     ? good(number)
-    : bad(`${show(value)} is not a whole number from ${min} to ${max}; give one`);
+    : bad(`${show(value)} is not a whole number from ${min} to ${max}`);
 }
 
 export function readListenAddress(value: unknown): ParseResult<string> {
@@ -143,7 +143,7 @@ const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 export function plainName() {
   return validatedBy<string>(
     (value) => typeof value === 'string' && NAME.test(value),
-    'a name; use 1 to 64 letters, digits, ".", "_" and "-", a letter or digit first',
+    'a name; use 1 to 64 letters, digits, ".", "_" and "-", starting with a letter or digit',
   );
 }
 
@@ -161,20 +161,23 @@ export function directory() {
     typeof value === 'string' && value.trim() !== '' && !CONTROL_CHARACTER.test(value)
       ? readPath(value)
       : bad(
-          `${show(value)} is not a directory's path; give one, absolute or relative to the working directory`,
+          `${show(value)} is not a directory path; use an absolute path, or one relative to the working directory`,
         ),
   );
 }
 
 export function filePath() {
   return field((value) => {
-    const line = readLine(value, "a file's path; give one, absolute or relative to the working directory");
+    const line = readLine(
+      value,
+      'a file path; use an absolute path, or one relative to the working directory',
+    );
     return line.ok ? readPath(line.value) : line;
   });
 }
 
 export function commandLine() {
-  return field((value) => readLine(value, 'a command; give one line for the shell'));
+  return field((value) => readLine(value, 'a command; use a single-line shell command'));
 }
 
 /** A token for `Authorization: Bearer` (RFC 6750 §2.1) that is long enough not to be guessed. */
@@ -185,14 +188,16 @@ export function readSecret(value: unknown): ParseResult<string> {
   if (typeof value === 'string' && SECRET.test(value.trimEnd())) return good(value.trimEnd());
   // The value is not shown, since it may be a secret.
   return bad(
-    'is not a secret of 16 to 1024 letters, digits, ".", "_", "~", "+", "/" and "-"; make one with: openssl rand -hex 32',
+    'is not a secret of 16 to 1024 letters, digits, ".", "_", "~", "+", "/" and "-"; generate one with: openssl rand -hex 32',
   );
 }
 
 /** A time with its zone, so that it means the same on every node. */
 export function readTime(value: unknown): ParseResult<string> {
   const time = z.iso.datetime({ offset: true }).safeParse(value).data;
-  return time === undefined ? bad(`${show(value)} is not a time; write "2026-03-01T13:05:30Z"`) : good(time);
+  return time === undefined
+    ? bad(`${show(value)} is not a valid time; use a format like "2026-03-01T13:05:30Z"`)
+    : good(time);
 }
 
 /** A token or password. */
@@ -204,7 +209,7 @@ export function sha256Digest() {
   return field((value) =>
     typeof value === 'string' && /^[0-9a-f]{64}$/i.test(value)
       ? good(value.toLowerCase())
-      : bad('is not a SHA-256 in 64 hex digits; make it with: printf %s "$TOKEN" | sha256sum'),
+      : bad('is not a SHA-256 hash of 64 hex digits; generate it with: printf %s "$TOKEN" | sha256sum'),
   );
 }
 
@@ -216,8 +221,9 @@ export function oneOf<const Word extends string>(words: readonly Word[]) {
     const choice = words.length === 1 ? words.join('') : `one of ${words.join(', ')}`;
     const near =
       typeof value === 'string' && words.length > 1 ? words.filter((word) => isNear(value, word)) : [];
-    const nearest = near.length > 0 ? `; the nearest is ${closest(String(value).toLowerCase(), near)}` : '';
-    return bad(`${show(value)} is not known; give ${choice}${nearest}`);
+    const nearest =
+      near.length > 0 ? `; the closest match is ${closest(String(value).toLowerCase(), near)}` : '';
+    return bad(`${show(value)} is not a valid value; use ${choice}${nearest}`);
   });
 }
 
@@ -234,9 +240,7 @@ function readBoolean(value: unknown): boolean | undefined {
 export function boolean() {
   return field((value) => {
     const flag = readBoolean(value);
-    return flag === undefined
-      ? bad(`${show(value)} is neither true nor false; give one of the two`)
-      : good(flag);
+    return flag === undefined ? bad(`${show(value)} is not a boolean; use true or false`) : good(flag);
   });
 }
 
@@ -246,7 +250,7 @@ export function booleanOrAuto() {
     const flag = readBoolean(value);
     return flag !== undefined || normalizeWord(value) === 'auto'
       ? good(flag)
-      : bad(`${show(value)} is not known; give true, false or auto`);
+      : bad(`${show(value)} is not a valid value; use true, false or auto`);
   });
 }
 
@@ -256,12 +260,12 @@ export function origin() {
     const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined;
     if (url === undefined || !/^https?:$/.test(url.protocol)) {
       return bad(
-        `${show(value)} is not an origin; write scheme://host[:port], such as "https://app.example.com"`,
+        `${show(value)} is not an origin; use scheme://host[:port], such as "https://app.example.com"`,
       );
     }
     return url.origin === value
       ? good(value)
-      : bad(`${show(value)} is more than an origin; write "${url.origin}"`);
+      : bad(`${show(value)} has more parts than an origin; use "${url.origin}"`);
   });
 }
 
@@ -271,7 +275,7 @@ export function backupTarget() {
   return field((value) =>
     typeof value === 'string' && !CONTROL_CHARACTER.test(value)
       ? readTarget(value.trim(), 'backups.s3.endpoint')
-      : bad('is not a target; give a directory or s3://bucket/prefix'),
+      : bad('is not a backup target; use a directory or s3://bucket/prefix'),
   );
 }
 
@@ -281,7 +285,7 @@ export function httpUrl() {
     const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined;
     return url !== undefined && /^https?:$/.test(url.protocol) && url.href === url.origin + url.pathname
       ? good(url.href.replace(/\/+$/, ''))
-      : bad('is not the URL of a server; write https://host[:port][/path], without credentials or a query');
+      : bad('is not a server URL; use https://host[:port][/path], without credentials or a query');
   });
 }
 
@@ -290,7 +294,7 @@ export function word() {
   return field((value) =>
     typeof value === 'string' && /^[!-~]*$/.test(value.trim())
       ? good(value.trim())
-      : bad('is not one word of ASCII characters; give one, in quotes if it has only digits'),
+      : bad('must be a single word of ASCII characters; put it in quotes if it has only digits'),
   );
 }
 
@@ -301,7 +305,9 @@ export function countOrDuration(countMax: number, msMax: number) {
     if (typeof given === 'number' && Number.isInteger(given) && given >= 1 && given <= countMax)
       return good(given);
     if (typeof given !== 'string')
-      return bad(`${show(value)} is neither a number from 1 to ${countMax} nor a duration; write 24 or "7d"`);
+      return bad(
+        `${show(value)} is neither a number from 1 to ${countMax} nor a duration; use a value like 24 or "7d"`,
+      );
     const duration = readAmount(given, (text) => readDurationMs(text, 'ms', { min: 1000, max: msMax }));
     return duration.ok ? good(given.trim()) : duration;
   });

@@ -9,25 +9,25 @@ import path from 'node:path';
 import { bad, good, type ParseResult } from '../problem.js';
 
 const HOME = /^~(?=\/|$)/;
-const ABSOLUTE = 'write the whole path';
+const ABSOLUTE = 'use the full path';
 
 /** What a path seems to mean, and the remedy. The first that matches applies. */
 const OTHER_MEANINGS: readonly (readonly [pattern: RegExp, meaning: string, remedy: string])[] = [
-  [/-----BEGIN /, 'the content of a PEM file', 'give the path of that file'],
+  [/-----BEGIN /, 'the contents of a PEM file', 'use the path of that file instead'],
   [/^~/, 'a home directory', ABSOLUTE],
   [
     /(?:^|\/)\$[a-z]|\$[A-Z_{(]|%[A-Za-z_]\w{2,}%|^%[A-Za-z]\/|\{\{.*\}\}/,
     'a variable',
     `${ABSOLUTE}, or \${NAME} in a configuration file`,
   ],
-  [/^(["']).*\1$/, 'text in quotes', 'remove them'],
+  [/^(["']).*\1$/, 'quoted text', 'remove the quotes'],
   ...(process.platform === 'win32'
     ? []
-    : [[/^(?:[A-Za-z]:[\\/]|\\\\)/, 'a path of Windows', ABSOLUTE] as const]),
+    : [[/^(?:[A-Za-z]:[\\/]|\\\\)/, 'a Windows path', ABSOLUTE] as const]),
   [
     /^[A-Za-z\d][\w.+@-]+:[/~]|^[A-Za-z][\w.+@-]+:[A-Za-z]|^[\w.-]+\.amazonaws\.com(?:\/|$)/,
     'a URL or a path on another machine',
-    'give a path on this machine, such as a mount point',
+    'use a path on this machine, such as a mount point',
   ],
 ];
 
@@ -52,7 +52,7 @@ export function readPath(text: string): ParseResult<string> {
   if (existsSync(text)) {
     if (expanded === text || !existsSync(expanded)) return good(text);
     return bad(
-      `could be ${path.resolve(text)} or ${expanded}, which both exist; write the one that you mean`,
+      `could be ${path.resolve(text)} or ${expanded}, which both exist; use the full path of the one you mean`,
     );
   }
   if (expanded !== text) return readPath(expanded);
@@ -62,12 +62,17 @@ export function readPath(text: string): ParseResult<string> {
 /** For a path that `readPath` has left as it is. Undefined if it has only one meaning. */
 export function describeLiteralPath(text: string): string | undefined {
   const other = findOtherMeaning(text);
-  return other && `${text} looks like ${other.meaning}, but is ${path.resolve(text)}, since that exists`;
+  return (
+    other &&
+    `${text} looks like ${other.meaning}, but is treated as ${path.resolve(text)}, because that path exists`
+  );
 }
 
 /** A directory, or `s3://bucket/prefix`. */
 export function readTarget(text: string, endpointSetting: string): ParseResult<string> {
   if (!/^\w+:\//.test(text) || /^[A-Za-z]:/.test(text)) return readPath(text);
   if (/^s3:\/\/[\w.-]+(?:\/|$)/.test(text)) return good(text);
-  return bad(`is not a target; give a directory or s3://bucket/prefix, and the server as ${endpointSetting}`);
+  return bad(
+    `is not a backup target; use a directory or s3://bucket/prefix, and set the server in ${endpointSetting}`,
+  );
 }

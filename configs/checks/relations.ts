@@ -31,7 +31,7 @@ export function findConflicts(config: Config, file: FileConfig, peersInFile: boo
   const hasPeers = (file.cluster.peers ?? []).length > 0;
   const hasNodes = (file.nodes ?? []).length > 0;
   if (peersInFile && hasNodes && hasPeers)
-    report('nodes', 'excludes cluster.peers; keep one of the two lists', 'cluster.peers');
+    report('nodes', "can't be combined with cluster.peers; keep only one of the two lists", 'cluster.peers');
   const list = hasNodes && !hasPeers ? 'nodes' : 'cluster.peers';
   checkMembership(config, file, list, report);
   checkKubernetes(config, report);
@@ -52,22 +52,22 @@ type PeersKey = 'cluster.peers' | 'nodes';
 function checkMembership(config: Config, file: FileConfig, list: PeersKey, report: Report): void {
   const { raft, cluster, kubernetes } = config;
   if (cluster.peers.length + cluster.peerUrls.length > 0) {
-    const both = `excludes ${list}; keep ${list.replace('cluster.', '')} to form a new cluster`;
-    if (cluster.join.length > 0) report('cluster.join', `${both}, or join to enter a running one`, list);
+    const both = `can't be combined with ${list}; keep ${list.replace('cluster.', '')} to form a new cluster`;
+    if (cluster.join.length > 0) report('cluster.join', `${both}, or keep join to join a running one`, list);
     if (cluster.discovery.dns !== '')
-      report('cluster.discovery', `${both}, or discovery to find a running one`, list);
+      report('cluster.discovery', `${both}, or keep discovery to find a running one`, list);
   }
   if (cluster.learner && cluster.join.length === 0 && cluster.discovery.dns === '')
     report(
       'cluster.learner',
-      'needs cluster.join or cluster.discovery, since a new cluster starts with voters only',
+      'requires cluster.join or cluster.discovery, because a new cluster starts with voters only',
       'cluster.join',
       'cluster.discovery',
     );
   if (kubernetes.statefulSet !== '') return;
   const ids = cluster.peerUrls.length > 0 ? [] : peersOf(file).map(({ id }) => id);
   if (ids.length === 0 || raft.nodeID === '' || ids.includes(raft.nodeID)) return;
-  const message = `${raft.nodeID} is not among ${list} (${ids.join(', ')}); add its entry there, or correct the id`;
+  const message = `${raft.nodeID} is not listed in ${list} (${ids.join(', ')}); add its entry there, or correct the id`;
   report('raft.nodeID', message, list);
 }
 
@@ -75,7 +75,7 @@ function checkKubernetes(config: Config, report: Report): void {
   const { raft, cluster, kubernetes } = config;
   const { statefulSet, apiServer } = kubernetes;
   if (apiServer.startsWith('http:'))
-    report('kubernetes.apiServer', 'would send the token of the pod in plain text; write https://');
+    report('kubernetes.apiServer', "would send the pod's token in plain text; use https://");
   if (statefulSet === '' || raft.nodeID === '') return;
   const setting = 'kubernetes.statefulSet';
   if (podOrdinal(raft.nodeID, statefulSet) === undefined) {
@@ -85,20 +85,24 @@ function checkKubernetes(config: Config, report: Report): void {
     [...cluster.peers, ...cluster.peerUrls, ...cluster.join].length === 0 &&
     cluster.discovery.dns === ''
   )
-    report(setting, 'needs the first pods in cluster.peers, or each would form a cluster', 'cluster.peers');
+    report(
+      setting,
+      'requires the initial pods in cluster.peers; otherwise each pod would form its own cluster',
+      'cluster.peers',
+    );
 }
 
 function checkRecovery({ recovery, backups }: Config, report: Report): void {
   const { requestedAt, forceNewCluster, rejoin } = recovery;
   for (const [key, value] of Object.entries(recovery))
     if (requestedAt === '' && (typeof value === 'boolean' ? value : value.length > 0))
-      report(`recovery.${key}`, 'needs recovery.requestedAt; set that to the present time');
+      report(`recovery.${key}`, 'requires recovery.requestedAt; set that to the current time');
   if (recovery.restoreAt !== '' && backups.restore === 'never')
-    report('recovery.restoreAt', 'needs backups.restore; set that to always', 'backups.restore');
+    report('recovery.restoreAt', 'requires backups.restore; set that to always', 'backups.restore');
   if (rejoin.includes(forceNewCluster))
     report(
       'recovery.rejoin',
-      `names ${forceNewCluster}, whose data the new cluster needs; list only the others`,
+      `includes ${forceNewCluster}, whose data the new cluster needs; list only the other nodes`,
     );
 }
 
@@ -117,16 +121,20 @@ function checkClients({ auth }: Config, file: FileConfig, report: Report): void 
     const client = `${list}[${index}]`;
     const isFirst = (key: 'name' | 'sha256'): boolean => firstIndexes[key].has(index);
     if ((token === undefined) === (sha256 === undefined))
-      report(client, `${name} takes one of token and sha256; give the sha256 of its token`, list);
+      report(
+        client,
+        `${name} needs exactly one of token and sha256; set sha256 to the hash of its token`,
+        list,
+      );
     else if (!isFirst('name'))
-      report(`${client}.name`, `${name} is in the list twice; give each client a name of its own`, list);
+      report(`${client}.name`, `${name} is listed twice; give each client a unique name`, list);
     else if (!isFirst('sha256'))
-      report(client, `${name} has the token of another client; give each client its own`, list);
+      report(client, `${name} has the same token as another client; give each client its own token`, list);
   });
   if (auth.clients.length > 0 && auth.peerSecret === '')
     report(
       'auth.peerSecret',
-      'is required with auth.clients, since anybody who reaches rpcAddr may write without it; give every node the same: openssl rand -hex 32',
+      'is required with auth.clients, because without it anyone who can reach rpcAddr can write; set the same secret on every node, generated with: openssl rand -hex 32',
       list,
     );
 }
@@ -134,18 +142,22 @@ function checkClients({ auth }: Config, file: FileConfig, report: Report): void 
 function checkTls({ tls, etcd, httpAddr, rpcAddr, raft }: Config, report: Report): void {
   if ((tls.certFile === '') !== (tls.keyFile === '')) {
     const [given, missing] = tls.certFile === '' ? ['keyFile', 'certFile'] : ['certFile', 'keyFile'];
-    report(`tls.${given}`, `needs tls.${missing} as well; give both, or none`, `tls.${missing}`);
+    report(`tls.${given}`, `also requires tls.${missing}; set both or neither`, `tls.${missing}`);
   } else if (tls.certFile === '') {
     for (const key of ['caFile', 'clientCaFile'] as const)
       if (tls[key] !== '')
-        report(`tls.${key}`, 'needs tls.certFile and tls.keyFile of this node as well', 'tls.certFile');
+        report(`tls.${key}`, "also requires this node's tls.certFile and tls.keyFile", 'tls.certFile');
   }
   if (etcd.clientCertAuth && tls.clientCaFile === '')
-    report('etcd.clientCertAuth', 'needs tls.clientCaFile, the CA of the clients', 'tls.clientCaFile');
+    report(
+      'etcd.clientCertAuth',
+      'requires tls.clientCaFile, the CA that issues client certificates',
+      'tls.clientCaFile',
+    );
   if (tls.clientCaFile !== '' && (httpAddr === rpcAddr || httpAddr === raft.bindAddr))
     report(
       'tls.clientCaFile',
-      'needs an httpAddr for clients only, so that no client is mistaken for a node; give httpAddr a port of its own',
+      'requires an httpAddr that only clients use, so that no client is mistaken for a node; use a separate port for httpAddr',
       'httpAddr',
     );
 }
@@ -156,30 +168,30 @@ function checkEncryption({ storage }: Config, report: Report): void {
   if (keyFile !== '' && keyCommand !== '')
     report(
       `${settings}.keyCommand`,
-      `excludes ${settings}.keyFile; keep one of the two`,
+      `can't be combined with ${settings}.keyFile; keep only one of them`,
       `${settings}.keyFile`,
     );
 }
 
 function checkBackups({ backups: { to, restore, s3 }, raft }: Config, report: Report): void {
   if (restore !== 'never' && to === '')
-    report('backups.restore', 'needs backups.to, which names the archive to restore', 'backups.to');
+    report('backups.restore', 'requires backups.to, which points to the archive to restore', 'backups.to');
   if ((s3.accessKeyId === '') !== (s3.secretAccessKey === '')) {
     const [given, missing] =
       s3.accessKeyId === '' ? ['secretAccessKey', 'accessKeyId'] : ['accessKeyId', 'secretAccessKey'];
     const other = `backups.s3.${missing}`;
-    report(`backups.s3.${given}`, `needs ${other} as well; give both, or none`, other);
+    report(`backups.s3.${given}`, `also requires ${other}; set both or neither`, other);
   }
   const key = 'backups.s3.accessKeyId';
   if (s3.sessionToken !== '' && s3.accessKeyId === '')
-    report('backups.s3.sessionToken', `needs ${key} as well; give the key that it belongs to`, key);
+    report('backups.s3.sessionToken', `also requires ${key}; set the key that it belongs to`, key);
   if (s3.credentialChain && s3.accessKeyId !== '')
-    report('backups.s3.credentialChain', `excludes ${key}; keep one of the two`, key);
+    report('backups.s3.credentialChain', `can't be combined with ${key}; keep only one of them`, key);
   if (to === '' || to.startsWith('s3://')) return;
   if (`${path.resolve(to)}${path.sep}`.startsWith(`${path.resolve(raft.dataDir)}${path.sep}`))
     report(
       'backups.to',
-      'is in raft.dataDir, and would be lost with it; give another directory',
+      'is inside raft.dataDir and would be lost with it; use a different directory',
       'raft.dataDir',
     );
 }
@@ -191,7 +203,7 @@ function checkPeers({ cluster: { peers } }: Config, list: PeersKey, report: Repo
   const firstIndexes = firstIndexesOf(peers.map(({ id }) => id));
   peers.forEach((peer, index) => {
     if (!firstIndexes.has(index)) {
-      const message = `${peer.id} is in the list twice; give each node an id of its own`;
+      const message = `${peer.id} is listed twice; give each node a unique id`;
       report(`${list}[${index}].id`, message, list);
       return;
     }
@@ -202,7 +214,7 @@ function checkPeers({ cluster: { peers } }: Config, list: PeersKey, report: Repo
       if (owner === peer.id) continue;
       const kind = KINDS.find((one) => peer[one] === address) ?? 'raft';
       const key = list === 'nodes' ? { raft: 'rpcAddr', rpc: 'rpcAddr', http: 'httpAddr' }[kind] : kind;
-      const message = `${address} is an address of ${owner} already; give ${peer.id} its own`;
+      const message = `${address} is already used by ${owner}; give ${peer.id} its own address`;
       report(`${list}[${index}].${key}`, message, list);
     }
   });
@@ -232,10 +244,10 @@ function checkAddressConflicts(
   for (const [key, address, advertisedKey, advertised, entry] of addresses) {
     if (advertised === undefined) continue;
     if (list !== undefined && entry !== undefined && entry !== advertised) {
-      const message = `${advertised} is not what this node's entry in ${list} says, ${entry}; remove this key, or make them the same`;
+      const message = `${advertised} does not match this node's entry in ${list}, which is ${entry}; remove this key, or make them the same`;
       report(advertisedKey, message, list, 'raft.nodeID');
     } else if (parseAddress(advertised).port === 0 && parseAddress(address).port !== 0) {
-      const message = `${advertised} has port 0, which nobody can connect to; give the port that leads to ${key}`;
+      const message = `${advertised} has port 0, which can't be connected to; use the port that is forwarded to ${key}`;
       report(advertisedKey, message, key);
     }
   }
@@ -244,13 +256,13 @@ function checkAddressConflicts(
       .slice(0, index)
       .find(([, other]) => other !== address && overlap(other, address));
     if (earlier === undefined) return;
-    const message = `${address} takes the port of ${earlier[0]}, ${earlier[1]}; write them the same to share it, or give another port`;
+    const message = `${address} uses the same port as ${earlier[0]}, ${earlier[1]}; make the two addresses identical to share the port, or use a different port`;
     report(key, message, earlier[0]);
   });
   // The etcd API uses HTTP/2, and can't share its port.
   const shared = addresses.find(([, address]) => etcd.addr !== '' && overlap(address, etcd.addr));
   if (shared === undefined) return;
-  const message = `${etcd.addr} takes the port of ${shared[0]}, ${shared[1]}; give the etcd API a port of its own`;
+  const message = `${etcd.addr} uses the same port as ${shared[0]}, ${shared[1]}; use a separate port for the etcd API`;
   report('etcd.addr', message, shared[0]);
 }
 
@@ -266,7 +278,7 @@ function checkTiming({ raft }: Config, file: FileConfig, report: Report): void {
   if (min > max)
     report(
       election,
-      `the shortest, ${formatDurationMs(min)}, is above the longest, ${formatDurationMs(max)}; swap or correct them`,
+      `the minimum, ${formatDurationMs(min)}, is greater than the maximum, ${formatDurationMs(max)}; swap or correct them`,
     );
   const shortest = Math.min(min, max);
   if (raft.heartbeatIntervalMs * HEARTBEATS_PER_TIMEOUT_MIN <= shortest) return;
@@ -275,8 +287,9 @@ function checkTiming({ raft }: Config, file: FileConfig, report: Report): void {
   const least = formatDurationMs(raft.heartbeatIntervalMs * HEARTBEATS_PER_TIMEOUT_MIN);
   report(
     file.raft.heartbeatInterval === undefined ? election : 'raft.heartbeatInterval',
-    `the heartbeat interval, ${heartbeat}, is above half of the shortest election timeout, ${formatDurationMs(shortest)}; ` +
-      `set heartbeatInterval to ${most} or less, or electionTimeout to ${least} or more`,
+    `the heartbeat interval, ${heartbeat}, is more than half the minimum election timeout, ` +
+      `${formatDurationMs(shortest)}; set heartbeatInterval to ${most} or less, or electionTimeout ` +
+      `to ${least} or more`,
     election,
     'raft.heartbeatInterval',
   );

@@ -30,7 +30,7 @@ export function findWarnings(config: Config): string[] {
 function checkElectionTimeout({ raft }: Config): string | undefined {
   const [, longest] = raft.electionTimeoutMs;
   if (longest <= ELECTION_WARNING_MS) return undefined;
-  return `a cluster that has lost its leader serves nothing for up to ${formatDurationMs(longest)}; is the unit right? The default is ["150ms", "300ms"]`;
+  return `after losing its leader, the cluster will be unavailable for up to ${formatDurationMs(longest)}; is the unit right? The default is ["150ms", "300ms"]`;
 }
 
 function checkKeep({ backups: { to, keep, everyMs } }: Config): string | undefined {
@@ -39,7 +39,7 @@ function checkKeep({ backups: { to, keep, everyMs } }: Config): string | undefin
   const isShort = readDurationMs(keep, 'ms', { min: 0, max: everyMs - 1 }).ok;
   const every = `less than backups.every, which is ${formatDurationMs(everyMs)}`;
   if (minutes !== undefined && (isShort || Number(minutes) <= MONTHS_MAX))
-    return `${keep} is ${minutes} minutes${isShort ? `, ${every}` : ''}; write ${minutes}min, or days such as "90d" for months`;
+    return `${keep} means ${minutes} minutes${isShort ? `, ${every}` : ''}; write ${minutes}min for minutes, or use days for months, such as "90d"`;
   return isShort
     ? `${keep} is ${every}, so only the two newest full backups are kept; is the unit right?`
     : undefined;
@@ -61,7 +61,7 @@ export function findAddressWarnings(config: Config, file: FileConfig): string[] 
   return addresses.flatMap(([key, bound, entry, advertisedKey, advertised]) =>
     advertised === entry || mayLeadTo(entry, bound)
       ? []
-      : `${key}: ${own.id} listens on ${bound}, but its entry in cluster.peers sends others to ${entry}; make them the same. If that address is forwarded to this one, set ${advertisedKey} to it`,
+      : `${key}: ${own.id} listens on ${bound}, but its entry in cluster.peers points other nodes to ${entry}; make them the same. If that address is forwarded to this one, set ${advertisedKey} to it`,
   );
 }
 

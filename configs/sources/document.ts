@@ -78,7 +78,7 @@ function visit(walk: Walk, path: Path, node: unknown): void {
       const name = String(key.value);
       const childPath = [...path, name];
       const offset = recordOffset(walk, childPath, key);
-      const message = 'is given twice; keep one of the two';
+      const message = 'is set twice; keep only one';
       if (names.has(name)) walk.duplicates.push({ path: childPath, message, offset });
       names.add(name);
       visit(walk, childPath, value);
@@ -145,7 +145,7 @@ function parse(text: string, lines: LineCounter, walk: Walk): Pick<ConfigDocumen
   const tokens = [...new Parser(lines.addNewLine).parse(text)];
   const tooDeepAt = excessiveDepthAt(tokens);
   if (tooDeepAt !== undefined) {
-    const message = 'is nested too deeply; a configuration has four levels';
+    const message = 'is nested too deeply; a configuration has at most four levels';
     return { tree: undefined, problems: [{ path: [], message, offset: tooDeepAt }] };
   }
   const composer = new Composer({ stringKeys: true, uniqueKeys: false });
@@ -157,7 +157,7 @@ function parse(text: string, lines: LineCounter, walk: Walk): Pick<ConfigDocumen
   if (second !== undefined)
     errors.push({
       path: [],
-      message: 'a second document begins here; keep one to a file',
+      message: 'a second YAML document begins here; use one document per file',
       offset: second.range[0],
     });
   // Keys are not checked if the syntax is wrong.

@@ -23,9 +23,9 @@ interface Environment {
   readonly cutOff: ReadonlyMap<string, string>;
 }
 
-const REMEDY = 'give --env-file a file with a line NAME=value for each variable';
+const REMEDY = 'pass --env-file a file with one NAME=value line per variable';
 const CUT_OFF =
-  'the value ends before its #, but systemd and shells read all of it; put it in single quotes, or give the comment a line of its own';
+  'the value is cut off at its #, but systemd and shells read all of it; put the value in single quotes, or move the comment to its own line';
 const isKnown = (name: string): boolean => VARIABLES.has(name);
 
 function lineProblem(name: string, text: string | undefined): string | undefined {
@@ -121,6 +121,6 @@ export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): E
     cutOff: new Map(cutOff.map(({ name, from }) => [name, `${from}: ${CUT_OFF}`])),
     variables: { ...env, ...Object.fromEntries(used.map(({ name, text }) => [name, text])) },
     origins: new Map(used.map(({ name, from }) => [name, from])),
-    notes: [overridden === '' ? note : `${note}; set in the environment already: ${overridden}`],
+    notes: [overridden === '' ? note : `${note}; already set in the environment: ${overridden}`],
   };
 }

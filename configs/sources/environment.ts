@@ -88,13 +88,13 @@ function readList(text: string, env: NodeJS.ProcessEnv): ParseResult<unknown> {
   if (!isInBrackets(text)) return good(splitList(text));
   const { tree, problems } = readDocument(text, env);
   // The parser's message may quote a token.
-  if (tree === undefined) return bad('is not a list in YAML or JSON; check its brackets and quotes');
+  if (tree === undefined) return bad('is not a valid YAML or JSON list; check its brackets and quotes');
   return problems[0] === undefined ? good(tree) : bad(problems[0].message);
 }
 
 /** `HTTP_PORT` keeps the host of the address that it replaces, or listens on all interfaces. */
 function withPort(port: string, env: NodeJS.ProcessEnv, tree: unknown): ParseResult<string> {
-  if (!/^\d{1,5}$/.test(port)) return bad(`${show(port)} is not a port number; give one from 0 to 65535`);
+  if (!/^\d{1,5}$/.test(port)) return bad(`${show(port)} is not a port number; use a number from 0 to 65535`);
   const id = findVariable(env, 'KV_RAFT_NODE_ID')?.text ?? getAt(tree, pathOf('raft.nodeID'));
   const peers = readPeers(findVariable(env, 'KV_CLUSTER_PEERS')?.text ?? '');
   const own = peers.ok ? peers.value.find((peer) => peer.id === id)?.http : undefined;

@@ -17,14 +17,14 @@ export function interpolate(text: string, env: NodeJS.ProcessEnv): ParseResult<s
     if (match === null) {
       // The text is not shown, since a default may be a secret.
       problem ??=
-        'has a ${ that begins no reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${';
+        'has a ${ that does not start a valid reference; use ${NAME} or ${NAME:-default}, or $${ for a literal ${';
       return '';
     }
     const [, name = '', withDefault, fallback = ''] = match;
     const found = Object.hasOwn(env, name) ? env[name] : undefined;
     if (withDefault !== undefined) return found === undefined || found === '' ? fallback : found;
     if (found === undefined) {
-      problem ??= `the environment variable ${name} is not set; set it, or give a default: \${${name}:-default}`;
+      problem ??= `the environment variable ${name} is not set; set it, or add a default: \${${name}:-default}`;
     }
     return found ?? '';
   });

@@ -23,7 +23,7 @@ export function normalize(text: string): string {
 }
 
 const CAUSES: readonly (readonly [pattern: RegExp, message: string])[] = [
-  [/^[ ]*\t/m, 'a tab indents this line, which YAML does not allow; use spaces'],
+  [/^[ ]*\t/m, 'this line is indented with a tab, which YAML does not allow; use spaces'],
   [/^[ \t]*```/m, 'this is a Markdown fence; remove the line'],
 ];
 
@@ -41,6 +41,6 @@ const TYPOGRAPHIC_QUOTE = /[\u2018-\u201f\u00ab\u00bb]/;
 /** The problem with a value in typographic quotes, if any. It does not show a possible secret. */
 export function quoteProblem(text: string): string | undefined {
   return TYPOGRAPHIC_QUOTE.test(text.charAt(0)) || TYPOGRAPHIC_QUOTE.test(text.slice(-1))
-    ? 'has typographic quotes; write plain ones, or none'
+    ? 'has typographic quotes; use straight quotes, or none'
     : undefined;
 }

@@ -57,13 +57,13 @@ function singlePortPeer(id: string, address: string): Peer {
 }
 
 function readPeer(item: string): ParseResult<Peer> {
-  const usage = 'write id=host:port, or id=raft|rpc|http with three addresses';
+  const usage = 'use id=host:port, or id=raft|rpc|http with three addresses';
   const [, id = '', addresses] = /^([^=?]+)=(.*)$/s.exec(item) ?? [];
   if (addresses === undefined) return bad(`${show(item)} is not a peer; ${usage}`);
   const [raft = '', rpc, http, ...rest] = addresses.split('|').map((address) => address.trim());
   if (rpc === undefined) return good(singlePortPeer(id.trim(), raft));
   if (http === undefined || rest.length > 0)
-    return bad(`${show(item)} has neither one address nor three; ${usage}`);
+    return bad(`${show(item)} must have either one address or three; ${usage}`);
   return good({ id: id.trim(), raft, rpc, http });
 }
 
@@ -74,7 +74,7 @@ export function readPeers(text: string): ParseResult<readonly Peer[]> {
 
 /** The scheme is optional. */
 function readPeerUrl(item: string): ParseResult<string> {
-  const refusal = bad(`${show(item)} is not the HTTP address of a peer; write http://host:port`);
+  const refusal = bad(`${show(item)} is not a peer's HTTP address; use http://host:port`);
   const withScheme = /^[a-z]+:\/\//i.test(item) ? item : `http://${item}`;
   if (!URL.canParse(withScheme)) return refusal;
   const url = new URL(withScheme);
@@ -180,13 +180,13 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
   const own = further ?? list[position];
   if (own === undefined)
     return bad(
-      `the list does not say which one is ${bindAddr ?? id}; set NODE_ADDR to one of its addresses, or write id=host:port`,
+      `the list does not say which entry is ${bindAddr ?? id}; set NODE_ADDR to one of its addresses, or use id=host:port`,
     );
   const ids = further === undefined ? idsOf(list, position, id) : [];
   const listen = bindAddr ?? own;
   const httpAddr = addressAt('httpAddr') ?? listen;
   if ((addressAt('rpcAddr') ?? listen) !== listen || (ids === undefined && httpAddr !== listen))
-    return bad('the list has one address per node, but this node has several; write id=raft|rpc|http');
+    return bad('the list has one address per node, but this node has several; use id=raft|rpc|http');
   const peers = (ids ?? []).map((name, index) => singlePortPeer(name, list[index] ?? ''));
   const peerUrls = ids === undefined ? urls.filter((_, index) => index !== position) : [];
   const advertised = { 'raft.advertisedAddr': own, advertisedRpcAddr: own, advertisedHttpAddr: own };
@@ -200,7 +200,7 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
   };
   const others =
     ids === undefined
-      ? `the others are asked for their ids: ${peerUrls.join(', ')}`
+      ? `asking the other nodes for their ids: ${peerUrls.join(', ')}`
       : `the nodes are ${peers.map((peer) => `${peer.id} at ${peer.raft}`).join(', ')}`;
   const isListed = httpAddr === listen;
   return good({
@@ -209,8 +209,8 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
     ...(!isListed && { announced: { advertisedHttpAddr: reachableAddress(httpAddr) } }),
     notes: [
       further === undefined
-        ? `${from} names no ids: ${others}`
-        : `${from} ends before ${id}: it joins those nodes`,
+        ? `${from} contains no node ids: ${others}`
+        : `${from} does not include ${id}, so this node is joining the listed nodes`,
       `clients reach this node at ${isListed ? own : reachableAddress(httpAddr)}`,
     ],
   });

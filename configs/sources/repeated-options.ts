@@ -15,7 +15,7 @@ export function warnOfRepeatedOptions(command: Command, warn: (text: string) => 
     command.on(`option:${option.name()}`, () => {
       const value: unknown = command.getOptionValue(option.attributeName());
       if (!hasWarned && earlier !== undefined && !isKept(earlier, value)) {
-        warn(`${option.long ?? option.flags} is given more than once, and only its last value is used`);
+        warn(`${option.long ?? option.flags} was passed more than once; only the last value is used`);
         hasWarned = true;
       }
       earlier = value;

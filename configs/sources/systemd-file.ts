@@ -53,7 +53,7 @@ export function parseSystemdFile(text: string, path: string): Assignment[] {
       continuedLine = line + 1;
     if (comment !== undefined || (quoted === undefined && MARKED_COMMENT.test(key))) continue;
     if (quoted === undefined) {
-      const problem = `${path}:${line}: systemd ignores a line without =; write NAME=value`;
+      const problem = `${path}:${line}: systemd ignores a line without =; use NAME=value`;
       assignments.push({ name: '', value: undefined, source, problem });
       continue;
     }
@@ -87,7 +87,7 @@ function findNameProblem(written: string): string | undefined {
   if (written.startsWith('\ufeff'))
     return 'systemd ignores a line that begins with a byte order mark; save the file as UTF-8 without one';
   if (/^export\s/.test(written)) return 'systemd ignores a line with "export"; remove that word';
-  return 'systemd ignores this line; write NAME=value, with only letters, digits and _ before the =';
+  return 'systemd ignores this line; use NAME=value, with only letters, digits and _ before the =';
 }
 
 function findValueProblem(
@@ -97,10 +97,10 @@ function findValueProblem(
   followsBackslash: boolean,
 ): string | undefined {
   if (followsBackslash)
-    return 'systemd before version 254 takes this line for a comment; remove the \\ at the end of the line above';
+    return 'systemd before version 254 treats this line as a comment; remove the \\ at the end of the line above';
   if (parts.some((part) => !CLOSED_PART.test(part)))
     return 'the value has no closing quote, so systemd adds the rest of the file to it; add the quote';
   if (bare !== '' && /[ \t]#/.test(source.slice(-bare.length - 1)))
-    return 'systemd takes the comment for a part of the value; give it a line of its own, or put the value in single quotes';
+    return 'systemd treats the comment as part of the value; move the comment to its own line, or put the value in single quotes';
   return undefined;
 }

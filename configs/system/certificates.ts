@@ -30,7 +30,7 @@ export function readPem(file: string): Buffer {
   try {
     return Buffer.from(new X509Certificate(bytes).toString());
   } catch (error) {
-    throw new Error(`${file} holds no certificate or key in PEM; openssl converts other formats`, {
+    throw new Error(`${file} contains no PEM certificate or key; use openssl to convert other formats`, {
       cause: error,
     });
   }
@@ -53,7 +53,7 @@ export function readCaCertificates(file: string): Buffer {
     );
     return Buffer.from(blocks.join(''));
   } catch (error) {
-    throw new Error(`${file} holds no certificate in PEM`, { cause: error });
+    throw new Error(`${file} contains no PEM certificate`, { cause: error });
   }
 }
 

@@ -47,22 +47,22 @@ export function findKeyPairProblem(
 
 function explainKey(key: Buffer): string {
   if (ENCRYPTED_KEY.test(key.toString('latin1')))
-    return 'is encrypted with a passphrase; give a decrypted copy: openssl pkey -in FILE -out COPY';
+    return 'is encrypted with a passphrase; use a decrypted copy: openssl pkey -in FILE -out COPY';
   if (key.includes('PRIVATE KEY-----'))
-    return 'holds a damaged or unsupported key; give a complete key in PEM';
-  return 'holds no private key; give the file with BEGIN PRIVATE KEY, and check that the two paths are not swapped';
+    return 'contains a damaged or unsupported key; use a complete PEM key';
+  return 'contains no private key; use the file with BEGIN PRIVATE KEY, and check that the two paths are not swapped';
 }
 
 function explainMismatch(cert: Buffer, key: KeyObject, names: KeyPair<string>): string {
   const position = certificatesIn(cert).findIndex((one) => one.checkPrivateKey(key)) + 1;
   return position === 0
-    ? `${names.cert} is no certificate for the key in ${names.key}: it was issued for another key; give that key, or this key's certificate`
+    ? `${names.cert} does not match the key in ${names.key}: the certificate was issued for a different key; use that key, or this key's certificate`
     : `${names.cert} has its chain in the wrong order: the certificate for ${names.key} is number ${position}; put it first, followed by its issuers`;
 }
 
 function explainCertificate(cert: Buffer, error: unknown): string {
-  if (isCutOff(cert)) return 'ends within a certificate; copy the whole file';
+  if (isCutOff(cert)) return 'ends in the middle of a certificate; copy the whole file';
   if (!cert.includes('CERTIFICATE-----'))
-    return 'holds no certificate; give the file with BEGIN CERTIFICATE, rather than a key or a signing request';
-  return `is refused by OpenSSL: ${messageOf(error)}; copy or issue the certificate again`;
+    return 'contains no certificate; use the file with BEGIN CERTIFICATE, not a key or a signing request';
+  return `was rejected by OpenSSL: ${messageOf(error)}; copy or issue the certificate again`;
 }

@@ -40,9 +40,11 @@ export function decodeText(bytes: Uint8Array): ParseResult<string> {
   if (encoding === 'UTF-32') return bad(`it is UTF-32 text; ${SAVE_AS_UTF8}`);
   try {
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-    return text.includes('\0') ? bad('it is not text, but holds zero bytes; give a text file') : good(text);
+    return text.includes('\0')
+      ? bad('it contains NUL bytes, so it is not text; use a text file')
+      : good(text);
   } catch {
-    if (encoding !== 'utf-8') return bad(`it is broken ${encoding.toUpperCase()} text; ${SAVE_AS_UTF8}`);
+    if (encoding !== 'utf-8') return bad(`it is invalid ${encoding.toUpperCase()} text; ${SAVE_AS_UTF8}`);
     return bad(`it is not UTF-8 text (line ${firstBadLine(bytes)}); ${SAVE_AS_UTF8}`);
   }
 }
@@ -51,7 +53,7 @@ function reasonOf(error: unknown): string {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code === 'ENOENT') return 'there is no such file';
   if (code === 'EISDIR') return 'it is a directory';
-  if (code === 'EACCES') return 'permission is denied';
+  if (code === 'EACCES') return 'permission denied';
   return messageOf(error);
 }
 
@@ -68,7 +70,9 @@ export function readTextFile(path: string, remedy: string): string {
   let bytes: Uint8Array;
   try {
     if (statSync(path).size > FILE_BYTES_MAX)
-      throw new Error(`it has more than ${FILE_BYTES_MAX >> 20} MiB, which no configuration needs`);
+      throw new Error(
+        `it is larger than ${FILE_BYTES_MAX >> 20} MiB, which is too large for a configuration file`,
+      );
     bytes = readFileSync(path);
   } catch (error) {
     throw new ConfigError([`${path}: can't be read: ${reasonOf(error)}; ${remedy}`]);

@@ -29,7 +29,10 @@ export interface Loss extends LostFile {
  * The error that stops a store before it changes files that may now belong to another directory.
  */
 export function lostFileError({ file, how }: LostFile): StorageError {
-  return new StorageError('recoverable', `${file} was ${how} while the node ran; start the node again`);
+  return new StorageError(
+    'recoverable',
+    `${file} was ${how} while the node was running; start the node again`,
+  );
 }
 
 /** With `sample`, a check of many files covers only the next few, in rotation. */

@@ -60,7 +60,8 @@ function describeReplacement(
   name: EngineName,
   setting: EngineSetting,
 ): string {
-  const kept = setting === 'auto' ? ', which this directory keeps until storage.engine is rocksdb' : '';
+  const kept =
+    setting === 'auto' ? ', which this directory will keep using until storage.engine is set to rocksdb' : '';
   return `${error.why}: using ${name} instead${kept}; ${error.remedy}`;
 }
 

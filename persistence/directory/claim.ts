@@ -84,10 +84,10 @@ export async function claimForThread(dataDir: string, setting: EngineSetting): P
   } catch (error) {
     if (!/already held|current process/.test(oneLine(error))) throw openError(dataDir, error);
     const remedy =
-      'stop that node, or give this one a raft.dataDir of its own; after a hot reload, the option reuse of startNode returns that node';
+      "stop that node, or use a separate raft.dataDir for this one; after a hot reload, use startNode's reuse option to get the running node";
     throw new StorageError(
       'unusable',
-      `${dataDir} is in use by another node of this process: ${remedy}`,
+      `${dataDir} is in use by another node in this process: ${remedy}`,
       error,
     );
   }

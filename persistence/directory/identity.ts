@@ -127,7 +127,7 @@ export async function recordClusterId(
   if (identity.clusterId !== null) {
     throw new StorageError(
       'unusable',
-      `${file} belongs to the cluster with the id ${identity.clusterId}, not ${clusterId}: check cluster.peers, or give this node an empty raft.dataDir`,
+      `${file} belongs to cluster id ${identity.clusterId}, not ${clusterId}: check cluster.peers, or start this node with an empty raft.dataDir`,
     );
   }
   try {
@@ -166,7 +166,7 @@ async function create(dataDir: string, file: string, expected: ExpectedIdentity)
   if (data !== undefined) {
     throw new StorageError(
       'unusable',
-      `${file} is missing, but there is ${path.join(dataDir, data)}: put the file back, or give this node an empty raft.dataDir`,
+      `${file} is missing, but ${path.join(dataDir, data)} exists: put the file back, or start this node with an empty raft.dataDir`,
     );
   }
   const text = format({
@@ -206,13 +206,13 @@ function parse(file: string, text: string): Identity {
   if (version > NEWEST_VERSION) {
     throw new StorageError(
       'unusable',
-      `${file} has format ${version}, newer than the ${NEWEST_VERSION} that this version reads: start the version that wrote it`,
+      `${file} has format ${version}, but this version only reads formats up to ${NEWEST_VERSION}: start the version that wrote it`,
     );
   }
   if (version >= 1 && version < OLDEST_VERSION) {
     throw new StorageError(
       'unusable',
-      `${file} has format ${version}, older than the ${OLDEST_VERSION} that this version reads: start the version that wrote it, "kv export" its keys, and "kv import" them into an empty cluster of this one`,
+      `${file} has format ${version}, but the oldest format that this version reads is ${OLDEST_VERSION}: start the version that wrote it, "kv export" its keys, and "kv import" them into an empty cluster that runs this version`,
     );
   }
   const stored = storedSchema.safeParse(found === undefined ? json : { ...found, formatVersion: version });
@@ -236,19 +236,19 @@ function check(file: string, identity: Identity, expected: ExpectedIdentity): Id
   if (identity.nodeId !== expected.nodeId) {
     throw new StorageError(
       'unusable',
-      `${file} belongs to the node ${identity.nodeId}, not ${expected.nodeId}: correct raft.nodeID, or give this node another raft.dataDir (KV_DATA_DIR); if ${identity.nodeId} was a mistake and has stored nothing, delete ${path.dirname(file)}: nothing is lost`,
+      `${file} belongs to node ${identity.nodeId}, not ${expected.nodeId}: correct raft.nodeID, or use a different raft.dataDir (KV_DATA_DIR); if ${identity.nodeId} was a mistake and has stored nothing, you can safely delete ${path.dirname(file)}`,
     );
   }
   if (identity.clusterName !== expected.clusterName) {
     throw new StorageError(
       'unusable',
-      `${file} belongs to the cluster ${identity.clusterName}, not ${expected.clusterName}: correct cluster.name, or give this node another raft.dataDir (KV_DATA_DIR)`,
+      `${file} belongs to cluster ${identity.clusterName}, not ${expected.clusterName}: correct cluster.name, or use a different raft.dataDir (KV_DATA_DIR)`,
     );
   }
   if (identity.isEncrypted === true && expected.isEncrypted !== true) {
     throw new StorageError(
       'unusable',
-      `${file} marks the directory as encrypted, but there is no datakey.0 or datakey.1 beside it: put one of them back, or give this node an empty raft.dataDir`,
+      `${file} marks the directory as encrypted, but there is no datakey.0 or datakey.1 beside it: put one of them back, or start this node with an empty raft.dataDir`,
     );
   }
   return identity;

@@ -101,7 +101,7 @@ function parse(file: string, text: string): z.infer<typeof markerSchema> {
   try {
     return markerSchema.parse(JSON.parse(text));
   } catch (error) {
-    const remedy = 'give this node an empty raft.dataDir, and it rejoins its cluster';
+    const remedy = 'start this node with an empty raft.dataDir so that it rejoins its cluster';
     throw damaged(file, remedy, error);
   }
 }

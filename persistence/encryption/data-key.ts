@@ -58,10 +58,10 @@ function describeMissingKey(dataDir: string, wanted: readonly string[], keys: Ke
   const given = keys?.all.map(({ id }) => id) ?? [];
   if (wanted.length === 0 || wanted.some((id) => given.includes(id))) {
     const files = DATA_KEY_FILES.join(' and ');
-    return `${dataDir} is encrypted, and ${files} in it are damaged: put one of them back from a copy, or give this node an empty raft.dataDir`;
+    return `${dataDir} is encrypted, and ${files} in it are damaged: put one of them back from a copy, or start this node with an empty raft.dataDir`;
   }
   const has = given.length === 0 ? 'no key' : given.join(', ');
-  return `${dataDir} is encrypted with the key ${wanted.join(' or ')}, but storage.encryption has ${has}: configure the right key`;
+  return `${dataDir} is encrypted with key ${wanted.join(' or ')}, but storage.encryption has ${has}: configure the right key`;
 }
 
 export function newDataKey(): Buffer {

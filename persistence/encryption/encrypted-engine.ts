@@ -81,7 +81,7 @@ async function readPages(inner: EngineDatabase, aead: Aead): Promise<{ table: Pa
         const page = openPage(aead, number, sealed);
         link = linkOf(page);
         if (table.first !== undefined && Buffer.compare(link.tag, end.tag) !== 0)
-          throw damaged(`page ${number} of the state`, 'it does not follow the one before');
+          throw damaged(`page ${number} of the state`, 'it does not follow the previous page');
         end = { number, tag: Uint8Array.from(tagOf(sealed)) };
         const rows = rowsIn(page).map(([name, value]) => [name, value !== undefined] as const);
         table.add(number, page.length, rows);

@@ -12,7 +12,7 @@ const PLAIN = 'plain';
 const KEY = /^[0-9a-f]{64}$/i;
 /** A command may have to contact another machine. */
 const COMMAND_MS_MAX = 60_000;
-const REMEDY = 'make a key with: openssl rand -hex 32';
+const REMEDY = 'generate a key with: openssl rand -hex 32';
 
 /** Undefined if none are configured. @throws ConfigError */
 export async function readEncryptionKeys({
@@ -64,7 +64,7 @@ function runCommand(command: string): Promise<Buffer> {
         return;
       }
       const how =
-        error.killed === true ? `took more than ${COMMAND_MS_MAX / 1000} s` : `ended with ${error.code}`;
+        error.killed === true ? `took more than ${COMMAND_MS_MAX / 1000} s` : `exited with ${error.code}`;
       const [line = ''] = stderr.toString('utf8').trim().split('\n', 1);
       reject(new Error(`the command ${how}${line && `: ${line}`}; try it in a shell`));
     }),

@@ -24,7 +24,7 @@ export function writePayload(bytes: Buffer, at: number, entry: Entry, aead: Aead
 export function readPayload(stored: Entry, aead: Aead | undefined): Entry {
   if (aead === undefined || stored.type === 'configuration') return stored;
   const data = aead.open(contextOf(stored), stored.data);
-  if (data === undefined) throw damaged(`log entry ${stored.index}`, 'it does not decrypt');
+  if (data === undefined) throw damaged(`log entry ${stored.index}`, "it can't be decrypted");
   return { ...stored, data };
 }
 

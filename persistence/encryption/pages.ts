@@ -109,7 +109,7 @@ export function sealPage(aead: Aead, number: number, link: PageLink, { sealed }:
 export function openPage(aead: Aead, number: number, sealed: Buffer | undefined): Buffer {
   const plain = sealed && aead.open(contextOf(number), sealed);
   if (plain === undefined)
-    throw damaged(`page ${number} of the state`, sealed ? 'it does not decrypt' : 'it is missing');
+    throw damaged(`page ${number} of the state`, sealed ? "it can't be decrypted" : 'it is missing');
   return plain;
 }
 

@@ -109,7 +109,7 @@ async function checkFiles(directory: string): Promise<boolean> {
   const names = await readdir(directory);
   if (names.includes('CURRENT')) return true;
   const data = names.find((name) => /\.(sst|ldb|log)$/.test(name));
-  if (data !== undefined) throw damaged(directory, `the file CURRENT is missing beside ${data}`);
+  if (data !== undefined) throw damaged(directory, `the CURRENT file is missing next to ${data}`);
   return false;
 }
 

@@ -19,7 +19,8 @@ const PROBE_MS_MAX = 30_000;
 const REMEDY: Readonly<Record<EngineName, string>> = {
   'rocksdb-native':
     'on Linux, its binary needs glibc 2.34, the C++ library of GCC 12 and libatomic (the package libatomic1 or libatomic); or set storage.engine: classic-level',
-  rocksdb: 'install it for this Node: npm install rocksdb@5 --build-from-source, or set storage.engine: auto',
+  rocksdb:
+    'install it for this Node.js version: npm install rocksdb@5 --build-from-source, or set storage.engine: auto',
   'classic-level':
     'it needs a binary for this system: run the node from a clone, after npm rebuild classic-level && npm run build',
 };
@@ -39,7 +40,7 @@ export async function loadEngine(name: EngineName): Promise<Engine> {
   const runtime = findOtherRuntime();
   if (runtime !== undefined && name !== 'classic-level')
     throw new EngineUnavailableError(
-      `${name} needs Node.js, and this is ${runtime}`,
+      `${name} needs Node.js, but this is ${runtime}`,
       'set storage.engine: auto',
     );
   try {
@@ -54,7 +55,7 @@ export async function loadEngine(name: EngineName): Promise<Engine> {
   } catch (error) {
     const why = describeCause(error);
     const here = `${runtime ?? `Node ${process.version}`} on ${process.platform}-${process.arch}`;
-    throw new EngineUnavailableError(`${name} can't be loaded under ${here}: ${why}`, REMEDY[name], error);
+    throw new EngineUnavailableError(`${name} can't be loaded on ${here}: ${why}`, REMEDY[name], error);
   }
 }
 
@@ -83,8 +84,8 @@ export async function probe(packageName: string): Promise<string | undefined> {
     execFile(process.execPath, ['-e', 'require(process.argv[1])', file], options, (error, _, stderr) => {
       if (error === null) resolve(undefined);
       else if (error.killed === true) resolve(`loading it took more than ${PROBE_MS_MAX / 1000} s`);
-      else if (error.signal) resolve(`its binary ends the process with ${error.signal}`);
-      else resolve(/^\w*Error: .*/m.exec(stderr)?.[0] ?? `loading it ends with exit code ${error.code}`);
+      else if (error.signal) resolve(`its binary crashes the process with ${error.signal}`);
+      else resolve(/^\w*Error: .*/m.exec(stderr)?.[0] ?? `loading it failed with exit code ${error.code}`);
     });
   });
 }

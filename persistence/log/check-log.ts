@@ -22,7 +22,7 @@ export function checkLog(log: RecoveredLog, recovered: RecoveredWatermark): LogC
     return { kind: 'intact' };
   if (recovered.kind !== 'found') {
     const why = recovered.kind === 'none' ? 'the watermark is missing' : recovered.why;
-    const what = `${why}, so it is unknown whether the log has lost its end`;
+    const what = `${why}, so the node can't tell whether the end of the log was lost`;
     return { kind: 'damaged', what, mark: undefined };
   }
   const what = whatIsMissing(log, recovered.mark);
@@ -48,7 +48,7 @@ function isBehind(hardState: HardState | undefined, mark: Watermark): boolean {
 function whatIsMissing(log: RecoveredLog, mark: Watermark): string | undefined {
   const end = lastPositionOf(log);
   if (endsBefore(end, mark.last)) {
-    return `the log ends with ${entryText(end)}, but ${entryText(mark.last)} was durable in it`;
+    return `the log ends with ${entryText(end)}, but ${entryText(mark.last)} had already been synced to it`;
   }
   if (!isBehind(log.hardState, mark)) return undefined;
   const { term, vote } = log.hardState ?? INITIAL_WATERMARK;

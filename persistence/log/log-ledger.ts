@@ -44,14 +44,14 @@ export class LogLedger {
     given: HardState | undefined,
   ): { readonly hardState: HardState; readonly complete: Complete } {
     this.#check('reset');
-    if (this.#inFlight.size > 0) throw new Error('reset was called while something was in flight');
+    if (this.#inFlight.size > 0) throw new Error('reset was called while an operation was in flight');
     const after = resetShape(this.#durable, base, given);
     return { hardState: after.hardState, complete: this.#begin('reset', after) };
   }
 
   #check(what: Operation): void {
     if (this.#inFlight.has('reset')) throw new Error('the log is being reset');
-    if (this.#inFlight.has(what)) throw new Error(`${what} was called before the last one was done`);
+    if (this.#inFlight.has(what)) throw new Error(`${what} was called before the previous call finished`);
   }
 
   #begin(what: Operation, after: LogShape): Complete {

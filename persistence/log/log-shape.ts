@@ -47,7 +47,7 @@ export function shapeAfter(shape: LogShape, batch: LogBatch): LogShape {
   if (first !== undefined) {
     if (first.index <= shape.base.index || first.index > shape.lastIndex + 1) {
       throw new Error(
-        `an entry ${first.index} does not fit a log of ${shape.base.index + 1} to ${shape.lastIndex}`,
+        `entry ${first.index} does not fit a log with entries ${shape.base.index + 1} to ${shape.lastIndex}`,
       );
     }
     after = { ...shape, ...spanAfter(shape, first.index, batch.entries) };
@@ -109,7 +109,7 @@ export function compactedShape(shape: LogShape, base: Position): LogShape {
   const { index, term } = base;
   if (index <= shape.base.index || termAt(shape, index) !== term) {
     throw new Error(
-      `the log of ${shape.base.index + 1} to ${shape.lastIndex} cannot start after entry ${index} of term ${term}`,
+      `a log with entries ${shape.base.index + 1} to ${shape.lastIndex} cannot start after entry ${index} of term ${term}`,
     );
   }
   const terms = new TermRuns(index === shape.lastIndex ? [] : shape.termRuns);
@@ -134,10 +134,10 @@ export function resetShape(
     throw new Error(`the log's base goes from ${shape.base.index} to ${index}, term ${term}`);
   }
   if (hardState === undefined || hardState.term < term) {
-    throw new Error(`the log's term, ${hardState?.term ?? 'none'}, is below that of its base, ${term}`);
+    throw new Error(`the log's term, ${hardState?.term ?? 'none'}, is below its base's term, ${term}`);
   }
   if (hardState.commit > index) {
-    throw new Error(`entries up to ${hardState.commit} are committed, the base would be ${index}`);
+    throw new Error(`entries up to ${hardState.commit} are committed, but the base would be ${index}`);
   }
   return {
     base: { index, term },
@@ -161,7 +161,7 @@ export function withCommittedBase(shape: LogShape): LogShape {
 export function checkRead(shape: LogShape, from: Index, to: Index): void {
   if (from <= shape.base.index || from > to || to > shape.lastIndex) {
     throw new Error(
-      `entries ${from} to ${to} were requested from a log of ${shape.base.index + 1} to ${shape.lastIndex}`,
+      `entries ${from} to ${to} were requested from a log with entries ${shape.base.index + 1} to ${shape.lastIndex}`,
     );
   }
 }

@@ -39,10 +39,10 @@ export async function findGenerations(root: string): Promise<Generations> {
   const names = await readdir(root);
   const foreign = names.find((name) => !NAME.test(name));
   if (foreign !== undefined) {
-    const remedy = 'move it away, or give this node a raft.dataDir of its own';
+    const remedy = 'move it elsewhere, or use a separate raft.dataDir for this node';
     throw new StorageError(
       'unusable',
-      `${root} contains ${foreign}, which is not a state of this version: ${remedy}`,
+      `${root} contains ${foreign}, which this version does not recognize as state data: ${remedy}`,
     );
   }
   const numbers = names.filter((name) => !name.endsWith(PART)).map(Number);

@@ -78,6 +78,6 @@ async function remove(dataDir: string, name: string): Promise<void> {
 }
 
 function disputed(dataDir: string, folder: string, what: string): StorageError {
-  const remedy = `decide which node is right and remove only state.unusable there; on every other node remove ${folder}, snapshots and state.unusable`;
+  const remedy = `decide which node has the correct state, and remove only state.unusable on that node; on every other node, remove ${folder}, snapshots and state.unusable`;
   return new StorageError('damaged', `${path.resolve(dataDir)}: ${what}: ${remedy}`, undefined, 'state');
 }

@@ -107,7 +107,7 @@ export class DatabaseView {
     this.#rows = this.#rows.slice(1);
     const [key, record] = first;
     if (!key.equals(APPLIED_KEY))
-      throw damaged('the record of the applied position', 'it is missing, but there are rows');
+      throw damaged('the applied-position record', 'it is missing, but there are rows');
     return decodeApplied(key, record);
   }
 
@@ -143,7 +143,7 @@ export class DatabaseView {
 }
 
 function toStateRow([key, record]: EngineRow): StateRow {
-  if (!isRowKey(key)) throw damaged(`the record ${key.toString('hex')}`, 'its key is of no known kind');
+  if (!isRowKey(key)) throw damaged(`the record ${key.toString('hex')}`, 'its key has an unknown type');
   return [key.toString('latin1', 1), decodeRow(key, record)];
 }
 

@@ -14,7 +14,7 @@ import type { RaftState } from '../state.js';
 /** The configuration in use, committed or not. */
 export function latestOf(configurations: readonly ConfigurationAt[]): ConfigurationAt {
   const latest = configurations.at(-1);
-  invariant(latest !== undefined, 'the members are known');
+  invariant(latest !== undefined, 'the members must be known');
   return latest;
 }
 
@@ -74,7 +74,7 @@ export function truncateLog(state: RaftState, index: Index): void {
 export function snapshotAt({ log, configurations }: RaftState, index: Index): Snapshot {
   const at = latestOf(configurations.filter((known) => known.index <= index));
   const term = log.termAt(index);
-  invariant(term !== undefined, `the log does not hold entry ${index}`);
+  invariant(term !== undefined, `the log does not contain entry ${index}`);
   return { index, term, configuration: at.configuration, configurationIndex: at.index };
 }
 

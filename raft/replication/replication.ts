@@ -107,7 +107,11 @@ export function onAppendResponse(state: RaftState, lead: LeaderState, message: A
   const progress = lead.progress.get(message.from);
   if (progress === undefined) return;
   if (message.index > state.log.lastIndex) {
-    refuse(state, message, `it answers for index ${message.index}, the log ends at ${state.log.lastIndex}`);
+    refuse(
+      state,
+      message,
+      `it acknowledges index ${message.index}, but the log ends at ${state.log.lastIndex}`,
+    );
     return;
   }
   progress.contactTick = state.now;
@@ -237,7 +241,7 @@ export function onHeartbeat(state: RaftState, message: Heartbeat): void {
   // the appends that restore the entries carry a commit index too.
   const commit = state.lostEnd === undefined ? message.commit : 0;
   if (commit > state.log.lastIndex) {
-    refuse(state, message, `it commits up to ${message.commit}, the log ends at ${state.log.lastIndex}`);
+    refuse(state, message, `it commits up to ${message.commit}, but the log ends at ${state.log.lastIndex}`);
     return;
   }
   heardFromLeader(state);

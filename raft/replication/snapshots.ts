@@ -57,7 +57,11 @@ export function onInstallSnapshotResponse(
   const progress = lead.progress.get(message.from);
   if (progress === undefined) return;
   if (message.index > state.log.lastIndex) {
-    refuse(state, message, `it answers for index ${message.index}, the log ends at ${state.log.lastIndex}`);
+    refuse(
+      state,
+      message,
+      `it acknowledges index ${message.index}, but the log ends at ${state.log.lastIndex}`,
+    );
     return;
   }
   progress.contactTick = state.now;

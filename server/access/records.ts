@@ -6,7 +6,7 @@ import type { UserChange } from '../../api/types.js';
 import type { AuthKind } from '../../state-machine/kv/commands/auth.js';
 
 export const nameSchema = z.string().regex(NAME_PATTERN, {
-  error: 'must be 1 to 64 letters, digits, ".", "_", "@" and "-", a letter or digit first',
+  error: 'must be 1 to 64 letters, digits, ".", "_", "@" and "-", starting with a letter or digit',
 });
 /** The most rules per role, and the most roles and tokens per user. */
 export const ENTRIES_MAX = 100;

@@ -100,7 +100,7 @@ export class UserAdmin {
     const { roles, grant = [], revoke = [], password } = change;
     for (const role of [...(roles ?? []), ...grant])
       if (role !== ADMIN_ROLE && !this.#options.users.roles.has(role))
-        throw conflict(`there is no role ${role}; create it first`);
+        throw conflict(`role ${role} does not exist; create it first`);
     const hashed = typeof password === 'string' ? await hashPassword(password) : undefined;
     const logged = password === undefined ? {} : { password: password === null ? 'removed' : 'changed' };
     await this.#changeUser(requester, name, { ...change, ...logged }, (before = NEW_USER) => {
@@ -134,7 +134,7 @@ export class UserAdmin {
       name,
       { token: tokenId(sha256), ...(label !== undefined && { label }) },
       (before) => {
-        if (before === undefined) throw conflict(`there is no user ${name}; create it first`);
+        if (before === undefined) throw conflict(`user ${name} does not exist; create it first`);
         return withToken(before, sha256, label);
       },
     );
@@ -164,12 +164,12 @@ export class UserAdmin {
       clients.find(({ sha256 }) => tokenId(sha256) === id) ??
       clients.find((one) => one.name === name && !users.users.has(name));
     if (client === undefined) return `${name} has no token ${id}; GET /auth lists them`;
-    return `the token ${tokenId(client.sha256)} of ${client.name} comes from auth.clients, and is still valid; replace that entry in every node's configuration and in the folder from kv init, and reload the nodes`;
+    return `the token ${tokenId(client.sha256)} of ${client.name} comes from auth.clients and is still valid; replace that entry in every node's configuration and in the folder that kv init created, and reload the nodes`;
   }
 
   /** Creates the role if it doesn't exist. */
   async changeRole(requester: Requester, name: string, change: RoleChange): Promise<void> {
-    if (name === ADMIN_ROLE) throw conflict(`${ADMIN_ROLE} may do everything, and can't be changed`);
+    if (name === ADMIN_ROLE) throw conflict(`${ADMIN_ROLE} has all rights and can't be changed`);
     const { rules, grant = [], revoke = [] } = change;
     const replaced = new Set([...revoke, ...grant.map(({ prefix }) => prefix)]);
     await this.#change(
@@ -199,7 +199,7 @@ export class UserAdmin {
   ): Promise<void> {
     const granted = right === undefined ? [] : [{ ...keys, right }];
     await this.#change(requester, 'role', name, { ...keys, right: right ?? 'revoked' }, (before) => {
-      if (before === undefined) throw conflict(`there is no role ${name}; create it first`);
+      if (before === undefined) throw conflict(`role ${name} does not exist; create it first`);
       const { rules, ranges = [] } = before;
       const at = ranges.findIndex((rule) => hasKeys(rule, keys));
       return createRole(
@@ -213,7 +213,7 @@ export class UserAdmin {
     const holders = [...this.#options.users.users].filter(([, { record }]) => record.roles.includes(name));
     if (holders.length > 0)
       throw conflict(
-        `${holders.map(([user]) => user).join(', ')} still have the role ${name}; revoke it first`,
+        `role ${name} is still granted to ${holders.map(([user]) => user).join(', ')}; revoke it first`,
       );
     await this.#change(requester, 'role', name, 'deleted', () => undefined);
   }
@@ -223,7 +223,7 @@ export class UserAdmin {
     const { status } = await requester.service.changeQuota({ op: 'quota', ...limits });
     if (status === 'too-large')
       throw conflict(
-        `there is no room for a quota of ${JSON.stringify(prefix)}: a cluster has ${QUOTAS_MAX} quotas at most, and 100 until all nodes run 0.7.0; remove one`,
+        `can't add a quota for ${JSON.stringify(prefix)}: a cluster can have at most ${QUOTAS_MAX} quotas (100 until all nodes run 0.7.0); remove one first`,
       );
     this.#log(requester, 'quota', prefix, limits);
   }
@@ -232,10 +232,10 @@ export class UserAdmin {
   async require(requester: Requester, value: boolean): Promise<void> {
     if (value && !this.#options.hasPeerAuth())
       throw conflict(
-        'whoever reaches rpcAddr could write without credentials: give every node the same auth.peerSecret first',
+        'anyone who can reach rpcAddr could write without credentials: set the same auth.peerSecret on every node first',
       );
     if (value && !this.#hasAdmin())
-      throw conflict('nobody could undo it: create a user with the role admin and a token first');
+      throw conflict('this would lock everyone out: create a user with the admin role and a token first');
     await this.#change(requester, 'setting', REQUIRED_SETTING, { value }, () => ({ value }));
   }
 
@@ -249,7 +249,9 @@ export class UserAdmin {
     await this.#change(requester, 'user', name, change, (before) => {
       const next = update(before);
       if (this.#options.users.isRequired && this.#hasAdmin() && !this.#hasAdmin(new Map([[name, next]])))
-        throw conflict(`${name} is the last user who may do everything, and nodes ask for credentials`);
+        throw conflict(
+          `${name} is the last administrator and must remain one while authentication is enabled`,
+        );
       return next;
     });
   }
@@ -278,7 +280,7 @@ export class UserAdmin {
       const next = update(before?.record);
       if (before === undefined && next === undefined) return;
       if (before === undefined && users.users.size + users.roles.size >= RECORDS_MAX)
-        throw conflict(`there are ${RECORDS_MAX} users and roles already; delete some first`);
+        throw conflict(`there are already ${RECORDS_MAX} users and roles; delete some first`);
       const record = next === undefined ? {} : { record: encodeValidRecord(kind, name, next) };
       const ifRevision = before?.revision ?? 0;
       const result = await requester.service.changeAuth({ op: 'auth', kind, name, ifRevision, ...record });

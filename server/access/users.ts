@@ -56,7 +56,7 @@ export class Users implements AuthListener {
       else {
         table.delete(name);
         // Written by a later release: a record that can't be parsed gives no rights.
-        this.#logger.error({ kind, name }, "this record can't be read: it gives no rights");
+        this.#logger.error({ kind, name }, "this record can't be read, so it grants no rights");
       }
     }
     this.#byToken = new Map(

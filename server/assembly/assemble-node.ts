@@ -76,7 +76,7 @@ function createReclaimer(
     onDone: ({ keepHistory, bytesBefore, problems }, bytes) =>
       logger.info(
         { event: 'space-reclaimed', keepHistory, bytesBefore, bytes, problems },
-        'gave disk space back, as an administrator has asked',
+        "reclaimed disk space at an administrator's request",
       ),
   });
 }
@@ -133,7 +133,7 @@ function createNode(
       slowDiskTransfer: (to, writingMs) =>
         logger.warn(
           { event: 'slow-disk-transfer', to, writingMs: Math.round(writingMs) },
-          `this node's disk is much slower than its followers' disks; transferring the leadership to ${to}`,
+          `this node's disk is much slower than its followers' disks; transferring leadership to ${to}`,
         ),
     },
   );

@@ -24,12 +24,12 @@ export function findCallerFaults({ cert, ca }: NodeTls): CertificateFault[] {
   const faults: CertificateFault[] = [];
   if (!allows(own, 'clientAuth'))
     faults.push({
-      text: `${SUBJECT} lacks the extended key usage clientAuth, which nodes need with tls.caFile; issue it with serverAuth and clientAuth. If your CA can't, like Let's Encrypt, set auth.peerSecret and remove tls.caFile on every node, and name a private CA in NODE_EXTRA_CA_CERTS`,
+      text: `${SUBJECT} lacks the extended key usage clientAuth, which nodes need with tls.caFile; issue it with serverAuth and clientAuth. If your CA can't, like Let's Encrypt, set auth.peerSecret and remove tls.caFile on every node, and add a private CA to NODE_EXTRA_CA_CERTS`,
       isCertain: true,
     });
   if (!isVouchedFor(own, chain, certificatesIn(ca)))
     faults.push({
-      text: `tls.caFile does not vouch for ${SUBJECT}, which "${own.issuer.replaceAll('\n', ', ')}" has issued; add that CA to tls.caFile, or the intermediate certificates to tls.certFile`,
+      text: `${SUBJECT} is not trusted by tls.caFile: it was issued by "${own.issuer.replaceAll('\n', ', ')}"; add that CA to tls.caFile, or add the intermediate certificates to tls.certFile`,
       isCertain: false,
     });
   return faults;
@@ -48,7 +48,7 @@ export function findCertificateFaults(tls: NodeTls | undefined, config: Config):
   for (const host of findCalledHosts(config))
     if ((isIP(host) === 0 ? own.checkHost(host) : own.checkIP(host)) === undefined)
       faults.push({
-        text: `${SUBJECT} does not name ${host}, at which other nodes reach this one; add it to the alternative names (${own.subjectAltName ?? 'it has none'})`,
+        text: `${SUBJECT} does not include ${host}, which other nodes use to reach this node; add it to the subject alternative names (${own.subjectAltName ?? 'it has none'})`,
         isCertain: true,
       });
   return faults;

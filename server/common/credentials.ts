@@ -93,7 +93,7 @@ function hasNodeAuthority(tls: NodeTls | undefined): boolean {
 }
 
 export const SECRET_MISSING =
-  'authentication is enabled, but this node has no auth.peerSecret, so it neither makes nor accepts calls between nodes';
+  "authentication is enabled, but this node has no auth.peerSecret, so it can't make or accept calls between nodes";
 
 /** Whether anybody could pose as a node, and so read and write without credentials. */
 export function isSecretMissing({ peerSecret, isSecretRequired }: Credentials): boolean {
@@ -131,7 +131,7 @@ export function readCredentials({ auth, tls, source }: Pick<Config, 'auth' | 'tl
       const isUnreadable = error instanceof Error && 'code' in error;
       const why = isUnreadable
         ? `can't read ${tls[key]}: ${error.message}; correct the path`
-        : `${messageOf(error)}; give the path of a PEM file`;
+        : `${messageOf(error)}; use the path of a PEM file`;
       throw refusal(source, key, why);
     }
   };
@@ -153,7 +153,7 @@ export function certificateWarning({ tls }: Credentials, nowMs: number): string 
   if (tls === undefined) return undefined;
   for (const [key, certificate] of Object.entries(findExpiring(tls))) {
     const fault = certificate && validityProblem(certificate, nowMs);
-    if (fault !== undefined) return `the certificate in tls.${key} ${fault} put a new one there`;
+    if (fault !== undefined) return `the certificate in tls.${key} ${fault} replace it with a new one`;
   }
   return undefined;
 }
@@ -161,9 +161,9 @@ export function certificateWarning({ tls }: Credentials, nowMs: number): string 
 function validityProblem(certificate: X509Certificate, nowMs: number): string | undefined {
   const { validFrom, validTo } = certificate;
   const leftMs = Date.parse(validTo) - nowMs;
-  if (leftMs < 0) return `has expired on ${validTo}, and others refuse it;`;
+  if (leftMs < 0) return `expired on ${validTo}, so others reject it;`;
   if (nowMs < Date.parse(validFrom))
-    return `is not valid before ${validFrom}, and the clock of this machine shows ${new Date(nowMs).toISOString()}; correct the clock, or else`;
+    return `is not valid before ${validFrom}, and this machine's clock shows ${new Date(nowMs).toISOString()}; correct the clock, or`;
   if (leftMs >= calculateWarningMs(SOON_MS, calculateLifetimeMs(certificate))) return undefined;
   return `expires on ${validTo}, in ${leftMs < DAY_MS ? 'less than a day' : `${Math.floor(leftMs / DAY_MS)} days`};`;
 }

@@ -157,8 +157,8 @@ function checkName(name: string, kind: 'user' | 'role'): void {
   if (kind === 'role' && name === ADMIN_ROLE)
     throw new EtcdError(
       'INVALID_ARGUMENT',
-      `quorumkv: a role can't have the name ${name}, which is the built-in role root here; grant root, or choose another name`,
+      `quorumkv: a role can't be named ${name}, because that name stands for the built-in role root; grant root, or choose another name`,
     );
   if (!isValidName(name))
-    throw new EtcdError('INVALID_ARGUMENT', `quorumkv: a ${kind} can't have the name ${name}`);
+    throw new EtcdError('INVALID_ARGUMENT', `quorumkv: a ${kind} can't be named ${name}`);
 }

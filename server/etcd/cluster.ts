@@ -49,7 +49,7 @@ export function clusterHandlers(service: Service, scheme: string): Handlers {
     'etcdserverpb.Cluster/MemberAdd'() {
       throw new EtcdError(
         'UNIMPLEMENTED',
-        'quorumkv: a node joins by itself: start it with the address of a member in cluster.join',
+        "quorumkv: nodes join automatically: start the new node with a member's address in cluster.join",
       );
     },
     'etcdserverpb.Cluster/MemberRemove': ({ ID }, call) => change(ID, call, (id) => ({ type: 'remove', id })),
@@ -61,7 +61,10 @@ export function clusterHandlers(service: Service, scheme: string): Handlers {
       const isOne = url !== undefined && others.length === 0 && URL.canParse(url);
       const raft = isOne ? new URL(url).host : '';
       if (raft === '')
-        throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: a member has one peer URL, http://host:port');
+        throw new EtcdError(
+          'INVALID_ARGUMENT',
+          'quorumkv: a member must have exactly one peer URL, in the form http://host:port',
+        );
       return change(ID, call, (id) => ({ type: 'readdress', id, addresses: { raft } }));
     },
     async 'etcdserverpb.Maintenance/MoveLeader'({ targetID }, call) {

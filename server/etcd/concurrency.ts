@@ -221,7 +221,7 @@ async function untilChanged(
 }
 
 function cancelledError(): EtcdError {
-  return new EtcdError('CANCELLED', 'quorumkv: the client has disconnected, or its rights have changed');
+  return new EtcdError('CANCELLED', 'quorumkv: the client disconnected, or its rights changed');
 }
 
 /** Applies the change only if the key is still the one with which the leader was elected. */

@@ -62,7 +62,7 @@ function probeRoutes(service: Service): readonly (readonly [string, InfoRoute])[
       .then(() => undefined, messageOf);
   // A leader that has lost its majority only notices after a while; a read notices at once.
   const hasQuorum: Check = async () => service.notReady() ?? read('linearizable');
-  const isVoter: Check = () => Promise.resolve(isLearner(service) ? 'this node has no vote' : undefined);
+  const isVoter: Check = () => Promise.resolve(isLearner(service) ? 'this node is not a voter' : undefined);
   return [
     ['/health', (query) => answerHealth(service, hasQuorum, query)],
     // A restart would not help a node that is still recovering or catching up.

@@ -25,7 +25,7 @@ export function maintenanceHandlers(service: Service, metrics: Pick<EtcdMetrics,
         };
       throw new EtcdError(
         'FAILED_PRECONDITION',
-        'quorumkv: an alarm clears automatically once there is space for more data',
+        'quorumkv: alarms clear automatically once there is space for more data',
       );
     },
     'etcdserverpb.Maintenance/Status'() {

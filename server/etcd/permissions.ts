@@ -29,7 +29,10 @@ export function checkPermission(
 
 export function toRangeRule({ permType, key, range_end: rangeEnd }: Received<'Permission'>): RangeRule {
   if (permType === WRITE)
-    throw new EtcdError('UNIMPLEMENTED', 'quorumkv: write includes read: grant readwrite');
+    throw new EtcdError(
+      'UNIMPLEMENTED',
+      'quorumkv: write permission always includes read; grant readwrite instead',
+    );
   return { ...toRuleKeys(key, rangeEnd), right: permType === READ ? 'read' : 'write' };
 }
 

@@ -60,7 +60,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
   const app = createKoa(options).use(operationRoutes(handlers, authorize));
   if (consoleDirectory !== undefined) app.use(consoleRoute(consoleDirectory, config, authorize).routes());
   if (rpc !== undefined) app.use(rpcRoute(rpc, authorize).routes());
-  return { listener: app.use(noRoute('/openapi.json lists them', authorize)).callback() };
+  return { listener: app.use(noRoute('see /openapi.json for the available routes', authorize)).callback() };
 }
 
 type Common = Pick<HttpAppOptions, 'service' | 'config' | 'logger'>;

@@ -59,7 +59,7 @@ export function problemFor(
 ): { readonly problem: Problem; readonly headers: Readonly<Record<string, string>> } {
   const hint = leader && { leader: { id: leader.id, http: leader.http } };
   if (!(error instanceof ServiceError)) {
-    const detail = `see the log of this node: ${requestId}`;
+    const detail = `see this node's log for request ${requestId}`;
     return { problem: { ...problemOf('internal', detail, requestId), ...hint }, headers: {} };
   }
   const { headers, retryAfterSeconds, failed, oldestRevision, oldestRevisionElsewhere, ...details } =

@@ -31,7 +31,7 @@ export function createKoa({ service, config, logger, metrics }: KoaOptions): Koa
     // A failed system call, or a stream closed by its reader, means that the connection broke.
     // Anything else is a bug.
     const isBroken = error.syscall !== undefined || error.code === 'ERR_STREAM_PREMATURE_CLOSE';
-    logger[isBroken ? 'debug' : 'error']({ err: error }, 'an HTTP answer could not be written');
+    logger[isBroken ? 'debug' : 'error']({ err: error }, 'an HTTP response could not be written');
   });
   return app;
 }

@@ -10,12 +10,12 @@ import type { Server } from 'node:http';
 export function findMissingInternals(server: Server): readonly string[] {
   const missing: string[] = [];
   if (server.listenerCount('connection') !== 1)
-    missing.push('node:http has no listener for connections, so the port of etcd may hang');
+    missing.push('node:http has no listener for connections, so the etcd port may hang');
   if (server.listenerCount('listening') !== 1)
     missing.push("node:http has no listener for 'listening', so an embedded node may be slow to stop");
   if (!('httpAllowHalfOpen' in server))
     missing.push(
-      'node:http has no httpAllowHalfOpen, so clients that close their sending side may get no answer',
+      'node:http has no httpAllowHalfOpen, so clients that close their sending side may get no response',
     );
   return missing;
 }

@@ -10,7 +10,7 @@ export interface Target {
   readonly query: string | undefined;
 }
 
-export const NOT_ASCII = 'may hold ASCII only; the rest must be percent-escaped';
+export const NOT_ASCII = 'must contain only ASCII; percent-encode all other characters';
 
 /**
  * Accepts the origin form, the absolute form and `*`. Throws for a fragment and for anything else
@@ -23,7 +23,7 @@ export function parseTarget(url: string): Target {
   if (!text.startsWith('/')) text = text.replace(/^https?:\/\/[^/?#]*/i, '');
   if (text === '' || text.startsWith('?')) text = `/${text}`;
   if (!text.startsWith('/') && text !== '*') throw badField('path', 'must begin with a "/"');
-  if (text.includes('#')) throw badField('path', 'must not hold a "#"; escape it as %23');
+  if (text.includes('#')) throw badField('path', 'must not contain a "#"; escape it as %23');
   const queryAt = text.indexOf('?');
   return queryAt < 0
     ? { path: text, query: undefined }
@@ -40,7 +40,7 @@ export function percentDecode(text: string, field: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw badField(field, 'holds a malformed percent escape, or one that is not UTF-8');
+    throw badField(field, 'contains a malformed percent escape, or one that is not UTF-8');
   }
 }
 
@@ -51,7 +51,7 @@ export function parseParams(query = ''): Readonly<Record<string, string>> {
     if (part === '') continue;
     const equals = part.indexOf('=');
     const name = formDecode(equals < 0 ? part : part.slice(0, equals), 'query');
-    if (Object.hasOwn(params, name)) throw badField(name, 'is given more than once');
+    if (Object.hasOwn(params, name)) throw badField(name, 'appears more than once');
     // An inherited name, such as `__proto__`.
     if (name in params) throw badField(name, 'is unknown here');
     params[name] = equals < 0 ? '' : formDecode(part.slice(equals + 1), name);

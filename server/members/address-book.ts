@@ -66,9 +66,9 @@ export function explainMissingFormat(
   const known = formatKnownBy(introduction ?? { features: [] });
   const release = `${id} runs a release (${introduction?.version ?? 'unknown'})`;
   if (known < OLDEST_SERVED_FORMAT)
-    return `${release} that does not know format ${OLDEST_SERVED_FORMAT} of the state: upgrade by way of 0.6.0, which every node must run before any runs a later release`;
+    return `${release} that does not support state format ${OLDEST_SERVED_FORMAT}: upgrade to 0.6.0 first, because every node must run 0.6.0 before any node runs a later release`;
   return known < stateFormat
-    ? `${release} that does not know format ${stateFormat} of the state, which this cluster has: start it with a later one`
+    ? `${release} that does not support state format ${stateFormat}, which this cluster uses: start it with a later release`
     : undefined;
 }
 

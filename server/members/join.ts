@@ -30,7 +30,10 @@ export type JoinAnswer =
   /** Another node leads; its address, if known. */
   | { readonly status: 'elsewhere'; readonly rpc: string | undefined };
 
-const UNCOMMITTED = { status: 'waiting', why: 'the cluster has to commit its membership' } as const;
+const UNCOMMITTED = {
+  status: 'waiting',
+  why: "the cluster has not committed this node's membership yet",
+} as const;
 
 /** @param isNamed whether this node's file lists a node of that id among the peers */
 export function admit(
@@ -55,13 +58,13 @@ export function admit(
       if (isClusterOfOne(configuration, state.id))
         return {
           status: 'waiting',
-          why: `${state.id} serves a cluster of its own, and its file does not name ${id}: give it the same cluster.peers, and restart it`,
+          why: `${state.id} is running a separate cluster, and its configuration doesn't list ${id}: set the same cluster.peers on it, and restart it`,
           isUnnamed: true,
         };
       const what = wasRemoved ? `${id} was removed from the cluster` : `the cluster has no member ${id}`;
       return {
         status: 'refused',
-        why: `${what}; to add it, name the rpc addresses of members in cluster.join instead of cluster.peers, or with --join`,
+        why: `${what}; to add it, list the members' rpc addresses in cluster.join instead of cluster.peers, or pass them with --join`,
       };
     }
     // Promotion is another change, once it has caught up.
@@ -72,7 +75,7 @@ export function admit(
     if (member.voter && member.raft !== raft)
       return {
         status: 'refused',
-        why: `${id} is a voter at ${member.raft}, so this data directory may be an outdated copy; give this node an empty raft.dataDir`,
+        why: `${id} is a voter at ${member.raft}, so this data directory may be an outdated copy; start this node with an empty raft.dataDir`,
       };
     const isCommitted = memberOf(raftStatus.configuration, id)?.incarnation === incarnation;
     return isCommitted ? { status: 'member', configuration: raftStatus.configuration } : UNCOMMITTED;
@@ -82,7 +85,7 @@ export function admit(
   if (id === state.id || !isInactive(state, current, id)) {
     return {
       status: 'waiting',
-      why: `${id} runs already, with another data directory; give this node an id of its own, or stop the other one`,
+      why: `${id} is already running with a different data directory; give this node a unique id, or stop the other node`,
     };
   }
   return answerOf(node.change({ type: 'remove', id, replaced: true }));
@@ -94,14 +97,17 @@ function answerOf(outcome: ChangeOutcome): JoinAnswer {
     case 'no-quorum':
       return {
         status: 'waiting',
-        why: `the members can't be changed without ${outcome.missing.join(', ')}, which the leader does not hear of`,
+        why: `the membership can't be changed without ${outcome.missing.join(', ')}, which the leader can't reach`,
       };
     case 'last-voter':
-      return { status: 'refused', why: 'it was the last voter: no other voter can decide its replacement' };
+      return {
+        status: 'refused',
+        why: 'it was the last voter, so no other voter can approve its replacement',
+      };
     case 'under-way':
-      return { status: 'waiting', why: 'another change of the members is in progress' };
+      return { status: 'waiting', why: 'another membership change is in progress' };
     default:
-      return { status: 'waiting', why: 'the leader is not ready to change the members yet' };
+      return { status: 'waiting', why: 'the leader is not ready to change the membership yet' };
   }
 }
 

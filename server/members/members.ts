@@ -90,10 +90,10 @@ export class Members {
       if (member === undefined) return this.#prepareAdd(request);
       if (!isAt(member, request)) {
         return refusal(
-          `${member.id} is a member already, at ${member.raft}; give it new addresses with PATCH, or remove it first`,
+          `${member.id} is already a member at ${member.raft}; update its addresses with PATCH, or remove it first`,
         );
       }
-      if (member.voter && !request.voter) return refusal(`${member.id} is a voter already`);
+      if (member.voter && !request.voter) return refusal(`${member.id} is already a voter`);
       // Becomes a voter automatically.
       if (member.voter || member.promote === true || !request.voter) return { type: 'add', member };
       return { type: 'promote', id: member.id };
@@ -116,17 +116,19 @@ export class Members {
     if ('error' in newcomer) {
       const why = newcomer.error instanceof Error ? newcomer.error.message : String(newcomer.error);
       return refusal(
-        `${id} does not answer at ${raft} as a node that waits to join (${why}); start it first, with --join or cluster.join`,
+        `could not find ${id} waiting to join at ${raft} (${why}); start it first, with --join or cluster.join`,
       );
     }
     const { incarnation, clusterId, introduction } = newcomer;
     const missingFormat = introduction && explainMissingFormat(id, introduction, node.stateFormat);
     if (missingFormat !== undefined) return refusal(missingFormat);
     if (clusterId !== null && clusterId !== node.configuration.clusterId) {
-      return refusal(`${id} belongs to another cluster (${clusterId}); give it an empty raft.dataDir`);
+      return refusal(`${id} belongs to another cluster (${clusterId}); start it with an empty raft.dataDir`);
     }
     if (isDeparted(node.configuration, id, incarnation)) {
-      return refusal(`${id} was removed with the disk that it has; give it an empty raft.dataDir`);
+      return refusal(
+        `${id} was removed from the cluster and can't return with the same disk; start it with an empty raft.dataDir`,
+      );
     }
     return { type: 'add', member: { id, incarnation, raft, rpc, http, ...(voter && { promote: true }) } };
   }
@@ -140,19 +142,23 @@ export class Members {
       case 'unsettled':
         return { status: 'elsewhere' };
       case 'under-way':
-        return refusal(`another change is under way: ${this.pendingChange() ?? 'it waits to be committed'}`);
+        return refusal(
+          `another change is in progress: ${this.pendingChange() ?? 'it is waiting to be committed'}`,
+        );
       case 'no-quorum':
         return refusal(
-          `no majority of the voters ${isJoint(configuration) ? '' : 'before and after the change '}answers: ${outcome.missing.join(', ')} missing; bring them back first`,
+          `no majority of the voters ${isJoint(configuration) ? '' : 'before and after the change '}is reachable: ${outcome.missing.join(', ')} missing; bring them back first`,
         );
       case 'behind':
-        return refusal(`the vote has to wait for ${this.#lagOf(outcome.id)}; ask for it again then`);
+        return refusal(`the promotion has to wait for ${this.#lagOf(outcome.id)}; try again after that`);
       case 'last-voter':
         return refusal(`${request.id} is the last voter; the cluster would have none left`);
       case 'exists':
-        return refusal(`${request.id} is a member already, with another disk; remove it first`);
+        return refusal(`${request.id} is already a member with a different disk; remove it first`);
       case 'departed':
-        return refusal(`${request.id} was removed with the disk that it has; give it an empty raft.dataDir`);
+        return refusal(
+          `${request.id} was removed from the cluster and can't return with the same disk; start it with an empty raft.dataDir`,
+        );
       case 'unknown':
         return refusal(`there is no member ${request.id}`);
       case 'nothing':
@@ -193,9 +199,9 @@ export class Members {
     const progress = state.current.role === 'leader' ? state.current.progress.get(id) : undefined;
     if (progress === undefined) return `${id} to catch up`;
     if (state.current.role === 'leader' && isInactive(state, state.current, id))
-      return `${id} to answer: is it running?`;
-    if (progress.mode === 'snapshot') return `${id} to take the snapshot that is sent to it`;
-    return `${id} to catch up: it lacks ${state.log.lastIndex - progress.match} entries`;
+      return `${id} to respond: is it running?`;
+    if (progress.mode === 'snapshot') return `${id} to receive a snapshot`;
+    return `${id} to catch up: it is ${state.log.lastIndex - progress.match} entries behind`;
   }
 
   async #transfer(asked: NodeId | undefined, deadline: Deadline): Promise<ClusterOutcome> {
@@ -209,7 +215,7 @@ export class Members {
     const isMember = memberOf(node.configuration, to) !== undefined;
     if (taken !== 'taken')
       return refusal(
-        isMember ? `${to} is a learner; promote it before it leads` : `there is no member ${to}`,
+        isMember ? `${to} is a learner; promote it before making it the leader` : `there is no member ${to}`,
       );
     const waitMs = Math.min(2 * state.options.electionTicks[1] * TICK_MS, deadline.remainingMs());
     const isElected = ({ leader }: RaftStatus): boolean => leader !== undefined && leader !== state.id;

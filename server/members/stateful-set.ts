@@ -63,7 +63,9 @@ export async function leaveIfScaledAway(parts: StatefulSetParts): Promise<void> 
       }
     }
   } catch (error) {
-    logger.warn(`${id} stops as a member, even if its pod was scaled away: ${messageOf(error)}`);
+    logger.warn(
+      `${id} is stopping without leaving the cluster, even if its pod was removed by a scale-down: ${messageOf(error)}`,
+    );
   }
 }
 
@@ -80,7 +82,7 @@ export function removeScaledAwayPods(parts: StatefulSetParts): void {
       for (const { id } of silent)
         if (isScaledAway(id, settings, await readReplicas(settings))) await remove(parts, id);
     } catch (error) {
-      warn({ why: messageOf(error) }, 'members whose pods were scaled away could not be removed');
+      warn({ why: messageOf(error) }, 'could not remove the members whose pods were removed by a scale-down');
     }
     return NEXT_INTERVAL;
   });
@@ -99,7 +101,7 @@ export function describeMissingPods(
   const missing = addressBook.unreachableOf(all);
   if (statefulSet === '' || missing.length === 0 || 2 * missing.length < all.length) return undefined;
   const replicas = 1 + Math.max(...all.map((id) => podOrdinal(id, statefulSet) ?? 0));
-  return `${missing.length} of ${all.length} voters are unreachable (${missing.join(', ')}); if their pods were scaled away, go back to ${replicas} replicas, and shrink once they are ready; if their volumes are lost, see recovery.forceNewCluster`;
+  return `${missing.length} of ${all.length} voters are unreachable (${missing.join(', ')}); if their pods were removed by a scale-down, scale back up to ${replicas} replicas, and scale down again once they are ready; if their volumes are lost, see recovery.forceNewCluster`;
 }
 
 /** A StatefulSet without any replica is only paused. Members that are not its pods always stay. */
@@ -109,8 +111,11 @@ function isScaledAway(id: NodeId, { statefulSet }: Config['kubernetes'], replica
 
 async function remove({ change, logger }: StatefulSetParts, id: NodeId): Promise<void> {
   const answer = await change({ type: 'remove', id });
-  if (answer.status === 'waiting') throw new Error(`the removal waits for ${answer.waitingFor}`);
-  logger.info({ member: id }, `${id} is removed from the cluster, since its pod was scaled away`);
+  if (answer.status === 'waiting') throw new Error(`the removal is waiting for ${answer.waitingFor}`);
+  logger.info(
+    { member: id },
+    `${id} was removed from the cluster, because its pod was removed by a scale-down`,
+  );
 }
 
 /** The API server omits a number that is 0. */
@@ -139,7 +144,7 @@ export async function readReplicas({
   // It was deleted, and may be created again on the same volumes.
   if (response.statusCode === 404) return 0;
   throw new Error(
-    `the API server of Kubernetes answered ${response.statusCode ?? 0}; the service account of this pod must be allowed to get statefulsets/scale of ${statefulSet}`,
+    `the Kubernetes API server returned ${response.statusCode ?? 0}; this pod's service account must be allowed to get statefulsets/scale for ${statefulSet}`,
   );
 }
 

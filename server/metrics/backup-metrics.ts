@@ -17,7 +17,7 @@ export function backupMetrics(registry: Registry, backups: () => Backups | undef
   );
   gauge(
     'kv_backup_age_seconds',
-    'Age of the newest full backup; 0 while nothing has changed since',
+    'Age of the newest full backup; 0 if nothing has changed since then',
     (source) => source.fullBackupAgeMs / 1000,
   );
   gauge(
@@ -27,7 +27,7 @@ export function backupMetrics(registry: Registry, backups: () => Backups | undef
   );
   gauge(
     'kv_backup_backlog_bytes',
-    'Size of the log that waits for the backup target',
+    'Size of the log entries waiting to be sent to the backup target',
     (source) => source.report(false).status.backlogBytes,
   );
   gauge(
@@ -38,7 +38,7 @@ export function backupMetrics(registry: Registry, backups: () => Backups | undef
   addCounter(
     registry,
     'kv_backup_failures_total',
-    'Failed attempts of this node, as the leader, to read or write the backup target',
+    'Failed attempts to read or write the backup target while this node was the leader',
     () => backups()?.failures,
   );
 }

@@ -43,9 +43,9 @@ const SERVER_STREAMS = new Set(['Snapshot', 'Observe', 'RangeStream']);
 const CALL_TOTALS = [
   ['etcd_mvcc_range_total', 'Ranges', ['Range', 'RangeStream']],
   ['etcd_mvcc_txn_total', 'Transactions', ['Txn']],
-  ['etcd_debugging_lease_granted_total', 'Grants of leases', ['LeaseGrant']],
-  ['etcd_debugging_lease_revoked_total', 'Revocations of leases', ['LeaseRevoke']],
-  ['etcd_server_learner_promote_successes', 'Promotions of learners', ['MemberPromote']],
+  ['etcd_debugging_lease_granted_total', 'Lease grants', ['LeaseGrant']],
+  ['etcd_debugging_lease_revoked_total', 'Lease revocations', ['LeaseRevoke']],
+  ['etcd_server_learner_promote_successes', 'Learner promotions', ['MemberPromote']],
 ] as const;
 
 /** Sources that are read at each scrape. */
@@ -88,27 +88,27 @@ export class EtcdMetrics {
     const registers = [this.#registry];
     this.#durations = new Histogram({
       name: 'grpc_server_handling_seconds',
-      help: 'Time from the start of a call to its end',
+      help: 'Call duration',
       labelNames: CALL_LABELS,
       buckets: DURATION_BUCKETS,
       registers,
     });
     this.#roundTrips = new Histogram({
       name: 'etcd_network_peer_round_trip_time_seconds',
-      help: 'Time from a heartbeat of this leader to its answer',
+      help: "Round-trip time of this leader's heartbeats",
       labelNames: ['To'],
       buckets: DURATION_BUCKETS,
       registers,
     });
     this.#peerFailures = new Counter({
       name: 'etcd_network_peer_sent_failures_total',
-      help: 'Calls to another node that got no answer',
+      help: 'Calls to other nodes that got no response',
       labelNames: ['To'],
       registers,
     });
     this.#heartbeatFailures = new Counter({
       name: 'etcd_server_heartbeat_send_failures_total',
-      help: 'Heartbeats of this leader that got no answer',
+      help: 'Heartbeats from this leader that got no response',
       registers,
     });
     callCounters(this.#registry, this.#calls);
@@ -167,13 +167,13 @@ interface CallCounts {
 }
 
 function callCounters(registry: Registry, calls: ReadonlyMap<string, CallCounts>): void {
-  addLabelledCounter(registry, 'grpc_server_started_total', 'Calls that have begun', CALL_LABELS, () =>
+  addLabelledCounter(registry, 'grpc_server_started_total', 'Calls started', CALL_LABELS, () =>
     [...calls.values()].map(({ labels, started }) => [labels, started]),
   );
   addLabelledCounter(
     registry,
     'grpc_server_handled_total',
-    'Calls that have ended',
+    'Calls completed',
     [...CALL_LABELS, 'grpc_code'],
     () =>
       [...calls.values()].flatMap(({ labels, handled }) =>
@@ -183,7 +183,7 @@ function callCounters(registry: Registry, calls: ReadonlyMap<string, CallCounts>
   addLabelledCounter(
     registry,
     'etcd_server_proposals_failed_total',
-    'Writes and transactions that ended with Unavailable',
+    'Writes and transactions that failed with Unavailable',
     [],
     () =>
       [...calls.values()]
@@ -196,10 +196,10 @@ function callTotals(registry: Registry, calls: ReadonlyMap<string, CallCounts>):
   const countsOf = (methods: readonly string[]): readonly CallCounts[] =>
     [...calls.values()].filter(({ labels }) => methods.includes(labels.grpc_method));
   for (const [name, what, methods] of CALL_TOTALS)
-    addLabelledCounter(registry, name, `${what} that clients of this node have requested`, [], () =>
+    addLabelledCounter(registry, name, `${what} requested by this node's clients`, [], () =>
       countsOf(methods).map(({ handled }) => [{}, handled.get('OK') ?? 0]),
     );
-  addGauge(registry, 'etcd_debugging_mvcc_watch_stream_total', 'Open streams of watches', () => {
+  addGauge(registry, 'etcd_debugging_mvcc_watch_stream_total', 'Open watch streams', () => {
     const [counts] = countsOf(['Watch']);
     return counts === undefined
       ? 0
@@ -209,27 +209,32 @@ function callTotals(registry: Registry, calls: ReadonlyMap<string, CallCounts>):
 
 function identityGauges(registry: Registry, { memberId }: EtcdMetricSources): void {
   for (const [name, help, label, value] of [
-    ['etcd_server_version', 'The release of etcd whose API this is', 'server_version', ETCD_VERSION],
+    [
+      'etcd_server_version',
+      'The etcd version whose API this node implements',
+      'server_version',
+      ETCD_VERSION,
+    ],
     [
       'etcd_cluster_version',
-      'The release of etcd, without its patch level',
+      'The etcd version, without its patch level',
       'cluster_version',
       ETCD_MINOR_VERSION,
     ],
-    ['etcd_server_id', 'The id of this member, in hex', 'server_id', memberId.toString(16)],
+    ['etcd_server_id', "This member's id, in hex", 'server_id', memberId.toString(16)],
   ] as const)
     new Gauge({ name, help, labelNames: [label], registers: [registry] }).labels(value).set(1);
 }
 
 function trafficCounters(registry: Registry, clientTraffic: Traffic): void {
   for (const [name, others, traffic] of [
-    ['client_grpc', 'clients of the etcd API', clientTraffic],
+    ['client_grpc', 'etcd API clients', clientTraffic],
     ['peer', 'other nodes', PEER_TRAFFIC],
   ] as const) {
-    addCounter(registry, `etcd_network_${name}_received_bytes_total`, `Bytes from ${others}`, () =>
+    addCounter(registry, `etcd_network_${name}_received_bytes_total`, `Bytes received from ${others}`, () =>
       traffic.total('bytesRead'),
     );
-    addCounter(registry, `etcd_network_${name}_sent_bytes_total`, `Bytes to ${others}`, () =>
+    addCounter(registry, `etcd_network_${name}_sent_bytes_total`, `Bytes sent to ${others}`, () =>
       traffic.total('bytesWritten'),
     );
   }
@@ -238,15 +243,23 @@ function trafficCounters(registry: Registry, clientTraffic: Traffic): void {
 function nodeGauges(registry: Registry, sources: EtcdMetricSources): void {
   const { isLeader, isLearner, space } = sources;
   const gauge = addGauge.bind(undefined, registry);
-  gauge('etcd_server_is_leader', '1 if this node leads', () => Number(isLeader()));
-  gauge('etcd_server_is_learner', '1 if this node has no vote', () => Number(isLearner()));
+  gauge('etcd_server_is_leader', '1 if this node is the leader', () => Number(isLeader()));
+  gauge('etcd_server_is_learner', '1 if this node is a learner', () => Number(isLearner()));
   gauge('etcd_debugging_mvcc_current_revision', 'The newest revision', sources.revision);
-  gauge('etcd_debugging_mvcc_compact_revision', 'The first revision of the history', sources.compactRevision);
-  gauge('etcd_debugging_auth_revision', 'The revision of the newest user or role', sources.authRevision);
+  gauge(
+    'etcd_debugging_mvcc_compact_revision',
+    'The oldest revision in the history',
+    sources.compactRevision,
+  );
+  gauge(
+    'etcd_debugging_auth_revision',
+    'The revision of the latest user or role change',
+    sources.authRevision,
+  );
   gauge('etcd_mvcc_db_total_size_in_bytes', 'Size of the data', () => space()?.usedBytes);
   gauge(
     'etcd_mvcc_db_total_size_in_use_in_bytes',
-    'Size of the data, since there is nothing to defragment',
+    'Size of the data in use; equal to the total size, because there is nothing to defragment',
     () => space()?.usedBytes,
   );
   gauge('etcd_server_quota_backend_bytes', 'The size at which writes are refused', () => space()?.maxBytes);

@@ -27,7 +27,7 @@ export function httpMetrics(registry: Registry): RequestRecorder {
   const pendingCounts: PendingCount[] = [];
   const requests = new Counter({
     name: 'kv_http_requests_total',
-    help: 'Requests answered, by route, method and status; a watch counts when its stream begins',
+    help: 'Requests handled, by route, method and status; a watch is counted when its stream starts',
     labelNames: ['method', 'route', 'status'],
     registers,
     collect() {
@@ -39,7 +39,7 @@ export function httpMetrics(registry: Registry): RequestRecorder {
   });
   const durations = new Histogram({
     name: 'kv_http_request_duration_seconds',
-    help: 'Time from the headers of a request to its answer, or to the start of the stream of a watch',
+    help: "Time from receiving a request's headers to its response, or to the start of a watch stream",
     labelNames: ['method', 'route'],
     buckets: DURATION_BUCKETS,
     registers,

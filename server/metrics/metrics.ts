@@ -49,7 +49,7 @@ export function createMetrics(sources: Sources) {
   let alarms: () => Promise<readonly Alarm[]> = () => Promise.resolve([]);
   new Gauge({
     name: 'kv_alarm',
-    help: '1 for each alarm of the cluster, as this node sees it: GET /cluster/alarms says what to do',
+    help: '1 for each active cluster alarm, as seen by this node; GET /cluster/alarms has the remedies',
     labelNames: ['type', 'level', 'node'],
     registers: [registry],
     async collect() {

@@ -40,7 +40,7 @@ export function raftStatusMetrics(registry: Registry) {
   for (const result of ['begun', 'won']) elections.inc({ result }, 0);
   const changes = new Counter({
     name: 'kv_raft_leader_changes_total',
-    help: 'Changes of the leader that this node has seen',
+    help: 'Leader changes seen by this node',
     registers,
   });
   let lastLeader: string | undefined;
@@ -55,10 +55,14 @@ export function raftStatusMetrics(registry: Registry) {
 
 function watchMetrics(gauge: Register, total: Register, { watches }: NodeSources): void {
   gauge('kv_watches', 'Open watches', () => watches?.()?.watches);
-  gauge('kv_watches_lagging', 'Watches that read the history to catch up', () => watches?.()?.lagging);
-  gauge('kv_watch_backlog_bytes', 'Events that are queued for watches', () => watches?.()?.backlogBytes);
-  total('kv_watch_events_total', 'Events that watches have read', () => watches?.()?.events);
-  total('kv_watch_evictions_total', 'Queues that slow watches have lost', () => watches?.()?.evictions);
+  gauge('kv_watches_lagging', 'Watches that are catching up from the history', () => watches?.()?.lagging);
+  gauge('kv_watch_backlog_bytes', 'Size of the events queued for watches', () => watches?.()?.backlogBytes);
+  total('kv_watch_events_total', 'Events read by watches', () => watches?.()?.events);
+  total(
+    'kv_watch_evictions_total',
+    "Times that a slow watch's event queue was dropped",
+    () => watches?.()?.evictions,
+  );
 }
 
 type Register = (name: string, help: string, read: () => number | undefined) => unknown;
@@ -71,20 +75,24 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
   watchMetrics(gauge, total, sources);
   gauge('kv_raft_term', 'The current term', () => node()?.state.term);
   gauge('kv_raft_has_leader', '1 while a leader is known', () => (node()?.raftStatus.leader ? 1 : 0));
-  gauge('kv_raft_commit_index', 'The last entry known to be committed', () => node()?.state.log.commit);
-  gauge('kv_raft_applied_index', 'The last entry that the state reflects', () => node()?.appliedIndex);
-  gauge('kv_raft_last_index', 'The last entry of the log', () => node()?.state.log.lastIndex);
-  gauge('kv_raft_first_index', 'The first entry of the log', () => node()?.state.log.firstIndex);
-  gauge('kv_raft_pending_proposals', 'Proposals that wait to be applied', () => node()?.pendingProposals);
+  gauge(
+    'kv_raft_commit_index',
+    'Index of the last entry known to be committed',
+    () => node()?.state.log.commit,
+  );
+  gauge('kv_raft_applied_index', 'Index of the last entry applied to the state', () => node()?.appliedIndex);
+  gauge('kv_raft_last_index', 'Index of the last log entry', () => node()?.state.log.lastIndex);
+  gauge('kv_raft_first_index', 'Index of the first log entry', () => node()?.state.log.firstIndex);
+  gauge('kv_raft_pending_proposals', 'Proposals waiting to be applied', () => node()?.pendingProposals);
   gauge(
     'kv_raft_waiting_reads',
-    'Reads and forwarded writes that wait for an entry to be applied here',
+    'Reads and forwarded writes waiting for this node to apply an entry',
     () => node()?.waitingReads,
   );
   gauge('kv_keys', 'Keys in the store', () => node()?.keyCount);
   gauge(
     'kv_unpurged_keys',
-    'Keys of large deletes whose rows are still to be removed',
+    'Keys from large deletes whose rows have not been removed yet',
     () => node()?.store.stats().unpurgedKeys ?? 0,
   );
   total(
@@ -98,21 +106,21 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
   gauge('kv_snapshot_newest_bytes', 'Size of the newest snapshot', () => snapshots().at(-1)?.bytes);
   gauge(
     'kv_snapshot_newest_index',
-    'The last entry that the newest snapshot covers',
+    'Index of the last entry in the newest snapshot',
     () => snapshots().at(-1)?.position.index,
   );
-  gauge('kv_log_files', 'Files of the log', () => log().files);
+  gauge('kv_log_files', 'Number of log files', () => log().files);
   gauge('kv_log_disk_bytes', 'Size of the log files', () => log().bytes);
   addGauge(
     registry,
     'kv_disk_free_bytes',
-    'Free space on the disk of the data, where limits.freeBytes is set',
+    'Free space on the data disk; reported if limits.freeBytes is set',
     () => space()?.freeBytes ?? undefined,
   );
   addGauge(
     registry,
     'kv_data_bytes',
-    'Bytes of all keys, values and kept changes, where limits.dataBytes is set',
+    'Bytes of all keys, values and kept changes; reported if limits.dataBytes is set',
     () => space()?.dataBytes ?? undefined,
   );
   for (const [name, help, field] of HISTORY_GAUGES) gauge(name, help, () => sources.history?.()?.[field]);
@@ -121,16 +129,16 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
 
 const APPLIED_TOTALS = [
   ['kv_commands_applied_total', 'Commands that this node has applied', 'commands'],
-  ['kv_key_puts_total', 'Writes of keys that this node has applied', 'puts'],
-  ['kv_key_put_bytes_total', 'Bytes of the keys and values of applied writes', 'putBytes'],
-  ['kv_key_deletes_total', 'Keys that this node has deleted, also when they expired', 'deletes'],
+  ['kv_key_puts_total', 'Key writes that this node has applied', 'puts'],
+  ['kv_key_put_bytes_total', 'Total size of the keys and values in applied writes', 'putBytes'],
+  ['kv_key_deletes_total', 'Keys that this node has deleted, including expired keys', 'deletes'],
 ] as const;
 
 const HISTORY_GAUGES = [
-  ['kv_history_oldest_revision', 'The first revision whose changes this node has', 'oldestRevision'],
+  ['kv_history_oldest_revision', 'The oldest revision whose changes this node still has', 'oldestRevision'],
   ['kv_history_revisions', 'Revisions with changes in the history', 'revisions'],
   ['kv_history_bytes', 'Size of the history', 'bytes'],
-  ['kv_history_max_bytes', 'The size beyond which the history is cut, whatever its age', 'bytesMax'],
+  ['kv_history_max_bytes', 'The size above which the history is trimmed, regardless of its age', 'bytesMax'],
 ] as const;
 
 function labelledMetrics(registry: Registry, { node, engine, space }: NodeSources): void {
@@ -143,20 +151,20 @@ function labelledMetrics(registry: Registry, { node, engine, space }: NodeSource
       const followers = [...state.current.progress].filter(([peer]) => peer !== state.id);
       return followers.map(([peer, progress]) => [{ peer }, read(progress, state)]);
     });
-  gauge('kv_raft_role', '1 for the role that this node has, 0 for the others', ['role'], () =>
+  gauge('kv_raft_role', "1 for this node's current role, 0 for the other roles", ['role'], () =>
     ROLES.map((role) => [{ role }, node()?.state.current.role === role ? 1 : 0]),
   );
   gauge('kv_space_short', '1 if the node is out of this kind of space: disk or quota', ['of'], () =>
     ['disk', 'quota'].map((of) => [{ of }, space()?.shortOf === of ? 1 : 0]),
   );
-  gauge('kv_engine_property', 'Properties of the storage engine', ['database', 'property'], () =>
+  gauge('kv_engine_property', 'Storage engine properties', ['database', 'property'], () =>
     engine()
       .flatMap(Object.entries<number>)
       .map(([property, value]) => [{ database: 'state', property }, value]),
   );
   follower(
     'kv_raft_follower_lag_entries',
-    'Entries that a follower is behind its leader',
+    'How many entries a follower is behind the leader',
     (of, { log }) => log.lastIndex - of.match,
   );
   follower('kv_raft_follower_inflight_appends', 'Appends not acknowledged yet', (of) => of.inflightAppends);
@@ -167,7 +175,7 @@ function labelledMetrics(registry: Registry, { node, engine, space }: NodeSource
   );
   follower(
     'kv_raft_follower_last_contact_seconds',
-    'Time since the last message of a follower',
+    'Time since the last message from a follower',
     (of, { now }) => ((now - of.contactTick) * TICK_MS) / 1000,
   );
 }

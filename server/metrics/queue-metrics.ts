@@ -25,12 +25,12 @@ interface QueueMetric {
 const GAUGES: readonly QueueMetric[] = [
   {
     name: 'kv_queue_oldest_job_age_seconds',
-    help: 'For how long the first job of a queue has been waiting; 0 if none waits',
+    help: "How long a queue's first job has been waiting; 0 if no job is waiting",
     pick: ({ oldestAgeMs }) => (oldestAgeMs ?? 0) / 1000,
   },
   {
     name: 'kv_queue_workers',
-    help: 'Workers that have lately asked for jobs',
+    help: 'Workers that have recently asked for jobs',
     pick: ({ workers }) => workers,
   },
   {
@@ -43,12 +43,12 @@ const GAUGES: readonly QueueMetric[] = [
 const COUNTERS: readonly QueueMetric[] = [
   {
     name: 'kv_queue_completed_jobs_total',
-    help: 'Jobs completed in the life of a queue; a new leader goes on from the same number',
+    help: 'Jobs completed since the queue was created; the count continues after a leader change',
     pick: ({ completed }) => completed,
   },
   {
     name: 'kv_queue_failed_attempts_total',
-    help: 'Attempts that have failed in the life of a queue, whether or not their jobs were retried',
+    help: 'Failed attempts since the queue was created, whether or not the jobs were retried',
     pick: ({ failed }) => failed,
   },
 ];
@@ -114,7 +114,7 @@ export function queueMetrics(registry: Registry, source: QueueSource): void {
   for (const metric of COUNTERS) new Counter(configure(metric));
   new Gauge({
     name: 'kv_queue_series_truncated',
-    help: '1 if there are further queues, which have no series',
+    help: '1 if there are more queues than these metrics report',
     registers,
     async collect() {
       this.set(Number((await read()).more));

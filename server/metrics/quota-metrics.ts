@@ -20,7 +20,7 @@ export interface QuotaSources {
 export function quotaMetrics(registry: Registry, { quotas, refusals }: QuotaSources): void {
   new Gauge({
     name: QUOTA_USE_METRIC,
-    help: `The used share of the quota of a prefix, by keys or by bytes, whichever is higher; on the leader, for the ${QUOTA_SERIES_MAX} fullest`,
+    help: `Fraction of a prefix's quota in use, by keys or by bytes, whichever is higher; the leader reports the ${QUOTA_SERIES_MAX} fullest quotas`,
     labelNames: ['prefix'],
     registers: [registry],
     async collect() {
@@ -33,7 +33,7 @@ export function quotaMetrics(registry: Registry, { quotas, refusals }: QuotaSour
   addLabelledCounter(
     registry,
     'kv_space_refused_writes_total',
-    'Writes that this node, as the leader, had no room for, by what was full: disk, quota (limits.dataBytes) or prefix (the quota of one)',
+    "Writes that this node refused for lack of space while it was the leader, by what was full: disk, quota (limits.dataBytes) or prefix (a prefix's quota)",
     ['of'],
     () => Object.entries(refusals?.() ?? {}).map(([of, count]) => [{ of }, count]),
   );

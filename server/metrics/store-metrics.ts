@@ -11,7 +11,7 @@ export function storeMetrics(registry: Registry) {
   const registers = [registry];
   const syncs = new Histogram({
     name: 'kv_log_sync_duration_seconds',
-    help: 'One batch of entries, term and vote written to the log, fsync included',
+    help: 'Time to write one batch of entries, term and vote to the log, including fsync',
     buckets: BUCKETS,
     registers,
   });
@@ -27,7 +27,7 @@ export function storeMetrics(registry: Registry) {
   });
   const applies = new Histogram({
     name: 'kv_apply_duration_seconds',
-    help: 'One batch of applied entries written to the state',
+    help: 'Time to write one batch of applied entries to the state',
     buckets: BUCKETS,
     registers,
   });

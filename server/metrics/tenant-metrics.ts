@@ -13,15 +13,19 @@ const COUNTERS: readonly (readonly [name: string, help: string, pick: (total: Te
     `Keys and jobs that a tenant has read or written on this node; for the ${TENANT_SERIES_MAX} busiest tenants`,
     ({ operations }) => operations,
   ],
-  ['kv_tenant_bytes_total', 'The size of those keys and values', ({ bytes }) => bytes],
+  [
+    'kv_tenant_bytes_total',
+    'Size of the keys and values that a tenant has read or written',
+    ({ bytes }) => bytes,
+  ],
   [
     'kv_tenant_wait_seconds_total',
-    'How long the calls of a tenant have waited for their turn or for a limit',
+    "Time that a tenant's calls have spent queued or throttled",
     ({ waitedMs }) => waitedMs / 1000,
   ],
   [
     'kv_tenant_refused_total',
-    'Calls of a tenant that were refused by a limit, or got no turn in time',
+    "A tenant's calls that were refused by a limit or timed out in the queue",
     ({ refused }) => refused,
   ],
 ];

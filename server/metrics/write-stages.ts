@@ -23,7 +23,7 @@ const ABANDON_AFTER_MS = 5000;
 export function writeStages(registry: Registry, nowMs: () => number): WriteStages {
   const histogram = new Histogram({
     name: 'kv_write_stage_seconds',
-    help: 'Stages of writes on their leader, sampled one write at a time',
+    help: 'Duration of each stage of a write on the leader, sampled one write at a time',
     labelNames: ['stage'],
     buckets: BUCKETS,
     registers: [registry],

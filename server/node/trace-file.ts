@@ -20,7 +20,7 @@ export function fileTrace({ source, raft }: Config, nodeIds: NodeId[]): Trace | 
     appendFileSync(traceFile, '');
   } catch (error) {
     throw new ConfigError([
-      `${source}: raft.traceFile: can't be written (${messageOf(error)}); give a file in an existing directory, or "" for none`,
+      `${source}: raft.traceFile: can't be written (${messageOf(error)}); use a file in an existing directory, or "" to disable tracing`,
     ]);
   }
   // A single write at the end of the file, so that lines of several processes do not mix.

@@ -34,7 +34,7 @@ export function* peerSecretAlarms(facts: {
       type: 'peer-secret-differs',
       level: PREVIOUS_SECRET_MS - first.graceLeftMs > CRITICAL_AFTER_MS ? 'critical' : 'warning',
       node: id,
-      message: `${id} does not have the new auth.peerSecret of ${first.id}. They lose contact in ${Math.ceil(first.graceLeftMs / 60_000)} min, or when ${first.id} restarts.`,
-      remedy: `Give ${id} the same secret and send it SIGHUP, or restart it if the secret comes from its environment.`,
+      message: `${id} does not have the new auth.peerSecret of ${first.id}. They will lose contact in ${Math.ceil(first.graceLeftMs / 60_000)} min, or when ${first.id} restarts.`,
+      remedy: `Set the same secret on ${id} and send it SIGHUP, or restart it if the secret comes from its environment.`,
     };
 }

@@ -178,7 +178,7 @@ export class PeerLink {
     if (this.#reported.size > 0)
       this.#options.logger.info(
         { event: 'peer-found', peer: this.#id, remote: channel.remote },
-        `${this.#id} can be reached again`,
+        `${this.#id} is reachable again`,
       );
     this.#reported.clear();
     this.#refusal = undefined;
@@ -208,7 +208,7 @@ export class PeerLink {
     // The peer's disk was replaced meanwhile: messages of the old one must not count for the new
     // one.
     if (roster.peerIncarnation(to.id) !== to.incarnation) {
-      channel.close(`${to.id} is another member now`);
+      channel.close(`${to.id} was replaced by a different member with the same id`);
       return;
     }
     const { fields, attached } = encodeRequest(message);
@@ -245,7 +245,7 @@ export class PeerLink {
     try {
       response = decodeResponse(type, result, { from: id, to: from });
     } catch (error) {
-      logger.debug({ peer: id, err: error, type }, 'an answer was not understood');
+      logger.debug({ peer: id, err: error, type }, 'received an invalid response');
       return;
     }
     // The answer of a disk that was replaced meanwhile must not count for the new one.

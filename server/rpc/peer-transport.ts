@@ -59,7 +59,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
   function dispatch(message: Message): void {
     const { to, type } = message;
     if (isResponse(message)) {
-      if (!calls.answer(message)) logger.debug({ to, type }, 'an answer came too late');
+      if (!calls.answer(message)) logger.debug({ to, type }, 'a response arrived too late');
       return;
     }
     const link = linkTo(to);
@@ -80,7 +80,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     dialer: (peer) => prepareDial(closed ? [] : addressesOf(peer)),
     refusal() {
       for (const [id, { refusal }] of links)
-        if (refusal !== undefined) return `${id} refuses this node: "${refusal}"`;
+        if (refusal !== undefined) return `${id} rejected this node: "${refusal}"`;
       return undefined;
     },
     close() {

@@ -63,7 +63,10 @@ export class RpcMonitor {
     if (reason === undefined || contactTick === undefined) {
       this.#failures.delete(id);
       if (reason === undefined && wasConfirmed)
-        this.#logger.info({ event: 'rpc-reachable', peer: id }, `${id} answers at its RPC address again`);
+        this.#logger.info(
+          { event: 'rpc-reachable', peer: id },
+          `${id} is reachable at its RPC address again`,
+        );
       return;
     }
     // A new leader counts its election as a contact with every member.
@@ -73,7 +76,7 @@ export class RpcMonitor {
     if (count === FAILURES_MIN)
       this.#logger.warn(
         { event: 'rpc-unreachable', peer: id, reason },
-        `${id} runs, but can't be reached at its RPC address: check its rpcAddr, and the firewall`,
+        `${id} is running but can't be reached at its RPC address: check its rpcAddr and the firewall`,
       );
   }
 }

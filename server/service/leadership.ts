@@ -52,12 +52,12 @@ export class Leadership {
     const leader = this.known;
     if (leader === undefined || this.#options.isUnreachable?.(leader) !== true) return undefined;
     const address = memberOf(this.#node.configuration, leader)?.rpc ?? '';
-    return `this node can't reach its leader ${leader} at the RPC address ${address}; check rpcAddr of ${leader}, and the firewall`;
+    return `this node can't reach its leader ${leader} at the RPC address ${address}; check rpcAddr on ${leader} and the firewall`;
   }
 
   /** The error of a request that this node has tried to hand to a leader until its deadline. */
   notTaken(what: 'write' | 'change'): ServiceError {
-    return noLeader(this.explainUnreachable() ?? `no leader took the ${what} in time`);
+    return noLeader(this.explainUnreachable() ?? `no leader accepted the ${what} in time`);
   }
 
   /** After a refusal: waits for a change of the leader, for a moment at most. */

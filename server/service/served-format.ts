@@ -30,9 +30,9 @@ export async function waitForServedFormat(
 }
 
 export function describeUnservedFormat({ stateFormat, state }: Node): string {
-  const what = `the state of this node has format ${stateFormat}, and is served from format ${OLDEST_SERVED_FORMAT} on`;
+  const what = `this node's state has format ${stateFormat}, but serving requests requires format ${OLDEST_SERVED_FORMAT} or later`;
   const isCatchingUp = state.current.role === 'leader' || state.log.applied < state.log.commit;
   return isCatchingUp
-    ? `${what}: the node is still applying the log, with the upgrade`
-    : `${what}: it waits for the leader's upgrade, for which a leader of 0.6.0 needs every member up and on 0.6.0 or later`;
+    ? `${what}: the node is still applying the log, which includes the upgrade`
+    : `${what}: the node is waiting for the leader to upgrade the state; a leader on 0.6.0 only does that once every member is up and on 0.6.0 or later`;
 }

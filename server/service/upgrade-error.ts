@@ -13,7 +13,7 @@ type MemberFormat = Pick<MemberStatus, 'id' | 'reachable' | 'stateFormat'>;
 export function upgradePending(format: number, members: readonly MemberFormat[]): ServiceError {
   const reasons = pendingMembers(format, members);
   const what = reasons.length === 0 ? 'the upgrade is in progress' : reasons.join('; ');
-  return new ServiceError('upgrade-pending', `every node has to support state format ${format}: ${what}`);
+  return new ServiceError('upgrade-pending', `every node must support state format ${format}: ${what}`);
 }
 
 /** Throws `upgrade-pending` while the state lacks the feature. */
@@ -34,7 +34,7 @@ export function pendingMembers(format: number, members: readonly MemberFormat[])
   );
   return [
     ...(older.length === 0 ? [] : [`${idsOf(older)}: upgrade to this release`]),
-    ...(unreachable.length === 0 ? [] : [`${idsOf(unreachable)}: no answer, start or remove it`]),
+    ...(unreachable.length === 0 ? [] : [`${idsOf(unreachable)}: not responding, start or remove it`]),
   ];
 }
 

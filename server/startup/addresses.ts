@@ -48,7 +48,7 @@ export class ListenError extends Error {
 /** The error for a member of several nodes that is started without a port for the others. */
 export function missingAddresses({ source, raft }: Config): ListenError {
   return new ListenError(
-    `${source}: ${raft.dataDir} belongs to a cluster of several nodes, which can't reach a node without addresses; give it cluster.peers, or rpcAddr and raft.bindAddr`,
+    `${source}: ${raft.dataDir} belongs to a multi-node cluster, but this node has no addresses for the other nodes to reach; set cluster.peers, or rpcAddr and raft.bindAddr`,
   );
 }
 

@@ -59,7 +59,7 @@ export class Settings {
     if (credentials.peerSecret !== previousSecret && secretsOf(this.credentials).length > 1)
       this.#logger.info(
         { until: new Date(Date.now() + PREVIOUS_SECRET_MS) },
-        `${previousSecret === undefined ? 'nodes without auth.peerSecret are accepted' : 'the previous auth.peerSecret is accepted as well'} until then: send SIGHUP to the other nodes, too`,
+        `${previousSecret === undefined ? 'nodes without auth.peerSecret are accepted' : 'the previous auth.peerSecret is still accepted'} for a limited time (see "until"): send SIGHUP to the other nodes too`,
       );
     if (needsRestart.length > 0)
       this.#logger.warn(
@@ -73,13 +73,13 @@ export class Settings {
     const fields = { event: 'settings-changed', changed };
     const kept = fixed.filter(({ setting }) => RELOADABLE.test(setting));
     if (kept.length === 0) {
-      this.#logger.info(fields, 'the configuration is reloaded, including the TLS files');
+      this.#logger.info(fields, 'the configuration was reloaded, including the TLS files');
       return;
     }
     const list = kept.map(({ setting, variable }) => `${setting} (${variable})`).join(', ');
     this.#logger.warn(
       { ...fields, keys: kept.map(({ setting }) => setting) },
-      `${list}: not read anew, since a process keeps the environment that it was started with; to change that, restart the node. The rest of the configuration is reloaded`,
+      `${list}: not reloaded, because environment variables only change on restart; restart the node to change them. The rest of the configuration was reloaded`,
     );
   }
 
@@ -99,13 +99,15 @@ export class Settings {
       } catch (error) {
         const why = errorLines(error).join('; ');
         if (!isRepeated)
-          this.#logger.error(`this node keeps its certificate, although the files differ: ${why}`);
+          this.#logger.error(
+            `the TLS files have changed, but this node is keeping its current certificate: ${why}`,
+          );
         return false;
       }
       onRenewed();
       this.#logger.info(
         { event: 'settings-changed', changed: ['tls'] },
-        'the TLS files have changed, and are reloaded',
+        'the TLS files have changed and were reloaded',
       );
       this.#checkCertificate();
       return true;
@@ -115,10 +117,10 @@ export class Settings {
   /** Nobody has said that the files are complete, so they must not be worse than those in use. */
   #refuseWorse(next: NodeTls): void {
     if ([next.cert, next.ca, next.clientCa].some((pem) => pem !== undefined && isCutOff(pem)))
-      throw new Error('a file of tls ends within a certificate');
+      throw new Error('a TLS file ends in the middle of a certificate');
     const [{ validFrom, validTo } = { validFrom: '', validTo: '' }] = certificatesIn(next.cert);
     if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo))
-      throw new Error(`the new one is valid only from ${validFrom} to ${validTo}`);
+      throw new Error(`the new certificate is only valid from ${validFrom} to ${validTo}`);
     const faults = findCertificateFaults(next, this.#config);
     if (faults.length > findCertificateFaults(this.credentials.tls, this.#config).length)
       throw new Error(faults.map(({ text }) => text).join('; '));

@@ -128,7 +128,7 @@ async function logMembershipChange(
     info({ ...fields, ...answer }, 'a membership change was requested');
     return answer;
   } catch (error) {
-    info({ ...fields, refused: messageOf(error) }, 'a membership change was requested, and refused');
+    info({ ...fields, refused: messageOf(error) }, 'a membership change was requested and refused');
     throw error;
   }
 }

@@ -29,7 +29,7 @@ export function logRaftStatus(options: LogOptions, now: RaftStatus, before: Raft
   const members = configuration.members.map(({ id, voter }) => ({ id, voter }));
   logger.info(
     { event: 'members-changed', members, outgoing: configuration.outgoing },
-    `the members are ${members.map(({ id, voter }) => (voter ? id : `${id} (without a vote)`)).join(', ')}`,
+    `the members are ${members.map(({ id, voter }) => (voter ? id : `${id} (non-voting)`)).join(', ')}`,
   );
   const warning = (of: Configuration): string | undefined => peersWarning(options.config, of)?.text;
   const wasAlone = !hasOthers(options, before.configuration);
@@ -49,7 +49,7 @@ export function warnAboutPeers(options: LogOptions, configuration: Configuration
   if (configuredPeers(config).length > 0 || !hasOthers(options, configuration)) return;
   logger.warn(
     { members },
-    `${config.source} names no other member: if this node loses its disk while the others can't reach it, it starts a new, empty cluster; list the others in cluster.peers or cluster.join`,
+    `${config.source} lists no other members: if this node loses its disk while the others can't reach it, it will start a new, empty cluster; list the others in cluster.peers or cluster.join`,
   );
 }
 
@@ -58,7 +58,7 @@ export function logIfAlone(options: LogOptions, configuration: Configuration): v
   const { config, logger } = options;
   if (configuredPeers(config).length > 0 || hasOthers(options, configuration)) return;
   logger.info(
-    `${config.raft.nodeID} runs alone, as a single-node cluster: no other node has a copy of its data. For several nodes, list all of them in cluster.peers on each`,
+    `${config.raft.nodeID} is running as a single-node cluster: no other node has a copy of its data. To run several nodes, list all of them in cluster.peers on each node`,
   );
 }
 
@@ -116,8 +116,10 @@ function eventTypeOf(now: RaftStatus, before: RaftStatus): string {
 }
 
 function statusText({ role, leader, term }: RaftStatus): string {
-  if (role === 'leader') return `leads term ${term}`;
-  return leader === undefined ? `knows no leader in term ${term}` : `follows ${leader} in term ${term}`;
+  if (role === 'leader') return `is the leader in term ${term}`;
+  return leader === undefined
+    ? `has no known leader in term ${term}`
+    : `is following ${leader} in term ${term}`;
 }
 
 /** @param changed called in addition to logging */
@@ -134,8 +136,8 @@ export function nodeEvents(
     refused: (what) => logger.error({ what }, 'refused a message that violates the protocol'),
     unfit: (why) =>
       why === undefined
-        ? logger.info({ event: 'disk-recovered' }, 'the disk responds again')
-        : logger.warn({ event: 'disk-slow', why }, 'this node is unfit to lead'),
+        ? logger.info({ event: 'disk-recovered' }, 'the disk is responding again')
+        : logger.warn({ event: 'disk-slow', why }, 'this node is not healthy enough to be the leader'),
     invariantViolated: fatal,
   };
 }

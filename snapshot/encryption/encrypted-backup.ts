@@ -51,11 +51,11 @@ export async function decryptedBackup(
   if (id === undefined) return source;
   const key = keys?.all.find((given) => given.id === id);
   if (key === undefined) {
-    const remedy = 'storage.encryption must name the file that has it';
-    throw new SnapshotError('unsupported', `it is encrypted with the key ${id}; ${remedy}`);
+    const remedy = 'storage.encryption must point to the file that contains that key';
+    throw new SnapshotError('unsupported', `it is encrypted with key ${id}; ${remedy}`);
   }
   const file = openFile(header, key);
-  if (file === undefined) throw new SnapshotError('damaged', 'its header does not decrypt', { offset: 0 });
+  if (file === undefined) throw new SnapshotError('damaged', "its header can't be decrypted", { offset: 0 });
   return {
     bytes: plainBytesIn(source.bytes - DIGEST_BYTES),
     read: (offset, bytes) => readPlain(read, file, offset, bytes),

@@ -200,7 +200,7 @@ export class SnapshotSender {
       this.#reading = false;
       if (data instanceof SnapshotError) this.#end({ type: 'unreadable', error: data });
       else if (data.length < bytes) {
-        const error = new SnapshotError('damaged', `the snapshot ${file.id} has lost its end`);
+        const error = new SnapshotError('damaged', `snapshot ${file.id} is truncated`);
         this.#end({ type: 'unreadable', error });
       }
       // Send the chunk, unless the receiver asked for another offset during the read.

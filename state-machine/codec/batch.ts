@@ -54,7 +54,7 @@ function decodeBatch(cursor: Cursor): readonly LoggedCommand[] {
   const keys = new BatchKeys();
   while (cursor.remaining > 0) {
     const bytes = cursor.uint32();
-    if (bytes > cursor.remaining) throw new CommandFormatError('a batch ends within a write');
+    if (bytes > cursor.remaining) throw new CommandFormatError('a batch ends in the middle of a write');
     const encoded = cursor.bytes(bytes);
     if (encoded[1] === BATCH_OP) throw new CommandFormatError('a batch may only contain writes, not a batch');
     const write = readCommand(new Cursor(encoded, 0));

@@ -76,7 +76,7 @@ function* readResult(
   const row = largeResultRow(clientId, seq);
   yield* fetchRows(workingSet, [row]);
   const record = workingSet.get(row);
-  invariant(record !== undefined, 'a result of a session is missing');
+  invariant(record !== undefined, 'a session result is missing');
   return record;
 }
 
@@ -89,7 +89,7 @@ export function recordResult(
 ): void {
   const { clientId, seq } = tag;
   const session = workingSet.session(clientId);
-  invariant(session !== undefined, 'a session ended while its update was applied');
+  invariant(session !== undefined, 'a session ended while its update was being applied');
   const lowestPending = Math.max(session.lowestPending, tag.lowestPending);
   if (lowestPending > session.lowestPending)
     deleteBuckets(workingSet, clientId, session, resultBucketOf(lowestPending) - 1);

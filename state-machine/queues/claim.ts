@@ -54,7 +54,7 @@ export function* applyClaim(workingSet: WorkingSet, command: ClaimCommand): RowR
     else jobs.push(yield* readClaimed(queue, yield* start(queue, job, command)));
     if (runsAlone) break;
   }
-  invariant(jobs.length <= command.limit, 'a claim has taken more jobs than it asked for');
+  invariant(jobs.length <= command.limit, 'a claim returned more jobs than it asked for');
   addStarts(yield* queue.summary(), workingSet.logTimeMs, jobs.length);
   return { status: 'claimed', revision: workingSet.revision, more: (yield* countClaimable(queue)) > 0, jobs };
 }
@@ -157,7 +157,7 @@ function* measureValue(queue: Queue, job: StoredJob): RowReads<number | undefine
 }
 
 function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): RowReads<StoredJob> {
-  invariant(job.state === 'waiting', 'a job is claimed that is not waiting');
+  invariant(job.state === 'waiting', 'a job was claimed although it was not waiting');
   const active: StoredJob = {
     ...job,
     state: 'active',

@@ -63,7 +63,7 @@ function flagOptions(from: number, flags: readonly number[]): object {
 
 /** The two bytes of flags have room for so many. Beyond that, a job needs a further byte. */
 const RUN_OPTIONS_MAX = 7;
-invariant(RUN_OPTION_NAMES.length <= RUN_OPTIONS_MAX, 'the flags of a job have no room for all options');
+invariant(RUN_OPTION_NAMES.length <= RUN_OPTIONS_MAX, "a job's flags have no room for all options");
 
 type NewerOptions = Pick<JobInput, 'replace' | 'traceparent' | 'dedupe'>;
 

@@ -75,6 +75,6 @@ export class QueueBatch {
 }
 
 export function batchOf({ hooks }: WorkingSet): QueueBatch {
-  invariant(hooks instanceof QueueBatch, 'a working set lacks the hooks of the queues');
+  invariant(hooks instanceof QueueBatch, 'a working set is missing the queue hooks');
   return hooks;
 }

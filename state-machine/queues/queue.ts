@@ -130,7 +130,7 @@ export class Queue extends QueueKeys {
    * place in a group keeps it.
    */
   *appendAt(job: StoredJob, deadlineMs: number | undefined): RowReads<JobStatus> {
-    invariant(!hasEnded(job), 'a job that has ended joins its queue');
+    invariant(!hasEnded(job), 'a finished job was added to its queue');
     let sequence = job.group === undefined ? undefined : job.sequence;
     if (deadlineMs !== undefined && !hasPassed(deadlineMs, this.workingSet)) {
       // The deadline of an imported step may be on a stopwatch that this cluster has never used.
@@ -166,7 +166,7 @@ export class Queue extends QueueKeys {
 
   /** Puts a job back to where it was claimed from, which is usually the front. */
   putBack(job: StoredJob): RowReads<JobStatus> {
-    invariant(job.state === 'active', 'a job is put back that was not claimed');
+    invariant(job.state === 'active', 'an unclaimed job was put back in its queue');
     return this.save({ ...job, ...UNCLAIMED, state: 'waiting' });
   }
 
@@ -232,7 +232,7 @@ export class Queue extends QueueKeys {
 
   /** @param hasRoom whether this queue can keep the result */
   *complete(job: StoredJob, result: Uint8Array | undefined, hasRoom = true): RowReads<JobStatus> {
-    invariant(job.state === 'active', 'a job is completed that was not claimed');
+    invariant(job.state === 'active', 'an unclaimed job was completed');
     yield* this.#count('completed');
     noteChildEnd(this, job, 'completed', result);
     if (!hasRoom) return yield* this.#end({ ...job, resultDropped: true }, 'completed');
@@ -266,7 +266,7 @@ export class Queue extends QueueKeys {
   }
 
   *#end(job: StoredJob, state: 'completed' | 'cancelled'): RowReads<JobStatus> {
-    invariant(!hasEnded(job), 'a job ends twice');
+    invariant(!hasEnded(job), 'a job finished twice');
     noteEnd(this, { id: job.id, state });
     if (keepsResult(job)) {
       const cleared = {

@@ -63,7 +63,10 @@ async function runExclusively<T>(state: StateReads, read: () => Promise<T>): Pro
   const queue = queues.get(state) ?? { size: 0, last: Promise.resolve() };
   queues.set(state, queue);
   if (queue.size >= WAITING_MAX)
-    throw new ServiceError('overloaded', `${WAITING_MAX} reads wait for the history; try again later`);
+    throw new ServiceError(
+      'overloaded',
+      `${WAITING_MAX} reads are already waiting for the history; try again later`,
+    );
   const result = queue.last.then(read);
   queue.size += 1;
   queue.last = Promise.allSettled([result]).then(() => undefined);
@@ -93,7 +96,7 @@ async function readCompactedError(state: StateReads): Promise<ServiceError> {
       'this cluster did not keep the values of earlier revisions before version 0.3.0',
     );
   const oldestRevision = Math.max(lost, since) + 1;
-  const message = `values are kept from revision ${oldestRevision} on`;
+  const message = `values are only kept from revision ${oldestRevision} onward`;
   return new ServiceError('revision-compacted', message, { oldestRevision });
 }
 

@@ -69,7 +69,7 @@ export async function readHistory(state: StateReads, query: HistoryQuery): Promi
   }
   const events = changes.map(({ revision, n: number }, at) => {
     const change = values[at];
-    if (change === undefined) throw new Error('the history refers to a value that is gone');
+    if (change === undefined) throw new Error('the history refers to a missing value');
     return { change, revision, n: number, of: totals.get(revision) ?? number };
   });
   const last = entries.at(-1);

@@ -191,7 +191,7 @@ export async function readRecordsAt(
   const at = toEtcdRevision(moment);
   const [since] = await state.get([VERSIONS_SINCE_ROW]);
   if (at < decodeCount(since))
-    throw new ServiceError('revision-compacted', `revision ${moment.revision} is from before state format 5`);
+    throw new ServiceError('revision-compacted', `revision ${moment.revision} predates state format 5`);
   const records = await findRecords(state, rows, at);
   await checkKept(state, at);
   return records;
@@ -217,7 +217,7 @@ async function getAt(state: StateReads, keys: readonly string[], at: number): Pr
     const record = records[index];
     const entry = record && decodeEntry(key, record, blobs);
     if (entry !== undefined && 'missingBlob' in entry)
-      throw new Error('the history refers to a value that is gone');
+      throw new Error('the history refers to a missing value');
     return entry;
   });
 }
@@ -247,7 +247,7 @@ async function checkKept(state: StateReads, at: number): Promise<HistoryExtent> 
   const extent = await readExtent(state);
   if (at >= extent.oldestReadable || isCurrent(extent, at)) return extent;
   const oldestRevision = indexOfRevision(extent.oldestReadable);
-  const message = `values are kept from revision ${oldestRevision} on`;
+  const message = `values are only kept from revision ${oldestRevision} onward`;
   throw new ServiceError('revision-compacted', message, { oldestRevision });
 }
 

@@ -33,7 +33,7 @@ export async function waitForPruning(
     if (clock.nowMs() - progress.atMs >= stallMs)
       throw new ServiceError(
         'timeout',
-        'the history is compacted, but its deletion is paused; it continues by itself',
+        'the history was compacted, but deleting the old data has stalled; it will continue automatically',
       );
     await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve));
   }

@@ -83,6 +83,6 @@ async function findVisible(state: StateReads, query: LeasePageQuery): Promise<Fo
   const gte = after === undefined ? ATTACHED_ROWS.gte : attachedRows(after).lt;
   const more = await state.visitWhile({ ...ATTACHED_ROWS, gte }, visit);
   if (signal?.aborted === true)
-    throw new ServiceError('timeout', 'the client no longer waits for the leases');
+    throw new ServiceError('timeout', 'the client stopped waiting for the leases');
   return { found, more };
 }

@@ -52,7 +52,7 @@ export async function readJob(reader: Reader, { key, id }: JobQuery): Promise<Jo
   if (hasOlderKeys && record === undefined && value !== undefined)
     throw new ServiceError(
       'upgrade-pending',
-      'this job of an earlier release is not converted yet; try again',
+      'this job was created by an earlier release and has not been converted yet; try again',
     );
   const job = decodeFound(reader, id, record);
   return (

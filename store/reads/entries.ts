@@ -87,7 +87,7 @@ export async function retryOnMissingBlob<Result extends object>(
 ): Promise<Result> {
   let found = await read();
   for (const missed = new Set<Row>(); 'missingBlob' in found; found = await read()) {
-    if (missed.has(found.missingBlob)) throw new Error('a key refers to a value that is gone');
+    if (missed.has(found.missingBlob)) throw new Error('a key refers to a missing value');
     missed.add(found.missingBlob);
   }
   return found;

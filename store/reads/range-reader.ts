@@ -131,7 +131,7 @@ export class RangeReader {
   async #listAt(query: RangeQuery, at: Moment): Promise<ListResult> {
     const found = await this.#read({ query, at, isPlain: query.liveAt !== undefined });
     if (!('missingBlob' in found)) return found;
-    throw new ServiceError('revision-compacted', `a value of revision ${at.revision} is no longer kept`);
+    throw new ServiceError('revision-compacted', `a value at revision ${at.revision} is no longer kept`);
   }
 
   async #read(attempt: Attempt): Promise<ListResult | MissingBlob> {
@@ -253,7 +253,7 @@ export class RangeReader {
   #checkWanted(query: ListQuery): void {
     if (this.#store.isStopped) throw shuttingDown();
     if (this.#isAbandoned(query))
-      throw new ServiceError('timeout', 'the client no longer waits for the listing');
+      throw new ServiceError('timeout', 'the client stopped waiting for the listing');
   }
 }
 

@@ -67,7 +67,7 @@ export async function readTxnAt({ store, state }: Reader, txn: AnyTxn, at: Momen
   workingSet.setReadTime(store.now());
   const result = await execute(state, workingSet, txn, { at, needsEntry: () => false });
   if (result !== undefined) return result;
-  throw new ServiceError('revision-compacted', `a value of revision ${revision} is no longer kept`);
+  throw new ServiceError('revision-compacted', `a value at revision ${revision} is no longer kept`);
 }
 
 interface View {

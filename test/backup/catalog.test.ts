@@ -127,7 +127,7 @@ test('the archived log has each entry once, and ends at a hole or a damaged segm
   await putSegment(target, 8, 9);
   await putSegment(target, 11, 12);
   const afterHole = await putSegment(target, 15, 16);
-  const hole = { indexes: range(4, 12), error: `the revisions 13 to 14 are missing before ${afterHole}` };
+  const hole = { indexes: range(4, 12), error: `revisions 13 to 14 are missing before ${afterHole}` };
   t.deepEqual(await readIndexes(target, 3), hole);
   t.deepEqual(await readIndexes(target, 14), { indexes: [15, 16] });
   await target.put(overlapped, Buffer.from('damaged'));
@@ -145,7 +145,7 @@ test('the archived log never mixes two histories with the same indexes and terms
     const foreign = await putSegment(target, firstIndex, 8, 'of a copy');
     t.deepEqual(await readIndexes(target, 1), {
       indexes: range(2, 5),
-      error: `${foreign} continues another history than revision 5 before it`,
+      error: `${foreign} belongs to a different history than the preceding revision 5`,
     });
   }
 });

@@ -31,7 +31,7 @@ test('S3: an endpoint may have a path, but is told not to name the bucket', asyn
   await storeAndRead(t, openS3(t, s3));
   await storeAndRead(t, openS3(t, { endpoint: `${s3.endpoint}/` }));
   await t.throwsAsync(listAll(openS3(t, { endpoint: `${s3.endpoint}/bucket` }), 'log/'), {
-    message: /give the endpoint without the bucket$/,
+    message: /remove the bucket from the endpoint$/,
   });
 });
 
@@ -58,7 +58,7 @@ test('S3: requests share a tunnel through HTTPS_PROXY, and still check the certi
     message: /does not match certificate/,
   });
   const refused = openS3(t, s3, { ...env, HTTPS_PROXY: proxy.url.replace('p%40ss', 'hunter2') });
-  await t.throwsAsync(refused.get('a'), { message: /through the proxy [\d.:]+: the proxy answers 407$/ });
+  await t.throwsAsync(refused.get('a'), { message: /through the proxy [\d.:]+: the proxy returned 407$/ });
 });
 
 test('S3: an endpoint without TLS is reached through HTTP_PROXY', async (t) => {
@@ -95,8 +95,7 @@ test('S3: NO_PROXY takes domains, addresses, ports and subnets', (t) => {
     { seed: 54 },
   );
   t.throws(() => findProxy(new URL('https://s3.test'), { HTTPS_PROXY: 'socks5://me:hunter2@proxy.test' }), {
-    message:
-      'HTTPS_PROXY is not the URL of an HTTP proxy; write http://host:port, or add s3.test to NO_PROXY',
+    message: 'HTTPS_PROXY is not an HTTP proxy URL; use http://host:port, or add s3.test to NO_PROXY',
   });
 });
 

@@ -88,7 +88,9 @@ test('a segment of a later release is not called damaged', async (t) => {
   const stored = await encodeSegment(segmentWith([setEntry(1)]), undefined);
   stored['qkvlog\n'.length] = 2;
   stored.writeUInt32BE(crc32(stored.subarray(0, -4)), stored.length - 4);
-  await t.throwsAsync(decodeSegment('s', stored, undefined), { message: /format 2 of a later release/ });
+  await t.throwsAsync(decodeSegment('s', stored, undefined), {
+    message: /format 2, which needs a later release/,
+  });
 });
 
 test('the time of an entry is its stamp plus the latest offset of the wall clock', (t) => {

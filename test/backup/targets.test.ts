@@ -54,7 +54,7 @@ test('S3: what the settings leave open comes from the variables of AWS', async (
 test('S3: an endpoint that is more or less than a server is refused, and not shown', (t) => {
   for (const endpoint of ['127.0.0.1:1', 'http://me:hidden@127.0.0.1:1', 'http://127.0.0.1:1/?hidden']) {
     const { message } = t.throws(() => resolveAddress('s3://bucket', { ...UNSET, endpoint }, {}));
-    t.regex(message, /is not the URL of a server/);
+    t.regex(message, /is not a server URL/);
     t.notRegex(message, /hidden/);
   }
 });
@@ -81,7 +81,7 @@ async function openMock(t: ExecutionContext, listener: RequestListener): Promise
 
 test('S3: the page of another server is an error, not an empty archive', async (t) => {
   const target = await openMock(t, (_, response) => response.end('<html>Welcome</html>'));
-  await t.throwsAsync(listAll(target, 'log/'), { message: /is not one of S3; check the endpoint$/ });
+  await t.throwsAsync(listAll(target, 'log/'), { message: /is not an S3 response; check the endpoint$/ });
 });
 
 test('S3: an upload fails if its end is refused with the status 200', async (t) => {
@@ -101,7 +101,7 @@ test('S3: a broken download fails if the server can only send the whole object',
     if (headers.range === undefined) response.write('ab', () => response.socket?.end());
     else response.end('abcd');
   });
-  await t.throwsAsync(readObject(target, 'a'), { message: /does not send the object from byte 2 on$/ });
+  await t.throwsAsync(readObject(target, 'a'), { message: /did not resume the object at byte 2$/ });
 });
 
 test('a directory whose volume has gone since the last write gets no object', async (t) => {

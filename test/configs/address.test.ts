@@ -25,16 +25,13 @@ test('addresses are parsed', (t) => {
 test('an invalid address: the error shows the correct form', (t) => {
   t.is(
     problem('http://localhost:8080'),
-    '"http://localhost:8080" is not an address; leave the scheme and the path off: write "host:port"',
+    '"http://localhost:8080" is not an address; remove the scheme and the path: use "host:port"',
   );
   t.is(problem('::1'), '"::1" is not an address; put an IPv6 address in brackets: "[::1]:8080"');
-  t.is(problem('localhost'), '"localhost" is not an address; the port is missing: write "localhost:8080"');
-  t.is(
-    problem(8080),
-    '8080 is not an address; write ":8080" for port 8080 on every interface, or "host:8080"',
-  );
-  t.is(problem('h:65536'), '"h:65536" has no valid port; give one from 0 to 65535');
-  const usage = 'is not an address; write "host:port", ":port" for every interface, or "[IPv6]:port"';
+  t.is(problem('localhost'), '"localhost" is not an address; the port is missing: use "localhost:8080"');
+  t.is(problem(8080), '8080 is not an address; use ":8080" for port 8080 on every interface, or "host:8080"');
+  t.is(problem('h:65536'), '"h:65536" has no valid port; use a port from 0 to 65535');
+  const usage = 'is not an address; use "host:port", ":port" for every interface, or "[IPv6]:port"';
   for (const text of [
     '',
     ':',

@@ -54,7 +54,7 @@ test('--join: a node of a shared file joins the running cluster', (t) => {
   t.deepEqual(listening(joining), ['127.0.0.1:8004', '127.0.0.1:8004', '127.0.0.1:9004']);
   t.like(joining.cluster, { peers: [], peerUrls: [], join: ['127.0.0.1:8001', '127.0.0.1:8002'] });
   const [problem = ''] = refused(t, JSON.stringify(CLUSTER), {}, { id: '4', join: 'h:1' });
-  t.regex(problem, /4 is not among nodes \(1, 2, 3\); add its entry there/);
+  t.regex(problem, /4 is not listed in nodes \(1, 2, 3\); add its entry there/);
 });
 
 test('without an HTTP address, one port serves everything', (t) => {
@@ -88,18 +88,18 @@ test('peers from environment or flags replace the nodes of the file', (t) => {
 test('errors use the names of the file', (t) => {
   const text = JSON.stringify(CLUSTER);
   t.deepEqual(refused(t, text), [
-    'F:1:1: raft.nodeID: is missing; the file is for 3 nodes: say which one this is with --id 1, --id 2, --id 3',
+    'F:1:1: raft.nodeID: is missing; the file describes 3 nodes: select this one with --id 1, --id 2, --id 3',
   ]);
   t.deepEqual(refused(t, text, {}, { id: '4' }), [
-    'command line --id: raft.nodeID: 4 is not among nodes (1, 2, 3); add its entry there, or correct the id',
+    'command line --id: raft.nodeID: 4 is not listed in nodes (1, 2, 3); add its entry there, or correct the id',
   ]);
   t.deepEqual(
     refused(t, 'nodes:\n  - { id: 1, rpcAddr: "h:1" }\n  - { id: 2, rpcAddr: "h:1" }\n', {}, { id: '1' }),
-    ['F:3:14: nodes[1].rpcAddr: h:1 is an address of 1 already; give 2 its own'],
+    ['F:3:14: nodes[1].rpcAddr: h:1 is already used by 1; give 2 its own address'],
   );
   const both =
     'nodes: [{ id: 1, rpcAddr: "h:1" }]\ncluster: { peers: [{ id: 1, raft: "h:1", rpc: "h:1", http: "h:1" }] }\n';
   t.deepEqual(refused(t, both, {}, { id: '1' }), [
-    'F:1:1: nodes: excludes cluster.peers; keep one of the two lists',
+    "F:1:1: nodes: can't be combined with cluster.peers; keep only one of the two lists",
   ]);
 });

@@ -43,25 +43,25 @@ test('ids to which a spreadsheet added a decimal point are read without it', (t)
 
 test('errors that only the author can fix are refused with the cause', (t) => {
   t.deepEqual(refused(t, 'raft:\n\tnodeID: n1\n'), [
-    'F:2:1: a tab indents this line, which YAML does not allow; use spaces',
+    'F:2:1: this line is indented with a tab, which YAML does not allow; use spaces',
   ]);
   t.deepEqual(refused(t, `\`\`\`yaml\n${TEXT}\`\`\`\n`), [
     'F:1:1: this is a Markdown fence; remove the line',
   ]);
   t.deepEqual(refused(t, 'raft:\n  nodeID: n1\n  dataDir: “data”\n'), [
-    'F:3:3: raft.dataDir: has typographic quotes; write plain ones, or none',
+    'F:3:3: raft.dataDir: has typographic quotes; use straight quotes, or none',
   ]);
   t.deepEqual(refused(t, Buffer.from('# ok\n# für\n', 'latin1')), [
     "F: can't be read: it is not UTF-8 text (line 2); save it as UTF-8",
   ]);
   t.deepEqual(refused(t, '\0\0\0\0'), [
-    "F: can't be read: it is not text, but holds zero bytes; give a text file",
+    "F: can't be read: it contains NUL bytes, so it is not text; use a text file",
   ]);
 });
 
 test('an empty file is refused, whatever the flags are', (t) => {
   for (const text of ['', '\n', '# only a remark\n'])
     t.deepEqual(refused(t, text, {}, { id: 'n1' }), [
-      'F:1:1: holds no settings; write them there, or start without --config',
+      'F:1:1: contains no settings; add some, or start without --config',
     ]);
 });

@@ -50,7 +50,7 @@ test('a file of variables configures a node, with or without comments after valu
     first.cluster.peers.map(({ id, http }) => `${id} ${http}`),
     ['1 localhost:50051', '2 localhost:50052', '3 localhost:50053'],
   );
-  t.true(second.notes[0]!.endsWith('; set in the environment already: NODE_ID, NODE_ADDR'));
+  t.true(second.notes[0]!.endsWith('; already set in the environment: NODE_ID, NODE_ADDR'));
 });
 
 test('variables of other programs may have any name', (t) => {
@@ -115,11 +115,11 @@ test('an invalid line is reported', (t) => {
     'F:1: NODE_ID: write NODE_ID=value',
     'F:3: NODE_ADDR: write NODE_ADDR=value',
     'F:4: HTTP_PORT: write HTTP_PORT=value',
-    'F:5: WAL_DIR: has typographic quotes; write plain ones, or none',
+    'F:5: WAL_DIR: has typographic quotes; use straight quotes, or none',
     'F:6: KV_PEERS: the value has no closing quote; add it on this line',
   ]);
   t.deepEqual(problems(t, 'NODE_ID=1\nHTTP_PORT=web\n'), [
-    'F:2: HTTP_PORT: httpAddr: "web" is not a port number; give one from 0 to 65535',
+    'F:2: HTTP_PORT: httpAddr: "web" is not a port number; use a number from 0 to 65535',
   ]);
   t.deepEqual(problems(t, Buffer.from('NODE_ID=1\n# für\n', 'latin1')), [
     "F: can't be read: it is not UTF-8 text (line 2); save it as UTF-8",
@@ -133,7 +133,7 @@ test('a value that is cut off at a # gets a warning, if the node uses it', (t) =
     const { raft, warnings } = loadNodeConfig({ config, envFile }, env, '/');
     return [raft.dataDir, ...warnings.map((warning) => warning.replace(envFile, 'F').split(';')[0])];
   };
-  const warning = 'F:1: FOLDER: the value ends before its #, but systemd and shells read all of it';
+  const warning = 'F:1: FOLDER: the value is cut off at its #, but systemd and shells read all of it';
   t.deepEqual(load('FOLDER=/srv/disk#2\nCOLOUR=red#1\n'), ['/srv/disk', warning]);
   // Some versions of Node.js read the file of --env-file themselves.
   t.deepEqual(load('FOLDER=/srv/disk#2\n', { FOLDER: '/srv/disk' }), ['/srv/disk', warning]);
@@ -146,7 +146,7 @@ test('the advice about a # and the sample file hold under systemd too', (t) => {
   const envFile = fileWith(t, 'NODE_ID=n1\nKV_DATA_DIR=/srv/disk#2\n', 'x.env');
   t.regex(
     loadNodeConfig({ envFile }, {}, '/').warnings.join(),
-    /single quotes, or give the comment a line of its own/,
+    /single quotes, or move the comment to its own line/,
   );
   t.deepEqual(
     readSystemdFile('.env.example').map(({ name, value }) => [name, value]),

@@ -132,21 +132,21 @@ test('an invalid variable is reported', (t) => {
       HEARTBEAT_INTERVAL: 'soon',
     }),
     [
-      'environment HTTP_PORT: httpAddr: "http" is not a port number; give one from 0 to 65535',
-      'environment KV_PEERS: cluster.peers: "n1" is not a peer; write id=host:port, or id=raft|rpc|http with three addresses',
-      'environment KV_NODE_ID: raft.nodeID: "a b" is not a name; use 1 to 64 letters, digits, ".", "_" and "-", a letter or digit first',
+      'environment HTTP_PORT: httpAddr: "http" is not a port number; use a number from 0 to 65535',
+      'environment KV_PEERS: cluster.peers: "n1" is not a peer; use id=host:port, or id=raft|rpc|http with three addresses',
+      'environment KV_NODE_ID: raft.nodeID: "a b" is not a name; use 1 to 64 letters, digits, ".", "_" and "-", starting with a letter or digit',
       'environment HEARTBEAT_INTERVAL: raft.heartbeatInterval: "soon" is not a duration; write a number and a unit, such as "150ms", "1h30m" or "7 days"',
-      'environment ELECTION_TIMEOUT_MIN: raft.electionTimeout: the shortest, 400ms, is above the longest, 300ms; swap or correct them',
+      'environment ELECTION_TIMEOUT_MIN: raft.electionTimeout: the minimum, 400ms, is greater than the maximum, 300ms; swap or correct them',
     ],
   );
   t.deepEqual(problemsOf(t, undefined, { NODE_ID: 'n1', PEER_URLS: 'https://a' }), [
-    'environment PEER_URLS: cluster.peers: "https://a" is not the HTTP address of a peer; write http://host:port',
+    'environment PEER_URLS: cluster.peers: "https://a" is not a peer\'s HTTP address; use http://host:port',
   ]);
   t.deepEqual(problemsOf(t, undefined, { NODE_ID: 'n1', KV_PEERS: 'n1=h:1,n2=a|b' }), [
-    'environment KV_PEERS: cluster.peers: "n2=a|b" has neither one address nor three; write id=host:port, or id=raft|rpc|http with three addresses',
+    'environment KV_PEERS: cluster.peers: "n2=a|b" must have either one address or three; use id=host:port, or id=raft|rpc|http with three addresses',
   ]);
   t.deepEqual(problemsOf(t, undefined, {}), [
-    'environment: raft.nodeID: is missing; set KV_NODE_ID, pass --id, or name a file with --config',
+    'environment: raft.nodeID: is missing; set KV_NODE_ID, pass --id, or pass a file with --config',
   ]);
 });
 
@@ -179,7 +179,7 @@ test('flags override the environment, which overrides the file', (t) => {
 
 test('an invalid flag is reported once', (t) => {
   t.deepEqual(problemsOf(t, undefined, {}, { id: 'n1', listen: 'nowhere', peers: 'n2=h:1' }), [
-    'command line --listen: rpcAddr: "nowhere" is not an address; the port is missing: write "nowhere:8080"',
-    'command line --id: raft.nodeID: n1 is not among cluster.peers (n2); add its entry there, or correct the id',
+    'command line --listen: rpcAddr: "nowhere" is not an address; the port is missing: use "nowhere:8080"',
+    'command line --id: raft.nodeID: n1 is not listed in cluster.peers (n2); add its entry there, or correct the id',
   ]);
 });

@@ -30,9 +30,9 @@ longTest('the programs warn of a repeated option, and find a sample file by its 
     promisify(execFile)(process.execPath, [`bin/${program}.js`, '-c', 'lost.yaml', ...args]);
   const { stdout, stderr } = await run('kv-server', '-config', 'config1.yaml', '--check');
   t.regex(stdout, /nodeID: ["']?node1/);
-  t.regex(stderr, /--config is given more than once.*\n.*using configs.config1\.yaml/);
+  t.regex(stderr, /--config was passed more than once.*\n.*using configs.config1\.yaml/);
   for (const program of ['kv-manager', 'kv-gateway'])
     await t.throwsAsync(run(program, '--config', 'unmounted/config1.yaml'), {
-      message: /--config is given more than once.*\n.*unmounted.config1\.yaml: can't be read/,
+      message: /--config was passed more than once.*\n.*unmounted.config1\.yaml: can't be read/,
     });
 });

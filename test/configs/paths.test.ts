@@ -71,8 +71,8 @@ test('paths: one that means something else is refused, and not shown', (t) => {
       '%h/a',
       '/srv/{{ .Name }}',
     ],
-    'text in quotes': ['"/srv/a"'],
-    'a path of Windows': ['C:\\a', 'D:/a', '\\\\nas\\a'],
+    'quoted text': ['"/srv/a"'],
+    'a Windows path': ['C:\\a', 'D:/a', '\\\\nas\\a'],
     'a URL or a path on another machine': [
       'me@nas:a',
       'nas.test:/a',
@@ -155,9 +155,9 @@ test('a backups.keep that is probably in the wrong unit gets a warning', (t) => 
     findWarnings(load(t, `${ID}backups: { to: b, ${settings} }`)).join();
   t.regex(
     warn('keep: 3m, every: 1h'),
-    /^backups\.keep: 3m is 3 minutes, less than backups\.every, which is 1h/,
+    /^backups\.keep: 3m means 3 minutes, less than backups\.every, which is 1h/,
   );
-  t.regex(warn('keep: 6m, every: 1m'), /^backups\.keep: 6m is 6 minutes; write 6min, or days/);
+  t.regex(warn('keep: 6m, every: 1m'), /^backups\.keep: 6m means 6 minutes; write 6min .*or use days/);
   t.regex(warn('keep: 7s'), /only the two newest full backups are kept/);
   for (const settings of ['keep: 7 days', 'keep: 3', 'keep: 90m', 'keep: 6min, every: 1m', 'every: 1w'])
     t.is(warn(settings), '', settings);

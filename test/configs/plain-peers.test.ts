@@ -55,7 +55,7 @@ test('the address of this node is found by address, port, host name or number', 
   t.is(ids(LIST, 'n3', ':5'), 'n1@h1:5 n2@h2:5 n3@h3:5');
   t.is(ids(LIST, 'n3'), 'n1@h1:5 n2@h2:5 n3@h3:5');
   const refusal = (who: string) => [
-    `environment CLUSTER_NODES: cluster.peers: the list does not say which one is ${who}; set NODE_ADDR to one of its addresses, or write id=host:port`,
+    `environment CLUSTER_NODES: cluster.peers: the list does not say which entry is ${who}; set NODE_ADDR to one of its addresses, or use id=host:port`,
   ];
   const env = { CLUSTER_NODES: LIST.join() };
   t.deepEqual(problemsOf(t, undefined, { ...env, NODE_ID: '1', NODE_ADDR: 'h9:5' }), refusal('h9:5'));
@@ -77,11 +77,11 @@ test('a separate HTTP port is announced, since the list can’t contain it', (t)
   t.deepEqual([own.httpAddr, own.advertisedHttpAddr, own.rpcAddr], ['h1:80', 'h1:80', 'h1:5']);
   t.deepEqual(own.cluster, plain.cluster);
   t.deepEqual(plain.notes, [
-    'environment CLUSTER_NODES names no ids: the nodes are 1 at h1:5, 2 at h2:5, 3 at h3:5',
+    'environment CLUSTER_NODES contains no node ids: the nodes are 1 at h1:5, 2 at h2:5, 3 at h3:5',
     'clients reach this node at h1:5',
   ]);
   const several =
-    'environment CLUSTER_NODES: cluster.peers: the list has one address per node, but this node has several; write id=raft|rpc|http';
+    'environment CLUSTER_NODES: cluster.peers: the list has one address per node, but this node has several; use id=raft|rpc|http';
   t.deepEqual(problemsOf(t, undefined, { ...env, KV_RPC_ADDR: 'h1:6' }), [several]);
   t.deepEqual(problemsOf(t, undefined, { ...env, NODE_ID: 'ann', HTTP_PORT: '80' }), [several]);
 });

@@ -24,14 +24,14 @@ test('backups are kept by number or by time, and mistakes in their settings show
   });
   t.is(load(t, `${ID}backups: { keep: 7d }`).backups.keep, '7d');
   const cases = [
-    ['to: "s3://key:hunter2@bucket"', /backups\.to: is not a target/],
-    ['to: "https://key:hunter2@host/bucket"', /backups\.to: is not a target/],
-    ['to: data/n1/backups', /backups\.to: is in raft\.dataDir/],
+    ['to: "s3://key:hunter2@bucket"', /backups\.to: is not a backup target/],
+    ['to: "https://key:hunter2@host/bucket"', /backups\.to: is not a backup target/],
+    ['to: data/n1/backups', /backups\.to: is inside raft\.dataDir/],
     ['keep: 0', /backups\.keep: 0 is neither a number/],
     ['keep: a week', /backups\.keep: "a week" is not a duration/],
-    ['s3: { endpoint: "https://key:hunter2@host" }', /backups\.s3\.endpoint: is not the URL/],
-    ['s3: { endpoint: "https://host/?hunter2" }', /backups\.s3\.endpoint: is not the URL/],
-    ['s3: { secretAccessKey: hunter2 }', /needs backups\.s3\.accessKeyId as well/],
+    ['s3: { endpoint: "https://key:hunter2@host" }', /backups\.s3\.endpoint: is not a server URL/],
+    ['s3: { endpoint: "https://host/?hunter2" }', /backups\.s3\.endpoint: is not a server URL/],
+    ['s3: { secretAccessKey: hunter2 }', /also requires backups\.s3\.accessKeyId/],
   ] as const;
   for (const [setting, message] of cases) {
     const problems = refused(t, `${ID}backups: { ${setting} }`).join('\n');
@@ -48,7 +48,7 @@ longTest('of 10,000 unknown keys, the first 100 are listed and the rest are coun
 });
 
 test('a file that is too large for a configuration is not parsed', (t) => {
-  t.regex(refused(t, `${ID}#${' '.repeat(4 << 20)}`)[0]!, /more than 4 MiB/);
+  t.regex(refused(t, `${ID}#${' '.repeat(4 << 20)}`)[0]!, /larger than 4 MiB/);
 });
 
 test('every error of a file is reported, in the order of the file', (t) => {
@@ -66,15 +66,15 @@ cluster:
   join: "h:1"
 `;
   t.deepEqual(refused(t, text), [
-    'F:1:1: rpcAddr: 8080 is not an address; write ":8080" for port 8080 on every interface, or "host:8080"',
-    'F:4:3: raft.nodeID: is given twice; keep one of the two',
+    'F:1:1: rpcAddr: 8080 is not an address; use ":8080" for port 8080 on every interface, or "host:8080"',
+    'F:4:3: raft.nodeID: is set twice; keep only one',
     'F:5:3: raft.electionTimout: is not a known key; did you mean raft.electionTimeout?',
-    'F:6:3: raft.maxSnapshots: "five" is not a whole number from 1 to 1000; give one',
+    'F:6:3: raft.maxSnapshots: "five" is not a whole number from 1 to 1000',
     'F:7:3: raft.heartbeatInterval: "5 parsecs" is not a duration; write a number and a unit, such as "150ms", "1h30m" or "7 days"',
-    'F:8:3: raft.logLevel: "INFOS" is not known; give one of trace, debug, info, warn, error, silent; the nearest is info',
-    'F:9:3: raft.dataDir: has no value; give it one, or remove the key',
-    'F:10:1: http: is not a mapping; write its keys, indented, one to a line',
-    'F:12:3: cluster.join: takes a list of rpc addresses; write ["host:port"]',
+    'F:8:3: raft.logLevel: "INFOS" is not a valid value; use one of trace, debug, info, warn, error, silent; the closest match is info',
+    'F:9:3: raft.dataDir: has no value; set one, or remove the key',
+    'F:10:1: http: is not a mapping; list its keys below it, indented, one per line',
+    'F:12:3: cluster.join: expects a list of rpc addresses, such as ["host:port"]',
   ]);
 });
 
@@ -113,23 +113,25 @@ longTest('the text itself: syntax, documents, aliases, tags, nesting, structure'
   t.deepEqual(refused(t, 'a: b: c\n'), [
     'F:1:4: not valid YAML: Nested mappings are not allowed in compact mappings; correct it here, or put the text in quotes',
   ]);
-  t.deepEqual(refused(t, 'a: 1\n---\nb: 2\n'), ['F:2:1: a second document begins here; keep one to a file']);
+  t.deepEqual(refused(t, 'a: 1\n---\nb: 2\n'), [
+    'F:2:1: a second YAML document begins here; use one document per file',
+  ]);
   t.deepEqual(refused(t, 'a: *b\n'), [
     "F:1:1: can't be read: Unresolved alias (the anchor must be set before the alias); write it without aliases",
   ]);
   t.deepEqual(refused(t, 'raft: { nodeID: !js x }\n'), [
     'F:1:17: not valid YAML: Unresolved tag; correct it here, or put the text in quotes',
   ]);
-  const structure = 'is not a mapping; write its keys, indented, one to a line';
+  const structure = 'is not a mapping; list its keys below it, indented, one per line';
   t.deepEqual(refused(t, '- 1\n'), [`F:1:1: ${structure}`]);
   t.deepEqual(refused(t, 'text'), [`F:1:1: ${structure}`]);
   t.deepEqual(refused(t, ''), [
-    'F:1:1: raft.nodeID: is missing; give this node one that no other node of its cluster has, such as nodeID: node1',
+    'F:1:1: raft.nodeID: is missing; set an id that is unique in the cluster, such as nodeID: node1',
   ]);
   for (const text of ['['.repeat(20_000), '- '.repeat(20_000), `a: ${'{a: '.repeat(20_000)}`]) {
     const problems = refused(t, text);
     t.is(problems.length, 1);
-    t.regex(problems[0] ?? '', /^F:1:\d+: is nested too deeply; a configuration has four levels$/);
+    t.regex(problems[0] ?? '', /^F:1:\d+: is nested too deeply; a configuration has at most four levels$/);
   }
 });
 
@@ -151,7 +153,7 @@ test('outside of a clone, the error says where the sample file is installed', (t
 });
 
 test('a file that cannot be read', (t) => {
-  const remedy = 'give --config the path of a YAML or JSON file';
+  const remedy = 'pass the path of a YAML or JSON file to --config';
   t.deepEqual(problemsOf(t, join(tmpdir(), 'no-such-quorumkv.yaml'), {}), [
     `F: can't be read: there is no such file; ${remedy}`,
   ]);
@@ -163,34 +165,34 @@ test('a file that cannot be read', (t) => {
 
 test('references', (t) => {
   t.deepEqual(refused(t, 'raft:\n  nodeID: ${NOT_SET}\n  dataDir: "a${1x}"\nrpcAddr: "${OPEN"\n'), [
-    'F:2:3: raft.nodeID: the environment variable NOT_SET is not set; set it, or give a default: ${NOT_SET:-default}',
-    'F:3:3: raft.dataDir: has a ${ that begins no reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${',
-    'F:4:1: rpcAddr: has a ${ that begins no reference; write ${NAME} or ${NAME:-default}, or $${ for a plain ${',
+    'F:2:3: raft.nodeID: the environment variable NOT_SET is not set; set it, or add a default: ${NOT_SET:-default}',
+    'F:3:3: raft.dataDir: has a ${ that does not start a valid reference; use ${NAME} or ${NAME:-default}, or $${ for a literal ${',
+    'F:4:1: rpcAddr: has a ${ that does not start a valid reference; use ${NAME} or ${NAME:-default}, or $${ for a literal ${',
   ]);
 });
 
 test('an error in the text is reported there, even if a variable overrides the setting', (t) => {
   const env = { KV_NODE_ID: 'n1', KV_DATA_DIR: 'd' };
   t.deepEqual(refused(t, 'raft:\n  nodeID: a\n  nodeID: b\n  dataDir: ${NOT_SET}\n', env), [
-    'F:3:3: raft.nodeID: is given twice; keep one of the two',
-    'F:4:3: raft.dataDir: the environment variable NOT_SET is not set; set it, or give a default: ${NOT_SET:-default}',
+    'F:3:3: raft.nodeID: is set twice; keep only one',
+    'F:4:3: raft.dataDir: the environment variable NOT_SET is not set; set it, or add a default: ${NOT_SET:-default}',
   ]);
 });
 
 test('timing relations', (t) => {
   t.deepEqual(refused(t, 'raft: { nodeID: n1, heartbeatInterval: 76 }'), [
-    'F:1:21: raft.heartbeatInterval: the heartbeat interval, 76ms, is above half of the shortest election timeout, 150ms; ' +
+    'F:1:21: raft.heartbeatInterval: the heartbeat interval, 76ms, is more than half the minimum election timeout, 150ms; ' +
       'set heartbeatInterval to 75ms or less, or electionTimeout to 152ms or more',
   ]);
   t.deepEqual(refused(t, 'raft: { nodeID: n1, electionTimeout: [99, "1s"] }'), [
-    'F:1:21: raft.electionTimeout: the heartbeat interval, 50ms, is above half of the shortest election timeout, 99ms; ' +
+    'F:1:21: raft.electionTimeout: the heartbeat interval, 50ms, is more than half the minimum election timeout, 99ms; ' +
       'set heartbeatInterval to 49ms or less, or electionTimeout to 100ms or more',
   ]);
   t.deepEqual(refused(t, 'raft: { nodeID: n1, electionTimeout: [300, 150] }'), [
-    'F:1:21: raft.electionTimeout: the shortest, 300ms, is above the longest, 150ms; swap or correct them',
+    'F:1:21: raft.electionTimeout: the minimum, 300ms, is greater than the maximum, 150ms; swap or correct them',
   ]);
   t.deepEqual(refused(t, 'raft: { nodeID: n1, electionTimeout: 150 }'), [
-    'F:1:21: raft.electionTimeout: takes two durations, the shortest and the longest; write ["150ms", "300ms"]',
+    'F:1:21: raft.electionTimeout: expects two durations, a minimum and a maximum, such as ["150ms", "300ms"]',
   ]);
 });
 
@@ -215,21 +217,21 @@ const PEERS = `cluster:
 
 test('relations among peers', (t) => {
   t.deepEqual(refused(t, `raft: { nodeID: n9 }\n${PEERS}`), [
-    'F:1:9: raft.nodeID: n9 is not among cluster.peers (n1); add its entry there, or correct the id',
+    'F:1:9: raft.nodeID: n9 is not listed in cluster.peers (n1); add its entry there, or correct the id',
   ]);
   t.deepEqual(refused(t, `${ID}${PEERS}    - { id: n1, raft: "b:1", rpc: "b:2", http: "b:3" }\n`), [
-    'F:5:9: cluster.peers[1].id: n1 is in the list twice; give each node an id of its own',
+    'F:5:9: cluster.peers[1].id: n1 is listed twice; give each node a unique id',
   ]);
   t.deepEqual(refused(t, `${ID}${PEERS}    - { id: n2, raft: "b:1", rpc: "a:1", http: "b:3" }\n`), [
-    'F:5:30: cluster.peers[1].rpc: a:1 is an address of n1 already; give n2 its own',
+    'F:5:30: cluster.peers[1].rpc: a:1 is already used by n1; give n2 its own address',
   ]);
   t.deepEqual(refused(t, `${ID}${PEERS}  join: ["h:1"]\n`), [
-    'F:5:3: cluster.join: excludes cluster.peers; keep peers to form a new cluster, or join to enter a running one',
+    "F:5:3: cluster.join: can't be combined with cluster.peers; keep peers to form a new cluster, or keep join to join a running one",
   ]);
   t.deepEqual(refused(t, `${ID}${PEERS}    - { id: n2, raft: ":1", rpc: "b:0" }\n`), [
     'F:5:7: cluster.peers[1].http: is missing; add it',
-    'F:5:17: cluster.peers[1].raft: ":1" names no machine; give the host that other nodes reach it by',
-    'F:5:29: cluster.peers[1].rpc: "b:0" has port 0, which nobody can connect to; give the real port',
+    'F:5:17: cluster.peers[1].raft: ":1" is not a specific host; use the host that other nodes use to reach this node',
+    'F:5:29: cluster.peers[1].rpc: "b:0" has port 0, which can\'t be connected to; use the actual port',
   ]);
 });
 
@@ -237,45 +239,45 @@ test('credentials', (t) => {
   const digest = 'a'.repeat(64);
   const secret = 'peerSecret: 0123456789abcdef';
   t.deepEqual(refused(t, `${ID}auth: { clients: [{ name: a, sha256: ${digest}, rights: read }] }\n`), [
-    'F:2:1: auth.peerSecret: is required with auth.clients, since anybody who reaches rpcAddr may write without it; give every node the same: openssl rand -hex 32',
+    'F:2:1: auth.peerSecret: is required with auth.clients, because without it anyone who can reach rpcAddr can write; set the same secret on every node, generated with: openssl rand -hex 32',
   ]);
   t.deepEqual(refused(t, `${ID}auth: { ${secret}, clients: [{ name: a, rights: read }] }\n`), [
-    'F:2:49: auth.clients[0]: a takes one of token and sha256; give the sha256 of its token',
+    'F:2:49: auth.clients[0]: a needs exactly one of token and sha256; set sha256 to the hash of its token',
   ]);
   const two = (name: string, other: string) =>
     `${ID}auth:\n  ${secret}\n  clients:\n    - { name: a, sha256: ${digest}, rights: read }\n    - { name: ${name}, sha256: ${other}, rights: write }\n`;
   t.deepEqual(refused(t, two('a', 'b'.repeat(64))), [
-    'F:6:9: auth.clients[1].name: a is in the list twice; give each client a name of its own',
+    'F:6:9: auth.clients[1].name: a is listed twice; give each client a unique name',
   ]);
   t.deepEqual(refused(t, two('b', digest)), [
-    'F:6:7: auth.clients[1]: b has the token of another client; give each client its own',
+    'F:6:7: auth.clients[1]: b has the same token as another client; give each client its own token',
   ]);
   const [short = ''] = refused(t, `${ID}auth: { peerSecret: hunter2 }\n`);
   t.regex(short, /^F:2:9: auth.peerSecret: is not a secret of 16 to 1024 letters/);
   t.notRegex(short, /hunter2/);
   t.deepEqual(refused(t, `${ID}tls: { keyFile: k.pem }\n`), [
-    'F:2:8: tls.keyFile: needs tls.certFile as well; give both, or none',
+    'F:2:8: tls.keyFile: also requires tls.certFile; set both or neither',
   ]);
   t.deepEqual(refused(t, `${ID}tls: { caFile: k.pem }\n`), [
-    'F:2:8: tls.caFile: needs tls.certFile and tls.keyFile of this node as well',
+    "F:2:8: tls.caFile: also requires this node's tls.certFile and tls.keyFile",
   ]);
 });
 
 test('advertised addresses', (t) => {
   t.deepEqual(refused(t, `${ID}advertisedRpcAddr: "z:9"\n${PEERS}`), [
-    "F:2:1: advertisedRpcAddr: z:9 is not what this node's entry in cluster.peers says, a:2; remove this key, or make them the same",
+    "F:2:1: advertisedRpcAddr: z:9 does not match this node's entry in cluster.peers, which is a:2; remove this key, or make them the same",
   ]);
   t.deepEqual(refused(t, `${ID}advertisedHttpAddr: "z:0"\n`), [
-    'F:2:1: advertisedHttpAddr: z:0 has port 0, which nobody can connect to; give the port that leads to httpAddr',
+    "F:2:1: advertisedHttpAddr: z:0 has port 0, which can't be connected to; use the port that is forwarded to httpAddr",
   ]);
   t.deepEqual(refused(t, `${ID}advertisedHttpAddr: "0.0.0.0:80"\n`), [
-    'F:2:1: advertisedHttpAddr: "0.0.0.0:80" names no machine; give the host that other nodes reach it by',
+    'F:2:1: advertisedHttpAddr: "0.0.0.0:80" is not a specific host; use the host that other nodes use to reach this node',
   ]);
 });
 
 test('two addresses with the same port', (t) => {
   t.deepEqual(refused(t, `${ID}httpAddr: ":8081"\n`), [
-    'F:2:1: httpAddr: :8081 takes the port of rpcAddr, 127.0.0.1:8081; write them the same to share it, or give another port',
+    'F:2:1: httpAddr: :8081 uses the same port as rpcAddr, 127.0.0.1:8081; make the two addresses identical to share the port, or use a different port',
   ]);
 });
 
@@ -283,15 +285,15 @@ test('other values', (t) => {
   const one = (text: string) => refused(t, ID + text)[0];
   t.is(
     one('storage: { engine: leveldb }'),
-    'F:2:12: storage.engine: "leveldb" is not known; give one of auto, classic-level, rocksdb',
+    'F:2:12: storage.engine: "leveldb" is not a valid value; use one of auto, classic-level, rocksdb',
   );
   t.is(
     one('http: { cors: ["https://a.example/x"] }'),
-    'F:2:16: http.cors[0]: "https://a.example/x" is more than an origin; write "https://a.example"',
+    'F:2:16: http.cors[0]: "https://a.example/x" has more parts than an origin; use "https://a.example"',
   );
   t.is(
     one('http: { cors: ["*"] }'),
-    'F:2:16: http.cors[0]: "*" is not an origin; write scheme://host[:port], such as "https://app.example.com"',
+    'F:2:16: http.cors[0]: "*" is not an origin; use scheme://host[:port], such as "https://app.example.com"',
   );
   t.is(
     one('limits: { valueBytes: 1GiB }'),
@@ -304,7 +306,7 @@ test('other values', (t) => {
   t.is(one('http: { requestTimeout: 0 }'), 'F:2:9: http.requestTimeout: 0 is out of range; give 1ms to 24h');
   t.is(
     refused(t, 'raft: { nodeID: -1 }')[0],
-    'F:1:9: raft.nodeID: "-1" is not a name; use 1 to 64 letters, digits, ".", "_" and "-", a letter or digit first',
+    'F:1:9: raft.nodeID: "-1" is not a name; use 1 to 64 letters, digits, ".", "_" and "-", starting with a letter or digit',
   );
   t.is(one('cluster: { name: "" }')?.startsWith('F:2:12: cluster.name: "" is not a name; use 1 to 64'), true);
 });

@@ -70,8 +70,8 @@ test('under systemd, a reload refuses a new line that a restart would drop or mi
     [`SECRET=${OLD}\n${NEW}\n`, /:2: systemd ignores a line without =/],
     [`\ufeffSECRET=${NEW}\n`, /:1: SECRET: .* byte order mark/],
     [Buffer.from(`\ufeffSECRET=${NEW}\n`, 'utf16le'), /can't read UTF-16/],
-    [`SECRET=${NEW} # new\n`, /:1: SECRET: systemd takes the comment for a part of the value/],
-    [`SECRET="${NEW}" # new\n`, /:1: SECRET: systemd takes the comment/],
+    [`SECRET=${NEW} # new\n`, /:1: SECRET: systemd treats the comment as part of the value/],
+    [`SECRET="${NEW}" # new\n`, /:1: SECRET: systemd treats the comment/],
     [`NOTE='a\nSECRET=${NEW}\n`, /:1: NOTE: the value has no closing quote/],
     [`# C:\\\nSECRET=${NEW}\n`, /:2: SECRET: systemd before version 254/],
   ] as const;
@@ -117,7 +117,7 @@ test('a check of node.env names the values that systemd reads differently', (t) 
     return findSystemdProblems({ config, envFile });
   };
   for (const value of ['a\\b', '"a\\nb"', '`a`', '"a"b', 'a\\\nb', "'a\nb'"])
-    t.regex(check(value).join(), /^[^,]*:1: SECRET: systemd passes another value than/, value);
+    t.regex(check(value).join(), /^[^,]*:1: SECRET: systemd passes a different value than/, value);
   for (const value of ['a', '"a b"', "'a\\b#'", '']) t.deepEqual(check(value), [], value);
 });
 

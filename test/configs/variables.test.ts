@@ -66,7 +66,7 @@ test('the full name of a variable wins over its short ones, but not from a file'
 
 test('an invalid list in a variable is reported without its text', (t) => {
   t.deepEqual(problemsOf(t, undefined, { ...NODE, KV_AUTH_CLIENTS: `[{ token: ${SECRET} ]` }), [
-    'environment KV_AUTH_CLIENTS: auth.clients: is not a list in YAML or JSON; check its brackets and quotes',
+    'environment KV_AUTH_CLIENTS: auth.clients: is not a valid YAML or JSON list; check its brackets and quotes',
   ]);
 });
 
@@ -80,10 +80,10 @@ test('a variable that the file refers to is left to the file', (t) => {
 test('an unknown KV_ variable gets a warning with the nearest name', (t) => {
   const env = { KV_BACKUP_TO: '/b', KV_VALUE_BYTES: '1', KV_PEERSECRET: SECRET, KV_REST_API_URL: 'x' };
   t.deepEqual(findWarnings(loadConfig(undefined, { ...NODE, ...env })), [
-    'environment KV_BACKUP_TO: is not a known variable, and is ignored; did you mean KV_BACKUPS_TO?',
-    'environment KV_VALUE_BYTES: is not a known variable, and is ignored; did you mean KV_LIMITS_VALUE_BYTES?',
-    'environment KV_PEERSECRET: is not a known variable, and is ignored; did you mean KV_PEER_SECRET?',
-    'environment KV_REST_API_URL: is not a known variable, and is ignored',
+    'environment KV_BACKUP_TO: is not a known variable and is ignored; did you mean KV_BACKUPS_TO?',
+    'environment KV_VALUE_BYTES: is not a known variable and is ignored; did you mean KV_LIMITS_VALUE_BYTES?',
+    'environment KV_PEERSECRET: is not a known variable and is ignored; did you mean KV_PEER_SECRET?',
+    'environment KV_REST_API_URL: is not a known variable and is ignored',
   ]);
   t.regex(
     findWarnings(loadConfig(undefined, { ...NODE, KV_PORT: '9000' })).join(),

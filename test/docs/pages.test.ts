@@ -164,10 +164,21 @@ test('the messages that the page for trouble quotes are in the source', (t) => {
         .filter((name) => name.endsWith('.ts'))
         .map((name) => readPage(path.join(folder, name))),
     )
-    .join('\n');
-  const remedies = readPage('docs/operations/troubleshooting.md') + readPage('docs/reference/recovery.md');
+    .join('\n')
+    // A comment may still contain the old wording of a message.
+    .replace(/^ *(?:\/\/|\/?\*).*$/gm, '');
+  const remedies = ['operations/troubleshooting', 'operations/alarms', 'reference/recovery']
+    .map((page) => readPage(`docs/${page}.md`))
+    .join('');
   const tables = remedies.match(/^\| message .*\n(?:\|.*\n)+/gm) ?? [];
-  const quoted = [...tables.join('').matchAll(/^\| `([^`]+)`/gm)].flatMap(([, text = '']) => text.split('…'));
+  const spansOf = (text: string): string[] => [...text.matchAll(/`([^`]+)`/g)].map(([, span = '']) => span);
+  const inTables = (tables.join('').match(/^\|[^|]*/gm) ?? []).flatMap(spansOf);
+  // Outside the first column, a quote is three or more plain words that are not a command.
+  const inProse = spansOf(remedies.replace(/^```[^]*?^```/gm, '')).filter((span) =>
+    /^(?!kv |npm |npx )[a-z…]+(?: [a-z…][a-z',-]*){2,}$/.test(span),
+  );
+  const quoted = [...inTables, ...inProse].flatMap((text) => text.split('…'));
+  t.true(quoted.includes('is running as a single-node cluster'));
   t.true(quoted.includes('is in use by a running process'));
   t.deepEqual(
     quoted.filter((part) => !source.includes(part.trim())),

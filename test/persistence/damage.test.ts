@@ -100,7 +100,10 @@ onEachEngine((engine) => {
       await filledState(engine, directory);
       await rm(path.join(rowsOf(directory), 'CURRENT'));
       const opening = openDiskStateStore({ engine, directory, fatal: unexpected });
-      const error = await t.throwsAsync(opening, { instanceOf: StorageError, message: /CURRENT is missing/ });
+      const error = await t.throwsAsync(opening, {
+        instanceOf: StorageError,
+        message: /CURRENT file is missing/,
+      });
       t.is(error.fault, 'damaged');
       t.true((await readdir(rowsOf(directory))).some((name) => name.endsWith('.log')));
     }));
@@ -143,7 +146,7 @@ onEachEngine((engine) => {
           const opening = openDiskStateStore({ engine, directory, fatal: unexpected });
           const error = await t.throwsAsync(opening, {
             instanceOf: StorageError,
-            message: /applied position is/,
+            message: /applied-position record is/,
           });
           t.is(error.fault, 'damaged');
         }),
@@ -157,6 +160,6 @@ onEachEngine((engine) => {
       await filledState(engine, directory);
       await tamper(engine, rowsOf(directory), () => [{ type: 'del', key: APPLIED_KEY }]);
       const opening = openDiskStateStore({ engine, directory, fatal: unexpected });
-      await t.throwsAsync(opening, { message: /applied position is damaged: it is missing/ });
+      await t.throwsAsync(opening, { message: /applied-position record is damaged: it is missing/ });
     }));
 });

@@ -159,7 +159,7 @@ test('without a snapshot such a state is requested from the leader', async (t) =
 });
 
 test('without a snapshot and without another node the start is refused', async (t) => {
-  t.regex(await refusalOf(t, COMPACTED, NOTHING_APPLIED), /the state is lost, .* there is no other voter/);
+  t.regex(await refusalOf(t, COMPACTED, NOTHING_APPLIED), /the state is lost: .* there is no other voter/);
 });
 
 test('a log that has lost its end reports its former length, or is refused if that is unknown', async (t) => {
@@ -169,7 +169,10 @@ test('a log that has lost its end reports its former length, or is refused if th
   const { seed } = await recovered(both, appliedTo(6, 2), { logCheck: { kind: 'damaged', what, mark } });
   t.deepEqual(seed.lostEnd, { index: 9, term: 3 });
   const unknown = { kind: 'damaged', what, mark: undefined } as const;
-  t.regex(await refusalOf(t, LOG, appliedTo(2, 2), { logCheck: unknown }), /the log ends early; give/);
+  t.regex(
+    await refusalOf(t, LOG, appliedTo(2, 2), { logCheck: unknown }),
+    /the log ends early; start this node/,
+  );
   const whole = await recovered(LOG, appliedTo(2, 2), { logCheck: { kind: 'intact' } });
   t.is(whole.seed.lostEnd, undefined);
 });
@@ -195,7 +198,7 @@ test("learners don't count: an only voter is treated like a single node, a learn
     await refusalOf(t, withLearner, appliedTo(6, 2), { logCheck }),
     /ends early, and there is no other voter/,
   );
-  t.regex(await refusalOf(t, withLearner, NOTHING_APPLIED), /the state is lost, .* there is no other voter/);
+  t.regex(await refusalOf(t, withLearner, NOTHING_APPLIED), /the state is lost: .* there is no other voter/);
   const learner = await recovered(withLearner, NOTHING_APPLIED, { logCheck, nodeId: 'n2' });
   t.deepEqual(learner.seed.lostEnd, mark.last);
 });
@@ -252,11 +255,11 @@ test('a first snapshot without its log: the log starts after it, at least in its
     t.like(again, { base: { index: 9, term: 2 }, lastIndex: 9, hardState: after });
   }
   const taken = logOf({ entries: [], hardState: { term: 3, vote: 'n1', commit: 0 } });
-  const what = 'the log ends with no entry, but entry 4 was durable in it';
+  const what = 'the log ends with no entry, but entry 4 had already been synced to it';
   const mark = { term: 3, vote: 'n1', last: { index: 4, term: 2 } };
   t.regex(
     await refusalOf(t, taken, applied, { logCheck: { kind: 'damaged', what, mark } }),
-    /entry 4 was durable/,
+    /entry 4 had already been synced to/,
   );
   const ofNobody = { ...applied, configuration: undefined };
   t.regex(await refusalOf(t, taken, ofNobody, { logCheck: whole }), /the log is empty/);
@@ -296,7 +299,7 @@ test("a node's votes are lost with its log or its watermark, unless it has no cl
   t.is(faultOf(taken, { ...lost, mark }, 'c1', appliedTo(9, 2))?.fault, 'damaged');
   t.regex(
     faultOf(empty, whole)!.message,
-    /^\/d is damaged: the log is empty, but the node belongs to the cluster c1; give/,
+    /^\/d is damaged: the log is empty, but the node belongs to cluster c1; start this node/,
   );
   t.regex(
     faultOf({ ...empty, hardState: { term: 3, vote: 'n1', commit: 0 } }, { ...lost, mark })!.message,

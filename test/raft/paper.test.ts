@@ -182,7 +182,7 @@ test('§5.2: a second leader in a term is refused', (t) => {
   const { raft } = cluster.node('a');
   raft.step({ type: 'heartbeat', from: 'b', to: 'a', term: raft.state.term, commit: 0, round: 9 });
   t.is(raft.state.current.role, 'leader');
-  t.regex(raft.ready().refusals[0] ?? '', /a leads this term/);
+  t.regex(raft.ready().refusals[0] ?? '', /a is the leader of this term/);
 });
 
 // ---- §5.3: replication

@@ -121,7 +121,7 @@ test.serial('S3: a silent server fails a call at the time limit, or when it is c
     return 'silence';
   });
   const impatient = await open(t, { endpoint }, { limits: { ...LIMITS, idleMs: 200 } });
-  await t.throwsAsync(impatient.get('marker'), { message: /no answer for 0.2 s/ });
+  await t.throwsAsync(impatient.get('marker'), { message: /no response for 0.2 s/ });
   await waitFor('all four attempts have arrived', () => requests === 4, 10_000);
   const patient = await open(t, { endpoint }, { limits: { ...LIMITS, idleMs: 3_600_000 } });
   await t.throwsAsync(patient.put('marker', Buffer.of(1), cancelled), { message: /aborted/ });
@@ -135,7 +135,7 @@ test.serial('S3: an upload that fails or is cancelled leaves no parts', async (t
   );
   const target = await open(t, { endpoint });
   const content = Buffer.alloc(6 * MIB);
-  await t.throwsAsync(target.put('full/1', content), { message: /the server answers 503$/ });
+  await t.throwsAsync(target.put('full/1', content), { message: /the server returned 503$/ });
   t.is(await countUnfinishedUploads(), 0);
 
   let isStuck = false;

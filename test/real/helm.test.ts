@@ -87,7 +87,8 @@ async function underLoad(t: ExecutionContext, change: () => Promise<void>): Prom
   t.log(`${counters.get(key)} writes, and as many reads`);
 }
 
-const hasLeft = ({ name, log }: Pod): boolean => log.some((line) => line.includes(`${name} is removed from`));
+const hasLeft = ({ name, log }: Pod): boolean =>
+  log.some((line) => line.includes(`${name} was removed from`));
 
 test.serial('helm install: three pods form a cluster that refuses strangers', async (t) => {
   const { api, kubelet, createNamespace, deploy } = await kubernetes();
@@ -189,7 +190,7 @@ test.serial('one replica and back: a majority leaves at once, and returns on its
       await waitForVoters(replicas);
     }
   });
-  for (const { log } of kubelet.pods.slice(1)) t.regex(log.join('\n'), /is set aside/);
+  for (const { log } of kubelet.pods.slice(1)) t.regex(log.join('\n'), /were set aside/);
 });
 
 test.serial('after all volumes are lost, a new release comes back from the archive', async (t) => {

@@ -328,7 +328,7 @@ releaseTest.serial(
     launch(third);
     // If the node of 0.6.0 leads, the upgraded one says what it waits for.
     const isSettled = async () =>
-      (await statusOf(third, '/readyz')).includes('is served from format 9 on') ||
+      (await statusOf(third, '/readyz')).includes('but serving requests requires format 9 or later') ||
       (await stateFormatOf(second)) > 7;
     await waitFor('a leader', isSettled, STEP_MS_MAX);
     await stop(second);
@@ -336,7 +336,7 @@ releaseTest.serial(
     for (const node of [second, third]) await waitForFormat(node, OLDEST_SERVED_FORMAT);
 
     launch(away, tooOld);
-    const isAdvised = async () => (await statusOf(away, '/readyz')).includes('upgrade by way of 0.6.0');
+    const isAdvised = async () => (await statusOf(away, '/readyz')).includes('upgrade to 0.6.0');
     await waitFor('the advice', isAdvised, STEP_MS_MAX);
     t.is(await stateFormatOf(away), 7);
     await stop(away);

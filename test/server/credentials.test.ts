@@ -50,10 +50,10 @@ test('an unusable certificate or key is reported with its cause', async (t) => {
     [cert, encrypt('pkcs8'), /tls\.keyFile: .* is encrypted with a passphrase/],
     [cert, encrypt('sec1'), /tls\.keyFile: .* is encrypted with a passphrase/],
     [`${ca}\n${cert}`, key, /tls\.certFile: .* wrong order: .* is number 2; put it first/],
-    [ca, key, /issued for another key/],
-    [key, cert, /holds no private key.*swapped/],
-    [key, key, /holds no certificate/],
-    [cert.slice(0, 200), key, /ends within a certificate/],
+    [ca, key, /issued for a different key/],
+    [key, cert, /contains no private key.*swapped/],
+    [key, key, /contains no certificate/],
+    [cert.slice(0, 200), key, /ends in the middle of a certificate/],
     [cert, key.slice(0, 100), /damaged or unsupported key/],
   ] as const)
     t.throws(() => read(certText, keyText), { instanceOf: ConfigError, message });
@@ -92,11 +92,8 @@ test('an expired certificate, or one not yet valid, is reported', async (t) => {
   const warningAt = (nowMs: number): string => certificateWarning(credentials, nowMs) ?? 'none';
   t.is(warningAt(endMs - 31 * DAY_MS), 'none');
   t.regex(warningAt(endMs - 2.5 * DAY_MS), /^the certificate in tls\.certFile expires on .*, in 2 days; /);
-  t.regex(warningAt(endMs + 1000), /^the certificate in tls\.certFile has expired on /);
-  t.regex(
-    warningAt(0),
-    / is not valid before .*, and the clock of this machine shows 1970-.*; correct the clock/,
-  );
+  t.regex(warningAt(endMs + 1000), /^the certificate in tls\.certFile expired on /);
+  t.regex(warningAt(0), / is not valid before .*, and this machine's clock shows 1970-.*; correct the clock/);
 });
 
 test('an expired CA is reported as well', async (t) => {
@@ -110,7 +107,7 @@ test('an expired CA is reported as well', async (t) => {
   const own = { ...tls, cert: Buffer.alloc(0) };
   t.regex(
     certificateWarning({ tls: own, peerSecret: undefined }, endMs + 1)!,
-    /^the certificate in tls\.caFile has expired/,
+    /^the certificate in tls\.caFile expired/,
   );
 });
 

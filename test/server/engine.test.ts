@@ -79,7 +79,7 @@ withRocksdbIfLong.serial('a single node whose RocksDB is missing serves all of i
     const { code, stdout } = await reader.exit;
     t.is(code, 0);
     const isChange = 'NODE_OPTIONS' in env;
-    t.is(/rocksdb-native can't be loaded .*rebuilt with classic-level/.test(stdout), isChange);
+    t.is(/rocksdb-native can't be loaded .*rebuilding the state with classic-level/.test(stdout), isChange);
   }
   t.deepEqual(
     readdirSync(dataDir).filter((name) => name.startsWith('state')),
@@ -87,7 +87,7 @@ withRocksdbIfLong.serial('a single node whose RocksDB is missing serves all of i
   );
 });
 
-const REPLACED = /rocksdb can't be loaded under Node v\S+ on \S+: .*: using classic-level instead/;
+const REPLACED = /rocksdb can't be loaded on Node v\S+ on \S+: .*: using classic-level instead/;
 
 longTest.serial('a node with a missing engine in its configuration uses another one', async (t) => {
   const directory = temporaryDirectory(t);

@@ -32,8 +32,11 @@ test('a change that contradicts the configuration is refused with the reason', a
   await refused({ type: 'remove', id: 'n9' }, /no member n9; the members are n1, n2, n3/);
   await refused({ type: 'transfer', to: 'n9' }, /no member n9/);
   const addresses = { raft: 'h:1', rpc: 'h:2', http: 'h:3' };
-  await refused({ type: 'add', id: 'n2', voter: true, ...addresses }, /n2 is a member already, at n2:1/);
-  await refused({ type: 'add', id: 'n4', voter: true, ...addresses }, /n4 does not answer at h:1/);
+  await refused({ type: 'add', id: 'n2', voter: true, ...addresses }, /n2 is already a member at n2:1/);
+  await refused(
+    { type: 'add', id: 'n4', voter: true, ...addresses },
+    /could not find n4 waiting to join at h:1/,
+  );
 });
 
 test('a node that asks to join with too old a release is refused, and no member changes', async (t) => {
@@ -52,7 +55,7 @@ test('a node that asks to join with too old a release is refused, and no member 
   for (const id of ['n4', cluster.followers()[0]!.id])
     t.deepEqual(await join(id), {
       status: 'refused',
-      why: `${id} runs a release (0.6.0) that does not know format ${STATE_FORMAT} of the state, which this cluster has: start it with a later one`,
+      why: `${id} runs a release (0.6.0) that does not support state format ${STATE_FORMAT}, which this cluster uses: start it with a later release`,
     });
   t.is(node.configuration, before);
 
@@ -79,7 +82,7 @@ test('promoting a learner that lags: what it waits for, and what to do', async (
   const deadline = deadlineAfter({ nowMs: () => 0, after: () => () => undefined }, 1000);
   t.deepEqual(await members.execute({ type: 'promote', id: 'n4' }, deadline), {
     status: 'refused',
-    why: 'the vote has to wait for n4 to catch up: it lacks 3 entries; ask for it again then',
+    why: 'the promotion has to wait for n4 to catch up: it is 3 entries behind; try again after that',
   });
 });
 

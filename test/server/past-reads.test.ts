@@ -69,13 +69,13 @@ test.serial('a revision can be read if the changes since then have previous valu
   await write(cluster, cluster.node('n1'), 'old', 'y');
   await upgrade();
   await t.throwsAsync(list({ at: { revision } }), {
-    message: `values are kept from revision ${since + 1} on`,
+    message: `values are only kept from revision ${since + 1} onward`,
   });
   t.is((await list({ at: { revision: since }, end: 'old' })).entries.length, 1);
   await t.throwsAsync(list({ at: { revision: since } }), { code: 'revision-compacted' });
   await t.throwsAsync(list({ at: { revision: 1e6 } }), {
     code: 'bad-request',
-    message: /no revision 1000000/,
+    message: /revision 1000000 does not exist/,
   });
 });
 

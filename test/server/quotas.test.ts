@@ -132,11 +132,11 @@ test('a refusal names its one cause, also through a follower', async (t) => {
     /^this write would exceed the quota of 1 key for the prefix "shop\/"; del/,
   );
   await assertRefused('shop/a', 600, /^this write would exceed the quota of 512B for the prefix "shop\/"/);
-  await assertRefused('other', 900, /^this write would exceed the 768B that the cluster may store.*kv keep/);
+  await assertRefused('other', 900, /^this write would exceed the cluster's storage limit of 768B.*kv keep/);
   t.deepEqual(leader.space.quotas?.refusals.counts, { disk: 0, quota: 3, prefix: 6 });
   for (const { id } of cluster.nodes) fullDisks.add(id);
   await cluster.clock.when(() => cluster.nodes.every(({ space }) => space.disk !== 'roomy'), 'full disks');
-  await assertRefused('other', 1, /^the disk of the leader is down to its reserve/);
+  await assertRefused('other', 1, /^the leader's disk has reached its minimum free space/);
 });
 
 test('a quota that has refused a write is full until it gets room, or for a while', async (t) => {

@@ -128,7 +128,10 @@ test('under a leader of 0.6.0 that keeps an older format, a node only follows, u
   const newer = await restart(cluster, id);
   await write(cluster, leader, 'a', '2');
   for (const answer of await requestAll(cluster, newer)) t.is(answer, 'no-quorum not-applied');
-  t.regex(newer.service.notReady() ?? '', /has format 7, and is served from format 9 on.*every member/);
+  t.regex(
+    newer.service.notReady() ?? '',
+    /has format 7, but serving requests requires format 9 or later.*every member/,
+  );
   t.is(newer.service.stateFormat(), undefined);
   t.is(newer.node.appliedIndex, leader.node.appliedIndex);
 
@@ -154,7 +157,7 @@ test('a later format waits for every member, and a request for it names the one 
   // It could come back with the release that it had.
   formats.delete('n3');
   await settled(cluster);
-  await t.throwsAsync(requireNewest(), { code: 'upgrade-pending', message: /n3: no answer/ });
+  await t.throwsAsync(requireNewest(), { code: 'upgrade-pending', message: /n3: not responding/ });
   t.deepEqual(formatsOf(cluster), [OLDEST_SERVED_FORMAT, OLDEST_SERVED_FORMAT]);
   await cluster.start('n3');
   await upgraded(cluster);

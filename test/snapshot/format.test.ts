@@ -174,7 +174,7 @@ test('excessive lengths and misplaced frames are refused before any data is read
     Buffer.concat([header, frameOf(1, 10, 10)]),
   ];
   for (const file of files) {
-    t.regex((await errorIn(file))?.message ?? '', /does not belong there/);
+    t.regex((await errorIn(file))?.message ?? '', /is not valid at this position/);
   }
 });
 

@@ -63,7 +63,7 @@ test('malformed batches are refused', (t) => {
     ['another command', encodeBatch([set('a'), encodeCommand({ op: 'mark' })]), /may only contain writes/],
     ['a semaphore', encodeBatch([set('a'), unlock('b', 2)]), /may not contain a semaphore/],
     ['a key and its lock', encodeBatch([set('a'), unlock('a')]), /occurs twice/],
-    ['a key beyond the end of its write', keyTooLong(good), /ends within its key/],
+    ['a key beyond the end of its write', keyTooLong(good), /ends in the middle of its key/],
     ['a nested batch', encodeBatch([set('a'), good]), /may only contain writes/],
   ];
   for (const [what, bytes, message] of faults)

@@ -213,7 +213,7 @@ export class Cluster {
 
   /** Whether the node's current or last process found one of its ports in use. */
   hadPortConflict(id: string): boolean {
-    return this.logs(id).some((line) => line.includes('another process listens there'));
+    return this.logs(id).some((line) => line.includes('another process is listening on it'));
   }
 
   pid(id: string): number {

@@ -63,7 +63,7 @@ export function resolveAddress(
     // The URL is not shown, since it may contain a password.
     throw new ArchiveError(
       'unavailable',
-      `the endpoint of ${location} is not the URL of a server; write https://host[:port][/path], without credentials or a query`,
+      `the endpoint of ${location} is not a server URL; use https://host[:port][/path], without credentials or a query`,
     );
   // The certificates of AWS don't cover a host whose bucket has a dot.
   const pathStyle =

@@ -36,8 +36,8 @@ export function findProxy(url: URL, env: NodeJS.ProcessEnv): URL | undefined {
   const proxy = given.includes('://') ? given : `http://${given}`;
   if (URL.canParse(proxy) && /^https?:/i.test(proxy)) return new URL(proxy);
   // The value is not shown, since it may contain a password.
-  const remedy = `write http://host:port, or add ${url.hostname} to NO_PROXY`;
-  throw new ArchiveError('unavailable', `${name} is not the URL of an HTTP proxy; ${remedy}`);
+  const remedy = `use http://host:port, or add ${url.hostname} to NO_PROXY`;
+  throw new ArchiveError('unavailable', `${name} is not an HTTP proxy URL; ${remedy}`);
 }
 
 /** As in curl and Go: `*`, a domain with its subdomains, an address, or a subnet. */
@@ -115,10 +115,10 @@ class TunnelAgent extends HttpsProxyAgent<string> {
         secureEndpoint: true,
         checkServerIdentity: (_, certificate) => checkServerIdentity(options.host ?? '', certificate),
       });
-      if (status !== 200) throw new Error(`the proxy answers ${status}`);
+      if (status !== 200) throw new Error(`the proxy returned ${status}`);
       return socket;
     } catch (error) {
-      throw attempt.signal.aborted ? new Error('the proxy does not answer') : error;
+      throw attempt.signal.aborted ? new Error('the proxy is not responding') : error;
     } finally {
       clearTimeout(timer);
       this.#connecting.delete(attempt);

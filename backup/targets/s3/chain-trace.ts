@@ -27,21 +27,21 @@ export class ChainTrace {
     this.#urls = ['AWS_CONTAINER_CREDENTIALS_FULL_URI', 'AWS_EC2_METADATA_SERVICE_ENDPOINT'].map(
       (name) => env[name],
     );
-    const profile = `the profile ${firstGiven(env['AWS_PROFILE']) ?? 'default'}`;
+    const profile = `profile ${firstGiven(env['AWS_PROFILE']) ?? 'default'}`;
     this.#names = {
       fromIni: profile,
       fromProcess: `the credential_process of ${profile}`,
       fromTokenFile: 'the web identity',
-      fromHttp: 'the role of the container',
-      fromInstanceMetadata: 'the role of the instance',
+      fromHttp: 'the container role',
+      fromInstanceMetadata: 'the instance role',
     };
   }
 
   /** One line, for the error with which a lookup has ended. */
   explain(error: unknown): string {
-    this.#record(this.#current ?? 'its setup', error instanceof Error ? error.message : String(error));
+    this.#record(this.#current ?? 'initialization', error instanceof Error ? error.message : String(error));
     const causes = [...this.#failures].map(([provider, why]) => `${provider}: ${why}`);
-    return causes.join('; ') || 'it has found no key, profile, web identity or role';
+    return causes.join('; ') || 'no key, profile, web identity or role was found';
   }
 
   #read(line: unknown): void {
@@ -56,9 +56,9 @@ export class ChainTrace {
     if (NOT_A_CAUSE.test(message) || this.#failures.has(provider)) return;
     const why = hideSecretsIn(message, this.#urls)
       // The arguments of a command may be secrets.
-      .replace(/^Command failed: .*/, 'the command has failed.')
+      .replace(/^Command failed: .*/, 'the command failed.')
       // The SDK does not log a refusal, but falls back on a client that knows fewer hosts.
-      .replace('is not a valid container metadata service hostname', 'has answered without credentials');
+      .replace('is not a valid container metadata service hostname', 'returned no credentials');
     this.#failures.set(provider, why.replace(/\s+/g, ' ').trim());
   }
 }

@@ -32,8 +32,9 @@ export function configuredCredentials({ location, currentKey, env }: S3Address):
       return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) };
     throw new ArchiveError(
       'unavailable',
-      `there are no credentials for ${location}; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or on a node backups.s3.accessKeyId; ` +
-        'for a profile, or the role of a pod or an instance, set backups.s3.credentialChain: true, or give kv --s3-credential-chain',
+      `no credentials were found for ${location}; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ` +
+        'or backups.s3.accessKeyId on a node; to use a profile, a pod role or an instance role, set ' +
+        'backups.s3.credentialChain: true, or pass --s3-credential-chain to kv',
     );
   };
   return { get: () => Promise.resolve().then(read), invalidate: () => false, close: () => undefined };
@@ -79,13 +80,13 @@ export class CredentialChain implements CredentialSource {
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise((resolve, reject) => {
-        const giveUp = (): void => reject(new Error(`no answer for ${LOOKUP_MS_MAX / 1000} s`));
+        const giveUp = (): void => reject(new Error(`no response for ${LOOKUP_MS_MAX / 1000} s`));
         if (!isInteractive) timer = setTimeout(giveUp, LOOKUP_MS_MAX).unref();
         this.#ask(provider).then(resolve, reject);
       });
     } catch (error) {
       if (this.#provider === provider) this.#provider = undefined;
-      const message = `AWS's credential chain has no credentials for ${location}: ${provider.trace.explain(error)}`;
+      const message = `the AWS credential chain found no credentials for ${location}: ${provider.trace.explain(error)}`;
       // Without the cause, which may quote a command or a URL with their secrets.
       throw new ArchiveError('unavailable', message);
     } finally {

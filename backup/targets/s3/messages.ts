@@ -32,7 +32,7 @@ export class S3Error extends Error {
   readonly code: string;
   constructor(status: number, root: XmlElement | undefined) {
     const [code, text] = [readText(root, 'Code'), readText(root, 'Message')];
-    super([code, text || `the server answers ${status}`].filter(Boolean).join(': '));
+    super([code, text || `the server returned ${status}`].filter(Boolean).join(': '));
     this.status = status;
     this.code = code;
   }
@@ -80,13 +80,14 @@ export async function readAnswer(response: IncomingMessage, result?: string): Pr
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > ANSWER_BYTES_MAX) throw new Error('the answer is too long for S3; check the endpoint');
+    if (bytes > ANSWER_BYTES_MAX)
+      throw new Error('the response is too long for an S3 response; check the endpoint');
     chunks.push(chunk);
   }
   const root = parseRoot(Buffer.concat(chunks).toString());
   if (statusCode >= 300 || root?.name === 'Error') throw new S3Error(statusCode, root);
   if (result !== undefined && root?.name !== result)
-    throw new Error('the answer is not one of S3; check the endpoint');
+    throw new Error('the response is not an S3 response; check the endpoint');
   return { headers, root };
 }
 

@@ -37,23 +37,22 @@ const STALE_CODES = [
   'AccessDenied',
 ];
 
-const CHECK_CREDENTIALS = 'check the access key, its secret and its rights';
-const CHECK_REGION = 'check the region of the bucket';
-const TRUST_AUTHORITY =
-  'set AWS_CA_BUNDLE or NODE_EXTRA_CA_CERTS to a file with the certificate of its authority';
-const NAME_BUCKET_IN_HOST = 'set backups.s3.pathStyle: false, or give kv --no-s3-path-style';
+const CHECK_CREDENTIALS = 'check the access key, its secret and its permissions';
+const CHECK_REGION = "check the bucket's region";
+const TRUST_AUTHORITY = "set AWS_CA_BUNDLE or NODE_EXTRA_CA_CERTS to a file with the server's CA certificate";
+const NAME_BUCKET_IN_HOST = 'set backups.s3.pathStyle: false, or pass --no-s3-path-style to kv';
 /** By the code of an error of S3, or of TLS. */
 const REMEDIES: Readonly<Record<string, string>> = {
   AccessDenied: CHECK_CREDENTIALS,
   InvalidAccessKeyId: CHECK_CREDENTIALS,
   SignatureDoesNotMatch: CHECK_CREDENTIALS,
-  ExpiredToken: 'give a new key and token, or let backups.s3.credentialChain renew them',
+  ExpiredToken: 'set a new key and token, or let backups.s3.credentialChain renew them',
   SecondLevelDomainForbidden: NAME_BUCKET_IN_HOST,
   PathStyleDomainForbidden: NAME_BUCKET_IN_HOST,
   NoSuchBucket: 'create the bucket first',
   AuthorizationHeaderMalformed: CHECK_REGION,
   PermanentRedirect: CHECK_REGION,
-  RequestTimeTooSkewed: 'correct the clock of this machine',
+  RequestTimeTooSkewed: "correct this machine's clock",
   DEPTH_ZERO_SELF_SIGNED_CERT: TRUST_AUTHORITY,
   SELF_SIGNED_CERT_IN_CHAIN: TRUST_AUTHORITY,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: TRUST_AUTHORITY,
@@ -91,7 +90,7 @@ export class S3Requests {
       const { statusCode = 0 } = response;
       if (statusCode === (offset === 0 ? 200 : 206)) return response;
       if (statusCode >= 300) await readAnswer(response);
-      throw new Error(`the server does not send the object from byte ${offset} on`);
+      throw new Error(`the server did not resume the object at byte ${offset}`);
     });
   }
 
@@ -111,7 +110,7 @@ export class S3Requests {
     const server = endpoint.href.replace(/\/$/, '');
     const isBucketRepeated = error instanceof S3Error && endpoint.pathname.split('/').includes(bucket);
     const remedy = isBucketRepeated
-      ? 'give the endpoint without the bucket'
+      ? 'remove the bucket from the endpoint'
       : REMEDIES[errorCode(error) ?? ''];
     const route = this.#proxy === undefined ? '' : ` through the proxy ${this.#proxy.host}`;
     const message = `${location} at ${server}${route}: ${why}${remedy === undefined ? '' : `; ${remedy}`}`;
@@ -165,7 +164,7 @@ export class S3Requests {
       timeout: idleMs,
     };
     const outgoing = this.#transport.request(options);
-    outgoing.once('timeout', () => outgoing.destroy(new Error(`no answer for ${idleMs / 1000} s`)));
+    outgoing.once('timeout', () => outgoing.destroy(new Error(`no response for ${idleMs / 1000} s`)));
     return outgoing.end(request.body);
   }
 }

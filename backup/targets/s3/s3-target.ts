@@ -103,7 +103,7 @@ export class S3Target implements Target {
       if (readText(root, 'IsTruncated') !== 'true') return;
       const token = readText(root, 'NextContinuationToken');
       if (token === '' || token === from['continuation-token'])
-        throw this.#requests.describe(new Error('the server does not continue its listing'));
+        throw this.#requests.describe(new Error('the server did not return the next page of the listing'));
       from = { 'continuation-token': token };
     }
   }

@@ -163,7 +163,7 @@ export function forEachEntry(
     const from = at + ENTRY_HEAD_BYTES;
     const to = from > end ? Infinity : from + bytes.readUInt32BE(at + 9);
     const type = to > end ? undefined : TYPES[bytes.readUInt8(at + 8)];
-    if (type === undefined) throw damaged(`log entry ${index}`, 'it is too short, or of no known type');
+    if (type === undefined) throw damaged(`log entry ${index}`, 'it is too short or has an unknown type');
     visit(index, readSafeInteger('a log entry', bytes, at), type, from, to);
     at = to;
   }

@@ -56,7 +56,8 @@ function entriesOf({ owner }: LogContext, extent: Extent, bytes: Buffer): readon
     start = found.end;
   }
   for (let index = first; index <= last; index += 1) {
-    if (entries[index - first] === undefined) throw damaged(`log entry ${index}`, `it is missing in ${name}`);
+    if (entries[index - first] === undefined)
+      throw damaged(`log entry ${index}`, `it is missing from ${name}`);
   }
   return entries;
 }

@@ -24,7 +24,7 @@ export class LogContents {
   add(index: Index, term: Term, bytes: number): void {
     if (this.#bytes.length === 0) this.#first = index;
     const next = this.#first + this.#bytes.length;
-    if (index !== next) throw damaged(`log entry ${next}`, `it is missing, the next one is ${index}`);
+    if (index !== next) throw damaged(`log entry ${next}`, `it is missing; the next entry is ${index}`);
     const termBefore = this.#terms.runs.at(-1)?.term ?? 0;
     if (term < termBefore) throw damaged(`log entry ${index}`, `its term ${term} is below ${termBefore}`);
     this.#terms.push(index, term);

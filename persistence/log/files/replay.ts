@@ -70,7 +70,10 @@ export async function replay({ directory, owner, segmentBytes }: LogContext): Pr
     const isFirst = log.writes === undefined && segment.number > 1;
     const isLast = segment === segments.at(-1);
     if (isFirst || !isLast || hasLaterRecord(bytes, intactEnd, id, (log.writes ?? 0) + 1))
-      throw damaged(segmentName(segment.number), `invalid data at byte ${intactEnd}, not a torn write`);
+      throw damaged(
+        segmentName(segment.number),
+        `invalid data at byte ${intactEnd} that is not a torn write`,
+      );
     torn = intactEnd;
   }
   checkComplete(log, segments[from]?.number);
@@ -111,7 +114,7 @@ function findWrite(
   for (; found !== undefined; found = recordAt(bytes, found.end)) {
     const isMisplaced = found.owner !== owner || found.segment !== segment || found.write !== write;
     if (isMisplaced || (found.start === 0 && found.kind !== KINDS.header))
-      throw damaged(segmentName(segment), `the record at byte ${found.start} belongs elsewhere`);
+      throw damaged(segmentName(segment), `the record at byte ${found.start} is out of place`);
     records.push(found);
     if (found.kind !== KINDS.part) return true;
   }

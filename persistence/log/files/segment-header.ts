@@ -60,6 +60,6 @@ export function decodeSegmentHeader(body: Buffer): SegmentHeader {
       hardState: hardState && { ...hardState, vote: hardState.vote },
     };
   } catch (error) {
-    throw damaged("the record of the log's base", 'it cannot be read', error);
+    throw damaged("the log's base record", 'it cannot be read', error);
   }
 }

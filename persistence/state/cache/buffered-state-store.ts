@@ -156,7 +156,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
 
   readonly write: StateStore['write'] = (batch, done) => {
     this.#checkOpen();
-    if (this.#writing) throw new Error('write was called before the last one was done');
+    if (this.#writing) throw new Error('write was called before the previous call finished');
     if (this.#restoring) throw new Error('write was called during a restore');
     checkApplied(this.#appliedRequested, batch);
     this.#appliedRequested = batch.applied;
@@ -305,7 +305,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
 
   readonly openView: StateStore['openView'] = (done, skipped) => {
     this.#checkOpen();
-    if (this.#views >= VIEWS_MAX) throw new Error(`${VIEWS_MAX} views of the state are open already`);
+    if (this.#views >= VIEWS_MAX) throw new Error(`${VIEWS_MAX} views of the state are already open`);
     this.#views += 1;
     this.#whenWritten(() => this.#store.openView((view) => done(this.#trackView(view)), skipped));
   };

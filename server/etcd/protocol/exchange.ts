@@ -179,5 +179,5 @@ export async function runStream(
  * have then. Any other would end a watch for good, even if only its token has expired.
  */
 function rightsChanged(): EtcdError {
-  return new EtcdError('UNAVAILABLE', 'quorumkv: the rights of this call have changed or ended; repeat it');
+  return new EtcdError('UNAVAILABLE', 'quorumkv: the rights for this call have changed or expired; retry it');
 }

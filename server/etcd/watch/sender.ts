@@ -204,7 +204,7 @@ export class Sender {
 
   /** Fails the stream if another node could continue the watch, since clients resume only those. */
   #cutOff(id: Id64, { why, oldestEtcdRevision = 1 }: CutOff): Promise<void> {
-    if (why !== 'revision-compacted') throw new ServiceError(why, 'the watch ends here');
+    if (why !== 'revision-compacted') throw new ServiceError(why, 'the watch was closed');
     return this.#end(id, { compact_revision: oldestEtcdRevision });
   }
 
@@ -230,7 +230,7 @@ export class Sender {
   }
 }
 
-const TOO_LARGE = `quorumkv: the events of one revision exceed ${REVISION_BYTES_MAX} bytes; watch with fragment`;
+const TOO_LARGE = `quorumkv: the events of one revision exceed ${REVISION_BYTES_MAX} bytes; enable the watch's fragment option`;
 
 function isWanted({ start, filters }: Subscription, event: ChangeEvent): boolean {
   const { NOPUT, NODELETE } = ENUMS.FilterType;

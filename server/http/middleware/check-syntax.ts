@@ -26,7 +26,8 @@ function checkHeaders(req: IncomingMessage): void {
   checkSingle(req);
   if (host !== undefined && !HOST.test(host)) throw badField('Host', 'must be a host with an optional port');
   if (coding !== undefined && coding.trim().toLowerCase() !== 'chunked') {
-    const detail = 'chunked is the only transfer coding here; send the body as it is';
+    const detail =
+      'chunked is the only supported transfer encoding; send the body without any other encoding';
     throw new ServiceError('not-implemented', detail, { field: 'Transfer-Encoding' });
   }
   // RFC 9110 §14.5: a partial value would replace the whole one.
@@ -38,9 +39,9 @@ function checkSingle(req: IncomingMessage): void {
   const { headers, rawHeaders, httpVersion } = req;
   if (headers.host === undefined && httpVersion === '1.1') throw badField('Host', 'is missing');
   if (headers['transfer-encoding'] !== undefined && httpVersion === '1.0')
-    throw badField('Transfer-Encoding', 'is unknown to HTTP/1.0');
+    throw badField('Transfer-Encoding', 'is not supported in HTTP/1.0');
   // `headersDistinct` is built on demand, and is needed only if some name is repeated.
   if (2 * Object.keys(headers).length >= rawHeaders.length) return;
   const repeated = SINGLE.find((name) => (req.headersDistinct[name.toLowerCase()] ?? []).length > 1);
-  if (repeated !== undefined) throw badField(repeated, 'is given more than once');
+  if (repeated !== undefined) throw badField(repeated, 'appears more than once');
 }

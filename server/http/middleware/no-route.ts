@@ -26,5 +26,7 @@ export function refuseRoute({ state: { target }, matched = [] }: Context, otherR
   const allow = [...new Set(matched.flatMap((layer) => layer.methods))].join(', ');
   if (allow === '')
     throw new ServiceError('no-such-route', `there is no route ${target.path.slice(0, 200)}; ${otherRoutes}`);
-  throw new ServiceError('method-not-allowed', `this route takes ${allow}`, { headers: { Allow: allow } });
+  throw new ServiceError('method-not-allowed', `this route only accepts ${allow}`, {
+    headers: { Allow: allow },
+  });
 }

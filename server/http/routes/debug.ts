@@ -20,7 +20,8 @@ export function debugRoutes(settings: () => string): Router<RequestState> {
   let isProfiling = false;
   router.get(DEBUG_PATHS.profile, async (ctx) => {
     const { seconds = SECONDS } = queryOf(ctx, params.profile);
-    if (isProfiling) throw new ServiceError('overloaded', 'another profile is being taken; wait for its end');
+    if (isProfiling)
+      throw new ServiceError('overloaded', 'another profile is being recorded; wait for it to finish');
     isProfiling = true;
     try {
       answerFile(ctx, 'application/json', 'cpuprofile', JSON.stringify(await profileFor(seconds)));

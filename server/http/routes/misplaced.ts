@@ -28,7 +28,7 @@ export function explainMisplaced(error: unknown, route: DescribedRoute, { req, s
   if (!(error instanceof ServiceError) || error.code !== 'bad-request') return error;
   const { field = '' } = error.details;
   if (route.body !== undefined || !hasBody(req) || !Object.hasOwn(route.query.shape, field)) return error;
-  const hint = `this route reads no body, so give it ${describeQuery(route, field)}`;
+  const hint = `this route does not read a body, so pass it ${describeQuery(route, field)}`;
   return new ServiceError('bad-request', `${error.message}; ${hint}`, { field });
 }
 

@@ -59,7 +59,7 @@ function sinceOf(text: string | undefined): EventQuery['since'] {
   if (number !== undefined) return { number };
   const timeMs = Date.parse(text);
   if (Number.isNaN(timeMs))
-    throw badField('since', 'must be the id of an event, or a time such as 2026-01-31T12:00:00Z');
+    throw badField('since', 'must be an event id, or a time such as 2026-01-31T12:00:00Z');
   return { timeMs };
 }
 

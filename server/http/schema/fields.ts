@@ -12,13 +12,16 @@ import { toInt64 } from '../../../state-machine/kv/codec/integers.js';
 
 export function object<Shape extends z.ZodRawShape>(shape: Shape) {
   const names = Object.keys(shape).join(', ');
-  const unknown = names === '' ? 'is unknown: none is expected here' : `is unknown here; there are: ${names}`;
+  const unknown =
+    names === ''
+      ? 'is unknown: no fields are expected here'
+      : `is unknown here; the valid fields are: ${names}`;
   const strict = z.strictObject(shape, {
     error: ({ code }) => (code === 'unrecognized_keys' ? unknown : 'must be an object'),
   });
   if (!('expiresAt' in shape)) return strict;
   return strict.refine((fields: object) => !('expiresAt' in fields && 'ttlMs' in fields), {
-    error: 'and ttlMs contradict each other; give one of them',
+    error: "can't be combined with ttlMs; use only one of them",
     path: ['expiresAt'],
   });
 }
@@ -35,7 +38,7 @@ export function optional<Field extends z.ZodType>(field: Field): z.ZodExactOptio
 export function list<Item extends z.ZodType>(item: Item, max: number) {
   return z
     .array(item, { error: 'must be an array of objects' })
-    .max(max, { error: `must not hold more than ${max}` });
+    .max(max, { error: `must not contain more than ${max}` });
 }
 
 export function opError(names: string): z.core.$ZodErrorMap {
@@ -49,7 +52,7 @@ const REVISION = /^[1-9][0-9]{0,18}$/;
 /** What is wrong with a revision; undefined if it is valid. They start at 1: 0 never matches. */
 export function revisionError(text: unknown): string | undefined {
   if (typeof text !== 'string' || !REVISION.test(text))
-    return 'must be a revision: a string of decimal digits, from "1" up, without leading zeros';
+    return 'must be a revision: a string of decimal digits, "1" or higher, without leading zeros';
   return Number.isSafeInteger(Number(text)) ? undefined : 'is higher than any revision';
 }
 
@@ -106,7 +109,7 @@ const LEASE_ID = /^-?[1-9][0-9]{0,18}$/;
 function leaseError(id: unknown): string | undefined {
   if (typeof id === 'string' && LEASE_ID.test(id) && BigInt.asIntN(64, BigInt(id)) === BigInt(id))
     return undefined;
-  return 'must be the id of a lease: a string with a signed decimal integer of 64 bits, other than 0';
+  return 'must be a lease id: a string containing a non-zero, signed 64-bit decimal integer';
 }
 
 export const leaseField = customField<string>(leaseError)
@@ -155,10 +158,10 @@ export const booleanField = z.boolean({ error: 'must be true or false' });
 
 /** As `raft.nodeID` in the configuration. */
 const NODE_ID = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
-const NODE_ID_FORM = '1 to 64 letters, digits, ".", "_" and "-", a letter or digit first';
+const NODE_ID_FORM = '1 to 64 letters, digits, ".", "_" and "-", starting with a letter or digit';
 
 export const nodeIdField = text((id) =>
-  NODE_ID.test(id) ? undefined : `must be the id of a node: ${NODE_ID_FORM}`,
+  NODE_ID.test(id) ? undefined : `must be a node id: ${NODE_ID_FORM}`,
 ).meta({ description: `The id of the node: ${NODE_ID_FORM}` });
 
 /** `host:port` or `[v6]:port`, with a port above 0. */
@@ -167,7 +170,7 @@ const ADDRESS = /^(?:\[[0-9a-f:.]+\]|[A-Za-z0-9._-]+):([1-9]\d{0,4})$/i;
 export const addressField = text((address) =>
   Number(ADDRESS.exec(address)?.[1] ?? Infinity) <= PORT_MAX
     ? undefined
-    : 'must be host:port, as others reach it',
+    : 'must be the host:port at which others reach the node',
 );
 
 export const sessionField = z.string().meta({

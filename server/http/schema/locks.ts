@@ -15,7 +15,7 @@ import { anyRevision, booleanField, keyField, object, optional, ttlField } from 
 
 const ID_ERROR = { error: 'must be 1 to 64 letters, digits, - and _, such as a UUID' };
 const PERMITS_ERROR = { error: `must be a whole number from 1 to ${PERMITS_MAX}` };
-const HOLDER_ERROR = { error: `must be a text of ${HOLDER_LENGTH_MAX} characters at most` };
+const HOLDER_ERROR = { error: `must be a string of at most ${HOLDER_LENGTH_MAX} characters` };
 
 const target = {
   key: keyField.describe('The key of the lock, or the name of the semaphore'),
@@ -35,7 +35,7 @@ const target = {
 };
 const VALID_PERMIT_KEYS = [
   (lock: LockTarget) => keyError(permitKey(lock, (lock.permits ?? 1) - 1)) === undefined,
-  { error: 'is too long for the keys of its permits', path: ['key'] as PropertyKey[] },
+  { error: 'is too long to leave room for the permit suffix', path: ['key'] as PropertyKey[] },
 ] as const;
 
 export const lockBody = object({

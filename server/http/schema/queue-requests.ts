@@ -71,7 +71,7 @@ const flag = (description: string) => optional(booleanField.describe(description
 function strings(item: z.ZodString, max: number) {
   return z
     .array(item, { error: 'must be an array of strings' })
-    .max(max, { error: `must not hold more than ${max}` });
+    .max(max, { error: `must not contain more than ${max}` });
 }
 
 const value = { value: optional(valueField), valueBase64: optional(base64Field) };
@@ -139,7 +139,7 @@ const newJob = {
 };
 const ONE_DELAY = [
   ({ delayMs = 0, runAt }: { delayMs?: number; runAt?: number }) => delayMs === 0 || runAt === undefined,
-  { error: 'and delayMs contradict each other; give one of them', path: ['runAt'] as PropertyKey[] },
+  { error: "can't be combined with delayMs; use only one of them", path: ['runAt'] as PropertyKey[] },
 ] as const;
 
 const jobs = <Item extends z.ZodType>(item: Item) =>
@@ -226,7 +226,7 @@ const settlement = z.discriminatedUnion(
     })
       .refine(...ONE_DELAY)
       .refine(({ delayMs, runAt, wakeOn }) => (delayMs ?? runAt ?? wakeOn?.[0]) !== undefined, {
-        error: 'or one of runAt and wakeOn is needed',
+        error: 'is required unless runAt or wakeOn is set',
         path: ['delayMs'],
       }),
     object({
@@ -332,7 +332,7 @@ export const pollBody = object({
       (queues) =>
         queues.reduce((sum, { claims = [], results = [] }) => sum + 1 + claims.length + results.length, 0) <=
         POLL_ITEMS_MAX,
-      { error: `must not hold more than ${POLL_ITEMS_MAX} queues, claims and results together` },
+      { error: `must not contain more than ${POLL_ITEMS_MAX} queues, claims and results together` },
     )
     .describe('One for each worker, and for each queue whose results are awaited'),
 });
@@ -370,7 +370,7 @@ export const stepOp = object({
   waitMs: optional(duration('For a pending step: its wait ends after this many milliseconds')),
   until: optional(dateField.describe('For a pending step: its wait ends at this date')),
 }).refine(({ waitMs, until }) => waitMs === undefined || until === undefined, {
-  error: 'and waitMs contradict each other; give one of them',
+  error: "can't be combined with waitMs; use only one of them",
   path: ['until'],
 });
 

@@ -44,7 +44,7 @@ export function validate<Schema extends z.ZodType>(schema: Schema, given: unknow
   if (dropped.length > 0) return validate(schema, given);
   const { path = [], message = 'is not valid' } = issues[0] ?? {};
   if (path.length === 0) throw new ServiceError('bad-request', message);
-  const note = findAt(given, path) === null ? '; null does not count as absent here' : '';
+  const note = findAt(given, path) === null ? '; null is not treated as an omitted field here' : '';
   throw badField(path.join('.'), message + note);
 }
 

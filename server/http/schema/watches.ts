@@ -10,7 +10,7 @@ const watchId = z.int({ error: 'must be a whole number' }).min(0, { error: 'must
 function changes<Item extends z.ZodType>(item: Item) {
   return z
     .array(item, { error: 'must be an array' })
-    .max(STREAM_CHANGES_MAX, { error: `must not hold more than ${STREAM_CHANGES_MAX}` });
+    .max(STREAM_CHANGES_MAX, { error: `must not contain more than ${STREAM_CHANGES_MAX}` });
 }
 
 export const addedWatch = object({

@@ -29,11 +29,12 @@ const STALL_MS = 60_000;
 const HELD_BYTES_MIN = 8 * 1024 * 1024;
 
 const LEFTOVERS: Readonly<Record<Leftover['cause'], (size: string) => string>> = {
-  tables: (size) => `${size} of the state's tables are not compacted, since the disk has no room for a copy`,
+  tables: (size) =>
+    `${size} of the state's tables were not compacted, because the disk has no room for a copy`,
   values: (size) =>
-    `${size} of deleted values are kept, since the disk has no room to copy the values that share their files`,
+    `${size} of deleted values were not reclaimed, because the disk has no room to copy the values that share their files`,
   read: (size) =>
-    `${size} of replaced files are kept, since a read such as a backup still uses them; try again after it`,
+    `${size} of replaced files were not reclaimed, because a read such as a backup is still using them; try again when it has finished`,
 };
 
 /** The files of a node; in memory, there are none. */
@@ -109,13 +110,13 @@ export class Reclaimer {
     const { files, node } = this.#parts;
     if (files === undefined) return [];
     const [sizes, history] = await Promise.all([files.measure(), node.store.history.extent()]);
-    const which = keepHistory ? 'history, as requested' : 'the newest history, which only kv compact drops';
+    const which = keepHistory ? 'history, as requested' : 'recent history, which only kv compact removes';
     const reasons: Readonly<Record<DataPart, string>> = {
-      state: `the present data, and ${formatSize(history.bytes)} of ${which}`,
+      state: `the current data, and ${formatSize(history.bytes)} of ${which}`,
       snapshots: 'a copy of the state, for repairs and for other members',
-      log: 'the newest entries, and the older ones that share a file with them',
-      'set-aside': 'data from before a rejoin, which only you may delete',
-      other: 'the events and the identity of the node',
+      log: 'the newest entries, and older entries in the same files',
+      'set-aside': 'data set aside by a rejoin, which is never deleted automatically',
+      other: "the node's events and identity",
     };
     const parts = DATA_PARTS.map((part) => ({ part, bytes: sizes[part], reason: reasons[part] }));
     return parts.filter(({ bytes }) => bytes > 0);
@@ -129,7 +130,7 @@ export class Reclaimer {
     try {
       // The purge comes first, since it moves these keys into the history.
       await this.#waitForZero(
-        (keys) => `${keys} keys of a large delete`,
+        (keys) => `${keys} keys from a large delete`,
         () => store.stats().unpurgedKeys,
       );
       await store.history.whenPruned(STALL_MS, () => snapshots.progress(undefined)?.bytes);
@@ -156,7 +157,9 @@ export class Reclaimer {
       if (left <= 0) return;
       if (left < least.left) least = { left, atMs: clock.nowMs() };
       if (clock.nowMs() - least.atMs >= STALL_MS)
-        throw new Error(`${describe(left)} are not removed yet; that goes on by itself, so try again later`);
+        throw new Error(
+          `${describe(left)} have not been removed yet; removal continues in the background, so try again later`,
+        );
       await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve));
     }
   }
@@ -165,18 +168,20 @@ export class Reclaimer {
     const { snapshots, files } = this.#parts;
     const logBytes = await snapshots.reclaim().catch(async (error: unknown) => {
       const size = formatSize((await files?.measure())?.log ?? 0);
-      throw new Error(`no snapshot could be made, so ${size} of the log are kept: ${messageOf(error)}`);
+      throw new Error(
+        `could not create a snapshot, so ${size} of the log were not reclaimed: ${messageOf(error)}`,
+      );
     });
     const older = snapshots.list().slice(0, -1);
     const olderBytes = older.reduce((sum, { bytes }) => sum + bytes, 0);
     const problems: string[] = [];
     if (logBytes >= HELD_BYTES_MIN)
       problems.push(
-        `${formatSize(logBytes)} of the log are kept, since the backups or another member still need it`,
+        `${formatSize(logBytes)} of the log were not reclaimed, because the backups or another member still need it`,
       );
     if (olderBytes > 0)
       problems.push(
-        `${formatSize(olderBytes)} of older snapshots are kept, since a member or a backup is reading them`,
+        `${formatSize(olderBytes)} of older snapshots were not reclaimed, because a member or a backup is reading them`,
       );
     return problems;
   }

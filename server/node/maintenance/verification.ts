@@ -121,10 +121,10 @@ export class Verification {
     if (agreed === undefined) {
       if (most + waiting >= needed) return;
       const states = [...mark.attested].map(([id, chain]) => `${id} ${chain}`).join(', ');
-      const what = `the states of the nodes differ at index ${mark.index}, and no majority says which is right (${states})`;
+      const what = `the nodes' states differ at index ${mark.index}, and there is no majority to decide which is correct (${states})`;
       events.unusable({ kind: 'disputed', what });
     } else if (agreed !== mark.own) {
-      const what = `the state of this node differs from that of the majority at index ${mark.index} (${mark.own}, not ${agreed})`;
+      const what = `this node's state differs from the majority's at index ${mark.index} (${mark.own}, not ${agreed})`;
       events.unusable({ kind: 'diverged', what, index: mark.index });
     } else if (!mark.settled) {
       const others = [...mark.attested].flatMap(([id, chain]) => (chain === agreed ? [] : [id]));
@@ -141,9 +141,9 @@ export class Verification {
 /** The error with which the process exits. */
 export function unusableState({ kind, what }: Pick<StateMarker, 'kind' | 'what'>): StorageError {
   if (kind === 'disputed') {
-    const rest = 'the node stops, and so do the others; an operator has to choose';
+    const rest = 'this node and the others are stopping; an operator must choose the correct state';
     return new StorageError('damaged', `${what}: ${rest}`, undefined, 'state');
   }
-  const rest = 'the node stops; its next start gets the state from the leader';
+  const rest = 'the node is stopping; at its next start it will copy the state from the leader';
   return new StorageError('recoverable', `${what}: ${rest}`, undefined, 'state');
 }

@@ -29,13 +29,13 @@ export const FULL_AFTER_REFUSAL_MS = 3 * 60_000;
  */
 export function describeRefusal(cause: RefusalCause | undefined): string {
   if (cause === undefined)
-    return 'a quota or the disk of the leader has no room for this write; delete keys, or ask an administrator for more room';
+    return "there is no room for this write in a quota or on the leader's disk; delete keys, or ask an administrator for more space";
   if (cause === 'disk')
-    return 'the disk of the leader is down to its reserve (limits.freeBytes); delete keys, or ask an administrator to free space on that disk';
+    return "the leader's disk has reached its minimum free space (limits.freeBytes); delete keys, or ask an administrator to free up space on that disk";
   const { prefix, unit, max } = cause;
   const limit = unit === 'keys' ? `${max} ${max === 1 ? 'key' : 'keys'}` : formatSizeBytes(max);
   return prefix === ''
-    ? `this write would exceed the ${limit} that the cluster may store (limits.dataBytes), in which kept changes count too; ask an administrator to keep fewer changes (kv keep shows their size) or to raise that limit, or delete keys whose changes are not kept`
+    ? `this write would exceed the cluster's storage limit of ${limit} (limits.dataBytes), which includes kept changes; ask an administrator to keep fewer changes (kv keep shows their size) or to raise that limit, or delete keys whose changes are not kept`
     : `this write would exceed the quota of ${limit} for the prefix ${JSON.stringify(prefix)}; delete keys with that prefix, or ask an administrator to raise its quota`;
 }
 

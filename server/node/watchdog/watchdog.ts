@@ -68,7 +68,7 @@ export class Watchdog {
     const { current } = state;
     this.#times.sample();
     if (current.role === 'leader' && sinceLastMs >= loopStallTimeoutMs) {
-      this.#stepDown(`the event loop stood still for ${Math.round(sinceLastMs)} ms`);
+      this.#stepDown(`the event loop was blocked for ${Math.round(sinceLastMs)} ms`);
       return;
     }
     if (this.#blockedCommits.check()) {
@@ -80,7 +80,7 @@ export class Watchdog {
       this.#isStalled = isStalled;
       this.#handedOver = false;
       this.#core.diskStalled(isStalled);
-      this.#unfit(isStalled ? 'the disk does not answer' : undefined);
+      this.#unfit(isStalled ? 'the disk is not responding' : undefined);
       return;
     }
     if (current.role !== 'leader' || current.transfer !== undefined) return;
@@ -104,11 +104,11 @@ export class Watchdog {
     // Only one transfer is attempted, even if it times out.
     this.#handedOver = true;
     if (to === undefined) {
-      this.#stepDown(`the disk has not answered for ${Math.round(writingMs)} ms`);
+      this.#stepDown(`the disk has not responded for ${Math.round(writingMs)} ms`);
       return;
     }
     this.#core.transfer(to);
-    this.#unfit(`leadership is transferred to ${to}`);
+    this.#unfit(`transferring leadership to ${to}`);
   }
 
   #stepDown(why: string): void {

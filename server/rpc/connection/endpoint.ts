@@ -38,7 +38,9 @@ export function endpointOf(server: RpcServer): Endpoint {
       if (!Array.isArray(payload)) return await answerTo(payload, 0);
       if (payload.length === 0) throw invalidRequest('a batch must not be empty');
       if (payload.length > BATCH_MAX)
-        throw invalidRequest(`a batch holds at most ${BATCH_MAX} calls, this one has ${payload.length}`);
+        throw invalidRequest(
+          `a batch can contain at most ${BATCH_MAX} calls, but this one has ${payload.length}`,
+        );
       const answers = (await Promise.all(payload.map(answerTo))).filter((answer) => answer !== undefined);
       return answers.length === 0 ? undefined : `[${answers.join(',')}]`;
     } catch (error) {
@@ -48,10 +50,11 @@ export function endpointOf(server: RpcServer): Endpoint {
 }
 
 function textOf(body: Buffer): string {
-  if (body.length > BODY_BYTES_MAX) throw invalidRequest(`a body has at most ${BODY_BYTES_MAX} bytes`);
+  if (body.length > BODY_BYTES_MAX) throw invalidRequest(`the body must not exceed ${BODY_BYTES_MAX} bytes`);
   if (!isUtf8(body)) throw parseError('the body is not UTF-8');
   const text = body.toString('utf8');
-  if (hasMoreParts(text, PARTS_MAX)) throw invalidRequest(`a body holds at most ${PARTS_MAX} values`);
+  if (hasMoreParts(text, PARTS_MAX))
+    throw invalidRequest(`the body must not contain more than ${PARTS_MAX} values`);
   return text;
 }
 

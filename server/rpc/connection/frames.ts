@@ -77,7 +77,7 @@ export function createFrameParser(frameBytesMax: number, onFrame: OnFrame): Fram
       const attachedBytes = rest.readUInt32BE(8);
       const bytes = textBytes + attachedBytes;
       if (bytes > frameBytesMax) {
-        throw new FrameError(`a frame of ${bytes} bytes; at most ${frameBytesMax} are taken`);
+        throw new FrameError(`a frame of ${bytes} bytes exceeds the limit of ${frameBytesMax}`);
       }
       needed += bytes;
       if (rest.length < needed) return rest;
@@ -106,5 +106,5 @@ export function createFrameParser(frameBytesMax: number, onFrame: OnFrame): Fram
 }
 
 function checksumError(): FrameError {
-  return new FrameError('a frame was damaged on its way: its checksum does not match');
+  return new FrameError('a frame was damaged in transit: its checksum does not match');
 }

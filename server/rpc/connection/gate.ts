@@ -27,7 +27,7 @@ export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>,
     if (tls?.ca !== undefined && !hasCertificate(request.socket))
       return lacksClientAuth(request.socket)
         ? 'certificate with the extended key usage clientAuth'
-        : 'certificate that tls.caFile vouches for';
+        : 'certificate trusted by tls.caFile';
     const shown = digestOfBearer(request);
     const isShown = (token: string): boolean => shown !== undefined && isSame(shown, digestOf(token));
     const at = taken.findIndex(
@@ -36,7 +36,7 @@ export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>,
         isShown(secret) ||
         (raftAddress !== '' && isShown(deriveAddressToken(secret, raftAddress))),
     );
-    if (at < 0) return 'auth.peerSecret of this cluster';
+    if (at < 0) return 'valid auth.peerSecret for this cluster';
     admittedWith.set(request, taken[at]);
     return undefined;
   };

@@ -23,7 +23,7 @@ export async function resolveHost(host = 'localhost'): Promise<ResolvedHost> {
   pending.set(host, lookup);
   const addresses = await lookup;
   const [first] = addresses;
-  if (first === undefined) throw new Error(`DNS has no address for ${host}`);
+  if (first === undefined) throw new Error(`DNS returned no address for ${host}`);
   return {
     // A socket has no listener for its errors before the next tick.
     lookup: (_host, { all }, done) =>
@@ -35,7 +35,8 @@ export async function resolveHost(host = 'localhost'): Promise<ResolvedHost> {
 
 function lookUp(host: string): Promise<LookupAddress[]> {
   return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(new Error(`DNS has not resolved ${host} in ${LOOKUP_MS_MAX / 1000} s`));
+    const giveUp = (): void =>
+      reject(new Error(`the DNS lookup of ${host} timed out after ${LOOKUP_MS_MAX / 1000} s`));
     const timer = setTimeout(giveUp, LOOKUP_MS_MAX).unref();
     // The hints of `net.connect`.
     const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG;

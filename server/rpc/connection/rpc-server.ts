@@ -52,7 +52,7 @@ export function createRpcServer(methods: Methods, logger: Logger): RpcServer {
     server.addMethod(name, (params, context) => {
       const bytes = context.attached?.length ?? 0;
       if (bytes > 0 && method.takesAttached !== true)
-        throw invalidParams('', `${bytes} bytes came with a call that takes none`);
+        throw invalidParams('', `${bytes} bytes were attached to a call that accepts none`);
       return method(params, context);
     });
   return async (request, context) => {
@@ -61,7 +61,7 @@ export function createRpcServer(methods: Methods, logger: Logger): RpcServer {
       const response = await server.receive(request, context);
       return response === null ? undefined : JSON.stringify(response);
     } catch (error) {
-      errorListener('the result of a call is not JSON', error);
+      errorListener("a call's result is not JSON", error);
       return errorAnswer(idOf(request), error);
     }
   };
@@ -85,7 +85,7 @@ export function idOf(request: unknown): JSONRPCID {
 
 /** `JSONRPCServer` does not check the types of section 4, and takes any array for a batch. */
 function assertRequest(value: unknown): asserts value is JSONRPCRequest {
-  if (!isPlainObject(value)) throw invalidRequest('a request is an object');
+  if (!isPlainObject(value)) throw invalidRequest('a request must be an object');
   const { jsonrpc, method, params, id, result, error } = value;
   if (jsonrpc !== '2.0') throw invalidRequest('jsonrpc must be "2.0"');
   if (typeof method !== 'string') throw invalidRequest('method must be a string');
@@ -93,5 +93,5 @@ function assertRequest(value: unknown): asserts value is JSONRPCRequest {
     throw invalidRequest('params must be an object or an array');
   if (id !== undefined && !isJSONRPCID(id)) throw invalidRequest('id must be a string, a number or null');
   if (result !== undefined || error !== undefined)
-    throw invalidRequest('a request has neither result nor error');
+    throw invalidRequest('a request must not have a result or an error');
 }

@@ -65,7 +65,7 @@ function connectWith(
     const { tls } = credentials;
     const request = tls === undefined ? httpRequest(asked) : httpsRequest({ ...asked, ...tls });
     const timer = setTimeout(
-      () => request.destroy(new Error(`no connection within ${connectTimeoutMs} ms`)),
+      () => request.destroy(new Error(`connection timed out after ${connectTimeoutMs} ms`)),
       connectTimeoutMs,
     );
     request.on('upgrade', (response, socket, head) => {
@@ -75,7 +75,7 @@ function connectWith(
         return;
       }
       socket.destroy();
-      fail(`agreed to "${response.headers.upgrade ?? ''}" instead of ${RPC_PROTOCOL}`);
+      fail(`upgraded to "${response.headers.upgrade ?? ''}" instead of ${RPC_PROTOCOL}`);
     });
     request.on('response', (response) => {
       clearTimeout(timer);
@@ -104,11 +104,11 @@ function reasonOf(error: NodeJS.ErrnoException): string {
 function refusalIn({ statusCode = 0, headers }: IncomingMessage, { tls }: Credentials): string {
   if (statusCode === 401) {
     const [fault] = tls === undefined ? [] : findCallerFaults(tls);
-    return `does not take the credentials of this node: ${fault?.text ?? 'make auth.peerSecret the same on every node, and tls.caFile vouch for all of them, with certificates that are valid now'}`;
+    return `rejected this node's credentials: ${fault?.text ?? "set the same auth.peerSecret on every node, and check that every node's certificate is currently valid and trusted by tls.caFile"}`;
   }
   if (isOurProtocol(headers.upgrade))
     return `speaks ${headers.upgrade ?? ''}, not ${RPC_PROTOCOL}: run the same release on both`;
   if ([HEADERS.cluster, HEADERS.revision].some((name) => name.toLowerCase() in headers))
-    return 'is the HTTP address of a node (httpAddr), which serves only clients; nodes join and forward requests at its rpcAddr';
-  return `does not speak ${RPC_PROTOCOL} (answered ${statusCode}), as the rpcAddr and raft.bindAddr of a running node do`;
+    return "is a node's HTTP address (httpAddr), which serves only clients; nodes join and forward requests at its rpcAddr";
+  return `did not upgrade the connection to ${RPC_PROTOCOL} (it returned ${statusCode}), as the rpcAddr or raft.bindAddr of a running node would`;
 }

@@ -47,8 +47,7 @@ export class DataReader {
   read(data: WireData, field: string): Buffer {
     if (typeof data === 'number' && this.#left !== undefined) {
       const left = this.#left;
-      if (data > left.length)
-        throw invalidParams(field, `only ${left.length} bytes are left of those attached`);
+      if (data > left.length) throw invalidParams(field, `only ${left.length} attached bytes remain`);
       this.#left = left.subarray(data);
       return left.subarray(0, data);
     }
@@ -60,7 +59,7 @@ export class DataReader {
   /** Throws if attached bytes are left. */
   end(field: string): void {
     const bytes = this.#left?.length ?? 0;
-    if (bytes > 0) throw invalidParams(field, `${bytes} bytes are attached that belong to nothing`);
+    if (bytes > 0) throw invalidParams(field, `${bytes} attached bytes were not used`);
   }
 }
 
@@ -80,7 +79,7 @@ export function decodeEntries(
   { term, prevIndex, prevTerm, entries }: WireEntries,
   attached: Buffer | undefined,
 ): Entry[] {
-  if (prevTerm > term) throw invalidParams('prevTerm', `must not be above the term ${term}`);
+  if (prevTerm > term) throw invalidParams('prevTerm', `must not be above term ${term}`);
   let last = prevTerm;
   const reader = new DataReader(attached);
   const decoded = entries.map((entry, i): Entry => {

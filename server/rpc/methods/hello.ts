@@ -65,21 +65,25 @@ export function helloMethod(
       roster.calledFrom?.(clusterId, introduction, hello.from.id);
     checkSender(hello, roster);
     if (hello.toId !== self.id) {
-      throw new RpcError(`this node is ${self.id}, the call is for ${hello.toId}`, RPC_CODES.wrongReceiver, {
-        field: 'toId',
-      });
+      throw new RpcError(
+        `this node is ${self.id}, but the call is for ${hello.toId}`,
+        RPC_CODES.wrongReceiver,
+        {
+          field: 'toId',
+        },
+      );
     }
     if (hello.protocol !== PROTOCOL_VERSION) {
       throw handshakeRefused(
         'protocol',
-        `${self.id} speaks version ${PROTOCOL_VERSION} of the protocol, ${hello.from.id} version ${hello.protocol}: run the same release on both`,
+        `${self.id} uses protocol version ${PROTOCOL_VERSION}, but ${hello.from.id} uses version ${hello.protocol}: run the same release on both`,
       );
     }
     const [min, max] = hello.electionTimeoutMs;
     if (min !== electionTimeoutMs[0] || max !== electionTimeoutMs[1]) {
       throw handshakeRefused(
         'electionTimeoutMs',
-        `${self.id} has election timeouts of ${electionTimeoutMs.join(' to ')} ms, ${hello.from.id} of ${min} to ${max} ms: set raft.electionTimeout to the same on every node`,
+        `${self.id} has election timeouts of ${electionTimeoutMs.join(' to ')} ms, but ${hello.from.id} has ${min} to ${max} ms: set the same raft.electionTimeout on every node`,
       );
     }
     checkFormat(hello.from.id, introduction, roster);
@@ -113,12 +117,12 @@ export async function handshake(
   const answer = helloResult.safeParse(
     await channel.request(HELLO_METHOD, helloParams(roster, to.id, electionTimeoutMs), timeoutMs),
   );
-  if (!answer.success) throw handshakeRefused('', 'the answer to raft.hello is not valid');
+  if (!answer.success) throw handshakeRefused('', 'the response to raft.hello is not valid');
   const { id, incarnation } = answer.data;
   if (id !== to.id || incarnation !== to.incarnation) {
     throw handshakeRefused(
       'to',
-      `${channel.remote} is ${id} (${incarnation}), not ${to.id} (${to.incarnation}): another node, or its disk was replaced`,
+      `${channel.remote} is ${id} (${incarnation}), not ${to.id} (${to.incarnation}): either it is a different node, or its disk was replaced`,
     );
   }
   checkFormat(id, answer.data.introduction, roster);
@@ -146,7 +150,7 @@ function checkAddress(
     return;
   throw handshakeRefused(
     'introduction',
-    `${id} has moved to ${member.raft}, so a disk at another address may lack votes and entries: stop that node, or start it with --rejoin`,
+    `${id} has moved to ${member.raft}, so a disk at another address may be missing votes and log entries: stop that node, or start it with --rejoin`,
   );
 }
 

@@ -75,7 +75,7 @@ export function checkSender(
 ): void {
   if (cluster !== roster.clusterName) {
     throw new RpcError(
-      `this node belongs to the cluster "${roster.clusterName}", the call to "${cluster}" (cluster.name)`,
+      `cluster name mismatch: this node has "${roster.clusterName}", but the call has "${cluster}" (cluster.name)`,
       RPC_CODES.wrongCluster,
       { field: 'cluster' },
     );
@@ -84,7 +84,7 @@ export function checkSender(
   // If one of the nodes has no cluster id yet, only incarnations are compared.
   if (clusterId !== null && ownClusterId !== undefined && clusterId !== ownClusterId) {
     throw new RpcError(
-      `this node belongs to the cluster with the id ${ownClusterId}, the call to ${clusterId}; to move a node into another cluster, start it with --rejoin`,
+      `cluster id mismatch: this node has ${ownClusterId}, but the call has ${clusterId}; to move a node into another cluster, start it with --rejoin`,
       RPC_CODES.wrongCluster,
       { field: 'clusterId' },
     );
@@ -93,7 +93,7 @@ export function checkSender(
   if (from.id === self.id || roster.isReplaced(from.id, from.incarnation)) {
     const why =
       from.id === self.id
-        ? 'uses the id of this node'
+        ? 'has the same id as this node'
         : 'was removed from the cluster, or its disk was replaced';
     const committed = roster.committedConfiguration?.()?.configuration;
     const isReplaced = committed !== undefined && classifyDeparture(committed, from.id) === 'replaced';
@@ -111,7 +111,7 @@ function splitParams(params: unknown, implied: Envelope | undefined): [Envelope,
   if (!parsed.success) {
     const { field, message } = firstFault(parsed.error);
     throw new RpcError(
-      `the call does not say who it is from, for whom, in which cluster: ${field === '' ? 'params' : field}: ${message}`,
+      `the call does not identify its sender, recipient and cluster: ${field === '' ? 'params' : field}: ${message}`,
       RPC_CODES.missingIdentity,
       { field },
     );
@@ -126,13 +126,13 @@ function checkEnvelope(envelope: Envelope, roster: Roster): void {
   const self = roster.self();
   if (envelope.to.id !== self.id || envelope.to.incarnation !== self.incarnation) {
     throw new RpcError(
-      `this node is ${self.id} (${self.incarnation}), the call is for ${envelope.to.id} (${envelope.to.incarnation})`,
+      `this node is ${self.id} (${self.incarnation}), but the call is for ${envelope.to.id} (${envelope.to.incarnation})`,
       RPC_CODES.wrongReceiver,
       { field: 'to' },
     );
   }
   if (envelope.clusterId === null && roster.clusterId() !== undefined) {
-    throw new RpcError('the call does not name the cluster id', RPC_CODES.missingIdentity, {
+    throw new RpcError('the call does not include the cluster id', RPC_CODES.missingIdentity, {
       field: 'clusterId',
     });
   }

@@ -50,7 +50,7 @@ const resultSchema = z.string().transform((text, context) => {
   try {
     return decodeResult(Buffer.from(text, 'base64'));
   } catch {
-    context.addIssue('is not the result of a command');
+    context.addIssue('is not a command result');
     return z.NEVER;
   }
 });

@@ -37,7 +37,7 @@ const joinAnswerSchema = z.discriminatedUnion('status', [
 /** Throws for an invalid answer. */
 export function readJoinAnswer(answer: unknown): JoinAnswer {
   const { success, data } = joinAnswerSchema.safeParse(answer);
-  if (!success) throw new Error('the answer to cluster.join is not valid');
+  if (!success) throw new Error('the response to cluster.join is not valid');
   return data;
 }
 

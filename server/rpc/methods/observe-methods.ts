@@ -57,7 +57,10 @@ export function observeMethods(
       const answer = await observer.answer(request);
       // The caller may be cut off from the leader, and ask for a user who was deleted.
       if (authRevision !== undefined && (await readAuthRevision()) > authRevision)
-        throw new ServiceError('no-quorum', 'the caller lags behind a change of rights');
+        throw new ServiceError(
+          'no-quorum',
+          'the calling node has not applied the latest change to access rights',
+        );
       return answer;
     }),
   };

@@ -39,7 +39,7 @@ export async function askForOrigin(
 ): Promise<MemberOrigin | undefined> {
   try {
     const answer = await control.callAddress(rpc, METHOD, {}, TIMEOUT_MS);
-    if (answer === null) throw new Error(`${rpc} belongs to no cluster yet`);
+    if (answer === null) throw new Error(`${rpc} does not belong to a cluster yet`);
     return memberSchema.parse(answer);
   } catch (error) {
     if (isMethodNotFound(error)) return undefined;

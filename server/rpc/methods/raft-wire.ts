@@ -90,7 +90,8 @@ export function decodeRequest(
   const reader = new DataReader(attached);
   const data = reader.read(request.data, 'data');
   reader.end('data');
-  if (offset + data.length > bytesTotal) throw invalidParams('offset', `must not lead beyond ${bytesTotal}`);
+  if (offset + data.length > bytesTotal)
+    throw invalidParams('offset', `must not extend beyond ${bytesTotal}`);
   const chunk = { snapshotId, bytesTotal, offset, data, checksum };
   return { type: request.type, ...ends, term, snapshot, chunk };
 }

@@ -48,9 +48,9 @@ export function createReclaim(parts: ReclaimParts): Reclaim {
       if (isRefusal(error) && error.code === RPC_CODES.methodNotFound)
         throw new ServiceError(
           'upgrade-pending',
-          `${member} runs a release before 0.8.0, which can't give disk space back on request; upgrade it first`,
+          `${member} runs a release before 0.8.0, which can't reclaim disk space on request; upgrade it first`,
         );
-      throw new ServiceError('timeout', `${member} does not answer: ${messageOf(error)}`, { cause: error });
+      throw new ServiceError('timeout', `${member} is not responding: ${messageOf(error)}`, { cause: error });
     }
   };
 }

@@ -63,7 +63,7 @@ function parseInterval(cron: string): DueTimes {
   const [, count, unit = ''] = /^@every (\d+)(ms|[smhd])$/.exec(cron) ?? [];
   const everyMs = Number(count) * (UNIT_MS[unit] ?? NaN);
   if (everyMs % 1000 !== 0 || everyMs === 0 || everyMs > TTL_MS_MAX) {
-    const message = `cron must give an interval of 1 to ${TTL_MS_MAX / 1000} whole seconds, such as "@every 90s"; the units are ms, s, m, h and d`;
+    const message = `cron must specify an interval of 1 to ${TTL_MS_MAX / 1000} whole seconds, such as "@every 90s"; the units are ms, s, m, h and d`;
     throw new ServiceError('bad-request', message, { field: 'cron' });
   }
   return {

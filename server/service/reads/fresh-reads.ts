@@ -76,7 +76,7 @@ export class FreshReads {
     } catch (cause) {
       const isCutOff = cause instanceof ServiceError && ['no-leader', 'no-quorum'].includes(cause.code);
       if (!isCutOff) throw cause;
-      const message = `this node lacks revision ${revision}; ask another node`;
+      const message = `this node does not have revision ${revision}; try another node`;
       throw new ServiceError('no-quorum', message, { cause });
     }
   }
@@ -104,7 +104,7 @@ export class FreshReads {
     if (consistency === 'stale' && this.#startedNew && !this.hasClusterState)
       throw new ServiceError(
         'no-quorum',
-        'this node is new, and gets its state from the leader; the other nodes answer',
+        'this node is new and is still copying its state from the leader; try another node',
       );
   }
 
@@ -126,7 +126,7 @@ async function waitForIndex(
   if (isApplied) return index;
   throw new ServiceError(
     'no-quorum',
-    leadership.explainUnreachable() ?? 'the node could not catch up with the leader in time',
+    leadership.explainUnreachable() ?? 'timed out while this node was catching up with the leader',
   );
 }
 
@@ -145,14 +145,14 @@ type GapState = Pick<RaftState, 'log' | 'pendingSnapshot'>;
 
 /** Why this node's state can't be read, if so. A lost state must not pass for an empty one. */
 export function unreadableReason(state: GapState): string | undefined {
-  if (state.pendingSnapshot !== undefined) return 'this node restores its state from a snapshot';
+  if (state.pendingSnapshot !== undefined) return 'this node is restoring its state from a snapshot';
   return state.log.lacksState
-    ? 'this node has lost its state, and gets it from the leader; if all members have lost theirs, restore a backup'
+    ? 'this node has lost its state and is copying it from the leader; if all members have lost their state, restore a backup'
     : undefined;
 }
 
 /** @throws ServiceError */
 export function checkReadable(state: GapState): void {
   const gap = unreadableReason(state);
-  if (gap !== undefined) throw new ServiceError('no-quorum', `${gap}; the other nodes answer`);
+  if (gap !== undefined) throw new ServiceError('no-quorum', `${gap}; try another node`);
 }

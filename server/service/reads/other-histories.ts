@@ -45,7 +45,7 @@ export class OtherHistories {
     const { code, message, details } = refusal;
     if (lowest > after && !isCutOff)
       return new ServiceError(code, message, { oldestRevisionElsewhere: lowest + 1, ...details });
-    return new ServiceError(code, `${message}, or ask another node, which may have a longer history`, {
+    return new ServiceError(code, `${message}, or try another node, which may have a longer history`, {
       askAnotherNode: true,
       // Behind a load balancer, only a new connection leads to another node.
       headers: { Connection: 'close' },

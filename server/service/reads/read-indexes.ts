@@ -70,7 +70,7 @@ export class ReadIndexes {
         throw new ServiceError(
           'no-quorum',
           leadership.explainUnreachable() ??
-            'no majority confirmed the leader in time; try consistency=stale for an answer that may be old',
+            'timed out waiting for a majority to confirm the leader; try consistency=stale for a result that may be out of date',
         );
     }
   }
@@ -79,6 +79,6 @@ export class ReadIndexes {
 function throwIfFinal(outcome: ReadIndexOutcome): void {
   if (outcome.status !== 'refused') return;
   if (outcome.why === 'overloaded')
-    throw new ServiceError('overloaded', 'too many reads wait for the leader');
+    throw new ServiceError('overloaded', 'too many reads are waiting for the leader');
   if (outcome.why === 'stopping') throw shuttingDown();
 }

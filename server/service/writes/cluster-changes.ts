@@ -54,7 +54,7 @@ export async function changeCluster(
     if (!isUncertain || !(error instanceof ServiceError)) throw error;
     throw new ServiceError(
       'leadership-lost',
-      `${error.message}; an earlier attempt may still take effect: look at the members`,
+      `${error.message}; an earlier attempt may still take effect, so check the member list`,
       { cause: error },
     );
   }

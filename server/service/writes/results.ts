@@ -40,7 +40,7 @@ export class TxnAbortedError extends ServiceError {
   readonly failureId: number;
 
   constructor(failureId: number) {
-    super('bad-request', 'a read of the transaction has failed');
+    super('bad-request', 'a read in the transaction failed');
     this.failureId = failureId;
   }
 }
@@ -68,7 +68,7 @@ export function resultOf<Status extends CommandResult['status']>(
 }
 
 function decided(decision: Decision | undefined): CommandResult {
-  if (decision === undefined) throw new Error('a command was not decided');
+  if (decision === undefined) throw new Error('a command has no outcome');
   if (decision instanceof ServiceError) throw decision;
   return decision;
 }
@@ -80,22 +80,22 @@ function findRefusal({ op }: Pick<Command, 'op'>, result: CommandResult): Error 
   if (status === 'job-lost')
     return new ServiceError(
       status,
-      `the claim of the job ${JSON.stringify(result.id)} has ended, so another worker may have it; nothing was changed`,
+      `the claim on job ${JSON.stringify(result.id)} has ended, so another worker may have the job; nothing was changed`,
     );
   if (status === 'not-a-job')
     return new ServiceError(
       'bad-request',
-      `the key holds the job ${JSON.stringify(result.id)}, and the value is no valid record of it; to change the job, enqueue it with "replace", or cancel it first`,
+      `the key holds job ${JSON.stringify(result.id)}, and the new value is not a valid record for that job; to change the job, enqueue it with "replace", or cancel it first`,
     );
   if (status === 'job-full')
     return new ServiceError(
       'too-large',
-      `the job ${JSON.stringify(result.id)} may have ${JOB_STEPS_MAX} steps and messages, with ${JOB_STEPS_BYTES_MAX} bytes in all, or 1000 with 1 MiB and no children if it began before version 0.6.0; keep large results in keys, or go on in a new job`,
+      `job ${JSON.stringify(result.id)} is full: a job can have at most ${JOB_STEPS_MAX} steps and messages, totalling ${JOB_STEPS_BYTES_MAX} bytes (1000 steps and messages, 1 MiB and no children if it started before version 0.6.0); store large results in keys, or continue in a new job`,
     );
   if (status === 'rule-overlaps')
     return new ServiceError(
       'bad-request',
-      `the prefix overlaps the rule for ${JSON.stringify(result.prefix)}, and a key can have only one rule; change or remove that one`,
+      `the prefix overlaps the rule for ${JSON.stringify(result.prefix)}, and a key can have only one rule; change or remove that rule`,
       { field: 'prefix' },
     );
   if (status === 'rules-full')
@@ -105,7 +105,7 @@ function findRefusal({ op }: Pick<Command, 'op'>, result: CommandResult): Error 
       { field: 'prefix' },
     );
   if (status === 'too-large')
-    return new ServiceError(status, TOO_LARGE[op] ?? 'it reads or changes too much');
+    return new ServiceError(status, TOO_LARGE[op] ?? 'the request reads or changes too much data');
   return status in REFUSALS ? refusalOf(status) : undefined;
 }
 
@@ -115,30 +115,33 @@ function findRefusal({ op }: Pick<Command, 'op'>, result: CommandResult): Error 
 export function refusalOf(status: CommandResult['status']): Error {
   const refusal = REFUSALS[status];
   return refusal === undefined
-    ? new Error(`a command was answered "${status}"`)
+    ? new Error(`a command returned the unexpected status "${status}"`)
     : new ServiceError(...refusal);
 }
 
 const REFUSALS: { readonly [Status in CommandResult['status']]?: readonly [ErrorCode, string] } = {
   'session-expired': [
     'session-expired',
-    'the session has expired, or this number was answered and forgotten',
+    'the session has expired, or the result for this sequence number was already returned and discarded',
   ],
-  'session-conflict': ['session-conflict', 'this number of the session was used for another write'],
-  'no-lease': ['lease-not-found', 'there is no such lease, or its time to live has passed'],
+  'session-conflict': [
+    'session-conflict',
+    'this sequence number was already used for a different write in the session',
+  ],
+  'no-lease': ['lease-not-found', 'the lease does not exist or has expired'],
   'lease-full': [
     'too-large',
-    `a lease has at most ${LEASE_KEYS_MAX} keys until all nodes are upgraded; use another one`,
+    `a lease can have at most ${LEASE_KEYS_MAX} keys until all nodes are upgraded; use another lease`,
   ],
-  'lease-exists': ['lease-exists', 'there is a lease with this id already'],
-  'leases-full': ['overloaded', `there are ${LEASES_MAX} leases already`],
-  'key-missing': ['key-not-found', 'a key that was to keep its value or lease is missing'],
+  'lease-exists': ['lease-exists', 'a lease with this id already exists'],
+  'leases-full': ['overloaded', `there are already ${LEASES_MAX} leases`],
+  'key-missing': ['key-not-found', "can't keep the value or lease of a key that does not exist"],
 };
 
 const TOO_LARGE: { readonly [Op in Command['op']]?: string } = {
-  txn: `a transaction reads at most ${TXN_READ_BYTES_MAX} bytes of values, and sets the expiry of ${TXN_WRITE_BYTES_MAX}; divide it`,
-  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${COMPARE_TXN_READ_BYTES_MAX} under a session, and deletes at most ${PREFIX_KEYS_MAX} keys in ranges if it returns them; divide it`,
-  'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes, or finish the upgrade of all nodes`,
+  txn: `a transaction can read at most ${TXN_READ_BYTES_MAX} bytes of values and set the expiry of at most ${TXN_WRITE_BYTES_MAX} bytes; split it into smaller transactions`,
+  'compare-txn': `a transaction can read at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries (${COMPARE_TXN_READ_BYTES_MAX} in a session), and can delete at most ${PREFIX_KEYS_MAX} keys in ranges if it returns them; split it into smaller transactions`,
+  'delete-prefix': `the prefix matches more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of keys), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values; delete them in parts using longer prefixes, or finish upgrading all nodes`,
 };
 
 /** @param parts the checks of a transaction, followed by its operations */
@@ -163,6 +166,6 @@ export function findSizeError(ops: readonly KeyOp[]): ServiceError | undefined {
   if (bytes <= TXN_WRITE_BYTES_MAX) return undefined;
   return new ServiceError(
     'too-large',
-    `a transaction writes at most ${TXN_WRITE_BYTES_MAX} bytes of values, not ${bytes}; write them separately`,
+    `a transaction can write at most ${TXN_WRITE_BYTES_MAX} bytes of values, but this one writes ${bytes}; write them separately`,
   );
 }

@@ -37,7 +37,7 @@ export class ReplayedArchive {
     await this.discard();
     await this.#writeBackup(end);
     this.backup = await openBackup(this.#directory, currentKeys(this.#context.data.claim));
-    if (this.backup === undefined) throw new Error(`${RESTORE_FILE} has vanished from ${this.#directory}`);
+    if (this.backup === undefined) throw new Error(`${RESTORE_FILE} has disappeared from ${this.#directory}`);
     return this.backup;
   }
 
@@ -53,10 +53,12 @@ export class ReplayedArchive {
     if (this.moment === undefined) return { index };
     if (await isFulfilled(this.moment, this.target, signal)) {
       if (loss !== undefined) throw new Error(loss);
-      logger.warn('recovery.restoreAt is ignored, since the archive was restored after recovery.requestedAt');
+      logger.warn(
+        'recovery.restoreAt is ignored, because the archive was restored after recovery.requestedAt',
+      );
       return { index };
     }
-    logger.warn(`going back to ${config.recovery.restoreAt}, as recovery.restoreAt asks`);
+    logger.warn(`restoring to ${config.recovery.restoreAt}, as requested by recovery.restoreAt`);
     return { timeMs: this.moment.timeMs };
   }
 
@@ -65,7 +67,7 @@ export class ReplayedArchive {
     const { signal, logger } = options;
     const [target, directory, keys] = [this.target, this.#directory, currentKeys(data.claim)];
     const progress = (step: string, share: number): void =>
-      startup.waitFor(`this node restores the archive: ${step}, ${Math.floor(100 * share)} %`);
+      startup.waitFor(`this node is restoring the archive: ${step}, ${Math.floor(100 * share)} %`);
     logger.info({ index: end.index }, `restoring the archive in ${target.location}`);
     try {
       await mkdir(directory, { mode: 0o700 });

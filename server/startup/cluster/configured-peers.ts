@@ -34,7 +34,7 @@ export function secretWarning(
 ): PeersWarning | undefined {
   if (!isSecretMissing(credentials)) return undefined;
   return {
-    text: `${SECRET_MISSING}: give every node the same one, and send it SIGHUP`,
+    text: `${SECRET_MISSING}: set the same secret on every node, and send each one SIGHUP`,
     isCritical: members.length > 1,
   };
 }
@@ -48,7 +48,7 @@ export function peersWarning(config: Config, configuration: Configuration): Peer
   const peers = configuredPeers(config);
   if (isClusterOfOne(configuration, nodeID) && peers.length > 0)
     return {
-      text: `${nodeID} is the only member of its cluster ${configuration.clusterId}, though ${config.source} names ${peers.join(', ')}: if these are running, they form separate clusters. Give all of them the same cluster.peers and restart them: those without data join. On one with data, export it, then start with an empty raft.dataDir`,
+      text: `${nodeID} is the only member of its cluster ${configuration.clusterId}, although ${config.source} lists ${peers.join(', ')}: if those nodes are running, they have formed separate clusters. Set the same cluster.peers on all of them and restart them, and the nodes without data will join. If a node has data, export it first, then start that node with an empty raft.dataDir`,
       // A DNS name may resolve only to nodes that are ready.
       isCritical: config.cluster.peers.length + config.cluster.peerUrls.length > 0,
     };
@@ -57,7 +57,7 @@ export function peersWarning(config: Config, configuration: Configuration): Peer
     .filter((id) => memberOf(configuration, id) === undefined && !hasLeft(configuration, id));
   if (unknown.length === 0) return undefined;
   return {
-    text: `${config.source} names ${unknown.join(', ')} in cluster.peers, which the cluster ${configuration.clusterId} does not know: start them with an empty raft.dataDir, so that they are added, or correct the list`,
+    text: `${config.source} lists ${unknown.join(', ')} in cluster.peers, but they are not members of cluster ${configuration.clusterId}: start them with an empty raft.dataDir so that they are added, or correct the list`,
     isCritical: false,
   };
 }

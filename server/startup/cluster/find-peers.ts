@@ -51,7 +51,7 @@ async function fetchPeer({ options, settings }: PeerSearch, url: string): Promis
   // The list may contain this node. Another node with the same id would be omitted, and start a
   // cluster of its own.
   if (id === raft.nodeID && addresses.raft !== raft.advertisedAddr)
-    throw new Error(`its id is ${id} as well; give each node a unique id`);
+    throw new Error(`its id is also ${id}; give each node a unique id`);
   return { id, ...addresses };
 }
 

@@ -29,7 +29,7 @@ export function trackFurtherPods(
       try {
         replicas = await readReplicas(kubernetes);
       } catch (error) {
-        warn({ why: messageOf(error) }, 'this node does not know whether further pods may have data');
+        warn({ why: messageOf(error) }, 'could not check whether additional pods may have data');
       }
       readAtMs = clock.nowMs();
     }

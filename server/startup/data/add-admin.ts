@@ -52,7 +52,7 @@ export function watchAdminFile({ options, userAdmin }: NodeContext, { node, serv
       await rm(file, { force: true });
     } catch (error) {
       // There may be no leader, for example. The next check tries again.
-      options.logger.warn({ err: error }, `the user in ${file} is not an administrator yet`);
+      options.logger.warn({ err: error }, `could not make the user in ${file} an administrator yet`);
     }
     return NEXT_INTERVAL;
   });

@@ -43,13 +43,13 @@ export async function findArchiveUse(
     const generation = await readNewestGeneration(target, call);
     const record = await readOwnerRecord(target, generation?.firstIndex ?? 0, call);
     return record?.clusterId === clusterId && record.closedAt === undefined
-      ? 'it has not closed it'
+      ? 'the original has not closed the archive'
       : undefined;
   } catch (error) {
     // The node creates a new directory by itself.
     if (target.canBeUnmounted && !existsSync(target.location)) return undefined;
     logger.warn({ err: error }, `${target.location} can't be read`);
-    return "backups.to can't be read; restart this node once it can";
+    return "backups.to can't be read; restart this node once it is readable";
   } finally {
     target.close();
   }
@@ -57,25 +57,26 @@ export async function findArchiveUse(
 
 export function describeCopy(rule: DiskRule, { evidence, movedFrom }: DiskSurvey, copyId: string): string {
   const accept = `start this node with cluster.acceptCopy: ${copyId}`;
-  const condition = 'Only if every node was copied after it had stopped, and no original ever runs again';
+  const condition =
+    'Only if every node was stopped before it was copied, and none of the originals will ever run again';
   if (rule === 'copy-shares-archive')
-    return `the data directory is a copy, and its original may still write to the archive (${evidence.archiveUse ?? ''}). Give this node another backups.to, or none. If the original is gone for good, ${accept}`;
+    return `the data directory is a copy, and the original node may still be writing to the archive (${evidence.archiveUse ?? ''}). Set a different backups.to on this node, or remove the setting. If the original is permanently gone, ${accept}`;
   if (rule === 'rejoin-copied')
-    return `the data directory is a copy, and may lack votes and entries of its original: looking for the cluster to rejoin. ${condition}: remove birthmark.json from each copy, or ${accept}`;
+    return `the data directory is a copy and may be missing votes and log entries that the original has, so this node is looking for the cluster to rejoin. ${condition}: remove birthmark.json from each copy, or ${accept}`;
   if (rule === 'move-unconfirmed')
-    return `the data directory is that of the node at ${movedFrom?.raft ?? ''}, and may be an outdated snapshot, so this node does not take its seat yet: ${evidence.move?.doubt ?? ''}. It keeps asking the other members, and rejoins by itself if they can replace it. ${condition}, or if this very disk has moved: ${accept}`;
+    return `the data directory was last used by the node at ${movedFrom?.raft ?? ''} and may be an outdated snapshot, so this node has not joined yet: ${evidence.move?.doubt ?? ''}. It keeps asking the other members, and will rejoin automatically if they can replace it. ${condition}, or if this is the original disk at a new address: ${accept}`;
   const state = evidence.move?.original === 'running' ? 'is running' : 'may still exist';
-  const cause = `the data directory is that of the node at ${movedFrom?.raft ?? ''}, which ${state}`;
+  const cause = `the data directory was last used by the node at ${movedFrom?.raft ?? ''}, which ${state}`;
   return evidence.move?.shares === 'archive'
-    ? `${cause}, and may use the same archive. If that node is gone for good, or has another backups.to, ${accept}`
-    : `${cause}, so this node does not take its seat. For a separate cluster, use --force-new-cluster on one copy, and --rejoin on the others. ${condition}, or if this very disk has moved: ${accept}`;
+    ? `${cause} and may be using the same archive. If that node is permanently gone or has a different backups.to, ${accept}`
+    : `${cause}, so this node has not joined. To create a separate cluster, use --force-new-cluster on one copy and --rejoin on the others. ${condition}, or if this is the original disk at a new address: ${accept}`;
 }
 
 export async function adoptCopy({ config: { raft }, logger }: StartOptions, rule: DiskRule): Promise<void> {
   const { dataDir } = raft;
   const why =
-    rule === 'copy-accepted' ? 'cluster.acceptCopy names it' : 'it is the only member of its cluster';
-  logger.warn({ dataDir }, `the data directory is a copy; this node uses it anyway, since ${why}`);
+    rule === 'copy-accepted' ? 'cluster.acceptCopy allows it' : 'it is the only member of its cluster';
+  logger.warn({ dataDir }, `the data directory is a copy; this node is using it anyway, because ${why}`);
   await markAsOriginal(dataDir);
   // The log keeps the old address until the cluster has a leader, which may take several starts.
   await writeStartNotes(dataDir, { acceptedAt: raft.advertisedAddr });

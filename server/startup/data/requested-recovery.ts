@@ -32,7 +32,7 @@ export function isRecoveryDue({ recovery, source }: Config, nowMs: number): bool
   if (ageMs >= -SKEW_MS_MAX) return ageMs <= VALID_MS;
   const now = new Date(nowMs).toISOString();
   throw new ConfigError([
-    `${source}: recovery.requestedAt: is in the future; write the present time, ${now}`,
+    `${source}: recovery.requestedAt: is in the future; set it to the current time, ${now}`,
   ]);
 }
 
@@ -45,17 +45,16 @@ export async function applyRecovery({ config, logger, embedding }: StartOptions)
   const { recovery, raft } = config;
   if (recovery.requestedAt === '') return false;
   const skip = (why: string): false => {
-    logger.warn(
-      `the recovery that was requested at ${recovery.requestedAt} ${why}; remove it from the settings`,
-    );
+    logger.warn(`the recovery requested at ${recovery.requestedAt} ${why}; remove it from the settings`);
     return false;
   };
-  if (!isRecoveryDue(config, Date.now())) return skip('has expired, and is ignored');
+  if (!isRecoveryDue(config, Date.now())) return skip('has expired and is ignored');
   const isForced = recovery.forceNewCluster === raft.nodeID;
   if (!isForced && !recovery.rejoin.includes(raft.nodeID)) return false;
   const requestedMs = Date.parse(recovery.requestedAt);
   try {
-    if (!(await isPending(raft.dataDir, requestedMs))) return skip('is done, or has found no data here');
+    if (!(await isPending(raft.dataDir, requestedMs)))
+      return skip('is already done, or found no data on this node');
     // A rejoin ends the request by itself, since it begins another incarnation.
     if (!isForced) return true;
     await forceNewCluster(config, logger, embedding !== undefined);

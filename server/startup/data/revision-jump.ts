@@ -22,13 +22,13 @@ const REVISIONS_PER_MS = 30;
 /** The jump of earlier releases, which a restore together with one of them must match. */
 const FIXED_JUMP = 1_000_000_000_000;
 const REVISION_MAX = indexOfRevision(Number.MAX_SAFE_INTEGER);
-const RESTORE_AGAIN = 'delete the data directories, and run "kv restore" again';
+const RESTORE_AGAIN = 'delete the data directories and run "kv restore" again';
 
 /** The jump that the operator has chosen, if any. */
 export async function readBump(dataDir: string): Promise<number | undefined> {
   const text = await ifExists(readFile(path.join(dataDir, BUMP_FILE), 'utf8'));
   if (text === undefined) return undefined;
-  if (!/^[1-9]\d{0,12}\n$/.test(text)) throw new Error(`${BUMP_FILE} beside it is damaged`);
+  if (!/^[1-9]\d{0,12}\n$/.test(text)) throw new Error(`${BUMP_FILE} in the same directory is damaged`);
   return Number(text);
 }
 
@@ -45,7 +45,7 @@ export function calculateFirstRevision(backup: BackupContent, members: readonly 
   if (index <= REVISION_MAX && first > REVISION_MAX)
     throw refusal(
       backup,
-      `revisions would start at ${first}, but those of the etcd API are exact only up to revision ${REVISION_MAX}; ${RESTORE_AGAIN} with a smaller jump (--bump-revision), or move the keys to an empty cluster with "kv export" and "kv import"`,
+      `revisions would start at ${first}, but etcd API revisions are only exact up to revision ${REVISION_MAX}; ${RESTORE_AGAIN} with a smaller jump (--bump-revision), or move the keys to an empty cluster with "kv export" and "kv import"`,
     );
   return first;
 }
@@ -57,7 +57,7 @@ function calculateJump(backup: BackupContent, members: readonly Member[]): numbe
   if (restoredAtMs <= createdAtMs)
     throw refusal(
       backup,
-      `it was taken at ${new Date(createdAtMs).toISOString()}, but the new nodes first started at ${new Date(restoredAtMs).toISOString()}, so a clock is wrong and revisions could repeat; correct the clocks, ${RESTORE_AGAIN}, with --bump-revision if the time of the backup is wrong`,
+      `it was taken at ${new Date(createdAtMs).toISOString()}, but the new nodes first started at ${new Date(restoredAtMs).toISOString()}, so a clock is wrong and revisions could repeat; correct the clocks, ${RESTORE_AGAIN} (with --bump-revision if the backup's timestamp is wrong)`,
     );
   return (restoredAtMs - createdAtMs) * REVISIONS_PER_MS;
 }

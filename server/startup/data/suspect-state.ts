@@ -28,7 +28,7 @@ export function flagSuspectState(dataDir: string, index: Index, cause: unknown):
   const what = `applying the log up to entry ${index} failed: ${messageOf(cause)}`;
   writeStateMarker(dataDir, { kind: 'suspect', what, index });
   const remedy =
-    'please report it, and start the node again; if the cluster keeps stopping, restart every member with --skip-failed-entry or recovery.skipFailedEntry (docs/operations/troubleshooting.md, "An entry stops every node")';
+    'please report this and start the node again; if the cluster keeps stopping, restart every member with --skip-failed-entry or recovery.skipFailedEntry (docs/operations/troubleshooting.md, "An entry stops every node")';
   return new Error(`${what}; ${remedy}`, { cause });
 }
 
@@ -66,7 +66,7 @@ export async function checkSuspectState(options: CheckOptions): Promise<void> {
   writeStateMarker(dataDir, { kind: 'diverged', what, index: flag.index });
   throw new StorageError(
     'recoverable',
-    `${what}: the state of this node is wrong; it is rebuilt at the next start`,
+    `${what}: this node's state is incorrect and will be rebuilt at the next start`,
     undefined,
     'state',
   );

@@ -44,14 +44,18 @@ export function confirmMove(config: Config, own: Seat, answers: readonly Seat[])
   // One that waits no longer has made the checks below.
   if (partners.some(({ log }) => log === undefined)) return together;
   const silent = others.find(({ id }) => !answers.some((seat) => seat.id === id));
-  if (silent !== undefined) return unconfirmed(`${silent.id} does not answer at ${silent.to}`);
-  if (seats.length < others.length) return unconfirmed('the disks record different members');
+  if (silent !== undefined) return unconfirmed(`${silent.id} is not responding at ${silent.to}`);
+  if (seats.length < others.length) return unconfirmed("the nodes' disks have different member lists");
   if (partners.length < others.length || others.some(({ from, to }) => from === to))
     return unconfirmed('only some members have moved, or their cluster.peers differ');
   if (!holdsCommitted(own.configuration, [own, ...partners]))
-    return unconfirmed('the disks are of different ages, and too many lack committed writes');
+    return unconfirmed(
+      'the disks were copied at different times, and too many of them are missing committed writes',
+    );
   if (config.backups.to !== '')
-    return unconfirmed('all members have moved, and copies would take the archive of their originals');
+    return unconfirmed(
+      "all members have moved, and if they are copies, they would take over the original cluster's archive",
+    );
   return together;
 }
 

@@ -42,7 +42,7 @@ export class OriginSurvey {
     const results = await this.#backup.askOrigins(addresses);
     const failures = results.flatMap((one) => (one.status === 'rejected' ? messageOf(one.reason) : []));
     this.failure =
-      failures.length < results.length ? undefined : failures.join('; ') || 'no address of a member is known';
+      failures.length < results.length ? undefined : failures.join('; ') || 'no member address is known';
     const answers = results.flatMap((one) => (one.status === 'fulfilled' ? (one.value ?? []) : []));
     for (const { clusterId, backup } of answers)
       if (backup !== undefined) this.#hasBegunWithBackup.set(clusterId, backup === this.#backup.digest);

@@ -40,7 +40,7 @@ export async function findUnlistedMembers(
   if (search.status === 'fulfilled') return undefined;
   const list = running.map(({ id, http, rpc, raft }) => `${id} (http ${http}, rpc ${rpc}, raft ${raft})`);
   return {
-    advice: `members of this node's cluster run at addresses that its settings don't list: ${list.join(', ')}. If this node has moved, update the list in nodes, cluster.peers or cluster.join, and restart it. If it is a copy for a separate cluster, don't list them: use --force-new-cluster on one copy, and --rejoin on the others`,
+    advice: `members of this node's cluster are running at addresses that its settings don't list: ${list.join(', ')}. If this node has moved, update the list in nodes, cluster.peers or cluster.join, and restart it. If it is a copy for a separate cluster, don't list them: use --force-new-cluster on one copy, and --rejoin on the others`,
     isMajority: 2 * running.filter(({ voter }) => voter).length > voters(configuration).length,
   };
 }

@@ -35,13 +35,13 @@ export function decideSkip(own: SkipReport, others: Reports): SkipStep {
   );
   const objection =
     holders.length > 0
-      ? `it was applied by ${holders.join(', ')}; if this wait lasts, use --force-new-cluster on the node that has applied most, and --rejoin on the others`
+      ? `it was applied by ${holders.join(', ')}; if this persists, use --force-new-cluster on the node that has applied the most entries, and --rejoin on the others`
       : [own, ...reports].find((report) => report?.objection !== undefined)?.objection;
   // A member that has applied the entry never prepares, so nobody skips it.
   if (holders.length > 0 && own.prepared !== undefined) return { action: 'go on' };
   if (reports.some((report) => canSendState(report, own, entry))) return { action: 'fetch', entry };
   if (objection !== undefined)
-    return { action: 'wait', why: `the entry ${entry.index} is not skipped: ${objection}` };
+    return { action: 'wait', why: `entry ${entry.index} was not skipped: ${objection}` };
   if (own.prepared !== undefined)
     return awaitAll(others, (one) => isEntry(one.prepared)) ?? { action: 'skip', entry };
   return (
@@ -57,7 +57,7 @@ function awaitProof(entry: Position, reports: readonly (SkipReport | undefined)[
     (term) => !ended.some((one) => one.term === term && one.applied < entry.index),
   );
   if (unproven === undefined) return undefined;
-  const why = `the entry ${entry.index} is not skipped: the leader of term ${unproven} may have acknowledged it; ${NEEDS_RELEASE}`;
+  const why = `entry ${entry.index} was not skipped: the leader of term ${unproven} may have acknowledged it; ${NEEDS_RELEASE}`;
   return { action: 'wait', why };
 }
 

@@ -17,7 +17,7 @@ export function createKeyFileCheck({ settings, data, options }: NodeContext): ()
     if (isLost && !wasLost)
       options.logger.error(
         { event: 'file-lost', file },
-        `the key file ${file} was deleted or emptied, and the node can't start without it: put it back. If it has no copy, don't stop the node: write a new key there with "openssl rand -hex 32", and send SIGHUP`,
+        `the key file ${file} was deleted or emptied, and the node can't start without it: put it back. If you have no copy, don't stop the node: write a new key to that file with "openssl rand -hex 32", and send SIGHUP`,
       );
     wasLost = isLost;
   };

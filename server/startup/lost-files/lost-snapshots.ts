@@ -29,7 +29,7 @@ export async function replaceLostSnapshots(
   const directory = path.resolve(claim.dataDir, 'snapshots');
   logger.warn(
     { event: 'file-lost', id: newest.id },
-    `the snapshot ${newest.id} in ${directory} was deleted or truncated: the node takes another. To keep fewer, set raft.maxSnapshots`,
+    `the snapshot ${newest.id} in ${directory} was deleted or truncated; taking a new one. To keep fewer snapshots, set raft.maxSnapshots`,
   );
   try {
     await makeDirectory(directory);

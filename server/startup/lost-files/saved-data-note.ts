@@ -39,9 +39,9 @@ export async function checkSavedData(config: Config, rejoin: StartOptions['rejoi
     if (noted.length === 0) continue;
     const existing = await Promise.all(noted.map(mayHoldData));
     const places = noted.filter((_, at) => existing[at]).join(' and ');
-    const where = places || `${noted.join(' and ')}, from where it was moved or deleted`;
+    const where = places || `${noted.join(' and ')} (since moved or deleted)`;
     const hasData = [IDENTITY_FILE, RESTORE_FILE].some((name) => existsSync(path.join(dataDir, name)));
-    const text = `an earlier run left its data in ${where}, and ${dataDir} has ${hasData ? 'other data' : 'none'}. To go on with that run's data, put it in the place of ${dataDir} while the node is stopped, or set raft.dataDir to it. To do without it, delete ${note}`;
+    const text = `an earlier run left its data in ${where}, and ${dataDir} has ${hasData ? 'different data' : 'none'}. To keep using that run's data, move it to ${dataDir} while the node is stopped, or point raft.dataDir at it. To start without that data, delete ${note}`;
     // Nobody can delete the note of a pod that does not start, or give that pod a flag.
     const isRequested = config.recovery.rejoin.includes(nodeID) && isRecoveryDue(config, Date.now());
     if (!hasData && rejoin === false && !isRequested) throw new StorageError('unusable', text);

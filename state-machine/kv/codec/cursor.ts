@@ -51,7 +51,8 @@ export class Cursor {
 
   /** An integer of eight bytes. */
   integer(): number {
-    if (this.remaining < INTEGER_BYTES) throw new CommandFormatError('a command ends within a number');
+    if (this.remaining < INTEGER_BYTES)
+      throw new CommandFormatError('a command ends in the middle of a number');
     const integer = readInteger(this.#input, this.#skip(INTEGER_BYTES));
     if (integer > Number.MAX_SAFE_INTEGER) throw new CommandFormatError(`${integer} is beyond 2^53`);
     return integer;
@@ -64,7 +65,8 @@ export class Cursor {
   }
 
   int64(): Int64 {
-    if (this.remaining < INTEGER_BYTES) throw new CommandFormatError('a command ends within a number');
+    if (this.remaining < INTEGER_BYTES)
+      throw new CommandFormatError('a command ends in the middle of a number');
     return readInt64(this.#input, this.#skip(INTEGER_BYTES));
   }
 
@@ -84,20 +86,21 @@ export class Cursor {
   /** Shares memory with the command. */
   bytes(length: number): Buffer {
     if (length < 0 || length > this.remaining)
-      throw new CommandFormatError('a command ends within its bytes');
+      throw new CommandFormatError('a command ends in the middle of its bytes');
     const at = this.#skip(length);
     return this.#input.subarray(at, at + length);
   }
 
   key(): string {
     const length = this.uint16();
-    if (length === 0 || length > KEY_BYTES_MAX) throw new CommandFormatError(`a key has ${length} bytes`);
+    if (length === 0 || length > KEY_BYTES_MAX)
+      throw new CommandFormatError(`invalid key length of ${length} bytes`);
     return this.text(length);
   }
 
   /** UTF-8. */
   text(length: number): string {
-    if (length > this.remaining) throw new CommandFormatError('a command ends within its key');
+    if (length > this.remaining) throw new CommandFormatError('a command ends in the middle of its key');
     const at = this.#skip(length);
     const text = this.#input.toString('utf8', at, at + length);
     // `toString` turns invalid UTF-8 into U+FFFD, so only text with that character needs a check.

@@ -69,7 +69,8 @@ export const LENGTH_BYTES = 2;
 
 function keyBytesOf(key: string): number {
   const bytes = Buffer.byteLength(key);
-  if (bytes === 0 || bytes > KEY_BYTES_MAX) throw new CommandFormatError(`a key has ${bytes} bytes`);
+  if (bytes === 0 || bytes > KEY_BYTES_MAX)
+    throw new CommandFormatError(`invalid key length of ${bytes} bytes`);
   return bytes;
 }
 

@@ -119,6 +119,6 @@ export function* executeAlone<
   toResult: (outcomes: readonly Outcome[]) => Result,
 ): RowReads<Result | Refusal | OpRefusal> {
   const result = yield* executeOps(table, new TxnView(workingSet), ops);
-  invariant(result.status !== 'check-failed', 'an operation without conditions has failed one');
+  invariant(result.status !== 'check-failed', 'an operation without conditions reported a failed condition');
   return result.status === 'executed' ? toResult(result.outcomes) : result.refusal;
 }

@@ -132,7 +132,7 @@ export function* trimRule(workingSet: WorkingSet, rule: KeepRule, countMax: numb
   let count = 0;
   for (const { number, key } of oldest) {
     const refs = readRefs(workingSet, rule, key);
-    invariant(refs[0]?.number === number, 'the oldest kept change of a rule is not the oldest of its key');
+    invariant(refs[0]?.number === number, "a rule's oldest kept change is not the oldest change of its key");
     dropOldest(workingSet, rule, key, refs, 1);
     updateRule(workingSet, rule, () => ({ first: number + 1 }));
     count += 1;

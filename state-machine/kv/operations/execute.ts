@@ -71,7 +71,7 @@ export function* executeOps<Op extends NamedOp, Refusal extends object, Outcome 
   }
   invariant(
     workingSet.keyChangeCount === keyChangeCount,
-    'a key has changed while a transaction was planned',
+    'a key changed while a transaction was being planned',
   );
   if (missingPrecondition !== undefined) return { status: 'refused', refusal: missingPrecondition };
 

@@ -98,7 +98,7 @@ export function countJobs(
 
 /** What holds between two commands, whatever clients have written below the queue. */
 export function checkSummary({ counts, ready, needRoom = 0 }: QueueSummary): void {
-  invariant(needRoom >= 0 && JOB_STATES.every((state) => counts[state] >= 0), 'a count of jobs is negative');
+  invariant(needRoom >= 0 && JOB_STATES.every((state) => counts[state] >= 0), 'a job count is negative');
   invariant(
     ready.every(([priority, count], at) => count > 0 && priority < (ready[at - 1]?.[0] ?? Infinity)),
     'a priority is empty or out of order',

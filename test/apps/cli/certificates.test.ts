@@ -60,12 +60,12 @@ test('a file without a certificate is not accepted as an authority', async (t) =
   const { keyFile } = await certificates(t);
   const { code, stderr } = await kv(t, 'https://127.0.0.1:1', ['get', 'k', '--ca', keyFile]);
   t.is(code, 1);
-  t.is(stderr, `kv: --ca: ${keyFile} holds no certificate in PEM\n`);
+  t.is(stderr, `kv: --ca: ${keyFile} contains no PEM certificate\n`);
 });
 
 test('a certificate and a key that are swapped are named by their option', async (t) => {
   const { certFile, keyFile } = await certificates(t);
   t.throws(() => readTlsOptions('--etcd-', { ca: undefined, cert: keyFile, key: certFile }), {
-    message: /^--etcd-key holds no private key/,
+    message: /^--etcd-key contains no private key/,
   });
 });

@@ -90,7 +90,7 @@ longTest.serial('health check only warns of silent and waiting non-members, in a
     response.writeHead(404).end('{"reason":"not found"}');
   });
   const cases = [
-    { other: waiting!.address, says: 'is not ready: the first start waits' },
+    { other: waiting!.address, says: 'is not ready: a new cluster needs every peer' },
     { other: await refusing(), says: 'is not responding' },
     { other: otherProgram.address, says: 'did not respond like a quorumkv node' },
   ];

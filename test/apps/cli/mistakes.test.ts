@@ -71,7 +71,7 @@ test('a prefix with a * and a repeated option get warnings, and a key with a * g
   t.is(code, 0, stderr);
   t.is(stderr.match(/(?<=wildcards.* did you mean ).*(?=\?)/g)?.join(' '), "a/ b/ c/ d/ e/ f/ g/ h/ ''");
   t.regex(stderr, /'config\/\*\/secrets\/' matches only keys with a literal \*; pass each prefix/);
-  t.deepEqual(stderr.match(/\S+(?= is given more than once)/g), ['--output', '--ttl', '--token']);
+  t.deepEqual(stderr.match(/\S+(?= was passed more than once)/g), ['--output', '--ttl', '--token']);
   t.notRegex(stderr, /secret\d/);
 });
 

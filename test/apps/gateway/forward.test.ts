@@ -36,7 +36,7 @@ test('an address in use is refused with the remedy', async (t) => {
   const node = await fakeNode(t, (_, response) => response.end(OK));
   const settings = gatewaySettings({ listen: node.address, endpoints: '127.0.0.1:1' }, {}, '/nowhere');
   await t.throwsAsync(startGateway(settings, pino({ level: 'silent' })), {
-    message: `can't listen on ${node.address}: another process listens there; stop it, or give another address`,
+    message: `can't listen on ${node.address}: another process is listening on it; stop that process, or use a different address`,
   });
 });
 

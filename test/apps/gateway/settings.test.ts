@@ -47,6 +47,9 @@ test('invalid settings are refused with the remedy', (t) => {
   t.regex(refusal(t, { endpoints: 'a:1' }, { GATEWAY_ADDR: '80' }), /^environment GATEWAY_ADDR: /);
   t.regex(refusal(t, { endpoints: 'localhost:80', listen: ':80' }), /is the address of a node/);
   t.regex(refusal(t, { endpoints: 'a:1', cert: '/none.pem' }), /^--cert: can't read \/none\.pem/);
-  t.regex(refusal(t, { endpoints: 'a:1', ca: fileWith(t, 'no PEM') }), /^--ca: .* holds no certificate/);
+  t.regex(
+    refusal(t, { endpoints: 'a:1', ca: fileWith(t, 'no PEM') }),
+    /^--ca: .* contains no PEM certificate/,
+  );
   t.throws(() => of({ endpoints: 'ftp://a' }), { message: /^endpoints must be/ });
 });

@@ -191,7 +191,7 @@ test('writes to the target that fail, hang, or succeed unnoticed leave no gap', 
   const { intercept } = target;
   const faults: [RegExp, FaultyTarget['intercept']][] = [
     [/no space left/, () => Promise.reject(full)],
-    [/has not answered for 1 s/, (_, __, signal) => hang(signal)],
+    [/has not responded for 1 s/, (_, __, signal) => hang(signal)],
   ];
   for (const [message, fault] of faults) {
     target.intercept = fault;
@@ -390,11 +390,8 @@ test('another cluster, and a copy of this one, write no backups into its archive
   await whenArchived(owner, log);
   const { puts } = target;
   const others: [Archiver, RegExp][] = [
-    [
-      start(log, { clusterId: 'restored' }),
-      /archive of the cluster kv \(c\), but this is the cluster restored/,
-    ],
-    [start(behind), /is ahead of revision 2 of this cluster/],
+    [start(log, { clusterId: 'restored' }), /archive of cluster kv \(c\), but this is cluster restored/],
+    [start(behind), /goes beyond revision 2, .* of this cluster/],
     [start(diverged), /differs at revision 3 of this cluster/],
   ];
   for (const [other, message] of others) {
@@ -502,7 +499,7 @@ function encryptWith(log: MemoryLog, current: WrappingKey) {
   const keys = { current, all: [OLD_KEY, NEW_KEY] };
   const announced: string[] = [];
   const write = (line: string): void =>
-    void announced.push(...(/(\w+) alone restores .*? revision (\d+)/.exec(line)?.slice(1) ?? []));
+    void announced.push(...(/(\w+) is needed to restore .*? revision (\d+)/.exec(line)?.slice(1) ?? []));
   const parts: Partial<ArchiverParts> = {
     keys: () => keys,
     logger: pino({}, { write }),

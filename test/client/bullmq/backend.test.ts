@@ -130,7 +130,9 @@ simulate('lifo puts a job before those of its priority', async (t, { queue, take
 simulate('the engine refuses lifo with a group or a delay', async (t, { kv }) => {
   for (const option of [{ group: 'g' }, { delayMs: 1 }, { runAt: 1 }]) {
     const op = { op: 'enqueue', key: 'queues/q/', value: '', lifo: true, ...option };
-    await t.throwsAsync(new Store(kv as never).engine.transact([], [op]), { message: /lifo contradicts/ });
+    await t.throwsAsync(new Store(kv as never).engine.transact([], [op]), {
+      message: /lifo can't be combined/,
+    });
   }
 });
 

@@ -114,7 +114,7 @@ test('neither the log nor the blobs change a copy that has taken their place', a
   fs.renameSync(directory, `${directory}.moved`);
   fs.cpSync(`${directory}.moved`, directory, { recursive: true });
   const names = fs.readdirSync(directory, { recursive: true });
-  const refusal = { name: 'StorageError', message: /was replaced while the node ran/ };
+  const refusal = { name: 'StorageError', message: /was replaced while the node was running/ };
   await t.throwsAsync(log.remove('1.log'), refusal);
   await segment.close();
   t.like(await t.throwsAsync(log.create('2.log'), refusal), { fault: 'recoverable' });

@@ -61,7 +61,7 @@ test('a new directory uses the preferred engine that loads, and keeps it', (t) =
     t.is(first.identity.engine, 'classic-level');
     t.is(
       first.engineWarning,
-      "rocksdb-native can't be loaded: using classic-level instead, which this directory keeps until storage.engine is rocksdb; do something",
+      "rocksdb-native can't be loaded: using classic-level instead, which this directory will keep using until storage.engine is set to rocksdb; do something",
     );
     await closed(first);
     const second = await opened(dataDir, 'auto', BOTH);
@@ -107,7 +107,7 @@ test('if its engine does not load, a new state starts beside the old one, with t
     const changed = await opened(dataDir, 'auto', WITHOUT_ROCKSDB);
     t.is(
       changed.engineWarning,
-      "rocksdb can't be loaded: the state is rebuilt with classic-level, from snapshots, log and other nodes",
+      "rocksdb can't be loaded: rebuilding the state with classic-level from snapshots, the log and other nodes",
     );
     t.is(changed.formerState?.engine, 'rocksdb');
     t.is(changed.state.recovered.index, 0);
@@ -162,7 +162,7 @@ test('a configured engine is used, and the state rebuilt with it', (t) =>
   inTemporaryDirectory(async (dataDir) => {
     await withOneRow(dataDir, 'classic-level');
     const changed = await opened(dataDir, 'rocksdb', BOTH);
-    t.regex(changed.engineWarning ?? '', /^storage\.engine is rocksdb: the state is rebuilt with rocksdb/);
+    t.regex(changed.engineWarning ?? '', /^storage\.engine is rocksdb: rebuilding the state with rocksdb/);
     await changed.removeFormerStates();
     await closed(changed);
     t.deepEqual(await foldersIn(dataDir), ['state.rocksdb']);

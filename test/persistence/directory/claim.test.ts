@@ -57,7 +57,7 @@ onEachEngine((engine) => {
     inTemporaryDirectory(async (dataDir) => {
       await mkdir(path.join(dataDir, 'lock', 'LOCK'), { recursive: true });
       const error = await t.throwsAsync(claimDirectory(dataDir, engine.name), { instanceOf: StorageError });
-      t.regex(error.message, /cannot be opened: .*raft\.dataDir must name a directory/);
+      t.regex(error.message, /cannot be opened: .*raft\.dataDir must be a directory/);
     }));
 
   test(`${engine.name}: a path that cannot be a directory is refused, with the remedy`, (t) =>
@@ -67,7 +67,7 @@ onEachEngine((engine) => {
       for (const dataDir of [file, path.join(file, 'below')]) {
         const error = await t.throwsAsync(claimDirectory(dataDir, engine.name), { instanceOf: StorageError });
         t.is(error.fault, 'unusable');
-        t.regex(error.message, /cannot be opened: .*raft\.dataDir must name a directory/);
+        t.regex(error.message, /cannot be opened: .*raft\.dataDir must be a directory/);
       }
     }));
 });

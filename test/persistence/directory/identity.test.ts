@@ -57,14 +57,9 @@ test('the directory of another node or cluster is refused', (t) =>
     await openIdentity(dataDir, NODE1);
     const before = await readFile(path.join(dataDir, 'identity.json'), 'utf8');
     const node2 = openIdentity(dataDir, { ...NODE1, nodeId: 'node2' });
-    await refused(
-      t,
-      node2,
-      'unusable',
-      /the node node1, not node2: correct raft\.nodeID.*delete .*: nothing is lost/,
-    );
+    await refused(t, node2, 'unusable', /node node1, not node2: correct raft\.nodeID.*you can safely delete/);
     const prod = openIdentity(dataDir, { ...NODE1, clusterName: 'prod' });
-    await refused(t, prod, 'unusable', /the cluster demo, not prod: correct cluster\.name/);
+    await refused(t, prod, 'unusable', /cluster demo, not prod: correct cluster\.name/);
     t.is(await readFile(path.join(dataDir, 'identity.json'), 'utf8'), before);
   }));
 
@@ -74,8 +69,8 @@ test('another format, and an invalid identity, are refused', (t) =>
     await openIdentity(dataDir, NODE1);
     const made = JSON.parse(await readFile(file, 'utf8')) as object;
     const cases: [unknown, StorageFault, RegExp][] = [
-      [{ formatVersion: 14, anything: true }, 'unusable', /format 14, newer than the 13/],
-      [{ formatVersion: 2, anything: true }, 'unusable', /format 2, older than the 3 .*kv export/],
+      [{ formatVersion: 14, anything: true }, 'unusable', /format 14, .* up to 13/],
+      [{ formatVersion: 2, anything: true }, 'unusable', /format 2, but the oldest .* is 3: .*kv export/],
       [{ ...made, formatVersion: 0 }, 'damaged', /formatVersion/],
       [{ ...made, incarnation: undefined }, 'damaged', /incarnation/],
       [{ ...made, clusterId: 7 }, 'damaged', /clusterId/],
@@ -105,7 +100,7 @@ test('data without an identity is refused, and gets none', async (t) => {
         t,
         openIdentity(dataDir, NODE1),
         'unusable',
-        new RegExp(`there is .*${name}.*raft\\.dataDir`),
+        new RegExp(`but .*${name} exists.*raft\\.dataDir`),
       );
       t.deepEqual(await readdir(dataDir), [name]);
     });
@@ -116,6 +111,6 @@ test('a path that cannot be a directory is refused', (t) =>
   inTemporaryDirectory(async (parent) => {
     const file = path.join(parent, 'file');
     await writeFile(file, '');
-    await refused(t, openIdentity(file, NODE1), 'unusable', /raft\.dataDir must name a directory/);
+    await refused(t, openIdentity(file, NODE1), 'unusable', /raft\.dataDir must be a directory/);
     await refused(t, openIdentity(path.join(file, 'below'), NODE1), 'unusable', /raft\.dataDir/);
   }));

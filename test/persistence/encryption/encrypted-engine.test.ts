@@ -78,8 +78,8 @@ test('a page that was changed, swapped, removed or rolled back is detected at th
         const flipped = Buffer.from(sealed);
         flipped.writeUInt8(flipped.readUInt8(position) ^ 4, position);
         changed.set(page, flipped);
-      }, /does not decrypt/);
-    await refused((changed) => changed.set(page, disk.get(pages[(at + 1) % 12]!)!), /does not decrypt/);
+      }, /can't be decrypted/);
+    await refused((changed) => changed.set(page, disk.get(pages[(at + 1) % 12]!)!), /can't be decrypted/);
     // Pages missing only at the end are what a crash loses: the log restores them.
     if (at < 11) await refused((changed) => changed.delete(page), /does not follow|is missing/);
   }
@@ -88,7 +88,7 @@ test('a page that was changed, swapped, removed or rolled back is detected at th
   for (const page of pages.slice(6, 9))
     await refused((changed) => changed.set(page, before.get(page)!), /does not follow/);
   const other = encryptedEngine(memoryEngine(disk), createAead(randomBytes(32)));
-  await t.throwsAsync(openOn(other, ''), { message: /does not decrypt/ });
+  await t.throwsAsync(openOn(other, ''), { message: /can't be decrypted/ });
 });
 
 test('outdated pages are removed, except those that open views need', async (t) => {

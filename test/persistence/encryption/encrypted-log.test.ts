@@ -63,7 +63,7 @@ test('encrypted entries are bound to index and term; a misplaced one is fatal', 
     const stored = right.map((one, position) => (position === at ? { ...one, data } : one));
     await appended(writer.store, { entries: stored, hardState: hardState(3) });
     await writer.store.close();
-    await t.throwsAsync(open(changed, { tailBytesMax: 10_000 }), { message: /does not decrypt/ });
+    await t.throwsAsync(open(changed, { tailBytesMax: 10_000 }), { message: /can't be decrypted/ });
     let fail: Fatal = () => undefined;
     const failed = new Promise<StorageError>((resolve) => (fail = resolve));
     const { store } = await open(changed, { fatal: (error) => fail(error) });

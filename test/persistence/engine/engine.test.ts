@@ -20,7 +20,7 @@ onEachEngine((engine) => {
 test('a package is tested in a separate process', (t) =>
   inTemporaryDirectory(async (directory) => {
     const cases: [string, RegExp][] = [
-      ['process.abort()', /ends the process with SIGABRT/],
+      ['process.abort()', /crashes the process with SIGABRT/],
       [
         'throw new Error("No native build was found\\nfor this platform")',
         /^Error: No native build was found$/,

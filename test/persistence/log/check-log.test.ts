@@ -44,7 +44,7 @@ const DAMAGED: [string, RecoveredLog, RecoveredWatermark, RegExp][] = [
     'fewer entries',
     logOf([2, 8], hardState(2, 'n1')),
     found(2, 'n1', [2, 9]),
-    /^the log ends with entry 8 of term 2, but entry 9 of term 2 was durable in it$/,
+    /^the log ends with entry 8 of term 2, but entry 9 of term 2 had already been synced to it$/,
   ],
   [
     'only entries of an earlier term, though more of them',

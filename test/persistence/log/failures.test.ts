@@ -51,7 +51,7 @@ test('a failure of any operation is reported once, and no callback follows', asy
     });
     await failed;
     t.throws(() => store.append({ entries: [] }, () => t.fail()), {
-      message: /before the last one was done/,
+      message: /before the previous call finished/,
     });
     await store.close();
     t.is(errors.length, 1);

@@ -101,7 +101,7 @@ test('a directory with other content is refused, and not changed', (t) =>
       openDiskStateStore({ engine, directory: replaced, fatal: unexpected }),
       {
         instanceOf: StorageError,
-        message: /not a state of this version/,
+        message: /does not recognize as state data/,
       },
     );
     t.is(error.fault, 'unusable');

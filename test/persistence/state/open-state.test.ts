@@ -110,11 +110,11 @@ onLinux('a state with a sector that cannot be read is rebuilt', async (t) => {
 test("a state that requires an operator's decision is refused, and not changed", async (t) => {
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
-  writeStateMarker(dataDir, { kind: 'disputed', what: 'the states of the nodes differ' });
+  writeStateMarker(dataDir, { kind: 'disputed', what: 'the states differ' });
   const marker = path.join(dataDir, 'state.unusable');
   const before = readFileSync(marker);
   await t.throwsAsync(openOn(dataDir, 'classic-level'), {
-    message: /the states of the nodes differ: decide/,
+    message: /the states differ: decide/,
   });
   t.deepEqual(readFileSync(marker), before);
 });

@@ -104,7 +104,7 @@ test('the backups page shows how far back a restore can go, and a target that fa
   ].map(({ alarms }) => alarms.find(({ type }) => type === 'backup-failing')?.message ?? '');
   t.true(ofAdmin!.includes(folder), ofAdmin);
   for (const message of [ofAlice!, ofAnybody!]) {
-    t.regex(message, /^Backups fail/);
+    t.regex(message, /^Backups are failing/);
     t.false(message.includes(folder), 'only an administrator learns where the backups are');
   }
   renameSync(`${target}.away`, target);

@@ -261,7 +261,7 @@ const AUTH: readonly KnownDifference[] = [
   {
     row: 'Names of users and roles',
     explains: ({ step, actual }) =>
-      step.request['name'] === 'a role' && errorOf(actual).includes("can't have the name"),
+      step.request['name'] === 'a role' && errorOf(actual).includes("can't be named"),
     diverges: oneFailed,
   },
   {

@@ -36,7 +36,7 @@ needs(program('prlimit')).serial(
     await t.throwsAsync(node.ready(), { code: 'disk' });
     const refused = await t.throwsAsync(node.kv.get('kept'), {
       instanceOf: ClosedError,
-      message: /free space/,
+      message: /free up space/,
     });
     t.is(refused.cause, await failure);
     const restarted = await startNode(settings);

@@ -87,7 +87,7 @@ needs(COMPILER).serial('a single node acknowledges nothing that a failed sync ha
   await waitForWrites(cluster, load, 50);
   disks.get('n1')!.fail({ call: 'sync', error: 'EIO', part: '/log/' });
   t.is(await cluster.exitCode('n1'), 3);
-  t.regex(cluster.logs('n1').join('\n'), /^kv-server: .*EIO.*; free space on that disk, or replace it/m);
+  t.regex(cluster.logs('n1').join('\n'), /^kv-server: .*EIO.*; free up space on that disk or replace it/m);
   disks.get('n1')!.heal();
   await load.stop();
   await cluster.restart('n1');
@@ -103,7 +103,7 @@ needs(COMPILER).serial(
     disk.fail({ call: 'write', error: 'hang', part: '/log/' });
     await cluster.waitFor('a write hangs', () => disk.failures().length > 0);
     t.is(await cluster.stop('n1', 30_000), null);
-    t.regex(cluster.logs('n1').join('\n'), /its disk does not respond/);
+    t.regex(cluster.logs('n1').join('\n'), /its disk is not responding/);
     disk.heal();
     await load.stop();
     await cluster.restart('n1');

@@ -156,7 +156,10 @@ test.serial(
       (pod) => pod.isReady || (pod.hasStarted && findOffer(pod, 'takeOver') !== undefined),
     );
     t.false(second.pods()[0]!.isReady, 'it has taken the archive');
-    t.regex((await second.ask<{ reason: string }>('/readyz')).reason, /another cluster\.name/);
+    t.regex(
+      (await second.ask<{ reason: string }>('/readyz')).reason,
+      /belongs to a cluster with a different cluster\.name/,
+    );
     await second.scale(0);
   },
 );

@@ -19,7 +19,7 @@ const SETTINGS = { rpc: 'rpcAddr', raft: 'raft.bindAddr', http: 'httpAddr' } as 
 /** What `kv health check` must say; ADDRESS is the victim's entry in `cluster.peers`. */
 const CAUSES = {
   rpc: /critical: .* can't reach n\d at its RPC address ADDRESS .* rpcAddr .* firewall/,
-  raft: /does not answer its leader.* Raft address ADDRESS leads to its raft\.bindAddr/,
+  raft: /is not responding to the leader.* Raft address ADDRESS reaches its raft\.bindAddr/,
   http: /^n\d\tADDRESS\tunreachable/m,
 };
 

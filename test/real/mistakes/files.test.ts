@@ -206,7 +206,7 @@ async function stopAndStart({ t, cluster, victims, writer }: Scene): Promise<voi
 
 const EXPECTATIONS: Record<Outcome, (action: Action) => Partial<Mistake>> = {
   stops: (action) => ({
-    cause: new RegExp(`^kv-server: .*/n\\d/\\S+ was ${action}.* while the node ran`, 'm'),
+    cause: new RegExp(`^kv-server: .*/n\\d/\\S+ was ${action}.* while the node was running`, 'm'),
     remedy: startAgain,
   }),
   leaves: (action) => ({ ...EXPECTATIONS.stops(action), remedy: putBack }),
@@ -263,7 +263,7 @@ function listMoves(title: string, move: Move, settings: Partial<Mistake> = {}): 
     isSample: SAMPLES.has(`${title}, on ${on}`),
     options: { raft: RAFT },
     make: (scene) => moveDirectories(scene, move),
-    cause: /^kv-server: .* while the node ran/m,
+    cause: /^kv-server: .* while the node was running/m,
     remedy: putBack,
   }));
 }

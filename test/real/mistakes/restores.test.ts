@@ -81,7 +81,7 @@ async function expectWait(scene: Scene, ids: readonly string[]): Promise<void> {
   const { t, cluster } = scene;
   const others = ALL.filter((id) => !ids.includes(id));
   const advice = new RegExp(
-    `restore\\.snap .* unused.* To keep that cluster.* stop ${others.join(', ')} and `,
+    `restore\\.snap .* was not restored.* To keep that cluster.* stop ${others.join(', ')} and `,
   );
   for (const id of ids) {
     const { status } = await cluster.waitFor(`${id} decides`, async () => {

@@ -46,7 +46,7 @@ test('the copy of a running node leaves it the archive, until an operator accept
   copy();
   const { message: reason } = await t.throwsAsync(start(t, to, { backups }), {
     code: 'data-directory',
-    message: /its original may still write to the archive/,
+    message: /the original node may still be writing to the archive/,
   });
   for (let at = 0; at < 20; at += 1) await original.kv.set(`key${at}`, 'x');
 
@@ -76,7 +76,7 @@ test('the copy of a stopped node goes on, and the archive tells if the original 
   t.is(verify().status, 0);
   const returned = await start(t, from, { backups: { to: backups.to } });
   await returned.kv.set('colour', 'red');
-  await returned.logged(/no backups are made/);
+  await returned.logged(/backups have stopped/);
   await returned.stop();
   t.regex(verify().stdout, /two clusters .* then delete generations.*not intact/s);
 });

@@ -182,7 +182,7 @@ releaseTest.serial(
     t.is(await cluster.stop('n1'), 0);
 
     await t.throwsAsync(restore(), { message: new RegExp(`a planted bug.*--skip-entry ${revision}"`) });
-    t.regex((await restore('--skip-entry', revision)).stderr, /left out of .*: set \["poison"\]/);
+    t.regex((await restore('--skip-entry', revision)).stderr, /omitted from .*: set \["poison"\]/);
     await cluster.restart('n1');
     t.deepEqual(await findKeys(cluster, 'n1'), ['before', 'after']);
     for (const key of ['left', 'right']) t.is((await cluster.http.get(cluster.url('n1'), key)).status, 200);
@@ -222,7 +222,7 @@ releaseTest.serial('the entry is skipped after its client has tried the other no
   await write;
   for (const id of cluster.ids) await cluster.kill9(id);
   for (const id of cluster.ids) cluster.start(id, SKIP);
-  for (const id of cluster.ids) await logged(cluster, id, 'is skipped, since no member');
+  for (const id of cluster.ids) await logged(cluster, id, 'was skipped, because no member');
 });
 
 releaseTest.serial(

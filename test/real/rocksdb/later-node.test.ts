@@ -90,7 +90,10 @@ withPackage('three nodes serve what they stored with the package rocksdb', async
   cluster.startAll();
   await cluster.ready(cluster.ids);
   for (const id of cluster.ids)
-    t.regex(cluster.logs(id).join('\n'), /rocksdb can't be loaded .*rebuilt with rocksdb-native/);
+    t.regex(
+      cluster.logs(id).join('\n'),
+      /rocksdb can't be loaded .*rebuilding the state with rocksdb-native/,
+    );
   t.deepEqual(await contents(), written);
   const { ttlLeftMs: _, ...kept } = lease;
   const { ttlLeftMs: __, ...found } = await call('GET', '/leases/7');

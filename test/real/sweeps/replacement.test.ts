@@ -108,7 +108,9 @@ test.serial(
       await waitForVoters(cluster, voters);
       t.is(await cluster.exitCode(gone), 0, cluster.logs(gone).slice(-8).join('\n'));
       t.true(
-        cluster.logs(gone).some((line) => line.includes(`${gone} was removed from the cluster and stops`)),
+        cluster
+          .logs(gone)
+          .some((line) => line.includes(`${gone} was removed from the cluster and is stopping`)),
       );
     }
     await progress();

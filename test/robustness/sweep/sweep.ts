@@ -322,8 +322,8 @@ class Run {
 
 function outcomeOf(lines: readonly string[]): SweepOutcome {
   const reported = (text: string): boolean => lines.some((line) => line.includes(text));
-  if (reported('is set aside; delete it')) return 'rejoined';
-  if (reported('it is rebuilt')) return 'state rebuilt';
-  if (reported('sends it again')) return 'log repaired';
+  if (reported('were set aside; delete them')) return 'rejoined';
+  if (reported('rebuilding it')) return 'state rebuilt';
+  if (reported('will send it again')) return 'log repaired';
   return 'no effect';
 }

@@ -121,7 +121,7 @@ const FAULTS: readonly (readonly [
 ])[] = [
   [
     'writes that wait for no turn',
-    /got overloaded|too many writes wait for consensus/,
+    /got overloaded|too many writes are waiting for consensus/,
     FairQueue.prototype,
     'run',
     () => (work: Work<unknown>) => work.start(),

@@ -196,7 +196,7 @@ test('users log in with passwords, and may do what their roles allow', async (t)
   t.is(await ask('auth/enable', {}), 'etcdserver: root user does not have root role');
   t.is(await ask('auth/user/grant', { user: 'root', role: 'root' }), 'ok');
   t.is(await ask('auth/role/add', { name: 'app' }), 'ok');
-  t.regex(await ask('auth/role/add', { name: 'admin' }), /can't have the name admin/);
+  t.regex(await ask('auth/role/add', { name: 'admin' }), /can't be named admin/);
   t.regex(await grant({ permType: 'WRITE', ...range }), /grant readwrite/);
   t.is(await grant({ permType: 'READWRITE', ...range }), 'ok');
   t.is(await ask('auth/user/add', { name: 'alice', password: 'pass' }), 'ok');

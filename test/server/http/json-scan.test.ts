@@ -94,7 +94,7 @@ test('a body is refused exactly if it has a duplicate name', (t) => {
     const text = `{"a:b":${value}}`;
     const parse = () => parseJsonObject(Buffer.from(text));
     if (referenceDuplicate(text) === undefined) t.deepEqual(parse(), JSON.parse(text));
-    else t.throws(parse, { message: /given more than once/ }, text);
+    else t.throws(parse, { message: /appears more than once/ }, text);
   }
 });
 

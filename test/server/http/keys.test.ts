@@ -68,7 +68,10 @@ test('conditions of /set and /delete', async (t) => {
   const { url } = await startNode(t);
   t.is((await postJson(`${url}/set`, { key: 'k', value: '1', ifAbsent: true })).status, 200);
   const present = await postJson(`${url}/set`, { key: 'k', value: '2', ifAbsent: true });
-  t.is((await assertProblem(t, present, 412, 'revision-mismatch')).currentRevision, '4');
+  t.like(await assertProblem(t, present, 412, 'revision-mismatch'), {
+    currentRevision: '4',
+    detail: 'the key already exists (revision 4)',
+  });
   t.is(
     (await postJson(`${url}/set`, { key: 'k', value: '3', ifRevision: '4', ifAbsent: false })).status,
     200,

@@ -34,7 +34,10 @@ test('a field that belongs in a header, a list or the query of a route without a
   t.regex(await detail('PUT', '/kv/k', { value: 'v', ifAbsent: true }), /If-None-Match: \*$/);
   t.regex(await detail('POST', '/queue/enqueue', { key: 'queues/a/', value: 'v' }), /belongs within jobs/);
   t.regex(await detail('DELETE', '/delete', { key: 'k' }), /in the query, as in \/delete\?key=/);
-  t.regex(await detail('POST', '/set', { ...SET, colour: 1 }), /^colour is unknown here; there are: key/);
+  t.regex(
+    await detail('POST', '/set', { ...SET, colour: 1 }),
+    /^colour is unknown here; the valid fields are: key/,
+  );
   const get = 'GET /get HTTP/1.0\r\nContent-Length: 11\r\n\r\n{"key":"k"}';
   t.regex(await exchange(t, port, get), /in the query, as in \/get\?key=/);
 });
@@ -99,7 +102,7 @@ test('null as a condition, a value or a bound is refused, and nothing is written
     ['/queue/send', { key: 'queues/a/', id: '1', name: 'paid', value: null }, 'value'],
   ] as const) {
     const { detail } = await assertProblem(t, await postJson(url + path, body), 400, 'bad-request', field);
-    t.regex(detail, /null does not count as absent here$/);
+    t.regex(detail, /null is not treated as an omitted field here$/);
   }
   t.deepEqual(service.proposed, []);
 });

@@ -98,7 +98,7 @@ test('keys are read from the URL as it was sent', async (t) => {
   t.regex(await put('/kv/a//b/'), /"key":"a\/\/b\/"/);
   t.regex(await put('http://other.host:1/kv/abs'), /"key":"abs"/);
   t.regex(await put('/kv/a#b'), /^HTTP\/1\.1 400 [^]*"field":"path"/);
-  t.regex(await put('/kv/é'), /^HTTP\/1\.1 400 [^]*percent-escaped/);
+  t.regex(await put('/kv/é'), /^HTTP\/1\.1 400 [^]*percent-encode/);
   t.is((await service.entries()).size, 3);
 });
 

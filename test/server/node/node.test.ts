@@ -114,7 +114,10 @@ test('a write through an isolated leader ends in time as unknown, or as not star
     });
   }
   t.is(await read(cluster, leader, 'k', 'stale'), '1');
-  t.regex(leader.service.notReady()!, /^no leader is known; the election gets no answer from n\d, n\d$/);
+  t.regex(
+    leader.service.notReady()!,
+    /^no leader is known; the election is getting no response from n\d, n\d$/,
+  );
   cluster.heal();
   await cluster.leader();
   for (const node of cluster.nodes) t.true(['1', '2'].includes((await read(cluster, node, 'k'))!));

@@ -81,7 +81,7 @@ test('the log and the readiness say what an election is waiting for', async (t) 
   await waitForLeader(cluster, 13_000);
   t.is(warnings.length, 2);
   t.regex(String(warnings[0]), /disk is still writing its vote/);
-  t.regex(String(warnings[1]), new RegExp(`waiting for the votes of .*${voter.id}`));
+  t.regex(String(warnings[1]), new RegExp(`waiting for votes from .*${voter.id}`));
 });
 
 test('a single voter serves reads while its disk stalls', async (t) => {

@@ -49,6 +49,6 @@ test('without a file there is no trace; an unwritable one is reported', (t) => {
   const error = t.throws(() => fileTrace(config, ['n1']), { instanceOf: ConfigError });
   t.regex(
     error.message,
-    /raft\.traceFile: can't be written \(.*ENOENT.*\); give a file in an existing directory/,
+    /raft\.traceFile: can't be written \(.*ENOENT.*\); use a file in an existing directory/,
   );
 });

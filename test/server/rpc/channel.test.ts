@@ -215,7 +215,7 @@ test('the connection to a silent peer is closed', async (t) => {
   const channel = await open(await muteServer(t), { keepaliveTimeoutMs: 60 });
   const error = await rejection(t, channel.request('x', {}, WAIT_MS));
   t.true(error instanceof ChannelError && error.fault === 'lost');
-  t.regex(await channel.closed, /silent for 60 ms/);
+  t.regex(await channel.closed, /nothing received for 60 ms/);
 });
 
 test('an idle connection to a working peer is kept by its pings', async (t) => {
@@ -327,7 +327,7 @@ test('connections beyond the limit are refused', async (t) => {
   t.teardown(served.close);
   const channel = await open(served.address);
   const error = await rejection(t, open(served.address));
-  t.regex(String(error), /answered 503/);
+  t.regex(String(error), /returned 503/);
   channel.close('done');
 });
 
@@ -339,7 +339,7 @@ test('the reason for a failed connection is reported', async (t) => {
   t.teardown(() => server.close());
   const mute = await rejection(t, open(`127.0.0.1:${port}`, { connectTimeoutMs: 30 }));
   t.true(mute instanceof ChannelError && mute.fault === 'never-sent');
-  t.regex(String(mute), /no connection within 30 ms/);
+  t.regex(String(mute), /connection timed out after 30 ms/);
   const nobody = await serve({});
   await nobody.close();
   t.regex(String(await rejection(t, open(`localhost:${nobody.port}`))), /ECONNREFUSED/);
@@ -350,7 +350,7 @@ test('the reason for a failed connection is reported', async (t) => {
   await once(http, 'listening');
   t.teardown(() => http.close());
   const plain = `127.0.0.1:${(http.address() as AddressInfo).port}`;
-  t.regex(String(await rejection(t, open(plain))), /does not speak quorumkv-rpc/);
+  t.regex(String(await rejection(t, open(plain))), /did not upgrade the connection to quorumkv-rpc/);
   const credentials = { tls: {}, peerSecret: undefined } as unknown as Credentials;
   t.regex(String(await rejection(t, open(plain, { credentials }))), /does not use TLS, but this node does/);
 });

@@ -127,11 +127,11 @@ test('a release that does not know the format of the state is refused before it 
   for (format of [1, 7, 9]) {
     const { error } = await hello('log-time', 'state-7', 'state-8');
     t.like(error, { code: -32005, data: { field: 'introduction' } });
-    t.regex(error?.message ?? '', /n2 runs a release \(0\.1\.0\) .*format 9.*upgrade by way of 0\.6\.0/);
+    t.regex(error?.message ?? '', /n2 runs a release \(0\.1\.0\) .*format 9.*upgrade to 0\.6\.0/);
     t.like((await hello('state-9')).result, { id: 'n1' });
   }
   format = 10;
-  t.regex((await hello('state-9')).error?.message ?? '', /format 10.*start it with a later one/);
+  t.regex((await hello('state-9')).error?.message ?? '', /format 10.*start it with a later release/);
 });
 
 test('a node announces the newest state format, and the older ones for earlier releases', (t) => {

@@ -241,7 +241,7 @@ test('a peer that returns and refuses is reported once, although it was reported
   const logged = warnings(n1!);
   t.is(logged.length, 2, logged.join('\n'));
   t.regex(logged[0]!, /ECONNREFUSED/);
-  t.regex(logged[1]!, /does not take the credentials/);
+  t.regex(logged[1]!, /rejected this node's credentials/);
 });
 
 test('a peer that restarts on its port is reconnected; one log line when it disappears, one when it returns', async (t) => {
@@ -293,7 +293,8 @@ test('a peer with different election timeouts is refused on both sides, with the
   n2!.transport.send([heartbeat('n2', 'n1', 1)]);
   await until(() => n1!.inbox.unreached.length === 1 && n2!.inbox.unreached.length === 1, 'both refuse');
   t.deepEqual([n1!.inbox.received, n2!.inbox.received], [[], []]);
-  const expected = /election timeouts of 1000 to 2000 ms, n1 of 150 to 300 ms: set raft\.electionTimeout/;
+  const expected =
+    /election timeouts of 1000 to 2000 ms, but n1 has 150 to 300 ms: set the same raft\.electionTimeout/;
   t.regex(warnings(n1!).join('\n'), expected);
   t.is(warnings(n1!).length, 1);
 });
@@ -360,7 +361,7 @@ test('pending calls of a broken connection are lost messages: reported once, not
   await until(() => n2!.inbox.received.length === 11, 'a new connection');
   t.deepEqual(n1!.inbox.unreached, ['n2']);
   t.deepEqual(n1!.inbox.received, []);
-  t.is(n2!.lines.filter(({ message }) => message === 'an answer came too late').length, 10);
+  t.is(n2!.lines.filter(({ message }) => message === 'a response arrived too late').length, 10);
 });
 
 test('a connection serves consensus only after a hello', async (t) => {
@@ -428,7 +429,7 @@ test('a POST is answered by the core, or after the deadline with -32006', async 
   const { error } = (await post()) as { error: { code: number } };
   t.is(error.code, -32006);
   yes(n1!.inbox.received[1]!, n1!.transport);
-  t.is(n1!.lines.filter(({ message }) => message === 'an answer came too late').length, 1);
+  t.is(n1!.lines.filter(({ message }) => message === 'a response arrived too late').length, 1);
 });
 
 test('calls that wait for the core are limited', async (t) => {

@@ -98,7 +98,7 @@ test('a stale listing does not continue at an older revision than that of its cu
   await setBoth('newest');
   await t.throwsAsync(cluster.clock.until(nextPage(), 'the refusal', 10_000), {
     code: 'no-quorum',
-    message: /this node lacks revision \d+/,
+    message: /this node does not have revision \d+/,
   });
   t.is(await read(cluster, follower, 'b', 'stale'), 'new');
 });

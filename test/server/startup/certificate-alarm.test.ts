@@ -32,7 +32,7 @@ test('the alarm is about the certificate and the CAs in use, not about the files
   t.regex(alarms, /"certificate-expires","level":"warning"/);
   t.regex(
     alarms,
-    /certificate of n1 expires .* tls\.caFile of n1 expires .* tls\.clientCaFile of n1 expired/,
+    /certificate on n1 expires .* tls\.caFile on n1 expires .* tls\.clientCaFile on n1 expired/,
   );
   t.regex(alarms, /kv certs renew/);
   t.regex(await ask(httpAddr, ca, '/metrics'), /certificate-expires/);

@@ -25,6 +25,6 @@ test('with cluster.learner, a node joins by itself and stays a learner', async (
 
 test('cluster.learner needs a cluster to join', (t) => {
   t.deepEqual(refused(t, 'raft: { nodeID: n1 }\ncluster: { learner: true }'), [
-    'F:2:12: cluster.learner: needs cluster.join or cluster.discovery, since a new cluster starts with voters only',
+    'F:2:12: cluster.learner: requires cluster.join or cluster.discovery, because a new cluster starts with voters only',
   ]);
 });

@@ -53,7 +53,7 @@ onLinux('a moved directory is completed, and its note ends once it is put back',
     fs.renameSync(node.dataDir, moved);
     fs.rmSync(path.join(moved, 'log'), { recursive: true });
   });
-  t.regex(words, /was deleted or moved.*all its data is in its moved directory \S+\.moved/);
+  t.regex(words, /was deleted or moved.*all its data is in the moved directory \S+\.moved/);
   t.deepEqual([fs.existsSync(node.dataDir), await isCopy(moved), fs.existsSync(note)], [false, false, true]);
   fs.renameSync(moved, node.dataDir);
   t.regex(await readAfterStart(node), /kept/);
@@ -65,7 +65,7 @@ test('a node whose saved data is gone from its place starts empty only on reques
   const note = `${node.dataDir}.saved-in.txt`;
   fs.writeFileSync(note, `${node.dataDir}.moved\n`);
   node.start();
-  t.regex(await node.waitForLog('left its data in'), /from where it was moved or deleted/);
+  t.regex(await node.waitForLog('left its data in'), /\(since moved or deleted\)/);
   t.false(fs.existsSync(node.dataDir));
   node.settings = { recovery: { rejoin: [node.id], requestedAt: new Date().toISOString() } };
   await readAfterStart(node);
@@ -155,7 +155,7 @@ test('a stop saves nothing of a deleted directory, even if the node has noticed 
   t.is((await node.request('/set', { key: 'b', value: 'refused' })).status, 503);
   await node.stop();
   t.deepEqual(errors, []);
-  t.regex(node.log.join(''), /stops without saving/);
+  t.regex(node.log.join(''), /is stopping without saving/);
   t.false(fs.existsSync(node.dataDir));
 });
 
@@ -197,7 +197,7 @@ longTest('a node saves its data beside those of another one', async (t) => {
   const other = { ...(await findIdentity(node.dataDir))!, incarnation: 'other' };
   const words = await stopAfter(node, () => writeIdentity(node.dataDir, other));
   t.deepEqual(await findIdentity(node.dataDir), other);
-  const dataDir = /all its data is in the copy (.+)\. To go on with that, .* set raft.dataDir/.exec(
+  const dataDir = /all its data is in the copy (.+)\. To keep using that data, .* point raft\.dataDir/.exec(
     words,
   )![1];
   node.settings = { raft: { nodeID: node.id, bindAddr: node.address, dataDir } };
@@ -229,7 +229,7 @@ longTest('a node whose key file is lost goes on, and takes a new key', async (t)
   await node.request('/set', { key: 'a', value: 'kept' });
   fs.writeFileSync(keyFile, 'b'.repeat(64));
   await node.reload();
-  await node.waitForLog('now uses the key');
+  await node.waitForLog('now uses key');
   await node.stop();
   t.regex(await readAfterStart(node), /kept/);
 });

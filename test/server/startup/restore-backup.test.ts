@@ -79,7 +79,7 @@ test('a backup from the future is restored only with a bump', async (t) => {
 test('a damaged bump is refused', async (t) => {
   for (const text of ['', '7', '0\n', '-7\n', '1e3\n'])
     await t.throwsAsync(restoreAt(t, 500, startedAfter(1000), text), {
-      message: /bump beside it is damaged/,
+      message: /bump in the same directory is damaged/,
     });
 });
 

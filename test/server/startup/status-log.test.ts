@@ -32,7 +32,7 @@ test('a node whose file lists no others warns once, when its cluster has others'
   logRaftStatus(n1, statusWith('n1', 'n2'), statusWith('n1'));
   logRaftStatus(n1, statusWith('n1', 'n2', 'n3'), statusWith('n1', 'n2'));
   t.is(n1.warnings.length, 1);
-  t.regex(String(n1.warnings[0]), /names no other member.* cluster\.peers or cluster\.join/);
+  t.regex(String(n1.warnings[0]), /lists no other members.* cluster\.peers or cluster\.join/);
   const again = logOptions({});
   warnAboutPeers(again, statusWith('n1', 'n2').configuration);
   t.is(again.warnings.length, 1);
@@ -45,7 +45,7 @@ test('a node whose file lists others does not warn', (t) => {
     t.is(n1.warnings.length, 1);
     t.regex(
       String(n1.warnings[0]),
-      /only member of its cluster c1, though .* names (n2|http:\/\/h:1): .*restart them/,
+      /only member of its cluster c1, although .* lists (n2|http:\/\/h:1): .*restart them/,
     );
     n1.warnings.length = 0;
     logRaftStatus(n1, statusWith('n1', 'n2'), statusWith('n1'));
@@ -56,7 +56,7 @@ test('a node whose file lists others does not warn', (t) => {
   logRaftStatus(more, statusWith('n1', 'n2', 'n3'), statusWith('n1', 'n2'));
   t.deepEqual(more.warnings, [], 'it has warned already');
   warnAboutPeers(more, statusWith('n1', 'n2').configuration);
-  t.regex(String(more.warnings[0]), /names n9 in cluster\.peers, which the cluster c1 does not know/);
+  t.regex(String(more.warnings[0]), /lists n9 in cluster\.peers, but they are not members of cluster c1/);
   const alone = logOptions({ KV_PEERS: 'n1=h:1' });
   warnAboutPeers(alone, statusWith('n1', 'n2').configuration);
   t.is(alone.warnings.length, 1, 'its own name is no help');

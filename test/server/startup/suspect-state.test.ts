@@ -43,7 +43,7 @@ test('a state is wrong if a majority has applied an entry that it could not appl
   const error = await t.throwsAsync(check(dataDir, { n2: 10, n3: 12 }), { instanceOf: StorageError });
   t.regex(
     error.message,
-    /up to entry 10 failed: what is that, but a majority .* it is rebuilt at the next start/,
+    /up to entry 10 failed: what is that, but a majority .* incorrect and will be rebuilt at the next start/,
   );
   t.is(error.fault, 'recoverable');
   t.is(readStateMarker(dataDir)?.kind, 'diverged');

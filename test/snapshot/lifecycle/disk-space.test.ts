@@ -37,7 +37,7 @@ test('without space for a new snapshot, older ones are removed, except those in 
   t.deepEqual([...node.disk.files.keys()], [`${first!.id}.snap`, `${node.store.list().at(-1)!.id}.snap`]);
   // Reported once, with the remedy.
   t.is(node.failures.length, 1);
-  t.regex(node.failures[0]!, /bytes are free.*free up space/);
+  t.regex(node.failures[0]!, /bytes are free.*free up disk space/);
 
   node.disk.capacityBytes = Infinity;
   await node.take(9);

@@ -87,7 +87,7 @@ export function logCompactionContract(
       // Not durable yet: it can still be read.
       const reading = readOf(store, 1, 90);
       t.throws(() => store.compact(baseAt({ index: 92, term: 1 }), () => t.fail()), {
-        message: /before the last one/,
+        message: /before the previous call/,
       });
       t.throws(() => store.reset(baseAt({ index: 200, term: 1 }), undefined, () => t.fail()), {
         message: /in flight/,
@@ -180,7 +180,7 @@ export function logCompactionContract(
       for (const [base, message] of [
         [{ index: 4, term: 2 }, /base goes/],
         [{ index: 12, term: 1 }, /base goes/],
-        [{ index: 12, term: 3 }, /below that of its base/],
+        [{ index: 12, term: 3 }, /below its base's term/],
         [{ index: 7, term: 2 }, /are committed/],
       ] as const) {
         t.throws(() => first.store.reset(baseAt(base), undefined, () => t.fail()), { message });

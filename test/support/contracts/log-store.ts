@@ -264,7 +264,7 @@ export function logStoreContract(test: TestFn, name: string, contract: LogContra
       const { store } = await harness.open(ALL);
       const done = appended(store, { entries: entriesOf(1, 1, 1), hardState: hardState(1) });
       t.throws(() => store.append({ entries: entriesOf(2, 2, 1) }, () => t.fail()), {
-        message: /before the last one/,
+        message: /before the previous call/,
       });
       t.throws(() => store.read(1, 1, ALL, () => t.fail()), { message: /were requested/ });
       await done;

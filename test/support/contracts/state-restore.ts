@@ -131,7 +131,7 @@ export function stateRestoreContract(
     withHarness(async (harness) => {
       const store = await harness.open();
       const views = await Promise.all(Array.from({ length: VIEWS_MAX }, () => viewOf(store)));
-      t.throws(() => store.openView(() => t.fail()), { message: /views of the state are open/ });
+      t.throws(() => store.openView(() => t.fail()), { message: /views of the state are .*open/ });
       await closed(views[0]!);
       views[0] = await viewOf(store);
       // The others are closed with the store.
@@ -174,7 +174,7 @@ export function stateRestoreContract(
       t.is(view.applied.index, 5);
       t.deepEqual(text(await nextOf(view)), ['a=old', 'b=old']);
       await closed(view);
-      t.throws(() => first.write(batchOf(90, {}), () => t.fail()), { message: /applied position/ });
+      t.throws(() => first.write(batchOf(90, {}), () => t.fail()), { message: /applied.position/ });
       await written(first, { ...batchOf(91, { e: '91' }), applied: appliedAt(91, 4) });
       await first.close();
       const store = await harness.open();

@@ -297,12 +297,12 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
       await written(store, { applied: appliedAt(5, 3), puts: [], deletes: [] });
       for (const applied of [appliedAt(5, 3), appliedAt(4, 3), appliedAt(6, 2)]) {
         t.throws(() => store.write({ applied, puts: [], deletes: [] }, () => t.fail()), {
-          message: /applied position/,
+          message: /applied.position/,
         });
       }
       const writing = written(store, { applied: appliedAt(6, 3), puts: [], deletes: [] });
       t.throws(() => store.write({ applied: appliedAt(7, 3), puts: [], deletes: [] }, () => t.fail()), {
-        message: /before the last one/,
+        message: /write was called before/,
       });
       await writing;
       await store.close();
@@ -315,7 +315,7 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
       await new Promise((resolve) => store.persist(resolve));
       await written(store, { ...batchOf(5, { b: '2' }), isContinued: true });
       t.throws(() => store.write({ ...batchOf(4, {}), isContinued: true }, () => t.fail()), {
-        message: /applied position/,
+        message: /applied.position/,
       });
       await store.close();
       const reopened = await harness.open();

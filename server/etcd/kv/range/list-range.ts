@@ -58,7 +58,7 @@ export async function listRange(call: Call, read: RangeRead): Promise<RangeResul
       if (!isOvertaken || read.at !== undefined) throw error;
     }
   }
-  throw new EtcdError('UNAVAILABLE', 'quorumkv: the history was compacted during the read; repeat it');
+  throw new EtcdError('UNAVAILABLE', 'quorumkv: the history was compacted during the read; retry it');
 }
 
 export type SendChunk = (chunk: Message<'RangeResponse'>) => Promise<void>;

@@ -60,14 +60,13 @@ const NUMBERS: Readonly<Record<number, readonly [NumberTarget, keyof Received<'C
 
 function compareOf(compare: Received<'Compare'>): Compare {
   const operator = OPERATORS[compare.result];
-  if (operator === undefined)
-    throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown result of a compare');
+  if (operator === undefined) throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown compare result');
   const keys = keysOfRequest(compare);
   if (compare.target === ENUMS.CompareTarget.VALUE)
     return { operator, target: 'value', operand: bufferOf(compare.value), ...keys };
   const [target, field] = NUMBERS[compare.target] ?? [];
   if (target === undefined || field === undefined)
-    throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown target of a compare');
+    throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown compare target');
   if (target === 'lease') return { operator, target, operand: compare.lease, ...keys };
   // Larger numbers are not exact, and no stored number is that high, or below 0.
   const operand = Math.max(-1, Math.min(Number(compare[field]), Number.MAX_SAFE_INTEGER));

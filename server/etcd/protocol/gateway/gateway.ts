@@ -79,7 +79,7 @@ function isRefused(crossSite: CrossSiteCheck, req: IncomingMessage, response: Se
     if (!crossSite(exchange)) return false;
     response.writeHead(exchange.status).end();
   } catch {
-    answerText(response, 403, 'list the origin of the page under http.cors to allow it');
+    answerText(response, 403, "add the page's origin to http.cors to allow it");
   }
   return true;
 }
@@ -127,7 +127,7 @@ function exchangeOf(
       // Like etcd, this ignores what follows the first object.
       const parseFirst = (): object => parse(splitJsonObjects(body).next().value ?? body);
       const parsed = await timeSlicedIfLarge(body.length, parseFirst);
-      if (response.writableEnded) throw new ClientGone('the call ended before it began');
+      if (response.writableEnded) throw new ClientGone('the call was closed before it started');
       return parsed;
     },
     respond(message) {

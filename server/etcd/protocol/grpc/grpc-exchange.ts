@@ -117,7 +117,7 @@ export class GrpcExchange implements Exchange, StreamListener {
     while (this.#expectsRequests) await this.#nextData();
     const request = await this.#takeRequest();
     this.#discardRequests();
-    if (this.isOver) throw new ClientGone('the call ended before it began');
+    if (this.isOver) throw new ClientGone('the call was closed before it started');
     if (request === undefined) throw new EtcdError('INTERNAL', 'the call ended without a message');
     return request;
   }
@@ -231,7 +231,7 @@ export class GrpcExchange implements Exchange, StreamListener {
         this.refuse(
           new EtcdError(
             'DEADLINE_EXCEEDED',
-            'quorumkv: the request was not complete in time (http.requestTimeout)',
+            'quorumkv: timed out waiting for the complete request (http.requestTimeout)',
           ),
         ),
       );

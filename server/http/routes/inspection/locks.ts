@@ -65,6 +65,6 @@ function encodeCursor({ kind, name }: LockId): string {
 function decodeCursor(cursor: string): LockId {
   const bytes = Buffer.from(cursor, 'base64url');
   const [, kind, name] = (isUtf8(bytes) ? CURSOR.exec(bytes.toString()) : null) ?? [];
-  if (name === undefined) throw badField('cursor', 'must be one that a page of locks returned');
+  if (name === undefined) throw badField('cursor', 'must be a cursor from a previous page of locks');
   return { kind: kind === 'sdk' ? 'sdk' : 'etcd', name };
 }

@@ -50,11 +50,11 @@ export function isNotModified(
 export function writeConditions(headers: IncomingHttpHeaders, fields: Conditions): Conditions {
   const [name, other] = CONDITIONS.filter((one) => (fields[one] ?? false) !== false);
   if (name !== undefined && other !== undefined)
-    throw badField(name, `contradicts ${other}; give one of the two`);
+    throw badField(name, `can't be combined with ${other}; use only one of them`);
   const fromHeader = headerConditionOf(headers);
   if (name === undefined) return fromHeader?.conditions ?? {};
   if (fromHeader === undefined) return { [name]: fields[name] };
-  throw badField(fromHeader.header, `conflicts with ${name}; give one of the two`);
+  throw badField(fromHeader.header, `can't be combined with ${name}; use only one of them`);
 }
 
 /** Whether a write may take place at the key's revision; 0: there is no such key. */
@@ -80,7 +80,7 @@ function headerConditionOf(headers: IncomingHttpHeaders): HeaderCondition | unde
   const text = ifMatch ?? ifNoneMatch;
   if (text === undefined) return undefined;
   if (ifMatch !== undefined && ifNoneMatch !== undefined)
-    throw badField('If-Match', 'contradicts If-None-Match; give one of the two');
+    throw badField('If-Match', "can't be combined with If-None-Match; use only one of them");
   const isMatch = ifMatch !== undefined;
   const header = isMatch ? 'If-Match' : 'If-None-Match';
   const tags = tagsOf(text, header);
@@ -97,7 +97,7 @@ export function refuseConditions(headers: IncomingHttpHeaders): void {
   const name = (['If-Match', 'If-None-Match'] as const).find(
     (header) => headers[header.toLowerCase()] !== undefined,
   );
-  if (name !== undefined) throw badField(name, 'has no meaning here; conditions are part of the body');
+  if (name !== undefined) throw badField(name, 'is not supported here; put conditions in the body');
 }
 
 /** Entity tags as they were sent: `"7"`, `W/"7-60000"`. */

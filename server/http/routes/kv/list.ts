@@ -28,13 +28,13 @@ export const listRoute = route('list', {
   ) {
     const { limit = LIST_LIMIT_MAX, reverse = false, keysOnly = false, end, delimiter } = bounds;
     if (countOnly === true && delimiter !== undefined)
-      throw badField('delimiter', 'does not go with countOnly; each folder has its count anyway');
+      throw badField('delimiter', "can't be combined with countOnly; each folder already includes its count");
     if (bounds.countMax !== undefined && delimiter === undefined)
-      throw badField('countMax', 'limits the counts of folders; give a delimiter as well');
+      throw badField('countMax', 'only limits folder counts, so it requires a delimiter');
     if (bounds.offset !== undefined && (cursor !== '' || delimiter !== undefined))
-      throw badField('offset', 'goes neither with a cursor nor with a delimiter; leave it out');
+      throw badField('offset', "can't be combined with cursor or delimiter; leave it out");
     if (keysOnly && previewBytes !== undefined)
-      throw badField('previewBytes', 'does not go with keysOnly; give one of the two');
+      throw badField('previewBytes', "can't be combined with keysOnly; use only one of them");
     const query: ListQuery = {
       ...bounds,
       ...(cursor !== '' && decodeCursor(cursor, reverse)),
@@ -93,8 +93,11 @@ function decodeCursor(cursor: string, reverse: boolean): Pick<ListQuery, 'after'
   const isIntact = bytes.toString('base64url') === cursor && isUtf8(bytes);
   const [, revision, direction, after] = (isIntact ? CURSOR.exec(bytes.toString()) : null) ?? [];
   if (after === undefined || keyError(after) !== undefined)
-    throw badField('cursor', 'must be one that a listing returned');
+    throw badField('cursor', 'must be a cursor from a previous listing');
   if ((direction === '<') !== reverse)
-    throw badField('cursor', 'goes in the other direction; keep reverse as it was');
+    throw badField(
+      'cursor',
+      'belongs to a listing in the opposite direction; keep reverse the same on every page',
+    );
   return { after, preferredRevision: revision === undefined ? undefined : Number(revision) };
 }

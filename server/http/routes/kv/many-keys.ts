@@ -64,7 +64,7 @@ export const manyKeysRoutes = [
     answers: 'SessionClosedAnswer',
     async answer(ctx) {
       const id = pathParam(ctx, 'id');
-      if (!/^[0-9]{1,15}$/.test(id)) throw badField('id', 'must be the clientId of a session');
+      if (!/^[0-9]{1,15}$/.test(id)) throw badField('id', "must be a session's clientId");
       return { closed: await ctx.state.service.closeSession(Number(id)) };
     },
   }),
@@ -75,5 +75,5 @@ function runTxn(service: ClientService, txn: AnyTxn, revision: number | undefine
     return isReadOnly(txn) ? service.readTxn(txn, 'linearizable') : service.update(txn);
   if (isReadOnly(txn) && (txn.op === 'txn' ? txn.ops : partsOf(txn)).every((part) => 'key' in part))
     return service.readTxnAt(txn, { revision });
-  throw badField('revision', 'is for a transaction that only reads single keys, without a session');
+  throw badField('revision', 'is only allowed in a read-only transaction on single keys, without a session');
 }

@@ -68,10 +68,10 @@ function findKeys(raw: unknown): OrderKeys {
 /** The operations of a body in the binary form. */
 export function binaryOps(body: Buffer, options: ParseOptions): UncheckedOp[] {
   const request = readRequest(body);
-  if (request === undefined) throw badField('body', 'is not a pipeline in the binary form');
+  if (request === undefined) throw badField('body', 'is not a valid binary pipeline');
   const { clientId, lowestPending, ops } = request;
   if (ops.length > PIPELINE_OPS_MAX)
-    throw badField('body', `must not hold more than ${PIPELINE_OPS_MAX} operations`);
+    throw badField('body', `must not contain more than ${PIPELINE_OPS_MAX} operations`);
   if (!Number.isSafeInteger(clientId) || !Number.isSafeInteger(lowestPending + SESSION_WINDOW))
     throw badField('body', 'begins with an invalid session');
   checkJsonParts(ops, body.length);
@@ -82,7 +82,7 @@ export function binaryOps(body: Buffer, options: ParseOptions): UncheckedOp[] {
       if (key === undefined) throw badField('key', 'is not UTF-8');
       if (kind !== OP_KINDS.json) return checkBinaryOp(request, op, validateKey(key), options);
       fields = parseJsonObject(value);
-      if ('key' in fields) throw badField('key', 'is given more than once');
+      if ('key' in fields) throw badField('key', 'appears more than once');
       return checkJsonOp(key === '' ? fields : { key, ...fields }, options);
     };
     return { check, keys: () => findKeys(key === '' ? fields : { key }) };
@@ -95,7 +95,7 @@ function checkJsonParts(ops: readonly BinaryOp[], bodyBytes: number): void {
   if (bodyBytes <= left) return;
   for (const { kind, value } of ops) {
     if (kind === OP_KINDS.json) left -= countParts(value.toString('latin1'), left);
-    if (left < 0) throw badField('body', `must not hold more than ${JSON_PARTS_MAX} JSON values`);
+    if (left < 0) throw badField('body', `must not contain more than ${JSON_PARTS_MAX} JSON values`);
   }
 }
 
@@ -107,7 +107,7 @@ function checkBinaryOp(
 ): CheckedOp {
   if (op.kind === OP_KINDS.get) return { op: { op: 'get', key } };
   if (op.kind !== OP_KINDS.set && op.kind !== OP_KINDS.delete)
-    throw badField('op', `is of an unknown kind: ${op.kind}`);
+    throw badField('op', `has an unknown kind: ${op.kind}`);
   const session = tagOf(request, op);
   const update = toParsedWrite(
     op.kind === OP_KINDS.set
@@ -119,7 +119,10 @@ function checkBinaryOp(
 
 function tagOf({ clientId, lowestPending }: BinaryRequest, { number }: BinaryOp): SessionTag {
   if (number < SESSION_WINDOW) return { clientId, seq: lowestPending + number, lowestPending };
-  throw badField('session', `has a number ${SESSION_WINDOW} or more above the lowest pending one`);
+  throw badField(
+    'session',
+    `has a sequence number that is ${SESSION_WINDOW} or more above the lowest pending one`,
+  );
 }
 
 const WRITE_RESULT_KINDS = {
@@ -154,6 +157,6 @@ export function answerOf(
   const { op, update } = checked ?? {};
   const key = op?.op === 'get' ? op.key : undefined;
   if (outcome.op === 'get') return outcome.entry === undefined ? keyNotFound(key) : wireEntry(outcome.entry);
-  if (update === undefined) throw new Error('a read has the outcome of a write');
+  if (update === undefined) throw new Error("a read returned a write's outcome");
   return update.render(outcome.result);
 }

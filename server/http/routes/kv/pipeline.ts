@@ -54,7 +54,7 @@ export const pipelineRoute = route('pipeline', {
     if (!mayBeLocal && isRedirected(ctx, options, redirect)) return ANSWERED;
     refuseConditions(req.headers);
     if (req.headers[HEADERS.session.toLowerCase()] !== undefined)
-      throw badField(HEADERS.session, 'has no meaning here; each operation has a session of its own');
+      throw badField(HEADERS.session, 'is not supported here; each operation has its own session');
     const isBinary = isOctetStream(req);
     const body = await readBody(req, batchBodyBytesMax(valueBytesMax));
     const parse = isBinary ? binaryOps : jsonOps;

@@ -68,7 +68,7 @@ function parseWithChecks(body: JsonObject, options: ParseOptions): Parsed<TxnCom
   const fields = validate(txnBody, body);
   const checks = (fields.checks ?? []).map(({ key, revision }) => ({ key, revision: revision ?? 0 }));
   const given = toOperations('ops', fields.ops ?? [], options);
-  if (checks.length + given.length === 0) throw badField('ops', 'and checks are both empty');
+  if (checks.length + given.length === 0) throw badField('ops', 'and checks must not both be empty');
   // In the order in which they run, which is the only one that state format 6 can express.
   const ops = given.some(runsLast)
     ? given.filter((op) => !runsLast(op)).concat(given.filter(runsLast))
@@ -115,7 +115,10 @@ function toCompare(fields: z.output<typeof compare>, { valueBytesMax }: ParseOpt
   const isValue = value !== undefined || valueBase64 !== undefined;
   const [first] = numbers;
   if (numbers.length + Number(isValue) !== 1)
-    throw badField('value', 'or one of version, revision, createRevision and lease is needed, and only one');
+    throw badField(
+      'value',
+      'or exactly one of version, revision, createRevision and lease is required, but not both',
+    );
   if (first !== undefined) return first;
   return { ...base, target: 'value', operand: valueOfBody(fields, valueBytesMax) };
 }
@@ -134,7 +137,7 @@ function toOperation(fields: OpFields, { valueBytesMax }: ParseOptions): KeyOp {
       const [condition] = Object.keys(writeConditions({}, fields));
       const op = withKeys(fields);
       if ('key' in op) return op;
-      if (condition !== undefined) throw badField(condition, 'needs a key; use a compare for a range');
+      if (condition !== undefined) throw badField(condition, 'requires a key; use a compare for a range');
       if (op.start === undefined && op.end === undefined)
         throw badField('prefix', 'must not be empty for a delete');
       return op;
@@ -174,7 +177,7 @@ function withKeys<Fields extends KeysInBody>({ key, prefix, start, end, ...rest 
 function keysOf({ key, prefix, start, end }: KeysInBody): KeyOrRange {
   const isRange = prefix !== undefined || start !== undefined || end !== undefined;
   if ((key !== undefined) === isRange)
-    throw badField('key', 'or a range (prefix, start, end) is needed, and only one of the two');
+    throw badField('key', 'or a range (prefix, start, end) is required, but not both');
   if (key !== undefined) return { key };
   return intersection(rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
 }
@@ -235,6 +238,6 @@ function renderResult(
     case 'missing':
       return null;
     case undefined:
-      throw new Error('an operation of a transaction has no result');
+      throw new Error('a transaction operation has no result');
   }
 }

@@ -50,7 +50,7 @@ export function toParsedWrite(command: Write): Parsed<Write, Output<'set' | 'del
     command,
     render: (result) =>
       result.status === 'revision-mismatch'
-        ? mismatch(result.currentRevision)
+        ? mismatch(result.currentRevision, 'ifAbsent' in command && command.ifAbsent)
         : wireWrite(command.key, result),
   };
 }

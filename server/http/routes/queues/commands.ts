@@ -25,14 +25,15 @@ type JobFields = z.output<typeof enqueueBody>['jobs'][number];
 
 export function toJobInput<Fields extends JobFields>(fields: Fields, valueBytesMax: number) {
   const { id, replace, traceparent } = fields;
-  if (replace === true && id === undefined) throw badField('replace', 'needs the id of the job to replace');
+  if (replace === true && id === undefined)
+    throw badField('replace', 'requires the id of the job to replace');
   if (fields.dedupe !== undefined && id !== undefined)
-    throw badField('dedupe', 'and id contradict each other; give one of them');
+    throw badField('dedupe', "can't be combined with id; use only one of them");
   if (
     fields.lifo === true &&
     (fields.delayMs > 0 || (fields.runAt ?? fields.group ?? fields.dedupe) !== undefined)
   )
-    throw badField('lifo', 'contradicts a group, dedupe and a delay; give one of them');
+    throw badField('lifo', "can't be combined with a group, dedupe or a delay; use only one of them");
   if (traceparent !== undefined && parseTraceparent(traceparent) === undefined) delete fields.traceparent;
   const rank = -JOB_PRIORITY_MAX - (fields.priority ?? 0);
   if (rank > 0) Object.assign(fields, { priority: -JOB_PRIORITY_MAX, rank });
@@ -87,9 +88,9 @@ function decodePayload(
   if (given === undefined) return undefined;
   const field = base64 === undefined ? name : `${name}Base64`;
   if (text !== undefined && base64 !== undefined)
-    throw badField(field, `conflicts with ${name}; give one of the two`);
+    throw badField(field, `can't be combined with ${name}; use only one of them`);
   const bytes = Buffer.from(given, base64 === undefined ? 'utf8' : 'base64');
   if (bytes.length <= JOB_RESULT_BYTES_MAX) return validateLength(bytes, field, valueBytesMax);
-  const detail = `${field} must not be longer than ${JOB_RESULT_BYTES_MAX} bytes; write the data to a key, and give the name of that key`;
+  const detail = `${field} must not be longer than ${JOB_RESULT_BYTES_MAX} bytes; write the data to a key, and pass that key's name instead`;
   throw new ServiceError('too-large', detail, { field });
 }

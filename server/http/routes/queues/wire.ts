@@ -47,7 +47,7 @@ export function wireClaim({ revision, jobs, more }: ClaimResult): ClaimResponse 
     revision: String(revision),
     jobs: jobs.map(({ record, value }) => {
       const job = decodeJob(record);
-      invariant(job !== undefined, 'a claim has returned something that is no job');
+      invariant(job !== undefined, 'a claim returned something that is not a job');
       return {
         claim: String(revision),
         ...pick(job, JOB_FACTS),

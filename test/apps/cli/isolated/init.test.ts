@@ -101,7 +101,7 @@ test('bad input, or a failed write, leaves no folder behind', async (t) => {
   await refuse({ extraNames: ['a:443'] }, /without a port/);
   await refuse({ name: "it's" }, /^--name/);
   await refuse({ backups: 'backups' }, /absolute path/);
-  await refuse({ backups: 'gs://backups' }, /is not a target/);
+  await refuse({ backups: 'gs://backups' }, /is not a backup target/);
   t.throws(() => writeNewFolder(folder, { 'a/b': 'x', 'a/b/c': 'x' }), { message: /can't create/ });
   t.deepEqual(readdirSync(parent), []);
 });

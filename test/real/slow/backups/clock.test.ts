@@ -59,7 +59,7 @@ for (const [direction, offsetMs] of [
     t.is(await restore(beforeMs), 'a');
     t.is(await restore(afterMs), 'abcd');
     t.is(await restore(afterMs + 5 * MINUTE_MS), 'abcde');
-    await t.throwsAsync(restore(beforeMs - 5 * MINUTE_MS), { message: /the oldest moment/ });
+    await t.throwsAsync(restore(beforeMs - 5 * MINUTE_MS), { message: /the oldest point/ });
   });
 
 test.serial('a time that has come twice is refused, with both revisions', async (t) => {
@@ -71,7 +71,7 @@ test.serial('a time that has come twice is refused, with both revisions', async 
   await setClock(0);
   const second = await write('d');
   const { message } = await t.throwsAsync(restoreKeys(t, target, { timeMs }), {
-    message: /is ambiguous, since the clock was set: .* choose one with --revision/,
+    message: /is ambiguous because the clock was changed: .* choose one with --revision/,
   });
   const offered = [...message.matchAll(/revision (\d+)/g)].map(([, index]) => Number(index));
   t.true(offered.length === 2 && offered[0]! >= first && offered[1]! >= second, message);

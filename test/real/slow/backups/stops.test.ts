@@ -9,7 +9,7 @@ import { peersOf, testNodes, type TestNode } from '../../../server/startup/nodes
 import { get, restoreKeys, set, shipEvery, whenArchived } from '../../../server/backups/steps.js';
 import { s3Error } from '../../../../scripts/bench/systems/memory-s3.js';
 
-const UNARCHIVED = /"level":50.*has stopped at revision/;
+const UNARCHIVED = /"level":50.*stopped at revision/;
 
 async function startCluster(t: ExecutionContext) {
   shipEvery(t, 200);
@@ -88,7 +88,7 @@ test.serial('a former leader archives at its stop what an outage has held up', a
 test.serial('a former leader that stops during the outage says what the archive lacks', async (t) => {
   const { leader } = await strandLeader(t);
   await leader.stop();
-  t.regex(leader.log.join(''), /"level":50.*has stopped at revision.*AccessDenied.*keep the data directory/);
+  t.regex(leader.log.join(''), /"level":50.*stopped at revision.*AccessDenied.*keep the data directory/);
 });
 
 test.serial('a rolling restart leaves the archive open, and the stop of all nodes closes it', async (t) => {

@@ -160,7 +160,7 @@ test.serial('a node that stops while its target is away says what the archive la
   await node.stop();
   t.regex(
     node.log.join(''),
-    /has stopped at revision \d+, but only revision \d+ .* does not exist; keep the data/,
+    /stopped at revision \d+, but only revision \d+ .* does not exist; keep the data/,
   );
 });
 

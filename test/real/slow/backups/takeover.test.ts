@@ -51,13 +51,13 @@ test.serial('an owner that was seen alive keeps its archive until an operator gi
   await write(old.first, 'a');
   Object.assign(TIMING, { probeMs: DEADLINE_MS });
   next.start();
-  await whenHeld(next.first, /still uses the archive/);
+  await whenHeld(next.first, /still using the archive/);
   rmSync(link);
   await set(old.first, 'b');
   Object.assign(TIMING, { probeMs: 150 });
-  await whenHeld(next.first, /fallen silent/);
+  await whenHeld(next.first, /stopped writing/);
   await next.first.restart();
-  const early = await whenHeld(next.first, /fallen silent/);
+  const early = await whenHeld(next.first, /stopped writing/);
   await next.first.stop();
 
   symlinkSync(target.location, link);
@@ -66,7 +66,7 @@ test.serial('an owner that was seen alive keeps its archive until an operator gi
   await old.first.stop();
   allowTakeover(next.first, early);
   next.start();
-  allowTakeover(next.first, await whenHeld(next.first, /fallen silent/));
+  allowTakeover(next.first, await whenHeld(next.first, /stopped writing/));
   await next.first.restart();
   t.deepEqual(await listKeys(next.first), ['a', 'b', 'c']);
 });
@@ -81,7 +81,7 @@ test.serial('an owner that answers over the network keeps an archive that it doe
   rmSync(link);
   await set(old.first, 'b');
   next.start();
-  await whenHeld(next.first, /still uses the archive/);
+  await whenHeld(next.first, /still using the archive/);
   symlinkSync(target.location, link);
   await old.first.stop();
   t.deepEqual(await listKeys(next.first), ['a', 'b']);
@@ -162,7 +162,7 @@ for (const gap of ['was down', 'had no target'])
     await write(old.first, 'a');
     Object.assign(TIMING, { probeMs: DEADLINE_MS });
     next.start();
-    await whenHeld(next.first, /still uses the archive/);
+    await whenHeld(next.first, /still using the archive/);
     rmSync(nextLink);
     await (gap === 'was down' ? next.first.stop() : whenHeld(next.first, /can't be used/));
     await old.first.stop();
@@ -173,7 +173,7 @@ for (const gap of ['was down', 'had no target'])
     Object.assign(TIMING, { probeMs: 150 });
     symlinkSync(target.location, nextLink);
     if (gap === 'was down') next.start();
-    t.regex(await whenHeld(next.first, /fallen silent/), /backups.takeOver/);
+    t.regex(await whenHeld(next.first, /stopped writing/), /backups.takeOver/);
   });
 
 for (const restore of ['if-exists', 'never'])
@@ -198,7 +198,9 @@ test.serial('disks that have all moved take their archive only on the word of an
   for (const node of old.nodes) await node.stop();
   for (const [at, { dataDir }] of old.nodes.entries()) renameSync(dataDir, moved.nodes[at]!.dataDir);
   moved.start();
-  const reasons = await Promise.all(moved.nodes.map((node) => whenHeld(node, /would take the archive/)));
+  const reasons = await Promise.all(
+    moved.nodes.map((node) => whenHeld(node, /would take over the original cluster's archive/)),
+  );
   const acceptCopy = reasons.map((reason) => /acceptCopy: ([\w@]+)/.exec(reason)![1]).join();
   for (const node of moved.nodes) await node.restart({ ...peersOf(moved.nodes), acceptCopy });
   await write(moved.first, 'b');
@@ -218,7 +220,7 @@ test.serial('a single node does not serve a disk that is older than its archive'
   cpSync(path.join(folder, 'a'), first.dataDir, { recursive: true });
   first.log.length = 0;
   start();
-  t.regex(await first.waitForLog(/this node stops|"ready"|backup-conflict/), /has later writes/);
+  t.regex(await first.waitForLog(/this node is stopping|"ready"|backup-conflict/), /has later writes/);
   await wipe(nodes);
   start();
   t.deepEqual(await listKeys(first), ['a', 'b']);
@@ -237,7 +239,7 @@ test.serial('a renamed cluster goes on in its archive, which other names leave a
   }
   await wipe(nodes);
   other.first.start({ name: 'staging', formerName: 'quorumkv' });
-  await whenHeld(other.first, /another cluster.name/);
+  await whenHeld(other.first, /belongs to a cluster with a different cluster\.name/);
   for (const node of nodes) node.start(renamed);
   t.deepEqual(await listKeys(first), ['a', 'n1', 'n2']);
 });
@@ -251,7 +253,7 @@ test.serial('an archive that ends before its clean close is refused', async (t) 
   rmSync(await lastSegment(target));
   first.log.length = 0;
   start();
-  t.regex(await first.waitForLog(OUTCOME), /has closed it at revision/);
+  t.regex(await first.waitForLog(OUTCOME), /closed it at revision/);
 });
 
 for (const release of RELEASES) {

@@ -74,5 +74,5 @@ test('verify --restore compares the restored state with the hashes and full back
   };
   t.like(restored, { keys: 2, confirmed: { revision: newest!.index } });
   await falsify(target, 'a-later-value');
-  t.regex((await verify(t, target, '--restore')).stdout, /^the full backup of revision \d+ differs from/);
+  t.regex((await verify(t, target, '--restore')).stdout, /^the full backup at revision \d+ does not match/);
 });

@@ -21,14 +21,14 @@ test('roles, users and tokens from the command line', async (t) => {
     return stderr;
   };
 
-  t.regex(await refused('users', 'set', 'alice', '--roles', 'app'), /there is no role app/);
+  t.regex(await refused('users', 'set', 'alice', '--roles', 'app'), /role app does not exist/);
   t.regex(await refused('users', 'set', 'alice', '--roles', ''), /Expected at least one role/);
   await run('allow', 'app', 'write', 'app/');
   await run('allow', 'app', 'deny', 'app/secret/');
   await run('users', 'set', 'alice', '--roles', 'app', '--rate', '100');
   t.is(await run('roles'), 'app\twrite\tapp/\napp\tdeny\tapp/secret/');
-  t.regex(await refused('roles', 'delete', 'app'), /alice still has|still have/);
-  t.regex(await refused('enable'), /create a user with the role admin/);
+  t.regex(await refused('roles', 'delete', 'app'), /is still granted to alice/);
+  t.regex(await refused('enable'), /create a user with the admin role/);
 
   await run('grant', 'alice', 'admin');
   const token = await run('tokens', 'create', 'alice');
@@ -43,10 +43,7 @@ test('roles, users and tokens from the command line', async (t) => {
   const listed = await run('users', '--token', `\ufeff${token}\r`);
   t.regex(listed, /^alice\tapp, admin\t[0-9a-f]{8} of \d{4}-\d\d-\d\d$/);
   const id = listed.split('\t')[2]?.slice(0, 8) ?? '';
-  t.regex(
-    await refused('tokens', 'revoke', 'alice', id, '--token', token),
-    /last user who may do everything/,
-  );
+  t.regex(await refused('tokens', 'revoke', 'alice', id, '--token', token), /last administrator/);
   await run('disable', '--token', token);
   await run('tokens', 'create', 'alice', '--label', 'CI & más+');
   t.regex(await run('users'), /\t\w{8} of [\d-]{10}, \w{8} of [\d-]{10} \(CI & más\+\)$/);

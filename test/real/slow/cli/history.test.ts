@@ -51,7 +51,7 @@ test('the history of a key, its compaction, and a snapshot without it, on a real
   await t.throwsAsync(kv('history', 'never'), { code: 2 });
   t.is((await fetch(`${url}/history?key=a&cursor=x`)).status, 400);
 
-  await t.throwsAsync(client.compact('999999'), { message: /there is no revision 999999 yet/ });
+  await t.throwsAsync(client.compact('999999'), { message: /revision 999999 does not exist yet/ });
   t.deepEqual(JSON.parse(await kv('compact', second.revision)), { oldestRevision: second.revision });
   t.deepEqual(await client.compact(first.revision), { oldestRevision: second.revision });
   await t.throwsAsync(client.get('a', first), { code: 'revision-compacted' });

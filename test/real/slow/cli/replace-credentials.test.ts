@@ -81,7 +81,7 @@ test.serial('a replaced admin token is refused by every node, and no added node 
   const leaked = digestToken();
   for (const words of ['shop $KV_TOKEN', 'admin 12345678'])
     await t.throwsAsync(reader.run(`kv auth tokens revoke ${words}`), {
-      message: /of admin comes from auth\.clients, and is still valid/,
+      message: /of admin comes from auth\.clients and is still valid/,
     });
   t.deepEqual(await follow({ from: 'Replace the admin token' }), []);
   t.notRegex(await reader.run('kv init ~/cluster --add 10.0.0.4'), /old token/);

@@ -77,7 +77,7 @@ test.serial('damage to the version, the key id or the checksum of a full backup 
   );
   t.deepEqual(
     (await restore({})).warnings,
-    messages.map((one) => `${one}; the restore does without it`),
+    messages.map((one) => `${one}; the restore did not use it`),
   );
   t.deepEqual((await verifyArchive(access)).problems, messages.toReversed());
 });
@@ -91,9 +91,9 @@ test.serial('a time ends the replay with the last write up to it', async (t) => 
   t.like((await restore({ timeMs })).moment, { timeMs });
   t.true((await restore({ timeMs: timeMs - 1 })).moment.index < good);
   await t.throwsAsync(restore({ timeMs: 1 }), {
-    message: /the oldest moment that can be restored .* is rev/,
+    message: /the oldest point that can be restored .* is rev/,
   });
-  await t.throwsAsync(restore({ index: 1e9 }), { message: /ends with revision/ });
+  await t.throwsAsync(restore({ index: 1e9 }), { message: /ends at revision/ });
 });
 
 test.serial('a damaged or missing segment is named, with the newest moment before it', async (t) => {
@@ -116,7 +116,7 @@ test.serial('a damaged or missing segment is named, with the newest moment befor
   t.is((await restore({ index: firstIndex - 1 })).moment.index, firstIndex - 1);
 
   rmSync(path.join(location, name));
-  const message = new RegExp(`^the revisions ${firstIndex} to \\d+ are missing.*${remedy}`);
+  const message = new RegExp(`^revisions ${firstIndex} to \\d+ are missing.*${remedy}`);
   await t.throwsAsync(restore({ index: last }), { message });
   await t.throwsAsync(restore({ timeMs: Date.now() }), { message });
 });
@@ -130,7 +130,7 @@ test.serial('a gap that a full backup ends is found, and only moments within it 
   const newest = fulls.at(-1)!;
   t.like(await verifyArchive(access), { problems: { length: 1 }, spans: { length: 2 } });
   await t.throwsAsync(restore({ timeMs: newest.timeMs - 1 }), {
-    message: new RegExp(`are missing; .*; the next one after it is revision ${newest.index} `),
+    message: new RegExp(`are missing; .*; the next restorable point is revision ${newest.index} `),
   });
   t.is((await restore({})).moment.index, newest.index);
 });
@@ -157,7 +157,7 @@ test.serial('a failed restore changes no directory; one of an encrypted archive 
   mkdirSync(present);
   const refused = await runKv(t, ['restore', '--from', frozen, '--data-dir', present, missing]);
   t.is(refused.code, 1);
-  t.regex(refused.stderr, /is encrypted with the key \w+; --encryption-key-file must name/);
+  t.regex(refused.stderr, /is encrypted with key \w+; --encryption-key-file must point to/);
   t.deepEqual(readdirSync(present), []);
   t.false(existsSync(path.dirname(missing)));
 

@@ -101,12 +101,12 @@ test.serial('after a key rotation by the manual, the new key alone restores ever
   t.deepEqual(await reader.follow('docs/operations/security.md', { from: 'Rotate the encryption key' }), []);
   const events = await reader.run('kv events filter encryption-key --output plain');
   const revision = Math.max(
-    ...events.match(/(?<=alone restores the backups from revision )\d+/g)!.map(Number),
+    ...events.match(/(?<=is needed to restore the backups from revision )\d+/g)!.map(Number),
   );
   t.true(revision > older, events);
 
   for (const id of SERVERS) {
-    t.notRegex(await waitForLog([id], /now uses the key/), /no longer needed/);
+    t.notRegex(await waitForLog([id], /now uses key/), /only needed to restore earlier backups/);
     t.is(await reader.run('cat /etc/quorumkv/storage.key', id), await reader.run(`sed 1q ${id}/storage.key`));
     await reader.run(RESTART, id);
     await waitForLog([id], /"ready"/);
@@ -119,7 +119,7 @@ test.serial('after a key rotation by the manual, the new key alone restores ever
   const bothKeys = reader.machines.resolve(COMPUTER, 'home/cluster/node1/storage.key');
   t.deepEqual(await restore(newKey), written);
   await t.notThrowsAsync(restore(newKey, revision));
-  await t.throwsAsync(restore(newKey, older), { message: /encrypted with the key/ });
+  await t.throwsAsync(restore(newKey, older), { message: /encrypted with key/ });
   await t.notThrowsAsync(restore(bothKeys, older));
 
   async function restore(keyFile: string, index?: number): Promise<string[]> {

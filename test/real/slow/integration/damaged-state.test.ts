@@ -94,10 +94,10 @@ test.serial('a state that was found damaged while running is rebuilt at the next
     t.deepEqual(await missing(cluster, 'n2', 100), []);
     t.is(await cluster.stop('n2'), 0);
   }
-  writeFileSync(markerFile, JSON.stringify({ kind: 'disputed', what: 'the states of the nodes differ' }));
+  writeFileSync(markerFile, JSON.stringify({ kind: 'disputed', what: "the nodes' states differ" }));
   cluster.start('n2');
   await cluster.waitFor('n2 ends', () => !cluster.isRunning('n2'));
-  t.true(cluster.logs('n2').some((line) => /^kv-server: .*the states of the nodes differ/.test(line)));
+  t.true(cluster.logs('n2').some((line) => /^kv-server: .*the nodes' states differ/.test(line)));
   rmSync(markerFile);
   await cluster.restart('n2');
 });
@@ -145,7 +145,7 @@ test.serial(
     t.is(await cluster.exitCode('n3'), 3);
     t.regex(
       cluster.logs('n3').at(-1)!,
-      /a majority of the nodes has applied it.*it is rebuilt at the next start/,
+      /a majority of the nodes has applied it.*incorrect and will be rebuilt at the next start/,
     );
     await cluster.restart('n3');
     t.deepEqual(await missing(cluster, 'n3', 50), []);

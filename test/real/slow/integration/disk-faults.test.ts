@@ -41,7 +41,7 @@ test.serial('a truncated log is restored by the leader, and the node keeps its v
     await cluster.restart('n3');
     const lines = cluster.logs('n3');
     t.true(
-      lines.some((line) => /was durable in it.*sends it again/.test(line)),
+      lines.some((line) => /had already been synced to it.*will send it again/.test(line)),
       `${what}\n${lines.join('\n')}`,
     );
     t.false(readdirSync(cluster.dataDir('n3')).some((name) => name.startsWith('set-aside')));

@@ -99,7 +99,8 @@ test.serial(
     // A second key is added while the node runs; then the first one is removed.
     writeFileSync(keyFile, `# new first\r\n${second.toUpperCase()}\r\n${first}\r\n`);
     cluster.reload('n1', (file) => file);
-    const hasRotated = (): boolean => cluster.logs('n1').some((line) => line.includes('no longer needed'));
+    const hasRotated = (): boolean =>
+      cluster.logs('n1').some((line) => line.includes('only needed to restore earlier backups'));
     await cluster.waitFor('the key is rotated', hasRotated);
     writeFileSync(keyFile, second);
     await cluster.stop('n1');
@@ -115,7 +116,7 @@ test.serial(
         .map((file) => [file, createHash('sha256').update(readFileSync(file)).digest('hex')]);
     const before = contents();
     for (const [content, exitCode, message] of [
-      [first, 2, /is encrypted with the key [0-9a-f]{8}, but storage.encryption has [0-9a-f]{8}: /],
+      [first, 2, /is encrypted with key [0-9a-f]{8}, but storage\.encryption has [0-9a-f]{8}: /],
       ['secret', 1, /keyFile: line 1 is not a key of 64 hex digits/],
     ] as const) {
       writeFileSync(keyFile, content);
@@ -156,7 +157,7 @@ test.serial(
     await kv('restore', backup, '--data-dir', fresh.dataDir('n1'));
     fresh.start('n1');
     t.is(await fresh.exitCode('n1'), 2);
-    t.regex(fresh.logs('n1').join('\n'), /it is encrypted with the key [0-9a-f]{8}; storage.encryption must/);
+    t.regex(fresh.logs('n1').join('\n'), /it is encrypted with key [0-9a-f]{8}; storage.encryption must/);
     writeFileSync(keyFile, `${second}\n${first}`);
     fresh.start('n1');
     await fresh.ready(['n1']);

@@ -25,7 +25,7 @@ test.serial('kv status prints the block that makes one cluster of nodes without 
   await cluster.http.store(cluster.url('n2'), 'k', 'v');
   const { stderr } = await kv(t, cluster.urls.join(), ['status']);
   t.regex(stderr, /3 different clusters, which share no data: \(n1\), \(n2\), \(n3\)/);
-  t.regex(cluster.logs('n1').join('\n'), /n1 runs alone/);
+  t.regex(cluster.logs('n1').join('\n'), /n1 is running as a single-node cluster/);
 
   const [block = ''] = /^cluster:\n( .*\n)+/m.exec(stderr) ?? [];
   for (const id of cluster.ids) {
@@ -37,7 +37,7 @@ test.serial('kv status prints the block that makes one cluster of nodes without 
   await cluster.ready();
   t.is((await cluster.http.get(cluster.url('n3'), 'k')).body['value'], 'v');
   t.notRegex((await kv(t, cluster.urls.join(), ['status'])).stderr, /cluster\.peers|different/);
-  t.notRegex(cluster.logs('n1').join('\n'), /runs alone/);
+  t.notRegex(cluster.logs('n1').join('\n'), /is running as a single-node cluster/);
 });
 
 test.serial('--join with an HTTP or Raft address names the kind of port, and rpcAddr', async (t) => {
@@ -46,9 +46,12 @@ test.serial('--join with an HTTP or Raft address names the kind of port, and rpc
   await cluster.addNode('n2', []);
   cluster.start('n2', ['--join', `${http},${raft}`]);
   const line = await cluster.waitFor('n2 has met both ports', () =>
-    cluster.logs('n2').find((one) => one.includes('"why"') && !/within|in time/.test(one)),
+    cluster.logs('n2').find((one) => one.includes('"why"') && !/timed out|within|in time/.test(one)),
   );
-  t.regex(line, new RegExp(`${http}: is the HTTP address .*rpcAddr; ${raft}: is the Raft address .*rpcAddr`));
+  t.regex(
+    line,
+    new RegExp(`${http}: is a node's HTTP address .*rpcAddr; ${raft}: is a node's Raft address .*rpcAddr`),
+  );
 });
 
 test.serial('a node whose directory was superseded by another fails, and names --rejoin', async (t) => {

@@ -61,13 +61,13 @@ test.serial(
     assertConflict(
       t,
       await ask('POST', '/cluster/members', unknownNode),
-      /^n9 does not answer at 127\.0\.0\.1:1/,
+      /^could not find n9 waiting to join at 127\.0\.0\.1:1/,
     );
 
     links.cut(second);
     await waitForReachability(cluster, ask, second, false);
     const noQuorum = new RegExp(
-      `^no majority of the voters before and after the change answers: ${second} missing; bring them back first`,
+      `^no majority of the voters before and after the change is reachable: ${second} missing; bring them back first`,
     );
     assertConflict(t, await ask('DELETE', `/cluster/members/${first}`), noQuorum);
     const result = await kv(t, cluster.url(leader), ['members', 'remove', first]);
@@ -97,7 +97,9 @@ test.serial(
     links.heal();
     t.is(await cluster.exitCode(second), 0);
     t.true(
-      cluster.logs(second).some((line) => line.includes(`${second} was removed from the cluster and stops`)),
+      cluster
+        .logs(second)
+        .some((line) => line.includes(`${second} was removed from the cluster and is stopping`)),
     );
     await cluster.waitFor(
       'the change is over',
@@ -113,7 +115,7 @@ test.serial(
     t.regex(
       errorLines(cluster, second)[0] ?? '',
       new RegExp(
-        `${second} was removed from the cluster; to add it, name the rpc addresses of members in cluster.join`,
+        `${second} was removed from the cluster; to add it, list the members' rpc addresses in cluster.join`,
       ),
     );
     await cluster.addNode(second, [leader, first], raft);

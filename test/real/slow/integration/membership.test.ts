@@ -75,12 +75,14 @@ test.serial('a cluster of one grows to three and shrinks back; removed nodes exi
   await waitForVoters(cluster, ['n1', 'n2', 'n3']);
   await cluster.ready();
   t.is((await cluster.http.get(cluster.url('n3'), 'k')).body['value'], 'before');
-  const warnings = cluster.logs('n1').filter((line) => line.includes('n1.yaml names no other member'));
+  const warnings = cluster.logs('n1').filter((line) => line.includes('n1.yaml lists no other members'));
   t.is(warnings.length, 1);
   for (const id of ['n1', 'n3']) {
     await remove(cluster, client, id);
     t.is(await cluster.exitCode(id), 0);
-    t.true(cluster.logs(id).some((line) => line.includes(`${id} was removed from the cluster and stops`)));
+    t.true(
+      cluster.logs(id).some((line) => line.includes(`${id} was removed from the cluster and is stopping`)),
+    );
   }
   t.deepEqual(await votersOf(client), ['n2']);
   await client.set('k', 'after');
@@ -90,7 +92,7 @@ test.serial('a cluster of one grows to three and shrinks back; removed nodes exi
 
   cluster.start('n3');
   t.is(await cluster.exitCode('n3'), 0, 'a removed node that is started again ends again');
-  t.true(cluster.logs('n3').some((line) => line.includes('n3 was removed from the cluster and stops')));
+  t.true(cluster.logs('n3').some((line) => line.includes('n3 was removed from the cluster and is stopping')));
   t.is(await votersOf(client).then((ids) => ids.join()), 'n2');
 });
 
@@ -127,6 +129,7 @@ test.serial('one survivor becomes a cluster of its own, whose revisions start hi
   for (const id of cluster.ids) await cluster.kill9(id);
   cluster.start('n2', ['--force-new-cluster']);
   t.is(await cluster.exitCode('n2'), 0);
+  t.regex(cluster.logs('n2').join('\n'), /Do not start the lost nodes .* second cluster.* --rejoin/);
   cluster.start('n2');
   await cluster.ready(['n2']);
   const client = new KVClient({ endpoints: cluster.url('n2') });
@@ -138,7 +141,7 @@ test.serial('one survivor becomes a cluster of its own, whose revisions start hi
   cluster.start('n1', ['--rejoin']);
   await waitForVoters(cluster, ['n1', 'n2']);
   cluster.start('n3');
-  const reason = /no leader is known: n[12] refuses this node: .* cluster with the id .* --rejoin/;
+  const reason = /no leader is known: n[12] rejected this node: .* cluster id mismatch.* --rejoin/;
   await cluster.waitFor('n3 says why it is not ready, and what to do', async () =>
     reason.test(JSON.stringify((await cluster.http.call(cluster.url('n3'), 'GET', '/readyz')).body)),
   );

@@ -85,10 +85,10 @@ test.serial('SIGHUP applies changed settings without a failed request', async (t
   );
   const reload = async (what: string, change: (file: Record<string, unknown>) => object): Promise<void> => {
     for (const id of cluster.ids) {
-      const before = cluster.logs(id).filter((line) => line.includes('is reloaded')).length;
+      const before = cluster.logs(id).filter((line) => line.includes('was reloaded')).length;
       cluster.reload(id, change);
       const isRead = (): boolean =>
-        cluster.logs(id).filter((line) => line.includes('is reloaded')).length > before;
+        cluster.logs(id).filter((line) => line.includes('was reloaded')).length > before;
       await cluster.waitFor(`${id} has another ${what}`, isRead);
     }
     const wanted = answered() + 50;

@@ -98,7 +98,7 @@ test.serial('a directory serves one embedded node at a time, however it is spelt
   symlinkSync(raft.dataDir, link);
   await t.throwsAsync(startNode({ raft: { ...raft, dataDir: link } }), {
     code: 'data-directory',
-    message: /shared is in use by another node of this process/,
+    message: /shared is in use by another node in this process/,
   });
   // The refusal must not have released the lock against other processes.
   const [address = ''] = await freeAddresses(1);
@@ -178,7 +178,7 @@ test.serial('embedded members start one after another, and a removed one ends wi
   await b.stop();
   await t.throwsAsync(startNode({ raft: raftOf('b') }), {
     code: 'config',
-    message: /cluster of several nodes/,
+    message: /multi-node cluster/,
   });
 });
 
@@ -192,7 +192,7 @@ test.serial('with reuse, a module that is loaded again gets the running node bac
   t.is(first, second);
   await second.kv.set('k', 'v');
   const refusal = await t.throwsAsync(startNode(settings), { instanceOf: NodeError });
-  t.regex(refusal.message, /in use by another node of this process.*option reuse/);
+  t.regex(refusal.message, /in use by another node in this process.*use startNode's reuse/);
   void first.stop();
   const next = await start(t, settings, { reuse: true });
   t.not(next, first);

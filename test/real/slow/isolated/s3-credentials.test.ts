@@ -72,8 +72,8 @@ async function setUp(t: ExecutionContext) {
 test.serial('S3: the error for missing credentials names the chain, which is not used unasked', async (t) => {
   const { aws, signers, list } = await setUp(t);
   const error = await list([], { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${aws}/pod` });
-  t.regex(error, /no credentials .* backups\.s3\.credentialChain: true, or give kv --s3-credential-chain/);
-  t.regex(await list([CHAIN]), /AWS's credential chain has no credentials for s3:\/\/bucket/);
+  t.regex(error, /no credentials .* backups\.s3\.credentialChain: true, or pass --s3-credential-chain to kv/);
+  t.regex(await list([CHAIN]), /the AWS credential chain found no credentials for s3:\/\/bucket/);
   t.is(signers.size, 0);
 });
 
@@ -153,16 +153,16 @@ test.serial('S3: the error names the provider that has failed, and its reason', 
   const cases = [
     [
       { AWS_PROFILE: 'vault' },
-      /bucket: the credential_process of the profile vault: the command has failed\. the vault is sealed/,
+      /bucket: the credential_process of profile vault: the command failed\. the vault is sealed/,
     ],
-    [{ AWS_PROFILE: 'misspelt' }, /bucket: the profile misspelt: /],
+    [{ AWS_PROFILE: 'misspelt' }, /bucket: profile misspelt: /],
     [
       { AWS_WEB_IDENTITY_TOKEN_FILE: `${home}/none`, AWS_ROLE_ARN: 'role' },
       /bucket: the web identity: .*ENOENT/,
     ],
     [
       { AWS_CONTAINER_CREDENTIALS_FULL_URI: endpoint },
-      /bucket: the role of the container: .*without credentials/,
+      /bucket: the container role: .*returned no credentials/,
     ],
   ] as const;
   await Promise.all(cases.map(async ([env, cause]) => t.regex(await list([CHAIN], env), cause)));
@@ -180,12 +180,18 @@ test('S3: a credential_process that hangs once is named, and the backups go on',
   let log = '';
   node.stdout.on('data', (chunk: Buffer) => (log += chunk.toString()));
   await waitFor('a request to S3', () => signers.has('process'), 60_000);
-  t.regex(log, /the credential_process of the profile default: no answer for 10 s/);
+  t.regex(log, /the credential_process of profile default: no response for 10 s/);
 });
 
 test('S3: the settings name one source of credentials', (t) => {
   const file = (s3: string): string => `raft: { nodeID: n1 }\nbackups: { s3: { ${s3} } }`;
   t.true(load(t, file('credentialChain: true')).backups.s3.credentialChain);
-  t.regex(refused(t, file('credentialChain: true, accessKeyId: a, secretAccessKey: b')).join(), /excludes/);
-  t.regex(refused(t, file('sessionToken: hunter2')).join(), /sessionToken: needs backups\.s3\.accessKeyId/);
+  t.regex(
+    refused(t, file('credentialChain: true, accessKeyId: a, secretAccessKey: b')).join(),
+    /can't be combined with/,
+  );
+  t.regex(
+    refused(t, file('sessionToken: hunter2')).join(),
+    /sessionToken: also requires backups\.s3\.accessKeyId/,
+  );
 });

@@ -79,5 +79,5 @@ test('npm run dev runs a node1 beside the data of npm start, unless it is given 
   await replaceValue('bin/kv-server.js', 'of demo', demo);
   t.is(await replaceValue('scripts/dev.mjs', 'of dev'), undefined);
   t.is(await replaceValue('scripts/dev.mjs', '', demo), 'of demo');
-  await start(['scripts/dev.mjs'], { ...env, WAL_DIR: 'data/node1' }).printed('belongs to the cluster demo');
+  await start(['scripts/dev.mjs'], { ...env, WAL_DIR: 'data/node1' }).printed('belongs to cluster demo');
 });

@@ -290,12 +290,12 @@ test.serial('SIGHUP reloads the configuration, and an invalid one changes nothin
 
   writeFileSync(file, `${plain}auth: { clients: 7 }\n`);
   server.kill('SIGHUP');
-  await server.logs('the configuration is unchanged');
+  await server.logs('the configuration was not changed');
   t.true(await isAllowed('token-a-0123456789'));
   server.kill('SIGTERM');
   const { code, stdout } = await server.exit;
   t.is(code, 0);
-  t.regex(stdout, /is unchanged: [^"]*auth\.clients/);
+  t.regex(stdout, /was not changed: [^"]*auth\.clients/);
   t.regex(stdout, /nodes without auth\.peerSecret are accepted until then/);
 });
 
@@ -310,14 +310,14 @@ test.serial('SIGHUP reads the secrets of node.env, which systemd has put into th
   await ready(url);
   fileWith(directory, 'SECRET=other-peers-0123456789\nTOKEN=new-token-0123456789\n', 'node.env');
   server.kill('SIGHUP');
-  await server.logs('the configuration is reloaded');
+  await server.logs('the configuration was reloaded');
   for (const [token, status] of [
     [OLD_SECRETS.TOKEN, 401],
     ['new-token-0123456789', 200],
   ] as const)
     t.like(await fetch(`${url}/status`, { headers: { Authorization: `Bearer ${token}` } }), { status });
   server.kill('SIGTERM');
-  t.regex((await server.exit).stdout, /the previous auth\.peerSecret is accepted as well/);
+  t.regex((await server.exit).stdout, /the previous auth\.peerSecret is still accepted/);
 });
 
 test.serial('SIGHUP names the settings that it cannot read anew', async (t) => {
@@ -325,11 +325,11 @@ test.serial('SIGHUP names the settings that it cannot read anew', async (t) => {
   const server = kvServer(t, ['--config', file], { ...OLD_SECRETS, KV_NODE_ID: 'node1' });
   await ready(url);
   server.kill('SIGHUP');
-  await server.logs('is reloaded');
+  await server.logs('was reloaded');
   server.kill('SIGTERM');
   t.regex(
     (await server.exit).stdout,
-    /"level":40.*"auth\.peerSecret \(SECRET\), auth\.clients\[0\]\.token \(TOKEN\): not read anew.*restart the node/,
+    /"level":40.*"auth\.peerSecret \(SECRET\), auth\.clients\[0\]\.token \(TOKEN\): not reloaded.*restart the node/,
   );
 });
 
@@ -342,7 +342,7 @@ test.serial('a read-only data directory exits 2, and does not hang', async (t) =
   clearTimeout(timer);
   t.is(code, 2, complaints.join('\n'));
   t.is(complaints.length, 1);
-  t.regex(complaints[0]!, /raft\.dataDir must name a directory that this process may read and write/);
+  t.regex(complaints[0]!, /raft\.dataDir must be a directory that this process can read and write/);
 });
 
 test.serial('an unreadable file of the data directory exits 2, and is named', async (t) => {
@@ -360,7 +360,7 @@ test.serial('an unreadable file of the data directory exits 2, and is named', as
   t.is(torn.code, 2, torn.complaints.join('\n'));
   t.regex(
     torn.complaints.join('\n'),
-    /^[^\n]*rejoin\.json is damaged: give this node an empty raft\.dataDir[^\n]*$/,
+    /^[^\n]*rejoin\.json is damaged: start this node with an empty raft\.dataDir[^\n]*$/,
   );
 });
 
@@ -390,7 +390,7 @@ test.serial(
     const other = await kvServer(t, ['--id', 'node2', '--listen', address, '--data-dir', dataDir]).exit;
     t.is(other.code, 2);
     t.is(other.complaints.length, 1);
-    t.regex(other.complaints[0]!, /belongs to the node node1, not node2/);
+    t.regex(other.complaints[0]!, /belongs to node node1, not node2/);
 
     const foreign = fileWith(
       path.dirname(file),
@@ -400,8 +400,12 @@ test.serial(
     const identity = path.join(dataDir, 'identity.json');
     const text = readFileSync(identity, 'utf8');
     const refusals: readonly (readonly [string, string, RegExp])[] = [
-      [foreign, text, /belongs to the cluster \S+, not other: [^\n]*another raft\.dataDir \(KV_DATA_DIR\)/],
-      [file, text.replace('"formatVersion": 13', '"formatVersion": 14'), /has format 14, newer than the 13/],
+      [
+        foreign,
+        text,
+        /belongs to cluster \S+, not other: [^\n]*use a different raft\.dataDir \(KV_DATA_DIR\)/,
+      ],
+      [file, text.replace('"formatVersion": 13', '"formatVersion": 14'), /has format 14, .* up to 13/],
       [file, text.replace('node1', 'node7'), /identity\.json is damaged: its checksum/],
     ];
     for (const [config, content, message] of refusals) {
@@ -418,7 +422,10 @@ test.serial(
     const lost = await kvServer(t, ['--config', file]).exit;
     t.is(lost.code, 2);
     t.is(lost.complaints.length, 1);
-    t.regex(lost.complaints[0]!, /the log ends with no entry, but entry \d+ of term \d+ was durable in it/);
+    t.regex(
+      lost.complaints[0]!,
+      /the log ends with no entry, but entry \d+ of term \d+ had already been synced to it/,
+    );
   },
 );
 
@@ -430,7 +437,10 @@ test.serial('SIGTERM while waiting for peers exits 0, and the node reports what 
     const server = kvServer(t, [...args, '--peers', peers]);
     await server.logs('waiting for a peer');
     const url = `http://${own}`;
-    t.regex(await (await fetch(`${url}/readyz`)).text(), /waits for every peer: n2/);
+    t.regex(
+      await (await fetch(`${url}/readyz`)).text(),
+      /a new cluster needs every peer for its first start: n2/,
+    );
     t.is((await fetch(`${url}/get?key=k`)).status, 503);
     t.is((await fetch(`${url}/livez`)).status, 200);
     return server;

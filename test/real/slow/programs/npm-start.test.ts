@@ -68,7 +68,11 @@ test('custom files: the suggested commands reach their nodes; SIGHUP reloads, Ct
   writeFileSync(file, JSON.stringify({ httpAddr: address, rpcAddr: address, raft }));
   const launcher = spawn(process.execPath, ['dist/scripts/cluster.js', file, '--logs'], { stdio: 'pipe' });
   t.teardown(() => launcher.kill('SIGTERM'));
-  const { code, output } = await sendSignals(launcher, ['Ctrl-C stops', 'SIGHUP'], ['is reloaded', 'SIGINT']);
+  const { code, output } = await sendSignals(
+    launcher,
+    ['Ctrl-C stops', 'SIGHUP'],
+    ['was reloaded', 'SIGINT'],
+  );
   t.is(code, 0, output);
   t.true(output.includes(`  npx kv --endpoints ${address} status\n`), output);
   t.regex(output, /^ {2}n1: .* pid \d+$/m);

@@ -60,7 +60,7 @@ test('a CA file with only an intermediate: nodes and the SDK trust it, but not i
   const [stranger] = await testNodes(t, 1);
   stranger!.settings = { tls: { ...filesOf(sibling), caFile: own.caFile } };
   stranger!.start({ join: [first!.address] });
-  t.regex(await stranger!.waitForLog(/waiting to be added|joined/), /tls\.caFile does not vouch/);
+  t.regex(await stranger!.waitForLog(/waiting to be added|joined/), /not trusted by tls\.caFile/);
 });
 
 test('--ca and --etcd-ca take a file with only an intermediate', async (t) => {
@@ -95,7 +95,7 @@ test('the peer secret is required if the CA of the nodes may have signed that of
 test('a certificate without clientAuth is named as the cause, and a new one ends the wait', async (t) => {
   const [faulty, good] = [await certificates(t, { clientAuth: false }), await certificates(t)];
   const [first] = await startWith(t, faulty, faulty);
-  const reason = await first!.waitForLog(/does not take the credentials/);
+  const reason = await first!.waitForLog(/rejected this node's credentials/);
   t.regex(reason, /the certificate in tls\.certFile lacks the extended key usage clientAuth/);
   t.regex(reason, /If your CA can't.*set auth\.peerSecret and remove tls\.caFile/);
   t.notRegex(reason.replace(/If your CA can't.*/, ''), /peerSecret/);
@@ -137,13 +137,17 @@ test('--check finds what is wrong with a certificate', async (t) => {
   const member = await check({ join: ['n2.example:8081'] });
   t.is(member.code, 1);
   t.is(member.complaints.length, 3, member.complaints.join('\n'));
-  for (const fault of [/usage clientAuth/, /not name 127\.0\.0\.1.*DNS:other\.example/, /does not vouch/])
+  for (const fault of [
+    /usage clientAuth/,
+    /not include 127\.0\.0\.1.*DNS:other\.example/,
+    /not trusted by tls\.caFile/,
+  ])
     t.regex(member.complaints.join('\n'), fault);
 
   const alone = await check({});
   t.is(alone.code, 0, 'a single node calls no other');
   t.regex(alone.complaints.join('\n'), /warning: .*usage clientAuth/);
-  t.notRegex(alone.complaints.join('\n'), /does not name/);
+  t.notRegex(alone.complaints.join('\n'), /does not include/);
 });
 
 test('renewed files are read without a signal, but not while they are half written', async (t) => {
@@ -172,7 +176,7 @@ test('renewed files are read without a signal, but not while they are half writt
 
   const { cert, key } = await issuer.issue('node');
   writeFileSync(files.certFile, cert);
-  await node!.waitForLog(/keeps its certificate.*is no certificate for the key/);
+  await node!.waitForLog(/is keeping its current certificate.*does not match the key/);
   t.is(await served(), renewed);
   writeFileSync(files.keyFile, key);
   await waitFor('the completed pair', async () => (await served()) === fingerprintOf(cert));
@@ -188,5 +192,8 @@ test('a file that ends within a certificate is refused', async (t) => {
   await node!.waitForLog('"ready"');
   for (const key of ['certFile', 'keyFile', 'caFile'] as const)
     writeFileSync(whole[key], readFileSync(files[key]));
-  t.regex(await node!.waitForLog(/keeps its certificate|have changed/), /keeps.*ends within a certificate/);
+  t.regex(
+    await node!.waitForLog(/is keeping its current certificate|have changed/),
+    /keeping.*ends in the middle of a certificate/,
+  );
 });

@@ -39,10 +39,10 @@ async function startInVain(copies: readonly TestNode[], cluster: object = {}): P
   start(copies, cluster);
   const values = [];
   for (const node of copies) {
-    const line = await node.waitForLog(/cluster.acceptCopy|is set aside|"ready"/);
+    const line = await node.waitForLog(/cluster.acceptCopy|were set aside|"ready"/);
     const value = /cluster.acceptCopy: ([\w@]+)/.exec(line)?.[1];
     if (value === undefined) throw new Error(`${node.id} does not wait: ${line}`);
-    await whenHeld(node, /does not take its seat|a cluster to rejoin/);
+    await whenHeld(node, /has not joined|a cluster to rejoin/);
     values.push(value);
   }
   await stop(copies);
@@ -87,7 +87,7 @@ test.serial('a copied disk takes no seat if it first starts while only its origi
   originals[1]!.start(peersOf(originals));
   await originals[1]!.waitForResponse('/status', ({ text }) => text.includes('"clusterId":"'));
   copies[0]!.start(peersOf(copies));
-  t.regex(await whenHeld(copies[0]!, /does not take its seat/), /cluster.acceptCopy/);
+  t.regex(await whenHeld(copies[0]!, /has not joined/), /cluster.acceptCopy/);
 });
 
 for (const kind of ['files', 'disks'] as const)
@@ -136,7 +136,7 @@ test.serial('an outdated disk elects nobody, and rejoins once the others have a 
   const { originals, copies } = await createOutdatedDisks(t, 3);
   const [moved, peers] = [copies[0]!, peersOf([copies[0]!, ...originals.slice(1)])];
   start([moved, originals[2]!], peers);
-  t.is(await listUnlessHeld(moved, /n2 does not answer.*cluster.acceptCopy/), 'waits');
+  t.is(await listUnlessHeld(moved, /n2 is not responding.*cluster.acceptCopy/), 'waits');
   originals[1]!.start(peers);
   t.deepEqual(await listKeys(moved), ['a', 'b']);
   await moved.waitForVoters(3);
@@ -154,7 +154,7 @@ test.serial('a majority of outdated disks outvotes no member, whether that stays
   const { originals, copies } = await createOutdatedDisks(t, 3);
   const nodes = [originals[0]!, ...copies.slice(1)];
   start(copies.slice(1), peersOf(nodes));
-  t.is(await listUnlessHeld(copies[1]!, /n1 does not answer/), 'waits');
+  t.is(await listUnlessHeld(copies[1]!, /n1 is not responding/), 'waits');
   originals[0]!.start(peersOf(nodes));
   t.is(await listUnlessHeld(copies[1]!, /only some members have moved/), 'waits');
   await stop(nodes);
@@ -162,7 +162,7 @@ test.serial('a majority of outdated disks outvotes no member, whether that stays
   await wipe([copies[0]!]);
   copy(originals, [copies[0]!], 'disks');
   start(copies);
-  for (const node of copies) t.is(await listUnlessHeld(node, /lack committed writes/), 'waits');
+  for (const node of copies) t.is(await listUnlessHeld(node, /are missing committed writes/), 'waits');
 });
 
 test.serial('one of two voters moves with an outdated disk, and shuts its original out', async (t) => {
@@ -185,7 +185,7 @@ test.serial('disks that have all moved never call the originals that come back',
   const raft = { nodeID: 'n2', bindAddr: copies[1]!.address, dataDir: copies[1]!.dataDir };
   copies[1]!.settings = { raft: { ...raft, electionTimeout: ['160ms', '310ms'] } };
   start(copies);
-  for (const node of copies) await node.waitForLog(/set raft.electionTimeout/);
+  for (const node of copies) await node.waitForLog(/set the same raft\.electionTimeout/);
   await stop(copies);
   copies[1]!.settings = {};
   originals[1]!.start(peersOf(originals));
@@ -216,7 +216,7 @@ test.serial('disks from before the cluster had grown take no seat in it', async 
   t.regex(await copies[1]!.waitForLog(/can't join|joined the cluster/), /is a voter at .* outdated copy/);
   await first.stop();
   copies[0]!.start(peersOf([copies[0]!, second]));
-  t.is(await listUnlessHeld(copies[0]!, /has grown/), 'waits');
+  t.is(await listUnlessHeld(copies[0]!, /has gained members/), 'waits');
 });
 
 test.serial('the first voters serve no empty cluster once a later member calls them', async (t) => {
@@ -233,7 +233,7 @@ test.serial('the first voters serve no empty cluster once a later member calls t
   await Promise.all(first.map(listKeys));
   later.start(join);
   for (const node of first) {
-    await node.waitForLog(/serves neither|members of another cluster/);
+    await node.waitForLog(/serving neither|members of another cluster/);
     t.like(await node.request('/set', { key: 'b', value: 'v' }), { status: 503 });
   }
 });

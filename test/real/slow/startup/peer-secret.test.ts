@@ -114,7 +114,7 @@ test('a connection from before the peer secret ends when authentication is enabl
   await node.reload();
   await t.throwsAsync(join, { message: /^Invalid params/ });
   await enableAuth(t, node);
-  await t.throwsAsync(join, { message: 'the connection has no auth.peerSecret of this cluster' });
+  await t.throwsAsync(join, { message: 'the connection has no valid auth.peerSecret for this cluster' });
   await channel.closed;
 });
 
@@ -131,7 +131,7 @@ test('certificates replace the peer secret, unless their CA also vouches for cli
   await node.restart();
   newcomer.settings = { tls };
   newcomer.start({ join: [node.address] });
-  t.regex(await newcomer.waitForLog(/does not take the credentials|joined the cluster/), /credentials/);
+  t.regex(await newcomer.waitForLog(/rejected this node's credentials|joined the cluster/), /credentials/);
 
   node.settings = { httpAddr, tls };
   await node.restart();

@@ -117,7 +117,7 @@ test('a full quota shows in an alarm and in metrics, and the cluster stays healt
   }
   const { code, stderr } = await runKv(t, address, ['health']);
   t.is(code, 0);
-  t.regex(stderr, /^kv: warning: The quota of "shop\/" is full\. /m);
+  t.regex(stderr, /^kv: warning: The quota for "shop\/" is full\. /m);
   const metrics = (await Promise.all(nodes.map((node) => node.request('/metrics')))).map(({ text }) => text);
   t.regex(metrics.join(''), /^kv_quota_used_ratio\{prefix="shop\/"\} 1$/m);
   t.regex(metrics.join(''), /^kv_space_refused_writes_total\{of="prefix"\} 2$/m);

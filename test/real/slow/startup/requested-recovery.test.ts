@@ -69,7 +69,7 @@ test('a recovery is not carried out when it has expired, or lies in the future',
   await nodes[0].waitForLog('recovery.requestedAt: is in the future');
   await restart({ requestedAt: minutesAgo(61), forceNewCluster: 'n1' });
   await waitForKey();
-  await nodes[0].waitForLog('has expired, and is ignored');
+  await nodes[0].waitForLog('has expired and is ignored');
   t.is(await nodes[0].clusterId(), original);
 });
 
@@ -96,7 +96,7 @@ test.serial('nodes that agree on a moment go back to it, and not again at their 
   await wipe(nodes);
   first.settings = { ...first.settings, recovery: { requestedAt: new Date(), restoreAt } };
   start();
-  await whenWaiting(first, /do not start from the same backup/);
+  await whenWaiting(first, /nodes are not starting from the same backup/);
 
   nodes[1]!.settings = first.settings;
   for (const key of ['later', 'latest']) {
@@ -109,10 +109,10 @@ test.serial('nodes that agree on a moment go back to it, and not again at their 
 
 test('a recovery needs its time, and one action for a node', (t) => {
   const problems = (text: string) => refused(t, `raft: { nodeID: n1 }\nrecovery: { ${text} }`).join();
-  t.regex(problems('rejoin: [n1]'), /needs recovery\.requestedAt/);
-  t.regex(problems('requestedAt: "2026-03-01 14:05"'), /is not a time/);
+  t.regex(problems('rejoin: [n1]'), /requires recovery\.requestedAt/);
+  t.regex(problems('requestedAt: "2026-03-01 14:05"'), /is not a valid time/);
   t.regex(
     problems('requestedAt: 2026-03-01T13:05:30Z, forceNewCluster: n1, rejoin: [n1]'),
-    /only the others/,
+    /only the other nodes/,
   );
 });

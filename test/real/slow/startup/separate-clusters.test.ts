@@ -21,8 +21,8 @@ test.serial(
     // One after the other, as files are changed: the first ones wait until every file lists all
     // nodes.
     await n1.restart(peersOf(nodes));
-    const { text } = await n1.waitForResponse('/readyz', has('serves a cluster of its own'));
-    t.regex(text, /does not name n1: give it the same cluster\.peers, and restart it/);
+    const { text } = await n1.waitForResponse('/readyz', has('is running a separate cluster'));
+    t.regex(text, /configuration doesn't list n1: set the same cluster\.peers on it, and restart it/);
     await n2.restart(peersOf(nodes));
     await n3.restart(peersOf(nodes));
     await Promise.all(nodes.map((node) => node.waitUntilReady()));
@@ -41,7 +41,7 @@ test.serial('a node with data adds the peers in its file, and is not ready witho
   t.is((await n1.request('/set', K)).status, 200);
 
   await n1.restart(peersOf(nodes));
-  const warning = /n1 is the only member of its cluster .* names n2/;
+  const warning = /n1 is the only member of its cluster .* lists n2/;
   t.regex((await n1.waitForResponse('/readyz', has('only member'))).text, warning);
   t.regex((await n1.request('/status')).text, warning);
   t.true(n1.log.some((line) => warning.test(line)));
@@ -118,7 +118,7 @@ test.serial(
     await n1.waitUntilReady();
     t.is((await n1.request('/set', { key: 'stray', value: 'v' })).status, 200);
     for (const node of [n2, n3]) node.start({ join: [n1.address] });
-    await n1.waitForResponse('/readyz', has(`is a member of the cluster ${clusterId}`));
+    await n1.waitForResponse('/readyz', has(`is a member of cluster ${clusterId}`));
     t.is((await n1.request('/set', K)).status, 503);
     t.is(n1.rejoinAt, undefined, 'the operator decides about its data');
 

@@ -75,7 +75,7 @@ test('followers forward writes again once the name of the leader is right', asyn
   // One follower reaches itself, and the other one a follower.
   leaderName.pointTo(followers[0]);
   leaderName.disconnect();
-  const refusals = ['uses the id of this node', `the call is for ${leader.id}`].map((text) =>
+  const refusals = ['has the same id as this node', `the call is for ${leader.id}`].map((text) =>
     leaderName.answers(text),
   );
   const writes = followers.map((node) => node.request('/set', { key: node.id, value: 'v' }));

@@ -44,8 +44,11 @@ test('a pod leaves its cluster only if the API server says that it was scaled aw
     await second!.waitUntilReady();
   }
   const log = second!.log.join('');
-  t.notRegex(log, /is removed from the cluster/);
-  t.regex(log, /kv-1 stops as a member.* answered 403; .* get statefulsets\/scale of kv/);
+  t.notRegex(log, /was removed from the cluster/);
+  t.regex(
+    log,
+    /kv-1 is stopping without leaving the cluster.* returned 403; .* get statefulsets\/scale for kv/,
+  );
 
   answer = [200, { spec: { replicas: 1 } }];
   await second!.stop();

@@ -36,7 +36,7 @@ async function restoreOtherBackup(deployment: Deployment, backup: BackupFile): P
   for (const group of random.pick([[restored], restored.map((machine) => [machine])])) {
     await restoreAtOnce(group, backup);
     await deployment.waitFor('a restored node says that its backup is unused', () =>
-      group.every(({ process }) => /restore\.snap .* is unused/.test(process!.waitsFor)),
+      group.every(({ process }) => /restore\.snap .* was not restored/.test(process!.waitsFor)),
     );
     await deployment.sleep(random.between(0, 1000));
   }

@@ -128,5 +128,5 @@ test.serial('a RangeStream has only the keys that its user may read, and ends wi
   const chunks = open('RangeStream', rangeOf('large'), token);
   await chunks.next();
   await kv.auth.setUser('ada', { roles: [] });
-  await t.throwsAsync(readAll(chunks), { message: /UNAVAILABLE: .* rights of this call have changed/ });
+  await t.throwsAsync(readAll(chunks), { message: /UNAVAILABLE: .* rights for this call have changed/ });
 });

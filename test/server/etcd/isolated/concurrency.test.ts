@@ -117,8 +117,8 @@ test.serial('a client that disconnects loses its position, unless it has retried
   given.call.abort();
   before.call.abort();
   await clock.run(100);
-  await t.throwsAsync(given.answer, { message: /has disconnected/ });
-  await t.throwsAsync(before.answer, { message: /has disconnected/ });
+  await t.throwsAsync(given.answer, { message: /client disconnected/ });
+  await t.throwsAsync(before.answer, { message: /client disconnected/ });
   t.is(await keysOf(node), 3);
   t.is((await clock.until(node.service.leases(), 'the leases')).length, 3, 'it had one of its own');
   await clock.until(client.unlock(key!).answer, 'the release');
@@ -159,7 +159,7 @@ function pausedAt(method: 'update' | 'list') {
 
 async function cancel(t: ExecutionContext, { call, answer }: PendingCall<unknown>): Promise<void> {
   call.abort();
-  await t.throwsAsync(clock.until(answer, 'the end of the call'), { message: /has disconnected/ });
+  await t.throwsAsync(clock.until(answer, 'the end of the call'), { message: /client disconnected/ });
 }
 
 for (const [method, order] of [

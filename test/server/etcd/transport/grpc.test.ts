@@ -206,7 +206,7 @@ testBoth('an incomplete request has a time limit, a silent stream has none', asy
   for (const outcome of await Promise.all([empty, unary, streamed].map(readOutcome)))
     t.like(outcome, {
       code: 4,
-      details: 'quorumkv: the request was not complete in time (http.requestTimeout)',
+      details: 'quorumkv: timed out waiting for the complete request (http.requestTimeout)',
     });
   t.like(await readOutcome(silent.end(LEASE)), { code: 0 });
 });

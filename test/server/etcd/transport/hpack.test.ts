@@ -87,14 +87,14 @@ test('HPACK: malformed blocks are refused', (t) => {
   const malformed = {
     '80': /no index 0/,
     ff8080808000: /integer is too long/,
-    '04': /ends within a field/,
-    '04ffffffff7f': /ends within a string/,
-    '8220': /changes after a field/,
-    '3fe21f': /at most 4096 bytes/,
+    '04': /ends in the middle of a field/,
+    '04ffffffff7f': /ends in the middle of a string/,
+    '8220': /size update follows a field/,
+    '3fe21f': /not exceed 4096 bytes/,
     // The letter "a" with padding of zeros, and with a whole byte of it; the end of string.
     '048118': /padding/,
     '04821fff': /padding/,
-    '0484ffffffff': /end of string/,
+    '0484ffffffff': /EOS symbol/,
     // A field that is larger than the table is not added.
     '3f02410161be': /no index 62/,
   };

@@ -116,8 +116,7 @@ class FastConnection implements Http2Connection {
       const isDone = this.#frames.read(chunk, FRAMES_PER_STEP);
       this.#charge.set(this.#frames.heldBytes + this.#fieldBlocks.heldBytes);
       this.#sender.updateCharge();
-      if (this.#sender.isFlooded)
-        throw new ConnectionError('ENHANCE_YOUR_CALM', 'too many replies are unread');
+      if (this.#sender.isFlooded) throw new ConnectionError('ENHANCE_YOUR_CALM', 'too many unread replies');
       return isDone;
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
@@ -164,7 +163,7 @@ class FastConnection implements Http2Connection {
   }
 
   #onFieldBlock({ streamId, endsStream, headers }: FieldBlock): void {
-    if (streamId % 2 === 0) throw new ConnectionError('PROTOCOL_ERROR', 'the streams of a client are odd');
+    if (streamId % 2 === 0) throw new ConnectionError('PROTOCOL_ERROR', 'client stream ids must be odd');
     if (streamId <= this.#lastOpenedId) {
       // Trailers, which must end the request (§8.1).
       const stream = this.#streams.get(streamId);

@@ -52,7 +52,7 @@ export class FieldBlockReader {
       return undefined;
     }
     if (frame.type !== TYPE.CONTINUATION || frame.streamId !== block?.streamId)
-      throw new ConnectionError('PROTOCOL_ERROR', 'the frames of a field block must follow each other');
+      throw new ConnectionError('PROTOCOL_ERROR', 'the frames of a field block must be contiguous');
     block.fragments.push(unshare(frame.payload));
     block.byteCount += FRAME_HEADER_BYTES + frame.payload.length;
     if (block.byteCount > BLOCK_BYTES_MAX)

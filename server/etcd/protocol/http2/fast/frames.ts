@@ -161,9 +161,15 @@ const SHAPES: Readonly<Record<number, Shape>> = {
 function checkShape({ type, flags, streamId, payload }: Frame): void {
   const { scope, fits } = SHAPES[type] ?? {};
   if (scope !== undefined && scope !== (streamId === 0 ? 'connection' : 'stream'))
-    throw new ConnectionError('PROTOCOL_ERROR', `a frame of type ${type} is on stream ${streamId}`);
+    throw new ConnectionError(
+      'PROTOCOL_ERROR',
+      `a frame of type ${type} is not allowed on stream ${streamId}`,
+    );
   if (fits?.(payload.length, flags) === false)
-    throw new ConnectionError('FRAME_SIZE_ERROR', `a frame of type ${type} has ${payload.length} bytes`);
+    throw new ConnectionError(
+      'FRAME_SIZE_ERROR',
+      `a frame of type ${type} can't have ${payload.length} bytes`,
+    );
 }
 
 /** The payload of DATA or HEADERS without padding and priority (§6.1, §6.2). */

@@ -78,10 +78,10 @@ export class Sender {
   }
 
   growWindow(bytes: number): void {
-    if (bytes === 0) throw new ConnectionError('PROTOCOL_ERROR', 'a window is increased by 0');
+    if (bytes === 0) throw new ConnectionError('PROTOCOL_ERROR', 'a window increment must not be 0');
     this.#windowBytes += bytes;
     if (this.#windowBytes > UINT31_MAX)
-      throw new ConnectionError('FLOW_CONTROL_ERROR', 'the window overflows');
+      throw new ConnectionError('FLOW_CONTROL_ERROR', 'the flow-control window overflowed');
     if (this.#waiting['connection-window'].size > 0) this.#scheduleFlush();
   }
 

@@ -35,11 +35,11 @@ export function decodeSettings(payload: Buffer): ReadonlyMap<number, number> {
   for (let at = 0; at < payload.length; at += SETTING_BYTES) {
     const [id, value] = [payload.readUInt16BE(at), payload.readUInt32BE(at + 2)];
     if (id === SETTING.ENABLE_PUSH && value > 1)
-      throw new ConnectionError('PROTOCOL_ERROR', `ENABLE_PUSH is ${value}`);
+      throw new ConnectionError('PROTOCOL_ERROR', `ENABLE_PUSH can't be ${value}`);
     if (id === SETTING.INITIAL_WINDOW_SIZE && value > UINT31_MAX)
-      throw new ConnectionError('FLOW_CONTROL_ERROR', `INITIAL_WINDOW_SIZE is ${value}`);
+      throw new ConnectionError('FLOW_CONTROL_ERROR', `INITIAL_WINDOW_SIZE can't be ${value}`);
     if (id === SETTING.MAX_FRAME_SIZE && (value < PAYLOAD_BYTES_MAX || value >= 2 ** 24))
-      throw new ConnectionError('PROTOCOL_ERROR', `MAX_FRAME_SIZE is ${value}`);
+      throw new ConnectionError('PROTOCOL_ERROR', `MAX_FRAME_SIZE can't be ${value}`);
     settings.set(id, value);
   }
   return settings;

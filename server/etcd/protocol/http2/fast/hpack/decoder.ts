@@ -29,7 +29,7 @@ export class Decoder {
     const first = this.#peek();
     if (first & 0x80) return this.#table.get(this.#readInteger(7));
     const isAdded = (first & 0x40) !== 0;
-    if (!isAdded && first & 0x20) throw compressionError('the size of the table changes after a field');
+    if (!isAdded && first & 0x20) throw compressionError('a table size update follows a field');
     // "Never indexed" (§6.2.3) differs from "without indexing" only for a proxy.
     const index = this.#readInteger(isAdded ? 6 : 4);
     const name = index === 0 ? this.#readString() : this.#table.get(index)[0];
@@ -59,7 +59,7 @@ export class Decoder {
     const length = this.#readInteger(7);
     const start = this.#at;
     this.#at += length;
-    if (this.#at > this.#block.length) throw compressionError('a field block ends within a string');
+    if (this.#at > this.#block.length) throw compressionError('a field block ends in the middle of a string');
     return isHuffman
       ? decodeHuffman(this.#block, start, this.#at)
       : this.#block.toString('latin1', start, this.#at);
@@ -67,7 +67,7 @@ export class Decoder {
 
   #peek(): number {
     const byte = this.#block[this.#at];
-    if (byte === undefined) throw compressionError('a field block ends within a field');
+    if (byte === undefined) throw compressionError('a field block ends in the middle of a field');
     return byte;
   }
 }

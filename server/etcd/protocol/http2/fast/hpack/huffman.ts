@@ -48,7 +48,7 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
       const count = COUNTS[length] ?? 0;
       if (code - firstCode < count) {
         const symbol = SYMBOLS[firstIndex + code - firstCode] ?? END_OF_STRING;
-        if (symbol === END_OF_STRING) throw compressionError('a string contains the end of string');
+        if (symbol === END_OF_STRING) throw compressionError('a string contains the EOS symbol');
         text[textLength++] = symbol;
         code = length = firstCode = firstIndex = 0;
       } else {
@@ -57,7 +57,7 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
       }
     }
   }
-  if (length > 7 || code !== (1 << length) - 1) throw compressionError('the padding of a string is wrong');
+  if (length > 7 || code !== (1 << length) - 1) throw compressionError('a string has invalid padding');
   return text.toString('latin1', 0, textLength);
 }
 

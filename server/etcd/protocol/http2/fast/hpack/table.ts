@@ -53,7 +53,8 @@ export class Table {
   }
 
   resize(bytesMax: number): void {
-    if (bytesMax > TABLE_BYTES_MAX) throw compressionError(`the table has at most ${TABLE_BYTES_MAX} bytes`);
+    if (bytesMax > TABLE_BYTES_MAX)
+      throw compressionError(`the table size must not exceed ${TABLE_BYTES_MAX} bytes`);
     this.#bytesMax = bytesMax;
     this.#evict();
   }
