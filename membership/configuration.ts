@@ -106,7 +106,7 @@ export function classifyDeparture(config: Configuration, id: NodeId): Departure 
   return memberOf(config, id) !== undefined || awaitsReplacement(config, id) ? 'replaced' : 'removed';
 }
 
-/** Whether this node is the only one that ever was a member. */
+/** Whether this node is the only member that the cluster has ever had. */
 export function isClusterOfOne({ members, departed = [] }: Configuration, id: NodeId): boolean {
   return members.every((member) => member.id === id) && departed.length === 0;
 }

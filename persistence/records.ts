@@ -18,7 +18,10 @@ const UINT32_VALUES = 2 ** 32;
 /** Index, term, index of the configuration. */
 const APPLIED_HEADER_BYTES = 3 * UINT64_BYTES;
 
-/** Continues a checksum. An empty array is skipped: `crc32` returns 0 for one without memory. */
+/**
+ * Extends a checksum. An empty array is skipped, because `crc32` returns 0 for an array without
+ * backing memory.
+ */
 export function extendChecksum(checksum: number, bytes: Uint8Array): number {
   return bytes.length === 0 ? checksum : crc32(bytes, checksum);
 }
@@ -44,7 +47,7 @@ export function withChecksum(key: Uint8Array, ...parts: readonly Uint8Array[]): 
   return record;
 }
 
-/** Only the prefix that `withChecksum` would add, for a body that is too large to copy. */
+/** Computes just the prefix that `withChecksum` would add, for a body that is too large to copy. */
 export function checksumOf(key: Uint8Array, body: Uint8Array): Buffer {
   const checksum = Buffer.allocUnsafe(CRC_BYTES);
   checksum.writeUInt32BE(extendChecksum(keyChecksum(key), body), 0);

@@ -18,7 +18,9 @@ export interface RaftOptions {
    * id.
    */
   readonly incarnation: string;
-  /** The range of the election timeout in ticks, inclusive; its start is above `heartbeatTicks`. */
+  /**
+   * The range of the election timeout in ticks, inclusive. The minimum is above `heartbeatTicks`.
+   */
   readonly electionTicks: readonly [min: number, max: number];
   readonly heartbeatTicks: number;
   /**
@@ -31,7 +33,7 @@ export interface RaftOptions {
   };
   /** Whether a leader sends at once only to a majority; see `replication/thrifty.ts`. */
   readonly thrifty?: boolean;
-  /** Size of the entries in one AppendEntries, unless there is only one. */
+  /** The size limit of the entries in one AppendEntries. A single entry may be larger. */
   readonly appendBytesMax: number;
   /** The limit of unacknowledged appends per follower. */
   readonly window: InflightLimits;
@@ -39,7 +41,7 @@ export interface RaftOptions {
   readonly uncommittedBytesMax: number;
   /** Size of the cache of recent entries. */
   readonly entryCacheBytes: number;
-  /** Size of the entries in one batch for the state machine, unless there is only one. */
+  /** The size limit of one batch of entries for the state machine. A single entry may be larger. */
   readonly applyBytesMax: number;
   /**
    * The duration of a leader's lease, counted from sending the heartbeat that a majority has
@@ -60,8 +62,8 @@ export interface RaftInitialState {
   readonly hardState: HardState;
   readonly log: Omit<InitialLog, 'commit'>;
   /**
-   * Oldest first: the latest configuration at or before the start of the log, if there is one, then
-   * all in the log. At least one.
+   * The known configurations, oldest first: the latest one at or before the start of the log, if
+   * any, then all that are in the log. Never empty.
    */
   readonly configurations: readonly ConfigurationAt[];
   /**
@@ -129,8 +131,8 @@ export interface RaftState {
   /** Invariant: once set, unchanged for the rest of the term (§5.2). */
   vote: NodeId | undefined;
   /**
-   * The latest term in a refused pre-vote: the next campaign uses a higher one. The node does not
-   * adopt it, since pre-votes change no terms (thesis §9.6).
+   * The highest term seen in a refusal of this node's pre-vote. The next campaign uses a higher
+   * term. The node does not adopt this term, since pre-votes change no terms (thesis §9.6).
    */
   heardTerm: Term;
   /** The answers to this node's latest pre-vote, until it campaigns or finds a leader. */
@@ -182,7 +184,7 @@ export interface RaftState {
    * lastIndex.
    */
   offsetInProgress: Index;
-  /** What the disk is writing now; it ends with `last`. */
+  /** The write that the disk is doing now. `last` is the position of its last entry. */
   pendingAppend:
     | {
         readonly last: Position;
@@ -211,9 +213,9 @@ export interface RaftState {
 
   /** To be sent immediately. */
   readonly outbox: Message[];
-  /** To be sent when everything up to now is durable. */
+  /** Messages to send once everything that was appended so far is durable. */
   readonly messagesAfterAppend: Message[];
-  /** Snapshot chunks for this node, and responses to those that it sent. */
+  /** Snapshot chunks that this node has received, and responses to the chunks that it has sent. */
   readonly chunks: InstallSnapshot[];
   readonly chunkResponses: InstallSnapshotResponse[];
   /** Reads that failed because leadership was lost. */

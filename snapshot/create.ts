@@ -108,7 +108,8 @@ async function write(
   const { applied } = view;
   // Read after the view was opened, so the format is at least that of the view.
   const format = await readFormat(options);
-  // New buffers for each block would more than double the number of full garbage collections.
+  // The encoder reuses its buffers. New ones for each block would more than double the number of
+  // full garbage collections.
   const encoder = new SnapshotEncoder(format, reusedMemory());
   const blockMemory = reusedMemory();
   await checkSpace?.();

@@ -40,7 +40,7 @@ export interface Block {
   readonly kind: 'block';
   /** The offset of its frame. */
   readonly offset: number;
-  /** As stored; the checksum was verified. */
+  /** The bytes as stored, with their checksum already verified. */
   readonly data: Buffer;
   readonly compressed: boolean;
   readonly rawBytes: number;
@@ -63,7 +63,7 @@ export function damagedAt(offset: number, how: string, cause?: unknown): Snapsho
 export class SnapshotDecoder {
   readonly #source: SnapshotSource;
   readonly #hash = createHash('sha256');
-  /** The offset of what is parsed next. */
+  /** The file offset of the next byte to parse. */
   #offset = 0;
   /** Bytes from `#offset` on that were already read. */
   #buffered: Buffer = Buffer.alloc(0);

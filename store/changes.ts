@@ -61,7 +61,10 @@ export interface ChangeEvent {
   readonly of: number;
 }
 
-/** After all events up to the revision `seen`, and after the first `n` changes of the next one. */
+/**
+ * A position after all events up to the revision `seen`, and after the first `n` changes of the
+ * next revision.
+ */
 export interface WatchPosition {
   readonly seen: number;
   readonly n?: number;
@@ -77,13 +80,16 @@ export interface CutOff extends WatchPosition {
 
 /** An open watch. It must be closed, unless it was cut off. */
 export interface Watch {
-  /** The etcd revision of the newest change when it opened. */
+  /** The etcd revision of the newest change when the watch was opened. */
   readonly etcdRevision: number;
   /** How far it has been read. */
   readonly position: WatchPosition;
-  /** False if it has returned all changes that this node has applied. */
+  /** False if the watch has returned all changes that this node has applied. */
   readonly isReadable: boolean;
-  /** Called when it becomes readable, possibly by the applier: only schedule the read. */
+  /**
+   * Called when the watch becomes readable. The applier may be the caller, so only schedule the
+   * read.
+   */
   onReadable: (() => void) | undefined;
   /** Some of the next events, possibly none, up to the revision `through`. One call at a time. */
   read(through?: number): Promise<readonly ChangeEvent[] | CutOff>;

@@ -137,7 +137,10 @@ export class DirectoryTarget implements Target {
     }
   }
 
-  /** A volume may go after the caller's check. One object in its mount point would hide that. */
+  /**
+   * The volume may have been unmounted since the caller checked it. Refuse to write then: a file in
+   * the bare mount point would make the volume look mounted.
+   */
   async #checkMounted(): Promise<void> {
     if (this.#hasWritten && this.canBeUnmounted && (await readdir(this.location)).length === 0)
       throw new Error('the directory is now empty; mount it again');

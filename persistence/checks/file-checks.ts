@@ -91,8 +91,8 @@ export async function findStableInode(file: string, handle: FileHandle): Promise
 }
 
 /**
- * Returns a check of whether the path still leads to the directory that it leads to now. A file in
- * that directory must be open for writing, so that the directory keeps its inode.
+ * Returns a function that checks whether the path still leads to the same directory. A file in that
+ * directory must be open for writing, so that the directory keeps its inode.
  */
 export function createDirectoryCheck(directory: string): () => LostFile | undefined {
   const readInode = () => statSync(directory, { bigint: true, throwIfNoEntry: false })?.ino;

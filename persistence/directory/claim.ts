@@ -104,7 +104,8 @@ async function lock(engine: Engine, directory: string): Promise<EngineDatabase> 
     for (const name of await readdir(directory))
       if (name !== LOCK_FILE) await rm(path.join(directory, name), { recursive: true, force: true });
     return engine.open({ directory, ...SETTINGS }).catch((again: unknown) => {
-      // If locking can't work at all, RocksDB mistakes its own first attempt for another holder.
+      // If locking doesn't work here at all, RocksDB's second attempt reports its own first attempt
+      // as another holder. The first error is then the real one.
       throw isInUse(again) ? error : again;
     });
   }

@@ -131,7 +131,7 @@ export async function recordClusterId(
     );
   }
   try {
-    // A backup that was restored meanwhile may have brought a later format.
+    // Read the version again: a backup that was restored meanwhile may have raised it.
     const { formatVersion } = parse(file, await readFile(file, 'utf8'));
     const recorded = { ...identity, formatVersion, clusterId };
     await replaceFile(file, format(recorded));

@@ -78,7 +78,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
         removeChecks?.();
         await checksums.stop();
         await engine.close();
-        // Checksums are optional: missing ones are created when it is next opened.
+        // Checksums are optional: missing ones are created when the database is next opened.
         if (then !== 'removed') await checksums.finish().catch(() => undefined);
       },
     };
@@ -102,8 +102,8 @@ async function compactAll(engine: EngineDatabase, directory: string): Promise<re
 }
 
 /**
- * Whether there is a database. Without its `CURRENT`, an engine would treat it as new, and delete
- * the existing files.
+ * Whether the directory has a database. Also checks for its `CURRENT` file: without that file, an
+ * engine would treat the directory as new, and delete the existing files.
  */
 async function checkFiles(directory: string): Promise<boolean> {
   const names = await readdir(directory);

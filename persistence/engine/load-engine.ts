@@ -78,7 +78,7 @@ export async function probe(packageName: string): Promise<string | undefined> {
   const file = fileOf(packageName);
   if (file === undefined) return 'it is not installed';
   return new Promise((resolve) => {
-    // Without the options of this process, which may set a debugger port or a loader.
+    // Drop this process's Node.js options, which may set a debugger port or a loader.
     const env = { ...process.env, NODE_OPTIONS: '' };
     const options = { env, timeout: PROBE_MS_MAX, killSignal: 'SIGKILL' as const };
     execFile(process.execPath, ['-e', 'require(process.argv[1])', file], options, (error, _, stderr) => {

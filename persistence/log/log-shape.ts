@@ -61,7 +61,7 @@ export function shapeAfter(shape: LogShape, batch: LogBatch): LogShape {
   return after;
 }
 
-/** @param from index of the first one; entries from there on are replaced */
+/** @param from the index of the first new entry; existing entries from there on are replaced */
 function spanAfter(shape: LogSpan, from: Index, entries: readonly Entry[]): LogSpan {
   const terms = new TermRuns(shape.termRuns);
   terms.truncateFrom(from);
@@ -148,8 +148,9 @@ export function resetShape(
 }
 
 /**
- * Entries up to the base are committed, even if the stored hard state is behind: it is written with
- * appends, and a compaction does not wait for one.
+ * Raises the commit index to at least the base, up to which all entries are committed. The stored
+ * hard state may be behind, since it is only written with appends, and compactions don't wait for
+ * an append.
  */
 export function withCommittedBase(shape: LogShape): LogShape {
   const { hardState, base } = shape;

@@ -12,7 +12,7 @@ import { NOTHING_APPLIED } from '../state-store.js';
 import type { Database } from '../engine/database.js';
 import type { EngineRow, Operation, RowIterator, RowRange } from '../engine/engine.js';
 
-/** Rows read ahead are processed in one turn of the event loop, in less than a millisecond. */
+/** Small enough that processing the rows blocks the event loop for less than a millisecond. */
 const READ_AHEAD_BYTES = 64 * 1024;
 /**
  * Scans of keys, and views, read further ahead, so that a page or a block takes one read. The rows
@@ -75,7 +75,7 @@ function toEngineRange(range: Range): RowRange {
     gte: rowKey(from),
     lt: end === undefined ? ROWS_END : rowKey(end),
     reverse: range.reverse === true,
-    // One more than the page takes, to detect whether there is more.
+    // Read one row more than the page needs, to detect whether there are more.
     limit: Math.min(range.limit + 1, LIMIT_MAX),
     readAheadBytes: Math.max(
       1,
@@ -172,7 +172,7 @@ export function putApplied(applied: Applied): Operation {
   return { type: 'put', key: APPLIED_KEY, value: encodeApplied(APPLIED_KEY, applied) };
 }
 
-/** True for any row, as opposed to the applied position. */
+/** True for the key of any row; false for the key of the applied position. */
 export function isRowKey(key: Buffer): boolean {
   return key[0] === ROW_PREFIX;
 }

@@ -41,8 +41,8 @@ export function appendToLog(state: RaftState, entries: readonly Entry[]): void {
 }
 
 /**
- * Uses the latest configuration. The leader's lease ends, since it came from a majority of the
- * former voters, and now another majority may elect a leader.
+ * Switches to the latest configuration. That ends the leader's lease, since the lease came from a
+ * majority of the former voters, and another majority may now elect a leader.
  */
 function useLatestConfiguration(state: RaftState): void {
   const { configuration } = latestOf(state.configurations);
@@ -70,7 +70,7 @@ export function truncateLog(state: RaftState, index: Index): void {
   useLatestConfiguration(state);
 }
 
-/** The position of a snapshot at `index`; everything up to it is committed. */
+/** Describes a snapshot at `index`. Everything up to `index` must be committed. */
 export function snapshotAt({ log, configurations }: RaftState, index: Index): Snapshot {
   const at = latestOf(configurations.filter((known) => known.index <= index));
   const term = log.termAt(index);

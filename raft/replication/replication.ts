@@ -78,7 +78,10 @@ function sendAppend(
   progress.sent(prevIndex + entries.length, bytesOfEntries(entries));
 }
 
-/** Entries were read from disk: sends them if the follower needs them and the log has them. */
+/**
+ * Sends entries that were read from disk, if the follower still needs them and the log still has
+ * them.
+ */
 export function onFetched(state: RaftState, fetch: Fetch, entries: readonly Entry[]): void {
   if (state.current.role !== 'leader' || state.term !== fetch.term) return;
   const progress = state.current.progress.get(fetch.to);

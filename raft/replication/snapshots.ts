@@ -1,6 +1,6 @@
 /**
- * Snapshots in the core (§7): which members need one, and when one replaces the log. The files
- * themselves are handled by the event loop.
+ * Snapshots in the core (§7): which members need a snapshot, and when a snapshot replaces the log.
+ * The node handles the files themselves.
  */
 
 import type { NodeId } from '../../membership/configuration.js';

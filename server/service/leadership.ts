@@ -8,9 +8,12 @@ import { ServiceError, shuttingDown } from '../../api/service-error.js';
 export interface LeadershipOptions {
   /** How long a request waits for an election before it fails with `no-leader`. */
   readonly leaderWaitMs: number;
-  /** How long to wait for another leader before asking one again that turned out not to lead. */
+  /**
+   * After a node has answered "not the leader", how long to wait for a new leader before asking the
+   * same node again.
+   */
   readonly retryMs: number;
-  /** Whether a member that runs can't be reached at its RPC address. */
+  /** Whether a running member can't be reached at its RPC address. */
   readonly isUnreachable?: (id: NodeId) => boolean;
 }
 
@@ -60,7 +63,7 @@ export class Leadership {
     return noLeader(this.explainUnreachable() ?? `no leader accepted the ${what} in time`);
   }
 
-  /** After a refusal: waits for a change of the leader, for a moment at most. */
+  /** After a refusal, waits until the Raft status changes, but at most `retryMs`. */
   async settle(deadline: Deadline): Promise<void> {
     const before = this.#node.raftStatus;
     await this.#node.whenRaftStatus(

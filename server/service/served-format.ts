@@ -1,7 +1,7 @@
 /**
  * A node replays the entries of every state format, but serves keys only from
- * `OLDEST_SERVED_FORMAT` on. Every read and write passes this gate, so no code behind it needs a
- * way for an older format.
+ * `OLDEST_SERVED_FORMAT` on. Every read and write waits here first, so the code that serves them
+ * need not handle older formats.
  */
 
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';

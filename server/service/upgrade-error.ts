@@ -26,7 +26,7 @@ export async function requireFeature(
   throw upgradePending(format, (await service.leaderMembers())?.members ?? []);
 }
 
-/** Which members prevent this format of the state, with the remedy. */
+/** Lists the members that prevent an upgrade to this state format, each with the remedy. */
 export function pendingMembers(format: number, members: readonly MemberFormat[]): readonly string[] {
   const older = members.filter(({ stateFormat }) => (stateFormat ?? format) < format);
   const unreachable = members.filter(

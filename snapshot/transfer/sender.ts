@@ -32,8 +32,8 @@ export class Throttle {
   }
 
   /**
-   * True if any tokens are left, and takes them. A chunk that is larger than the bucket is allowed,
-   * and paid for afterwards.
+   * Takes the tokens and returns true if any are left. A chunk that is larger than the bucket is
+   * allowed, and paid for afterwards.
    */
   take(bytes: number, nowMs: number): boolean {
     const filled = ((nowMs - this.#filledMs) * this.#bytesPerSecond) / 1000;
@@ -165,8 +165,8 @@ export class SnapshotSender {
       this.#furthest = offset;
       this.#progressMs = this.#options.nowMs();
     }
-    // An answer with a lower offset is late, or the receiver has lost data, which the next offer
-    // will show.
+    // An answer with a lower offset is ignored here. Either it is late, or the receiver has lost
+    // data, which the next offer will reveal.
     void this.#fill();
   }
 

@@ -28,14 +28,17 @@ import { ServiceError } from '../../api/service-error.js';
 import type { Moment } from '../queries.js';
 import type { StateReads } from '../reads/state-reads.js';
 
-/** A page of the history or of the current keys, which is decoded in one turn. */
+/**
+ * A page of the history or of the current keys. It is small, since decoding it blocks the event
+ * loop.
+ */
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
 type Rows = Pick<Scan, 'entries' | 'more'>;
 
 /** The state whose changes are undone. */
 export interface LaterState {
-  /** Its rows, which include no changes after the entry `through`. */
+  /** Scans the state. The rows include no changes after the entry `through`. */
   readonly scan: (range: Range) => Promise<Rows & { readonly through: Index }>;
 }
 
@@ -120,7 +123,7 @@ class PreviousRecords {
     this.#seen = lastCompleteIndex(at);
   }
 
-  /** The keys that existed then, in the order of the query, up to its limits. */
+  /** The keys that existed at that moment, in the order of the query, up to its limits. */
   async page(): Promise<{ readonly rows: readonly StateRow[]; readonly more: boolean }> {
     const { limit, bytesMax, reverse } = this.#range;
     const rows: StateRow[] = [];
@@ -175,7 +178,7 @@ class PreviousRecords {
     if (this.#records.has(row) || !isWithin(this.#range, row)) return;
     if (!isAfter(this.#at, { revision, commandIndex })) return;
     if (previous === undefined) this.isUnknown = true;
-    // A copy, so that it does not keep all of the entry's changes in memory.
+    // Store a copy, since a slice would keep all of the entry's changes in memory.
     else this.#records.set(row, Buffer.from(previous));
   }
 }

@@ -84,7 +84,7 @@ function isCompacted(extent: HistoryExtent, { after, from }: HistoryQuery): bool
   return extent.lost > after || (from !== undefined && first < extent.compacted);
 }
 
-/** The last row of a revision that has no more than `n` changes before it. */
+/** Finds the history row of a revision that continues after its first `n` changes. */
 async function findRow(state: StateReads, revision: Index, n: number): Promise<StateRow | undefined> {
   const range = { gte: historyRow(revision), lte: historyRow(revision, n), reverse: true };
   return (await state.scan({ ...range, limit: 1, bytesMax: 1 })).entries[0];

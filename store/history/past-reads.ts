@@ -62,9 +62,9 @@ export async function readExtent(state: StateReads): Promise<HistoryExtent> {
 }
 
 /**
- * The first rows of a range of keys as they were at that moment, which must be applied here: at
- * least one if there is any, and `limit` at most. Rejects with `revision-compacted` if the history
- * lacks them.
+ * The first rows of a range of keys as they were at `moment`, which must be applied here. Returns
+ * at most `limit` rows, and at least one unless the range was empty. Rejects with
+ * `revision-compacted` if the history no longer reaches back that far.
  */
 export async function scanAt(state: StateReads, range: Range, moment: Moment): Promise<Rows> {
   const [since] = await state.get([VERSIONS_SINCE_ROW]);

@@ -162,7 +162,7 @@ async function scanDelayed(reader: Reader, { key, limit }: JobPageQuery, after: 
   return { found: takeFirst(jobs, limit), more: jobs.length > limit || pages.some(({ more }) => more) };
 }
 
-/** A dead job without its value is still listed, since somebody has to remove it. */
+/** A dead job whose value is missing is still listed, so that somebody can remove it. */
 async function addValues(reader: Reader, queue: string, jobs: readonly FoundJob[]): Promise<FoundJob[]> {
   const large = jobs.filter(({ hasValueKey }) => hasValueKey === true);
   const { entries } = await reader.get(large.map(({ id }) => keyIn(queue, 'jobs', id)));

@@ -23,7 +23,7 @@ export interface MissingBlob {
 
 const NOT_READ = Buffer.alloc(0);
 
-/** Without `blobs`, they are not read; without `now`, the remaining time is left out. */
+/** Without `blobs`, values in blobs are left out. Without `now`, the remaining time is left out. */
 export function decodeEntry(
   key: string,
   record: Buffer,
@@ -79,8 +79,8 @@ export function versionOfRecord(revision: number, record: Buffer): KeyVersion {
 }
 
 /**
- * Reads again after a blob was missing because its key was written after the record was read: the
- * new record refers to another blob. If the same one is missing twice, the state is damaged.
+ * Retries a read that missed a blob. That happens if the key is overwritten between reading its
+ * record and reading its blob. If the same blob is missing twice, the state is damaged.
  */
 export async function retryOnMissingBlob<Result extends object>(
   read: () => Promise<Result | MissingBlob>,

@@ -34,23 +34,28 @@ export function rowRangesOf(query: ListQuery): readonly RowBounds[] {
 }
 
 export interface RangeQuery extends ListQuery {
-  /** For counts and folders: reads every row, and leaves out what has expired by then. */
+  /**
+   * For counts and folders: if set, every row is read, and keys that have expired by this time are
+   * left out.
+   */
   readonly liveAt?: ClusterTime;
 }
 
 /** One attempt at a query. */
 interface Attempt {
   readonly query: RangeQuery;
-  /** Undefined: the current keys. */
+  /** The moment to read at; undefined for the current keys. */
   readonly at: Moment | undefined;
-  /** Counts by reading every row with the page, which is slow, but needs no history. */
+  /**
+   * True to count by reading every row along with the page, which is slow, but needs no history.
+   */
   readonly isPlain: boolean;
 }
 
 /** Where the rows that were offered to a page have ended. */
 interface Walk {
   readonly at: Moment;
-  /** The unread rows of the last folder, if it is quicker to count them. */
+  /** The unread rows of the last folder, if counting them is quicker than reading them. */
   readonly largeFolder: RowBounds | undefined;
 }
 
@@ -172,7 +177,7 @@ export class RangeReader {
   async #fill(page: Page, ranges: readonly RowBounds[], attempt: Attempt): Promise<Index> {
     let revision: Index | undefined;
     for (const bounds of ranges) {
-      // One more row than the page tells whether there are more.
+      // Reading one row more than the page needs shows whether there are more.
       let part = await this.#walk(page, bounds, attempt, attempt.query.limit + 1);
       revision ??= part.at.revision;
       while (part.largeFolder !== undefined) {

@@ -31,7 +31,7 @@ export async function readTxn(
   txn: AnyTxn,
   isStale: boolean,
 ): Promise<CommandResult | undefined> {
-  // Taken before the read, which does not see what is applied while it is under way.
+  // Note the index before the read, since the read does not see what is applied while it runs.
   const { appliedIndex } = store;
   // Read the named keys and the newest revision together, so that they come from one view.
   const rows = [

@@ -9,8 +9,8 @@ import { KINDS, recordAt } from './record.js';
 import { segmentName, type LogContext } from './segments.js';
 
 /**
- * Bound of one read of adjacent extents; verifying them takes a millisecond or two of one turn of
- * the event loop.
+ * The size limit of one read of adjacent extents. Verifying that much blocks the event loop for a
+ * millisecond or two.
  */
 const READ_BYTES_MAX = 512 * 1024;
 

@@ -66,8 +66,8 @@ export class LogContents {
   }
 
   /**
-   * First index of the newest entries that take at most `bytesMax`, as `entryBytes` counts it; one
-   * above the last entry when even that one is too large.
+   * The index from which the newest entries fit into `bytesMax`, as `entryBytes` counts. If not
+   * even the last entry fits, this is the index after it.
    */
   tailFrom(bytesMax: number): Index {
     let from = this.#bytes.length;
@@ -110,7 +110,7 @@ export class Sizes {
     this.#length += 1;
   }
 
-  /** Removes those before `from`, and those from `to` on. */
+  /** Keeps only the values from position `from` up to, but not including, `to`. */
   keep(from: number, to: number): void {
     if (from > 0) this.#values.copyWithin(0, from, this.#length);
     this.#length = Math.max(0, Math.min(to, this.#length) - from);

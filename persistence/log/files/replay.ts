@@ -37,7 +37,10 @@ export interface Replayed {
   lastWriteAt: number;
   /** Offset of the next write in the last file. */
   end: number;
-  /** Number of writes so far. Undefined until the first one is found, whatever its number. */
+  /**
+   * The number of writes so far. Undefined until the first write is found, which may have any
+   * number.
+   */
   writes: number | undefined;
 }
 

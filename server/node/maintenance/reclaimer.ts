@@ -1,6 +1,6 @@
 /**
- * Gives disk space back on request. It does once what a node does all the time while its disk is
- * short of space (`docs/internals/storage.md`, "On a small disk"), and concerns this node alone.
+ * Frees disk space on request, on this node only. It runs once the steps that a node repeats while
+ * its disk is nearly full (`docs/internals/storage.md`, "On a small disk").
  */
 
 import type {
@@ -25,7 +25,7 @@ import type { SpaceGuard } from './space-guard.js';
 const POLL_MS = 100;
 /** A wait ends after this long without progress, as while a slow backup holds the history. */
 const STALL_MS = 60_000;
-/** On a busy node, followers and reads always hold a little, so less than this is no problem. */
+/** On a busy node, followers and reads always hold some space, so less than this isn't reported. */
 const HELD_BYTES_MIN = 8 * 1024 * 1024;
 
 const LEFTOVERS: Readonly<Record<Leftover['cause'], (size: string) => string>> = {
@@ -83,7 +83,7 @@ export class Reclaimer {
     return { ...sizes, run: this.#run };
   }
 
-  /** Each step resolves with its problems. One that fails leaves the later ones something to do. */
+  /** Runs the steps, and collects their problems. If a step fails, the later steps still run. */
   async #runSteps(run: ReclaimRun): Promise<void> {
     const steps: Readonly<Record<ReclaimStep, () => Promise<readonly string[]>>> = {
       history: () => this.#shortenHistory(run.keepHistory).then(() => []),

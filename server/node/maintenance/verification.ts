@@ -1,8 +1,9 @@
 /**
  * Verifies that all nodes have the same state. The leader regularly proposes a mark; each voter,
  * when it has applied it, proposes the checksum of its state at that point
- * (`state-machine/kv/hash-chain.ts`). All nodes see the same attestations in the same order: one
- * that differs from a majority stops, to be restored; without a majority, all of them stop.
+ * (`state-machine/kv/hash-chain.ts`). All nodes see the same attestations in the same order: a node
+ * that differs from the majority stops, and is restored at its next start. If no majority agrees,
+ * all nodes stop.
  */
 
 import { encodeCommand } from '../../../state-machine/codec/commands.js';
@@ -46,8 +47,8 @@ interface Mark {
 export class Verification {
   readonly #parts: VerificationParts;
   /**
-   * Marks from before this start stop no node, since all of them may have replayed the log to the
-   * same new result. If one of them differs, this node asks for a new mark.
+   * The log's last index at startup. A mismatch at an earlier mark stops no node, since all nodes
+   * may have replayed the log to the same new result. Instead, this node asks for a new mark.
    */
   readonly #from: Index;
   #marks: Mark[] = [];

@@ -22,10 +22,9 @@ export interface FullQuotas {
 export const FULL_AFTER_REFUSAL_MS = 3 * 60_000;
 
 /**
- * The message for the client. It may name the prefix, since the client may write a key with it. The
- * usage is left out, since it may include the keys of others.
- *
- * @param cause undefined from a leader of 0.7.0
+ * The message for the client. It may name the quota's prefix, since the client may write a key with
+ * that prefix. The usage is left out, since it may include the keys of others.
+ * @param cause undefined if the leader runs 0.7.0
  */
 export function describeRefusal(cause: RefusalCause | undefined): string {
   if (cause === undefined)
@@ -72,8 +71,8 @@ export class SpaceRefusals {
   }
 
   /**
-   * Finds the quotas that have reached a limit, or have lately refused a write: a quota of bytes
-   * does so before its last byte is used. Undefined if there is none.
+   * Finds the quotas that have reached a limit, or recently refused a write, which a byte quota
+   * does before its last byte is used. Undefined if there are none.
    */
   findFull(quotas: readonly Quota[]): FullQuotas | undefined {
     this.#forgetOld();
@@ -95,7 +94,9 @@ export class SpaceRefusals {
   }
 }
 
-/** The used share of the limit that is nearer; above 1 if a limit was lowered below the usage. */
+/**
+ * The larger of the used shares of the two limits; above 1 if a limit was lowered below the usage.
+ */
 export function measureUse({ keys, keysMax, bytes, bytesMax }: Quota): number {
   return Math.max(keysMax > 0 ? keys / keysMax : 0, bytesMax > 0 ? bytes / bytesMax : 0);
 }

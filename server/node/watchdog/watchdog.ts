@@ -14,8 +14,8 @@ import { DiskTimes } from './disk-times.js';
 import type { SlowDiskHandover } from './slow-disk-handover.js';
 
 /**
- * The time of one slow write, and of consecutive ones, after which a leader hands over. Both are
- * multiples of `diskStallTimeout`, so that raising that setting tolerates slow disks too.
+ * A leader hands over after one slow write, or a streak of slow writes, of these durations. Both
+ * are multiples of `diskStallTimeout`, so that raising that setting tolerates slow disks too.
  */
 const SLOW_WRITE_TIMEOUTS = 0.4;
 const SLOW_STREAK_TIMEOUTS = 1.5;
@@ -25,7 +25,7 @@ const BLOCKED_COMMIT_TIMEOUTS = 5;
 export interface WatchdogOptions {
   /** A disk write that takes longer makes the node unfit to lead. */
   readonly diskStallTimeoutMs: number;
-  /** So does an event loop that was blocked for longer. */
+  /** An event loop that was blocked for longer makes the node unfit to lead. */
   readonly loopStallTimeoutMs: number;
 }
 

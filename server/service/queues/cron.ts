@@ -11,14 +11,15 @@ import type { ScheduleRecord } from '../../../state-machine/queues/records.js';
 import { ServiceError } from '../../../api/service-error.js';
 
 export interface DueTimes {
-  /** The first time after this one, and the last one before it; undefined if there is none. */
+  /** The first due time after `timeMs`, and the last one before it; undefined if there is none. */
   after(timeMs: number): number | undefined;
   before(timeMs: number): number | undefined;
 }
 
 /**
- * AWS has six fields with the year last, and a "?" for one of its two days. With the seconds first,
- * that would be the hour or the month, where no dialect has a "?".
+ * Recognizes AWS's cron format: six fields with the year last, and a "?" for the day of the month
+ * or of the week. Other six-field formats start with the seconds. There the "?" would be in the
+ * hour or the month, where it is never valid.
  */
 const AWS_FORM = /^\s*\S+\s+\S+\s+(?:\?\s+\S+\s+\S+|\S+\s+\S+\s+\?)\s+(?:\*|\d{4})\S*\s*$/;
 
@@ -43,7 +44,9 @@ export function refuseAmbiguousCron(cron: string): void {
 
 const WEEKDAYS = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
 
-/** Undefined if the expression is invalid when it is read in that way. */
+/**
+ * The weekdays that the expression selects with this numbering; undefined if it is then invalid.
+ */
 function readWeekdays(cron: string, alternativeWeekdays: boolean): string | undefined {
   try {
     const options = { alternativeWeekdays, sloppyRanges: true };
@@ -58,7 +61,7 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h
 
 export const isInterval = (cron: string): boolean => cron.startsWith('@every');
 
-/** Its times are the multiples of the interval since 1970, so they don't drift with a restart. */
+/** The due times are multiples of the interval since 1970, so they don't drift with a restart. */
 function parseInterval(cron: string): DueTimes {
   const [, count, unit = ''] = /^@every (\d+)(ms|[smhd])$/.exec(cron) ?? [];
   const everyMs = Number(count) * (UNIT_MS[unit] ?? NaN);
@@ -83,7 +86,7 @@ export function parseCron(cron: string, timeZone: string): DueTimes {
   }
   if (isInterval(cron)) return parseInterval(cron);
   try {
-    // The parser would take it for a date.
+    // The parser would treat an expression with a colon as a date.
     if (cron.includes(':')) throw new Error('it contains ":"');
     const isAws = AWS_FORM.test(cron);
     const times = new Cron(isAws ? `0 ${cron}` : cron, {

@@ -22,16 +22,16 @@ interface FreshReadsParts {
 
 export class FreshReads {
   readonly #parts: FreshReadsParts;
-  /** What this node knew to be committed at its start: even stale reads are never older. */
+  /** The commit index that this node knew at startup. Even stale reads never return older state. */
   readonly #knownCommit: Index;
-  /** At its start, the node had yet to get the data from before it was added to the cluster. */
+  /** True if, at startup, the node still lacked the data from before it joined the cluster. */
   readonly #startedNew: boolean;
   #hasCaughtUp = false;
 
   constructor(parts: FreshReadsParts) {
     this.#parts = parts;
     const { state, configuration } = parts.node;
-    // The only voter commits its whole log, and may have acknowledged all of it before a crash.
+    // A sole voter commits its whole log, and may have acknowledged all of it before a crash.
     const isOnlyVoter = electors(configuration).every((id) => id === state.id);
     this.#knownCommit = isOnlyVoter ? state.log.lastIndex : state.log.commit;
     this.#startedNew = isNew(parts.node);
@@ -41,7 +41,7 @@ export class FreshReads {
   get hasClusterState(): boolean {
     const { node, report } = this.#parts;
     if (report.hasCaughtUp || this.#hasCaughtUp) return true;
-    // A first voter writes entry 1 itself, and may never have heard from a leader.
+    // A founding voter writes entry 1 itself, so only a later commit proves contact with a leader.
     return !this.#startedNew && this.#knownCommit > 1 && node.appliedIndex >= this.#knownCommit;
   }
 
@@ -61,8 +61,8 @@ export class FreshReads {
   }
 
   /**
-   * As `wait`, for a read that names a revision, which another node may have answered with. Only
-   * the leader knows whether a revision that this node lacks exists.
+   * Like `wait`, for a read at a revision that the client may have got from another node. If this
+   * node lacks the revision, only the leader knows whether it exists.
    */
   waitForRevision(revision: Index, consistency: Consistency, deadline: Deadline): Promise<Index> {
     if (consistency !== 'stale' || revision <= this.#parts.node.appliedIndex)
@@ -81,18 +81,24 @@ export class FreshReads {
     }
   }
 
-  /** An index requested after this call, which the read has to reflect; undefined: too late. */
+  /**
+   * Resolves with the index that a read starting now must reflect, or with undefined on timeout.
+   */
   async index(consistency: Consistency, deadline: Deadline): Promise<Index | undefined> {
     const { node, readIndexes, leaseIndexes } = this.#parts;
     this.#checkHasState(consistency);
     const postponed = node.noteClient();
-    // Before the read index, with which the leader also corrects the time of the upgraded state.
+    // Wait for the upgrade before asking for the read index. The leader's answer then also covers
+    // the time correction that follows the upgrade.
     if (!node.hasServedFormat) await waitForServedFormat(this.#parts, deadline);
     if (consistency === 'stale') return Math.max(this.#knownCommit, postponed);
     return deadline.race((consistency === 'lease' ? leaseIndexes : readIndexes).get());
   }
 
-  /** As a stale `wait`, but in any format, so that old data can be backed up without a leader. */
+  /**
+   * Like a stale `wait`, but in any state format, so that old data can be backed up without a
+   * leader.
+   */
   async waitForOwnState(deadline: Deadline): Promise<Index> {
     this.#checkHasState('stale');
     return await this.applied(Math.max(this.#knownCommit, this.#parts.node.noteClient()), deadline);
@@ -100,7 +106,7 @@ export class FreshReads {
 
   #checkHasState(consistency: Consistency): void {
     checkReadable(this.#parts.node.state);
-    // Until it has caught up once, missing keys may exist.
+    // Until a new node has caught up once, it could report existing keys as missing.
     if (consistency === 'stale' && this.#startedNew && !this.hasClusterState)
       throw new ServiceError(
         'no-quorum',
@@ -131,8 +137,9 @@ async function waitForIndex(
 }
 
 /**
- * Whether the entries that the node knows to be committed end before the one that added its disk.
- * That entry is younger than the disk, so the state at it has all that was acknowledged before.
+ * Whether this node has yet to learn that the entry that added it, with its current disk, is
+ * committed. That entry was written after the disk was created. So from that entry on, the state
+ * has every write that was acknowledged while the node had an earlier disk, or none.
  */
 function isNew({ state, configuration }: Node): boolean {
   const { log, configurations, options } = state;

@@ -21,7 +21,10 @@ export class OtherHistories {
     this.#parts = parts;
   }
 
-  /** Adds to the `revision-compacted` of a read that needs the changes after this revision. */
+  /**
+   * Awaits a read that needs the changes after the revision `after`. If the read fails with
+   * `revision-compacted`, adds to the error whether another member still has those changes.
+   */
   async explain<T>(after: Index | undefined, read: Promise<T>): Promise<T> {
     try {
       return await read;
@@ -34,11 +37,12 @@ export class OtherHistories {
   async #withOthers(after: Index, refusal: ServiceError): Promise<ServiceError> {
     const { store } = this.#parts.node;
     const { lost, compacted } = await store.history.extent();
-    // A compaction holds on every node.
+    // An explicit compaction applies to every node, so no other member has more history.
     if (lost < indexOfRevision(compacted) || !store.hasFeature('floorQueries')) return refusal;
     const spans = await (this.#asking ??= this.#askOthers().finally(() => (this.#asking = undefined)));
     const answers = spans.filter((span) => span !== undefined);
-    // A member that is still empty, or far behind, has lost nothing yet.
+    // Ignore members that have not reached the revision: they have lost nothing, but can't serve
+    // it.
     const lowest = Math.min(...answers.filter(({ applied }) => applied > after).map((span) => span.lost));
     const isCutOff = spans.length > 0 && answers.length === 0;
     if (lowest >= lost && !isCutOff) return refusal;

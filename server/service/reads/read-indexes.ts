@@ -10,8 +10,9 @@ import type { LeaderParts } from '../parts.js';
 import { ServiceError, shuttingDown } from '../../../api/service-error.js';
 
 /**
- * Turns of the event loop in which reads are collected. An idle loop turns within microseconds; a
- * busy one accepts more reads in each turn, and sharing a round saves messages to all other nodes.
+ * For how many event loop iterations reads are collected. On an idle node, that takes microseconds.
+ * A busy node accepts more reads in each iteration, and sharing one request saves messages to all
+ * other nodes.
  */
 const BATCH_TURNS = 4;
 
@@ -36,7 +37,7 @@ export class ReadIndexes {
     // The pending request may have been answered before this read arrived, so only the next one is
     // fresh enough.
     if (this.#gathering === undefined) {
-      // After a read that came alone, the next one is not kept waiting for company.
+      // If the last request served only one read, don't wait for more reads to join this one.
       this.#gathering = this.#gather(this.#readCount > 1 ? BATCH_TURNS : 0);
       this.#readCount = 0;
     }

@@ -31,7 +31,8 @@ export async function changeCluster(
   try {
     for (;;) {
       if (authorize !== undefined) {
-        // The state machine does not see these changes, so it can't refuse them.
+        // Membership changes bypass the state machine, which refuses writes whose rights are
+        // outdated. So catch up before checking the rights.
         await parts.freshReads.wait('linearizable', deadline);
         await authorize();
       }
@@ -61,8 +62,8 @@ export async function changeCluster(
 }
 
 /**
- * Lets a follower learn of the change before it answers. The answer stands even if it can't: the
- * change may be what has cut it off from the leader.
+ * Waits until this follower has applied the change, before it answers the client. A failure is
+ * ignored, since the change itself may have cut this node off from the leader.
  */
 async function catchUp(
   { node, freshReads }: ChangeParts,

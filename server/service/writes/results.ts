@@ -35,7 +35,7 @@ export type Decision = CommandResult | ServiceError;
 
 export type ResultWith<Status extends CommandResult['status']> = CommandResult & { readonly status: Status };
 
-/** The branch of a transaction has a read that its caller had marked as failed. */
+/** The executed branch of a transaction has a read that the caller had marked to fail. */
 export class TxnAbortedError extends ServiceError {
   readonly failureId: number;
 

@@ -8,7 +8,7 @@ import { CommandFormatError, Cursor } from './cursor.js';
 import { INTEGER_BYTES, writeInt64, writeInteger, type Int64, type LeaseId } from './integers.js';
 import { writeBytes, type Writer } from './writer.js';
 
-/** Both methods throw `CommandFormatError` for invalid data. */
+/** Encodes and decodes one value. Both methods throw `CommandFormatError` for invalid data. */
 export interface Field<T> {
   /** Adds its bytes to `out`. */
   write(value: T, out: Writer): void;
@@ -91,7 +91,7 @@ export const KEY: Field<string> = {
   read: (cursor) => cursor.key(),
 };
 
-/** Length (4), bytes. */
+/** A 4-byte length, followed by the bytes. */
 export const VALUE = {
   write(value: Uint8Array, out: Writer) {
     UINT32.write(value.length, out);

@@ -146,7 +146,7 @@ export function readRefs(workingSet: WorkingSet, rule: KeepRule, key: string): r
   return decodeKeptRefs(workingSet.get(keptRefsRow(rule, key)));
 }
 
-/** Drops the first `count` of these changes of the key, and stores the list of the others. */
+/** Drops the key's `count` oldest kept changes, and stores the list of the remaining ones. */
 function dropOldest(
   workingSet: WorkingSet,
   rule: KeepRule,
