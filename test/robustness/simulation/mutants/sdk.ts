@@ -33,6 +33,27 @@ const MUTANTS: readonly Mutant[] = [
     features: ['quitters', 'operations-limit'],
   },
   {
+    name: 'write-passes-an-abandoned-one',
+    breaks: 'a write waits while an abandoned write of its key can still be applied',
+    original: 'sequence.session.hasAbandoned &&',
+    replacement: 'false &&',
+    features: ['late-writes'],
+  },
+  {
+    name: 'queue-change-without-a-session',
+    breaks: "a late change of a queue's settings or schedules is refused by its session",
+    original: '...(session && { session })',
+    replacement: '',
+    features: ['late-writes'],
+  },
+  {
+    name: 'command-without-a-fence',
+    breaks: 'a late grant, revocation or history rule finds its sequence number used',
+    original: 'context?.session !== undefined',
+    replacement: 'false',
+    features: ['late-writes'],
+  },
+  {
     name: 'lock-checked-by-its-holder',
     breaks: 'the cluster decides the check of a lock, since its holder may have missed the loss',
     original: 'checks.flatMap(({ compares }) => compares)',

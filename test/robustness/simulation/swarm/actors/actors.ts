@@ -13,6 +13,7 @@ import { guest } from './guest.js';
 import { holder } from './holder.js';
 import { keys } from './keys.js';
 import { keyv } from './keyv.js';
+import { lateWrites } from './late-writes/late-writes.js';
 import { lister } from './lister.js';
 import { mirror } from './mirror.js';
 import { neighbour } from './neighbour.js';
@@ -58,6 +59,7 @@ export const ACTORS: readonly Actor[] = [
   socketIo,
   partitioned,
   silentNode,
+  lateWrites,
   etcd,
   etcdWatcher,
   poller,

@@ -43,7 +43,6 @@ export const schedules: Actor = {
     for (const [dueMs, count] of swarm.ledger.list(`${prefix}times/`))
       invariant(count === '1', `a due time has several jobs: ${count} for ${dueMs}`);
     if (times.length > 0) context.reached('a due time had one job', times.length);
-    // Only now, since a late request may create it anew, and serve a time again.
     await context.call('unschedule', (limits) => queue.unschedule('tick', limits));
   },
 };

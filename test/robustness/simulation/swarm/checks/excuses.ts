@@ -62,6 +62,11 @@ export const EXCUSES = {
     sentence: 'These changes are not retried once they may have been applied.',
     applies: hadOutage,
   },
+  stalledFence: {
+    page: RULES,
+    sentence: 'A node that stalls between that check and the write can still apply it late.',
+    applies: hadOutage,
+  },
   closeInOutage: {
     page: JOBS,
     sentence: "If the cluster is down, the worker can't report how its jobs have ended.",

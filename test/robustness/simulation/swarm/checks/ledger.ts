@@ -75,17 +75,17 @@ export class Ledger {
     check(write);
   }
 
-  /** Those of these writes that were acknowledged must have been applied in this order, by key. */
+  /** An acknowledged write must follow all earlier writes of its key, even failed ones. */
   checkOrder(writes: readonly Write[]): void {
     const positions = new Map<string, number>();
     for (const write of writes) {
-      if (write.outcome !== 'applied') continue;
       const { key, position = 0 } = write;
+      const last = positions.get(key) ?? 0;
       invariant(
-        position > (positions.get(key) ?? 0),
+        write.outcome !== 'applied' || position > last,
         () => `a write has overtaken an earlier one: ${describe(write)}`,
       );
-      positions.set(key, position);
+      positions.set(key, Math.max(last, position));
     }
   }
 
