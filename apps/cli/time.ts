@@ -62,7 +62,7 @@ export function parseTime(text: string, nowMs: number): ParsedTime {
   const parsed = timeMs === undefined ? readTime(text, { nowMs, spellings: SPELLINGS, refuse }) : { timeMs };
   if (parsed.timeMs <= nowMs) return parsed;
   const zone = parsed.assumedZone === undefined ? '' : ` in time zone ${parsed.assumedZone}`;
-  return refuse(`that is in the future${zone}; it is ${formatTime(nowMs)} now`);
+  return refuse(`that time is in the future${zone}; it is now ${formatTime(nowMs)}`);
 }
 
 export function readTime(text: string, reading: Reading): ParsedTime {
@@ -87,7 +87,7 @@ function normalize(text: string, { order, orderOption, refuse }: Reading): strin
     if (separator === '.' || Number(first) > 12) return `${year}-${second}-${first}`;
     if (Number(second) > 12 || Number(first) === Number(second)) return `${year}-${first}-${second}`;
     const option =
-      orderOption === undefined ? '' : `, or pass ${orderOption} dmy if the day comes first, and mdy if not`;
+      orderOption === undefined ? '' : `, or pass ${orderOption} dmy (day first) or mdy (month first)`;
     return refuse(`the month could be ${first} or ${second}; write it as ${year}-MM-DD${option}`);
   };
   return text

@@ -70,7 +70,7 @@ function addUsers(auth: KVCommand): void {
         await printLine(format, created, created.token);
       },
     )
-    .option('--label <text>', 'what the token is for; kv auth users shows it');
+    .option('--label <text>', "a note about the token's purpose, shown by kv auth users");
   tokens
     .add('revoke <user>', 'Revoke a token on every node.', revokeToken)
     .argument('<id>', 'as printed by kv auth users, or the token itself')

@@ -52,7 +52,7 @@ interface UserFlags extends YesFlag {
 export async function setUser(context: Context, name: string, flags: UserFlags): Promise<void> {
   const { roles, rate, operations, bytes } = flags;
   const perSecond = Number(rate);
-  if (rate !== undefined && !(perSecond >= 0)) throw new Error('--rate takes a number, such as 100');
+  if (rate !== undefined && !(perSecond >= 0)) throw new Error('--rate must be a number, such as 100');
   await changeUser(context, name, flags, {
     ...(roles !== undefined && { roles }),
     ...(rate !== undefined && { requestsPerSecond: perSecond === 0 ? null : perSecond }),

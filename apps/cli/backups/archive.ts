@@ -28,7 +28,7 @@ export interface OpenArchive extends ArchiveAccess {
 
 export async function withTarget<T>(flags: ArchiveFlags, use: (target: Target) => Promise<T>): Promise<T> {
   const { from, s3Endpoint: endpoint = '', s3Region: region = '', s3PathStyle } = flags;
-  if (from === '') throw new Error('--from takes a directory or s3://bucket/prefix');
+  if (from === '') throw new Error('--from must be a directory or s3://bucket/prefix');
   const to = readTarget(from, '--s3-endpoint');
   if (!to.ok) throw new Error(`--from ${to.problem}`);
   const pathStyle = s3PathStyle ?? 'auto';

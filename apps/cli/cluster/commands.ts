@@ -123,9 +123,9 @@ function addMembers(program: KVCommand): void {
 /** Other ways to do what `status` and `members` do. They work, but the help leaves them out. */
 function addSynonyms(program: KVCommand): void {
   const hidden = { hidden: true };
-  const cluster = 'Print leader, term, and the progress of each follower. See also `kv status`.';
+  const cluster = "Print the leader, the term and each follower's progress. See also `kv status`.";
   addNested(program, 'cluster status', cluster, status.clusterStatus, hidden);
-  const replication = 'Print the match index and the lag of each follower. See also `kv status`.';
+  const replication = "Print each follower's match index and lag. See also `kv status`.";
   addNested(program, 'replication status', replication, status.replicationStatus, hidden);
   addNested(program, 'nodes list', 'The same as `kv members list`.', members.listMembers, hidden);
   const description = 'Show, add or remove a node. See also `kv status` and `kv members`.';
@@ -135,14 +135,17 @@ function addSynonyms(program: KVCommand): void {
   kv node unregister n2`);
   node.add(
     'status <id>',
-    'Print the status of a node, and its progress as seen by the leader.',
+    "Print a node's status, and its progress as seen by the leader.",
     status.nodeStatus,
   );
   node
     .add('register <id>', 'Add a node, which becomes a voter once it has caught up.', members.registerNode)
     .argument('<rpcAddr>', 'host:port for forwarded requests')
     .argument('<httpAddr>', 'host:port for clients')
-    .option('--raft <address>', 'host:port for Raft messages; default: as reported by the node, else rpcAddr')
+    .option(
+      '--raft <address>',
+      'host:port for Raft messages; default: as reported by the node, or else rpcAddr',
+    )
     .option('--learner', 'keep it as a non-voting learner');
   node.add('unregister <id>', 'Remove a node, even the leader.', members.removeMember);
 }

@@ -44,7 +44,7 @@ export async function planUndo(caller: Caller, prefix: string, revision: number)
   );
   if (keys.length === 0)
     throw new PlanError(
-      `revision ${revision} changed no value in ${prefix}`,
+      `revision ${revision} changed no values in ${prefix}`,
       'choose another revision with --revision',
     );
   // A key that has its old value again is no conflict, so a script may repeat an undo.

@@ -19,7 +19,7 @@ export function addLeaseCommands(program: KVCommand): void {
   id=$(kv lease grant 30s --output plain)
   kv set services/web 10.0.0.7 --lease $id
   kv lease keep-alive $id`)
-    .argument('<ttl>', 'its time to live, such as 30s', parseTtl);
+    .argument('<ttl>', 'the time to live, such as 30s', parseTtl);
   lease
     .add('keep-alive <id>', 'Keep a lease alive until Ctrl-C.', keepAlive)
     .option('--once', 'renew it once, and exit');

@@ -14,7 +14,9 @@ const VALUE_HELP = 'the value of the job; - reads standard input';
 export function addQueueCommands(program: KVCommand): void {
   const group = program
     .command('queue')
-    .description('Add, inspect and cancel jobs, limit queues, and manage schedules. Workers use the SDK.');
+    .description(
+      'Add, inspect and cancel jobs, set queue limits, and manage schedules. Workers use the SDK.',
+    );
   addStatsCommands(group);
   addJobCommands(group);
   addChangeCommands(group);
@@ -129,13 +131,13 @@ function addChangeCommands(group: KVCommand): void {
   kv queue retry mail receipt-7        exits with 2 if there is no such job
   kv queue retry mail --dead`)
     .option('--reset-steps <names...>', 'rerun these failed steps, even if their errors are final')
-    .option('--dead', 'retry all dead jobs, and print their number');
+    .option('--dead', 'retry all dead jobs, and print how many');
   group
     .add('remove <queue> [id]', 'Delete a waiting, delayed or dead job.', jobs.remove)
     .examples(`
   kv queue remove mail receipt-7       exits with 2 if there is no such job
   kv queue remove mail --dead`)
-    .option('--dead', 'delete all dead jobs, and print their number');
+    .option('--dead', 'delete all dead jobs, and print how many');
   group
     .add(
       'drain <queue>',
@@ -196,7 +198,7 @@ function addScheduleCommands(group: KVCommand): void {
       ).choices(['allow', 'skip']),
     );
   addRunOptions(schedule);
-  group.add('schedules <queue>', 'Print the schedules of a queue.', schedules.schedules);
+  group.add('schedules <queue>', "Print a queue's schedules.", schedules.schedules);
   group.add(
     'unschedule <queue> <name>',
     'Delete a schedule. Exits with 2 if it does not exist.',

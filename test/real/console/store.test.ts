@@ -242,7 +242,7 @@ test('an administrator revokes a lease, and sets and removes a quota', async (t)
   await page.getByText('The quota for team/ is full or nearly full.').waitFor();
   await page.getByRole('link', { name: 'See the quotas' }).click();
   await button(page, 'Remove').click();
-  await page.getByText('No prefix has a quota.').waitFor();
+  await page.getByText('No quotas are set.').waitFor();
 
   await visit(page, 'leases');
   t.deepEqual(await readRows(page, 'tbody tr:has-text("4096")'), [

@@ -139,7 +139,7 @@ function BackupFacts({ backups }: BackupsProps) {
       <Fact name="Newest full backup" note={newest && bytes(newest.bytes)}>
         {newest && age(newest.time)}
       </Fact>
-      <Fact name="Waiting to upload" note={`of at most ${bytes(backlogBytesMax)}`}>
+      <Fact name="Waiting to upload" note={`limit: ${bytes(backlogBytesMax)}`}>
         {bytes(backlogBytes)}
       </Fact>
       <Fact name="Archive size" note={objects}>

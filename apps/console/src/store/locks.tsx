@@ -98,7 +98,7 @@ function Since({ lock: { kind, holder } }: { readonly lock: LockSummary }) {
   if (created === undefined)
     return (
       <small class="line">
-        {verb} at revision {createRevision}, before the history begins
+        {verb} at revision {createRevision}, before the start of the history
       </small>
     );
   return (

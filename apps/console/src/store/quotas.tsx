@@ -94,7 +94,7 @@ export function Quotas() {
       <h1>Quotas</h1>
       <PolledAlert error={error} />
       {value === undefined && error === undefined && <Loading what="quotas" />}
-      {value?.quotas.length === 0 && <p class="empty">No prefix has a quota.</p>}
+      {value?.quotas.length === 0 && <p class="empty">No quotas are set.</p>}
       {value !== undefined && value.quotas.length > 0 && (
         <Records columns={columns} rows={value.quotas} identify={({ prefix }) => prefix} />
       )}

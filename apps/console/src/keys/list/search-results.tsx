@@ -34,7 +34,7 @@ export function SearchResults({ prefix, contains, selected }: ResultsProps) {
           </li>
         ))}
       </ul>
-      {cursor === null && matches.length === 0 && <p class="empty">No name contains this text.</p>}
+      {cursor === null && matches.length === 0 && <p class="empty">No key names contain this text.</p>}
       <p class="list-foot">
         <span class="muted" role="status">
           {count(matches.length)} found among {plural(searched, 'key')}{' '}
