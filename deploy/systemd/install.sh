@@ -30,10 +30,10 @@ as_service() (
 
 check_folder() {
   for file in $required; do
-    [ -f "$1/$file" ] || fail "$1 has no $file; pass one node's folder, such as node1"
+    [ -f "$1/$file" ] || fail "$1 has no $file; pass the folder of one node, such as node1"
   done
   grep -q etc/quorumkv/ "$1/node.yaml" ||
-    fail "$1 was created with --local; run kv init without it"
+    fail "$1 is set up to run from its own folder; rerun kv init without --local"
   [ ! -e "$etc/node.key" ] || cmp -s "$1/node.key" "$etc/node.key" ||
     fail "$etc has another node's key; pass this machine's node folder"
 }

@@ -175,7 +175,7 @@ onLinux('unusable backups, settings or programs start no service', (t) => {
   for (const [target, message] of [
     ['calls/below-a-file', /can't write to/],
     ['home/backups', /the unit hides \/home/],
-    ['100%', /backups.to has a quote/],
+    ['100%', /backups.to must not contain a quote/],
   ] as const) {
     machine.useBackups(join(machine.root, target));
     t.regex(machine.install(1), message);
