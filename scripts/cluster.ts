@@ -64,12 +64,8 @@ async function main(): Promise<void> {
   const program = new Command('npm start --')
     .description('Runs a cluster of nodes in the foreground; Ctrl-C stops it.')
     .argument('[files...]', 'configuration files, one per node', FILES)
-    .option(
-      '--data <dir>',
-      "keep each node's data in <dir>/<node id> instead of its file's raft.dataDir",
-      parsePath,
-    )
-    .option('--fresh', 'remove the data of earlier runs first')
+    .option('--data <dir>', "keep each node's data in <dir>/<node id> instead of raft.dataDir", parsePath)
+    .option('--fresh', 'delete data from earlier runs first')
     .option('--logs', "print the nodes' logs, instead of writing each to <its data directory>.log");
   const warn = (text: string): void => void process.stderr.write(`warning: ${text}\n`);
   warnOfRepeatedOptions(program, warn);
@@ -81,7 +77,10 @@ async function main(): Promise<void> {
   const files = program.args.length === 0 ? FILES : program.args.map((file) => locateConfigFile(file, warn));
   if (program.args.length === 0 && configuresNode(process.env, process.cwd())) {
     if (data !== undefined || fresh === true)
-      throw new Error('--data and --fresh are for nodes with a file; this one keeps its data in KV_DATA_DIR');
+      throw new Error(
+        '--data and --fresh need a configuration file; this node is configured by environment ' +
+          'variables, and keeps its data in KV_DATA_DIR',
+      );
     await runSingleNode();
     return;
   }
@@ -111,7 +110,7 @@ async function main(): Promise<void> {
   const allReady = Promise.all(nodes.map((node) => waitUntilReady(node, nodes)));
   await Promise.race([allExited, allReady.then(() => printOverview(nodes))]);
   await allExited;
-  if (!stopping) throw new Error('every node has ended');
+  if (!stopping) throw new Error('all nodes have exited');
 }
 
 /** Runs one node, which reads its configuration from the environment. */
@@ -168,11 +167,11 @@ async function watchExit(node: RunningNode, nodes: readonly RunningNode[]): Prom
   const command = `${prefix.join('')}npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`;
   if (stopping) console.log(`${id} stopped (${child.state})`);
   else if (log.isRemoved) {
-    console.log(`${id} was removed from the cluster, and has stopped; the others continue`);
+    console.log(`${id} was removed from the cluster and has stopped; the others keep running`);
     const others = nodes.filter((other) => other !== node).map((other) => other.config.advertisedRpcAddr);
     if (others.length > 0) console.log(`To add it again: ${command} --rejoin --join ${others.join(',')}`);
   } else {
-    console.log(styleText('red', `${id} ended unexpectedly: ${child.state}; the others continue`));
+    console.log(styleText('red', `${id} exited unexpectedly: ${child.state}; the others keep running`));
     if (log.file !== undefined) console.log(`Its log is ${shorten(log.file)}.`);
     console.log(`To start it again: ${command}`);
   }
@@ -234,9 +233,9 @@ function printRemedies(nodes: readonly RunningNode[]): void {
 async function whyNotReady({ httpAddr }: Config): Promise<string | undefined> {
   try {
     const answer = await get(httpAddr, '/readyz');
-    return answer.ok ? undefined : `/readyz answers ${answer.status} ${(await answer.text()).trim()}`;
+    return answer.ok ? undefined : `/readyz returned ${answer.status} ${(await answer.text()).trim()}`;
   } catch (error) {
-    return `/readyz does not answer (${error instanceof Error ? error.message : String(error)})`;
+    return `/readyz is not responding (${error instanceof Error ? error.message : String(error)})`;
   }
 }
 
@@ -284,7 +283,7 @@ Ctrl-C stops all of them.
   if (size < 2) return;
   const endpoints = alive.map(({ config }) => localAddress(config.httpAddr)).join(',');
   console.log(styleText('yellow', `These nodes form ${size} different clusters, which share no data.`));
-  console.log(`This prints what their files lack: npx kv --endpoints ${endpoints} status`);
+  console.log(`To see what their configuration files are missing: npx kv --endpoints ${endpoints} status`);
 }
 
 main().then(

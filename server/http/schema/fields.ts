@@ -45,7 +45,7 @@ export function opError(names: string): z.core.$ZodErrorMap {
   return ({ code }) => (code === 'invalid_union' ? `must be ${names}` : 'must be an object');
 }
 
-export const op = <Name extends string>(name: Name) => z.literal(name).describe('What to do');
+export const op = <Name extends string>(name: Name) => z.literal(name).describe('The operation type');
 
 const REVISION = /^[1-9][0-9]{0,18}$/;
 
@@ -86,7 +86,7 @@ export const boundaryField = text((bound) => (bound === '' ? undefined : keyErro
 export const valueField = text((value) =>
   value.isWellFormed() ? undefined : 'must not contain a lone surrogate',
 ).meta({
-  description: 'The value as text, of at most `limits.valueBytes`. Give either this or `valueBase64`',
+  description: 'The value as text, up to `limits.valueBytes`. Set either this or `valueBase64`',
 });
 
 export const base64Field = text((value) =>
@@ -94,7 +94,7 @@ export const base64Field = text((value) =>
   Buffer.from(value, 'base64').toString('base64') === value
     ? undefined
     : 'must be base64 (RFC 4648 §4), with padding',
-).meta({ description: 'The value in base64, for any bytes', contentEncoding: 'base64' });
+).meta({ description: 'The value in base64, for binary data', contentEncoding: 'base64' });
 
 export const revisionField = customField<string>(revisionError)
   .meta({
@@ -175,7 +175,8 @@ export const addressField = text((address) =>
 
 export const sessionField = z.string().meta({
   description:
-    '`<clientId>/<seq>/<lowestPendingSeq>` of a session from `POST /sessions`, so that a repeated write takes effect once',
+    '`<clientId>/<seq>/<lowestPendingSeq>` for a session from `POST /sessions`, so that a ' +
+    'retried write applies only once',
   pattern: '^\\d{1,15}/\\d{1,15}/\\d{1,15}$',
 });
 
@@ -193,7 +194,7 @@ export const consistencyField = z
 export const flagField = text((flag) =>
   /^(?:true|false)?$/i.test(flag) ? undefined : 'must be true or false',
 )
-  .meta({ enum: ['', 'true', 'false'], description: 'Without a value it is true' })
+  .meta({ enum: ['', 'true', 'false'], description: 'True if given without a value' })
   .transform((flag) => flag.toLowerCase() !== 'false');
 
 /**

@@ -30,7 +30,7 @@ const target = {
       .int(PERMITS_ERROR)
       .min(1, PERMITS_ERROR)
       .max(PERMITS_MAX, PERMITS_ERROR)
-      .describe('Makes it a semaphore with this many holders, whose keys are `<key>/permit-1` and so on'),
+      .describe('Makes it a semaphore with this many permits, stored as `<key>/permit-1` and so on'),
   ),
 };
 const VALID_PERMIT_KEYS = [
@@ -40,13 +40,13 @@ const VALID_PERMIT_KEYS = [
 
 export const lockBody = object({
   ...target,
-  ttlMs: ttlField.describe('The milliseconds after which the lock ends, unless it is renewed'),
+  ttlMs: ttlField.describe('Milliseconds until the lock expires, unless renewed'),
   holder: optional(
     z
       .string(HOLDER_ERROR)
       .max(HOLDER_LENGTH_MAX, HOLDER_ERROR)
       .refine((holder) => holder.isWellFormed(), HOLDER_ERROR)
-      .describe('The name under which `GET /locks` shows the client'),
+      .describe("The client's name in `GET /locks`"),
   ),
   wait: optional(booleanField.describe('If the lock is held, join its queue or keep the current position')),
 }).refine(...VALID_PERMIT_KEYS);
@@ -57,9 +57,9 @@ const revision = anyRevision.describe('The revision of this request');
 export const lockAnswer = z.strictObject({
   acquired: z.boolean().describe('Whether the client holds the lock now'),
   revision,
-  key: keyField.describe('If it is acquired: the key of the lock, or of the permit').optional(),
+  key: keyField.describe('If acquired: the key of the lock or permit').optional(),
   token: anyRevision
-    .describe('If it is acquired: the fencing token, larger for every later holder of that key')
+    .describe('If acquired: the fencing token, which increases with each holder of that key')
     .optional(),
   position: uint
     .describe(
@@ -67,7 +67,7 @@ export const lockAnswer = z.strictObject({
     )
     .optional(),
   currentRevision: anyRevision
-    .describe('The revision of the key that another client holds; for a semaphore, of its first permit')
+    .describe("The revision of the key that another client holds; for a semaphore, the first permit's")
     .optional(),
   holdsData: z
     .literal(true)

@@ -37,7 +37,7 @@ export const changeStreamBody = object({
 export const changeStreamAnswer = z.strictObject({
   accepted: z
     .boolean()
-    .describe('False if no watch was added, since the stream is not open on this node, or is full'),
+    .describe('False if no watch was added, because the stream is full or not open on this node'),
   refused: z
     .array(
       z.strictObject({

@@ -86,7 +86,7 @@ test.serial('npm start says that a node was removed, and how to add it again', a
   await launcher.waitUntil('the cluster is up', () => output.includes('Ctrl-C stops'), WAIT_MS);
   t.like(await kv(t, cluster.url('n1'), ['members', 'remove', 'n3']), { code: 0 });
   const [, flags = ''] = await waitFor('advice', () => /again: npx kv-server --config \S+ (.*)/.exec(output));
-  t.regex(output, /^n3 was removed from the cluster, and has stopped/m);
+  t.regex(output, /^n3 was removed from the cluster and has stopped/m);
   t.notRegex(output, /unexpectedly|different clusters/);
   cluster.start('n3', flags.split(' '));
   await cluster.ready(['n3']);

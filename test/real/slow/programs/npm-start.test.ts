@@ -54,7 +54,7 @@ test('a node that exits: its cause, and the command to start it again', async (t
   t.is(logged.status, 1);
   t.regex(
     logged.stdout,
-    /^n1 \| kv-server: .*data.n1.*\nn1 ended unexpectedly: exit code 2.*\nIts log is \S+n1\.log/m,
+    /^n1 \| kv-server: .*data.n1.*\nn1 exited unexpectedly: exit code 2.*\nIts log is \S+n1\.log/m,
   );
   t.notRegex(logged.stdout, /INFO|FATAL/);
 });
