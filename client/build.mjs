@@ -41,6 +41,13 @@ try {
 } catch (error) {
   process.exit(error.status ?? 1);
 }
+// `quorumkv` and `quorumkv-client` each ship these declarations. TypeScript compares classes with
+// `#private` by their file, so it would refuse a simulated client as the other package's client.
+for (const name of readdirSync(path.join(DIST, 'types'), { recursive: true })) {
+  const file = path.join(DIST, 'types', name);
+  const text = name.endsWith('.d.ts') ? readFileSync(file, 'utf8') : '';
+  if (text.includes('#private;')) writeFileSync(file, text.replaceAll(/^ *#private;\r?\n/gm, ''));
+}
 // CommonJS has no `import.meta`.
 const sender = path.join(DIST, 'cjs/client/transport/send.js');
 writeFileSync(

@@ -102,6 +102,7 @@ export const RELEASE = [
   ...within('slow/startup', ['copies', 'separate-clusters', 'requested-recovery', 'slow-dns', 'stale-names']),
   ...within('slow/backups', ['takeover', 'surroundings', 'clock', 'dates', 'lost-cluster', 'auto-restore']),
   ...within('slow', ['cli/reclaim', 'programs/scheduler', 'programs/testing-package', 'failover/import']),
+  ...within('slow/programs', ['both-packages']),
   ...within('slow/isolated', ['embedded-exit', 's3-credentials']),
   ...within('sweeps', ['seeds', 'regions', 'history', 'replacement', 'total-losses', 'counts']),
   ...['jobs/handlers', 'jobs/orders', 'bullmq/full-quota', 'bullmq/restore'],

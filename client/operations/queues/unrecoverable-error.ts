@@ -8,6 +8,12 @@ export class UnrecoverableError extends Error {
   static {
     Reflect.defineProperty(this.prototype, BRAND, { value: true });
   }
+
+  /** Accepts errors of other copies of this package: `quorumkv/testing`, for example, has one. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+    return this === UnrecoverableError && value instanceof Error && BRAND in value;
+  }
 }
 
 /** The class of an earlier release, and that of BullMQ, have only the name. */
