@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { transformSync } from 'esbuild';
 import type { CallTrace } from 'quorumkv-client';
 import { gatewayFor } from '../apps/gateway/fake-node.js';
 import { blocksOf } from '../docs/blocks.js';
@@ -49,7 +50,7 @@ test.serial(
     const recipe = blocksOf(readFileSync('client/RULES.md', 'utf8')).find(({ text }) =>
       text.includes('@opentelemetry/api'),
     );
-    const program = `${recipe!.text}
+    const program = `${transformSync(recipe!.text, { loader: 'ts' }).code}
     import * as sdk from '@opentelemetry/sdk-trace-node';
     import { KVClient } from 'quorumkv-client';
     const exporter = new sdk.InMemorySpanExporter();
