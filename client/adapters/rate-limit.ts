@@ -10,7 +10,10 @@ import { toExpiryDate } from './to-expiry-date.js';
 const PREFIX_DEFAULT = 'rate-limits/';
 /** Precedes the client's key, which may be empty. */
 const HITS = 'hits/';
-/** A window that is too long by more than this shows that the application's clock is ahead. */
+/**
+ * A window that is too long by more than this is shortened. Either the application's clock is
+ * ahead, or the counter was started with an earlier, longer `windowMs`.
+ */
 const SKEW_MS_MAX = 1000;
 
 export interface RateLimitStoreOptions {
@@ -71,7 +74,7 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
       // A wrong clock of the application must neither lift the limit nor lock a client out.
       if (value === 1 && ttlMs === 0)
         return toHits(await counters.incrementEntry(HITS + key, 1, { ttlMs: windowMs }));
-      if (value > 1 || ttlMs <= windowMs + SKEW_MS_MAX) return toHits(entry);
+      if (ttlMs <= windowMs + SKEW_MS_MAX) return toHits(entry);
       await counters.expire(HITS + key, windowMs);
       return toHits({ value, ttlMs: windowMs });
     },

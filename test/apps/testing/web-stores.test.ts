@@ -80,3 +80,15 @@ for (const skewMs of [-3_600_000, 3_600_000])
       await pass(1);
     }
   });
+
+test.serial('a shorter window applies to a client that was counted in the longer one', async (t) => {
+  const { kv, run, pass } = await startWorld(t);
+  const [hourly, perSecond] = [rateLimitStore(kv), rateLimitStore(kv)];
+  hourly.init({ windowMs: 3_600_000 });
+  perSecond.init({ windowMs: 1000 });
+  await run(() => hourly.increment('a'));
+  const { resetTime } = await run(() => perSecond.increment('a'));
+  t.true(resetTime!.getTime() <= Date.now() + 1000);
+  await pass(1);
+  t.like(await run(() => perSecond.increment('a')), { totalHits: 1 });
+});
