@@ -6,14 +6,16 @@ import { type Failure, isCertificateFailure } from '../transport/failure.js';
 import type { NodePool, NodeReport } from '../transport/nodes.js';
 
 const OUTAGE_CODES: ReadonlySet<string> = new Set(['timeout', 'unavailable', 'no-leader', 'no-quorum']);
+const LOOPBACK_HOST = /(?<=\/\/)(127\.0\.0\.1|\[::1\])(?![\w.])/g;
 
 /**
- * Returns the failure with a fuller message. Its code and outcome stay the same.
+ * Returns the failure with a fuller message: the cause, then one entry for each other member. Its
+ * code and outcome stay the same.
  *
  * @param needsMajority whether a node that is up could have failed the call for lack of a majority
  */
 export function describeOutage(failure: Failure, pool: NodePool, needsMajority: boolean): Failure {
-  const nodes = pool.report();
+  const nodes = mergeAliases(pool.report());
   if (
     !OUTAGE_CODES.has(failure.code) ||
     nodes.length < 2 ||
@@ -24,12 +26,40 @@ export function describeOutage(failure: Failure, pool: NodePool, needsMajority: 
   const certificate = nodes.find((node) => node.isEndpoint && isCertificateFailure(node.failure))?.failure;
   const isFromNode = failure.requestId !== undefined;
   const first = isFromNode ? failure : (certificate ?? failure);
-  const messages = new Set([first.message, failure.message, ...nodes.map(describeNode)]);
+  // If the call's deadline cut its last attempt short, that node's connection error says more.
+  const isCovered = (node: NodeReport): boolean =>
+    [first, failure].some(
+      ({ message, cause }) =>
+        mentions(message, node.origin) && (cause !== undefined || node.failure?.cause === undefined),
+    );
+  const entries = nodes.filter((node) => !isCovered(node)).map(describeNode);
+  const messages = new Set([first.message, failure.message, ...entries]);
   const summary =
     needsMajority && certificate === undefined && suggestsLostMajority(nodes)
       ? 'a majority of the nodes is unreachable: '
       : '';
   return { ...failure, message: summary + [...messages].join('; '), cause: first.cause };
+}
+
+/** A member is often known twice: as the endpoint `localhost:8080`, and as `127.0.0.1:8080`. */
+function mergeAliases(nodes: readonly NodeReport[]): NodeReport[] {
+  const members = new Map<string, NodeReport>();
+  for (const node of nodes) {
+    const name = normalizeLoopback(node.origin);
+    const known = members.get(name) ?? node;
+    const hasResponded = known.hasResponded || node.hasResponded;
+    members.set(name, { ...known, hasResponded, failure: known.failure ?? node.failure });
+  }
+  return [...members.values()];
+}
+
+function normalizeLoopback(text: string): string {
+  return text.replaceAll(LOOPBACK_HOST, 'localhost');
+}
+
+function mentions(message: string, origin: string): boolean {
+  const words = normalizeLoopback(message).split(/[:;,)]*(?:\s|$)/);
+  return words.includes(normalizeLoopback(origin));
 }
 
 function describeNode({ origin, failure, hasResponded }: NodeReport): string {

@@ -213,10 +213,13 @@ function parseObject(body: Uint8Array): ResponseBody | undefined {
 
 /**
  * The reason in one line. A failure on several addresses of a host is an AggregateError, which has
- * no message of its own.
+ * no message of its own. Its addresses are left out, to keep the reason short.
  */
 function reasonOf(cause: unknown): string {
-  if (cause instanceof AggregateError) return cause.errors.map(reasonOf).join(', ');
+  if (cause instanceof AggregateError) {
+    const reasons = cause.errors.map((error) => reasonOf(error).replace(/^(connect E[A-Z]+) .*/, '$1'));
+    return [...new Set(reasons)].join(', ');
+  }
   if (!(cause instanceof Error)) return String(cause);
   const { code } = cause as { readonly code?: string };
   if (code === 'EPROTO' && cause.message.includes('wrong version number'))

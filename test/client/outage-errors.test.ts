@@ -2,7 +2,10 @@
 
 import test from 'ava';
 import { originOf } from '../../apps/testing/http/transport.js';
+import { KVClient } from '../../client/client.js';
 import { KVError } from '../../client/errors.js';
+import { createContext, Namespace } from '../../client/namespace.js';
+import { settingsOf } from '../../client/settings.js';
 import { startFaultyNetwork } from './faulty-network.js';
 
 test('without a majority, the error says so, names every node, and is retryable', async (t) => {
@@ -38,4 +41,25 @@ test('a bad certificate comes first in the error, whichever endpoint was tried l
       t.is(error.cause, expired);
     }
   }
+});
+
+test('a member that is known as localhost and by its IP address has one short entry', async (t) => {
+  const ports = [8080, 8090, 8100];
+  const { network } = await startFaultyNetwork();
+  const refuse = (address: string) =>
+    Object.assign(new Error(`connect ECONNREFUSED ${address}`), { code: 'ECONNREFUSED' });
+  for (const port of ports) {
+    const both = new AggregateError([refuse(`::1:${port}`), refuse(`127.0.0.1:${port}`)]);
+    network.connectErrors.set(`http://localhost:${port}`, both);
+    network.connectErrors.set(`http://127.0.0.1:${port}`, refuse(`127.0.0.1:${port}`));
+  }
+  const settings = settingsOf<string>({ endpoints: ports.map((port) => `localhost:${port}`) });
+  const context = createContext(settings, network.platform);
+  const kv = new KVClient(new Namespace(settings, context));
+  const members = ports.map((port) => `127.0.0.1:${port}`);
+  context.nodes.setMembers(members, 1);
+  const { message } = await t.throwsAsync(network.run(kv.get('k')), { code: 'unavailable' });
+  t.regex(message, /^cannot connect to \S+: connect ECONNREFUSED/);
+  for (const port of ports) t.is(message.match(new RegExp(`//[\\w.]+:${port}`, 'g'))?.length, 1, message);
+  t.true(message.length < 300, message);
 });
