@@ -16,6 +16,8 @@ export interface RegisteredCall {
   /** Later calls have higher numbers. */
   number: number;
   deadlineMs: number;
+  /** The call's time limit, before any extension. */
+  readonly timeoutMs: number;
   /** True if the call uses the client's default timeout, and is still queued in the client. */
   readonly isExtensible: boolean;
   /**
@@ -75,8 +77,8 @@ export class CallRegistry {
    * pause, or during a loop that makes a burst of calls, and either may take seconds.
    */
   readonly #startLimits = (): void => {
-    const deadlineMs = Math.max(this.#clock.nowMs(), this.#answeredMs) + this.timeoutMs;
-    for (const call of this.#new.splice(0)) if (call.isExtensible) call.deadlineMs = deadlineMs;
+    const startMs = Math.max(this.#clock.nowMs(), this.#answeredMs);
+    for (const call of this.#new.splice(0)) if (call.isExtensible) call.deadlineMs = startMs + call.timeoutMs;
   };
 
   delete(call: RegisteredCall): void {

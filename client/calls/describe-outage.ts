@@ -41,6 +41,13 @@ export function describeOutage(failure: Failure, pool: NodePool, needsMajority: 
   return { ...failure, message: summary + [...messages].join('; '), cause: first.cause };
 }
 
+/** Whether the message covers this failure. A connection error may appear under an alias. */
+export function isReported(failure: Failure, message: string): boolean {
+  const shorten = (text: string): string =>
+    normalizeLoopback(text).replaceAll(/(connect E[A-Z]+) [^\s;,]+/g, '$1');
+  return shorten(message).includes(shorten(failure.message));
+}
+
 /** A member is often known twice: as the endpoint `localhost:8080`, and as `127.0.0.1:8080`. */
 function mergeAliases(nodes: readonly NodeReport[]): NodeReport[] {
   const members = new Map<string, NodeReport>();

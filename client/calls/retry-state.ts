@@ -6,7 +6,7 @@ import type { Channel } from './attempt.js';
 import type { NodeRequest } from '../transport/nodes.js';
 import { type Failure, isThrottle } from '../transport/failure.js';
 import { isFailedCondition } from '../transport/response.js';
-import { describeOutage } from './describe-outage.js';
+import { describeOutage, isReported } from './describe-outage.js';
 import type { FailedAttempt, Operation } from './operation.js';
 import type { Session } from './sequence-number.js';
 import { calculatePauseMs } from './throttle.js';
@@ -239,7 +239,7 @@ export class RetryState {
     const message =
       reported.message +
       tries +
-      (other === undefined || reported.message.includes(other.message) ? '' : link + other.message) +
+      (other === undefined || isReported(other, reported.message) ? '' : link + other.message) +
       this.#explainSilence(reported, other) +
       outcomeNote(outcome);
     return createError({ ...reported, outcome, message, key, cause: reported.cause ?? lastRefusal?.cause });

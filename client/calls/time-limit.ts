@@ -6,7 +6,7 @@
 
 import { TIMER_MS_MAX } from '../../api/limits.js';
 import type { Clock } from '../clock.js';
-import type { CallOptions } from '../options.js';
+import type { AbortSignalLike, CallOptions } from '../options.js';
 import { ATTEMPT_MIN_MS } from './call.js';
 import type { CallRegistry } from './call-registry.js';
 
@@ -16,6 +16,13 @@ import type { CallRegistry } from './call-registry.js';
  */
 const CALL_SHARE_MAX = 0.05;
 
+/** An internal option of a call: how much of the default timeout it has used before it was made. */
+export const WAITED_MS = Symbol('waitedMs');
+
+export interface InternalCallOptions extends CallOptions {
+  readonly [WAITED_MS]?: number | undefined;
+}
+
 export class TimeLimit {
   readonly isDefault: boolean;
   readonly #clock: Clock;
@@ -24,6 +31,7 @@ export class TimeLimit {
   readonly #endMs: number;
   readonly #callMsMax: number;
   #skippedMs = 0;
+  #waitedMs = 0;
 
   constructor({ clock, calls }: { clock: Clock; calls: CallRegistry }, ms: number, isDefault: boolean) {
     this.isDefault = isDefault;
@@ -49,6 +57,21 @@ export class TimeLimit {
   /** The option `timeoutMs` of the next call. */
   callTimeoutMs(): CallOptions['timeoutMs'] {
     return this.isDefault ? undefined : Math.max(ATTEMPT_MIN_MS, this.leftMs());
+  }
+
+  /**
+   * Records that the method has waited behind other calls, which got no response in that time. Its
+   * next call gets that much less, or an outage would cost two timeouts in a row.
+   */
+  recordIdleWait(ms: number): void {
+    this.#waitedMs = Math.max(0, ms);
+  }
+
+  /** The options of the next call. */
+  takeCallOptions(signal: AbortSignalLike | undefined): InternalCallOptions {
+    const waitedMs = this.isDefault ? this.#waitedMs : 0;
+    this.#waitedMs = 0;
+    return { signal, timeoutMs: this.callTimeoutMs(), [WAITED_MS]: waitedMs };
   }
 
   /** Adds time to a default limit, by turning `nowMs` back. A caller's own limit is unchanged. */

@@ -5,7 +5,6 @@
  */
 
 import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
-import { TimeLimit } from '../calls/time-limit.js';
 import { ConflictError, createError, KVError, messageOf } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
@@ -30,6 +29,7 @@ export async function getAndDelete<V>(
   try {
     await slot.begin();
     bytes = await takeInSlot(namespace.pinned(), slot, key, options);
+    slot.recordAnswer();
   } finally {
     slot.end();
   }
@@ -48,10 +48,10 @@ async function takeInSlot(
   key: string,
   { signal }: CallOptions,
 ): Promise<Uint8Array | undefined> {
-  const { clock, context, settings } = namespace;
+  const { settings } = namespace;
   const sending = settings.autoPipeline ? 'in-slot' : 'at-once';
-  const limit = new TimeLimit(context, slot.deadlineMs - clock.nowMs(), slot.isExtensible);
-  const limits = () => ({ signal, timeoutMs: limit.callTimeoutMs() });
+  const limit = slot.startTimeLimit();
+  const limits = () => limit.takeCallOptions(signal);
   const read = (body: ResponseBody) =>
     isFound(body) ? { bytes: bytesOf(body), ifRevision: stringField(body, 'revision') } : undefined;
   for (;;) {

@@ -2,7 +2,6 @@
 
 import type { Operation } from '../calls/operation.js';
 import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
-import { TimeLimit } from '../calls/time-limit.js';
 import { codecs } from '../codec.js';
 import { createError, invalidArgument, type KVError } from '../errors.js';
 import type { HistoryPage, RevertOptions, RevertResult } from '../history-types.js';
@@ -25,16 +24,17 @@ export async function revert<V>(
   checkOptions('revert', options);
   const { to, signal } = options;
   checkRevision(to, 'to');
-  const { clock, context } = namespace;
+  const { context } = namespace;
   const slot = new KeyOrderSlot(context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
   try {
     await slot.begin();
     // The value that is replaced may be one that the codec refuses.
     const raw = namespace.withCodec(codecs.bytes).pinned();
-    const limit = new TimeLimit(context, slot.deadlineMs - clock.nowMs(), slot.isExtensible);
-    const call: Call = (operation) =>
-      limit.count(raw.call(operation, { signal, timeoutMs: limit.callTimeoutMs() }));
-    return await revertInSlot(raw, call, key, to);
+    const limit = slot.startTimeLimit();
+    const call: Call = (operation) => limit.count(raw.call(operation, limit.takeCallOptions(signal)));
+    const result = await revertInSlot(raw, call, key, to);
+    slot.recordAnswer();
+    return result;
   } finally {
     slot.end();
   }

@@ -3,7 +3,6 @@
 import { backoffMs } from '../calls/retry-state.js';
 import type { Operation } from '../calls/operation.js';
 import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
-import { TimeLimit } from '../calls/time-limit.js';
 import { ConflictError, createError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { UpdateOptions } from '../options.js';
@@ -43,9 +42,9 @@ async function updateInSlot<V, R extends V | undefined>(
   const { clock, context, settings } = namespace;
   const sending = settings.autoPipeline ? 'in-slot' : 'at-once';
   const { signal, ttlMs, expiresAt, keepTtl = (ttlMs ?? expiresAt) === undefined } = options;
-  const limit = new TimeLimit(context, slot.deadlineMs - clock.nowMs(), slot.isExtensible);
+  const limit = slot.startTimeLimit();
   const call = <T>(operation: Operation<T>) =>
-    limit.count(namespace.call(operation, { signal, timeoutMs: limit.callTimeoutMs() }));
+    limit.count(namespace.call(operation, limit.takeCallOptions(signal)));
   for (let attempts = 1; ; attempts += 1) {
     const startMs = limit.nowMs();
     const read = getOperation(
@@ -66,6 +65,7 @@ async function updateInSlot<V, R extends V | undefined>(
         await call(setOperation(writer, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending));
       else if (entry !== undefined)
         await call(deleteOperation(namespace, key, { ifRevision: entry.revision }, sending));
+      slot.recordAnswer();
       return value;
     } catch (error) {
       if (!(error instanceof ConflictError)) throw error;

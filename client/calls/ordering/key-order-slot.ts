@@ -5,6 +5,7 @@ import { onAbort } from '../../transport/signals.js';
 import { admit } from '../call.js';
 import type { CallLimits, ClientContext } from '../context.js';
 import { stopError } from '../stop-error.js';
+import { TimeLimit } from '../time-limit.js';
 import type { RegisteredCall } from '../call-registry.js';
 import { type PlaceOwner, CallOrder, Place } from './call-order.js';
 
@@ -31,6 +32,10 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
     this.#place = new Place(context.orders.current, this, [{ access: 'write', key }]);
   }
 
+  get timeoutMs(): number {
+    return this.#limits.timeoutMs;
+  }
+
   /** Resolves when the earlier calls on the key have ended. Rejects with a `KVError`. */
   async begin(): Promise<void> {
     const { signal } = this.#limits;
@@ -43,6 +48,14 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
     // From now on, its requests count as the pending calls.
     this.#context.calls.delete(this);
     if (error !== undefined) throw error;
+  }
+
+  /** Call this after `begin`. A default limit has been extended by each response to earlier calls. */
+  startTimeLimit(): TimeLimit {
+    const leftMs = this.deadlineMs - this.#context.clock.nowMs();
+    const limit = new TimeLimit(this.#context, leftMs, this.isExtensible);
+    if (this.#endWait !== undefined) limit.recordIdleWait(this.#limits.timeoutMs - leftMs);
+    return limit;
   }
 
   /**

@@ -8,31 +8,67 @@ import type { ClientContext } from '../../calls/context.js';
 interface Turns {
   /** The end of the last turn that was asked for on each key. */
   readonly last: Map<string, Promise<unknown>>;
-  successes: number;
+  /** When a transaction last succeeded in a turn. */
+  succeededMs: number;
+  pendingRequests: number;
+  /** Since when the transactions have been sending requests without getting any response. */
+  silentSinceMs: number | undefined;
 }
 
 const turnsOfClients = new WeakMap<ClientContext, Turns>();
 
 /** The place of one transaction. */
 export class RetryTicket {
+  readonly #calls: ClientContext['calls'];
   readonly #turns: Turns;
   readonly #last: Map<string, Promise<unknown>>;
   #keys: ReadonlySet<string> = new Set();
   #end: () => void = () => undefined;
 
   constructor(context: ClientContext) {
-    this.#turns = turnsOfClients.get(context) ?? { last: new Map(), successes: 0 };
+    this.#calls = context.calls;
+    this.#turns = turnsOfClients.get(context) ?? {
+      last: new Map(),
+      succeededMs: -Infinity,
+      pendingRequests: 0,
+      silentSinceMs: undefined,
+    };
     this.#last = this.#turns.last;
     turnsOfClients.set(context, this.#turns);
   }
 
-  /** How many transactions of the client have succeeded in a turn. */
-  get successes(): number {
-    return this.#turns.successes;
+  /** The clock of this class. It pauses while the client is rate limited. */
+  nowMs(): number {
+    return this.#calls.unthrottledNowMs();
+  }
+
+  /** When a transaction of the client last succeeded in a turn. */
+  get succeededMs(): number {
+    return this.#turns.succeededMs;
+  }
+
+  /** How long the client's transactions have been waiting for any response. */
+  get silentMs(): number {
+    const { silentSinceMs } = this.#turns;
+    return silentSinceMs === undefined ? 0 : this.nowMs() - silentSinceMs;
+  }
+
+  /** Awaits a request of this transaction, so that `silentMs` covers it. */
+  async track<T>(request: Promise<T>): Promise<T> {
+    const turns = this.#turns;
+    turns.silentSinceMs ??= this.nowMs();
+    turns.pendingRequests += 1;
+    try {
+      const response = await request;
+      turns.silentSinceMs = turns.pendingRequests > 1 ? this.nowMs() : undefined;
+      return response;
+    } finally {
+      turns.pendingRequests -= 1;
+    }
   }
 
   recordSuccess(): void {
-    if (this.#keys.size > 0) this.#turns.successes += 1;
+    if (this.#keys.size > 0) this.#turns.succeededMs = this.nowMs();
   }
 
   has(key: string): boolean {

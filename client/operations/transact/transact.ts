@@ -4,6 +4,7 @@
  */
 
 import { ATTEMPT_MIN_MS } from '../../calls/call.js';
+import { describeOutage } from '../../calls/describe-outage.js';
 import { stopError } from '../../calls/stop-error.js';
 import { TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
@@ -12,6 +13,7 @@ import { createError, type KVError } from '../../errors.js';
 import { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { checkDuration, checkFunction, checkOptions } from '../../settings.js';
+import type { NodePool } from '../../transport/nodes.js';
 import { linkedController, sleep, withTimeout } from '../../transport/signals.js';
 import type { CommitResult } from '../../types.js';
 import type { SendCommit } from '../transaction.js';
@@ -37,7 +39,7 @@ export async function transact<V, R>(
   const timeoutMs = checkDuration('timeoutMs', options.timeoutMs, settings.timeoutMs);
   const limit = new TimeLimit(context, timeoutMs, options.timeoutMs === undefined);
   const limits = (): CallOptions => {
-    if (limit.leftMs() >= ATTEMPT_MIN_MS) return { signal, timeoutMs: limit.callTimeoutMs() };
+    if (limit.leftMs() >= ATTEMPT_MIN_MS) return limit.takeCallOptions(signal);
     const message = 'the function of the transaction has used up its time limit; give it a longer timeoutMs';
     throw createError({ code: 'timeout', message, retryable: true });
   };
@@ -55,7 +57,7 @@ export async function transact<V, R>(
     // A newcomer that overtook those who wait for their turn could starve them.
     const failed = run.updatedKeys.filter((key) => ticket.isTakenByOther(key));
     if (failed.length > 0) return { failed };
-    const commit = await limit.count(run.commit(limits()));
+    const commit = await limit.count(ticket.track(run.commit(limits())));
     return commit.ok ? { result: outcome.value } : commit;
   };
   const checkStopped = (): void => {
@@ -67,7 +69,7 @@ export async function transact<V, R>(
     for (let runs = 1, likelyKeys: string[] = []; ; runs += 1) {
       const startMs = limit.nowMs();
       // Without a conflict, only the function uses up the time: a node may delay each of its reads.
-      const send: SendRead = (read) => limit.count(read(limits()), runs === 1 ? 0 : undefined);
+      const send: SendRead = (read) => limit.count(ticket.track(read(limits())), runs === 1 ? 0 : undefined);
       const snapshot = new Snapshot(root, send, likelyKeys);
       const outcome = await attempt(snapshot);
       if ('result' in outcome) {
@@ -83,10 +85,16 @@ export async function transact<V, R>(
       const ready = outcome.failed.every((key) => ticket.has(key))
         ? sleep(clock, Math.min(context.platform.random() * runMs, limit.leftMs() - neededMs), stop.signal)
         : waitForTurn(clock, ticket, outcome.failed, limit, neededMs, stop.signal);
+      const waitStartMs = ticket.nowMs();
       const isReady = (await ready) !== false;
       stop.abort();
       checkStopped();
-      if (!isReady || limit.leftMs() - neededMs < 1) throw createConflictError(outcome.failed, runs);
+      const silentMs = Math.min(ticket.silentMs, ticket.nowMs() - waitStartMs);
+      limit.recordIdleWait(silentMs);
+      if (isReady && limit.leftMs() - neededMs >= 1) continue;
+      // The conflict is not the cause if much of the time went into waiting for the cluster.
+      if (silentMs > Math.max(neededMs, timeoutMs / 4)) throw createOutageError(context.nodes, silentMs);
+      throw createConflictError(outcome.failed, runs);
     }
   } finally {
     ticket.end();
@@ -95,7 +103,7 @@ export async function transact<V, R>(
 
 /**
  * Resolves with false if no more than `neededMs` are left before the turn comes. As in a burst of
- * calls, a default limit stands still while the transactions ahead of this one succeed.
+ * calls, a default limit is extended up to the last success of the transactions ahead.
  */
 async function waitForTurn(
   clock: Clock,
@@ -106,13 +114,19 @@ async function waitForTurn(
   stop: AbortSignal,
 ): Promise<boolean> {
   const turn = ticket.extend(keys);
+  let extendedToMs = ticket.nowMs();
   while (!stop.aborted && limit.leftMs() - neededMs >= 1) {
-    const [startMs, successes] = [limit.nowMs(), ticket.successes];
     const { settled } = await withTimeout(clock, turn, limit.leftMs() - neededMs, stop);
-    if (ticket.successes > successes) limit.extend(limit.nowMs() - startMs);
+    limit.extend(Math.max(0, ticket.succeededMs - extendedToMs));
+    extendedToMs = Math.max(extendedToMs, ticket.succeededMs);
     if (settled) return true;
   }
   return false;
+}
+
+function createOutageError(nodes: NodePool, silentMs: number): KVError {
+  const message = `the transaction timed out behind earlier ones, which got no response for ${Math.round(silentMs)} ms`;
+  return createError(describeOutage({ code: 'timeout', message, retryable: true }, nodes, true));
 }
 
 function createConflictError([key]: readonly string[], runs: number): KVError {
