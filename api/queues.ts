@@ -143,7 +143,7 @@ export function scheduleNameError(name: string): string | undefined {
 const CONTROL_CHARACTER = /[\u0000-\u001f\u007f-\u009f]/;
 
 function textError(text: string, lengthMax: number): string | undefined {
-  if (text.length === 0 || text.length > lengthMax) return `must have 1 to ${lengthMax} characters`;
+  if (text.length === 0 || text.length > lengthMax) return `must be 1 to ${lengthMax} characters long`;
   if (CONTROL_CHARACTER.test(text)) return 'must not contain control characters';
   return text.isWellFormed() ? undefined : 'must not contain a lone surrogate';
 }

@@ -56,9 +56,9 @@ const DURATION: Quantity = {
   }),
   hasParts: true,
   explainAmbiguity(unit) {
-    if (unit === 'M') return 'could be minutes or months; write min, or days such as "90d"';
+    if (unit === 'M') return 'could mean minutes or months; use min for minutes, or days such as "90d"';
     return /^mo(?:s|ns?|nths?)?$/i.test(unit)
-      ? 'has months, whose lengths differ; write days such as "90d"'
+      ? 'uses months, which vary in length; use days, such as "90d"'
       : undefined;
   },
   format: formatDurationMs,
@@ -86,7 +86,7 @@ const SIZE: Quantity = {
     // Kubernetes means the first, and Docker the second.
     const letter = unit.toUpperCase();
     return /^[KMGT]$/.test(letter)
-      ? `could be in powers of 1,000 or of 1,024; write ${letter}B or ${letter}iB`
+      ? `could mean powers of 1,000 or of 1,024; use ${letter}B or ${letter}iB`
       : undefined;
   },
   format: formatSizeBytes,
@@ -103,14 +103,14 @@ const ISO_DURATION = /^P((?:[\d.]+[YWD])*)(?:T((?:[\d.]+[HMS])+))?$/;
  */
 export function explainSeparator(text: string): string | undefined {
   return /\d,\d|^[1-9]\d{0,2}(?:\.\d{3})+$|(?<![\d.])[1-9]\d{0,2}\.000(?!\d)/.test(text.trim())
-    ? 'could have a fraction or thousands; write 1.5 for a fraction, and 10000 without a separator'
+    ? 'has an ambiguous separator; write decimals like 1.5, and thousands like 10000'
     : undefined;
 }
 
 function read(value: unknown, quantity: Quantity, { min, max }: Range): Amount {
   const { noun, smallest, factors, format } = quantity;
   const refuse = (problem: string): Amount => ({ ok: false, problem });
-  const usage = `write a number and a unit, such as ${quantity.examples}`;
+  const usage = `use a number and a unit, such as ${quantity.examples}`;
   const given = typeof value === 'number' ? `${value}${quantity.unit}` : value;
   const text = typeof given === 'string' && given.length <= TEXT_LENGTH_MAX ? given.trim() : '';
   const separator = explainSeparator(text);
@@ -134,7 +134,8 @@ function read(value: unknown, quantity: Quantity, { min, max }: Range): Amount {
   }
   if (scaled % scale !== 0n) return refuse(`is not a whole number of ${smallest}; round it`);
   const amount = Number((text === unsigned ? scaled : -scaled) / scale);
-  if (amount < min || amount > max) return refuse(`is out of range; give ${format(min)} to ${format(max)}`);
+  if (amount < min || amount > max)
+    return refuse(`is out of range; use a value from ${format(min)} to ${format(max)}`);
   return { ok: true, value: amount };
 }
 

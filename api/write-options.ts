@@ -66,14 +66,14 @@ export const WRITE_OPTIONS = {
         'Keep the expiry and the lease of the key; ttlMs, expiresAt and lease then apply only if it has none',
     },
     ifRevision,
-    ifAbsent: { kind: 'flag', feature: 'base', description: 'Only if there is no such key' },
+    ifAbsent: { kind: 'flag', feature: 'base', description: 'Only if the key does not exist' },
     ifExists,
     expiresAt,
   },
   delete: { ifRevision, ifExists },
   increment: {
-    min: { kind: 'integer', feature: 'increment', description: 'The lowest result that is allowed' },
-    max: { kind: 'integer', feature: 'increment', description: 'The highest result that is allowed' },
+    min: { kind: 'integer', feature: 'increment', description: 'The minimum allowed result' },
+    max: { kind: 'integer', feature: 'increment', description: 'The maximum allowed result' },
     ttlMs: {
       kind: 'ttl',
       feature: 'increment',

@@ -97,7 +97,7 @@ const refuseCollection: OnLoss = (message, isCollection) => {
 /** Refuses a `Set` and a `Map`. Of other losses it only warns, since programs may not mind them. */
 export const reportLoss: OnLoss = (message, isCollection) => {
   refuseCollection(message, isCollection);
-  warnOnce(`a value is incomplete: ${message}`);
+  warnOnce(`part of a value will be lost: ${message}`);
 };
 
 function stringifyQuietly(value: unknown): string {
@@ -119,7 +119,7 @@ function suggestCodec(value: unknown): string {
   if (!['string', 'number', 'boolean', 'object'].includes(typeof value)) return '';
   const other = typeof value === 'string' ? 'string' : 'json()';
   const codec = value instanceof Uint8Array ? 'bytes' : other;
-  return `; use new KVClient(endpoints, { codec: codecs.${codec} }), or give that option to kv.namespace or kv.queue`;
+  return `; use new KVClient(endpoints, { codec: codecs.${codec} }), or pass that option to kv.namespace or kv.queue`;
 }
 
 function nameOfType(value: unknown): string {

@@ -63,7 +63,7 @@ export function optionsOf<O extends { endpoints: Endpoints }>(
   if (!isEndpoints(argument) || (rest !== undefined && !isOptionsWithoutEndpoints(rest)))
     throw invalidArgument(
       'options',
-      'the options must be one object with endpoints, or an object without them after the endpoints',
+      'pass either one options object that includes endpoints, or the endpoints followed by an options object without them',
     );
   return { ...rest, endpoints: argument } as O;
 }
@@ -246,7 +246,7 @@ function checkConnect({
   tls,
 }: Pick<KVClientOptions, 'connect' | 'tls'>): KVClientOptions['connect'] {
   if (connect === undefined || (typeof connect === 'function' && tls === undefined)) return connect;
-  throw invalidArgument('connect', 'connect must be a function that returns a stream, and excludes tls');
+  throw invalidArgument('connect', 'connect must be a function that returns a stream, and can\'t be combined with tls');
 }
 
 function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
@@ -254,7 +254,7 @@ function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
   checkKnownOptions(tls, TLS_OPTIONS, 'tls.');
   if ((tls.cert === undefined) !== (tls.key === undefined)) {
     const [given, missing] = tls.cert === undefined ? ['tls.key', 'tls.cert'] : ['tls.cert', 'tls.key'];
-    throw invalidArgument(given, `${given} needs ${missing}; give both, or none`);
+    throw invalidArgument(given, `${given} needs ${missing}; set both or neither`);
   }
   // The error of Node.js would quote it.
   if (tls.key !== undefined && typeof (tls.passphrase ?? '') !== 'string')
@@ -278,10 +278,10 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
     // All of them, since a password may contain a comma.
     const hidden = hideSecrets(endpoints.map(describeEndpoint).join(','));
     if (hidden.includes(HIDDEN))
-      throw invalid(`have no credentials or query, unlike "${hidden}"; give a token as auth.token`);
+      throw invalid(`not contain credentials or a query, but got "${hidden}"; pass a token as auth.token`);
     const text = describeEndpoint(endpoint);
     // Here it is unclear which part is the secret, as in `token@host`.
-    if (/[@?]|%40/.test(text)) throw invalid('have no credentials or query; give a token as auth.token');
+    if (/[@?]|%40/.test(text)) throw invalid('not contain credentials or a query; pass a token as auth.token');
     const shown = typeof endpoint === 'string' ? JSON.stringify(text) : text;
     const cause = hasBrokenScheme(text) ? ', whose scheme is wrong' : '';
     throw invalid(`be strings of the form ${form}, not ${shown}${cause}`);
@@ -300,7 +300,7 @@ export function checkCodec(codec: { readonly encode: unknown; readonly decode: u
   if (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function') {
     throw invalidArgument(
       'codec',
-      'codec must have the functions encode and decode; codecs.json is a function that returns a codec',
+      'codec must have encode and decode functions; if you passed codecs.json, call it: codecs.json()',
     );
   }
 }
@@ -310,7 +310,7 @@ export function checkKnownOptions(options: unknown, known: readonly string[], pa
   if (typeof options !== 'object' || options === null) {
     const name = path === '' ? 'the options' : path.slice(0, -1);
     const field = path === '' ? 'options' : name;
-    throw invalidArgument(field, `${name} must be an object of ${known.join(', ')}`);
+    throw invalidArgument(field, `${name} must be an object with any of these properties: ${known.join(', ')}`);
   }
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown !== undefined) {

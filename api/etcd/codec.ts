@@ -121,7 +121,7 @@ export function checkProtobuf(): void {
   try {
     tryAdditions();
   } catch (cause) {
-    const remedy = "install the version that quorumkv's package.json names, without an override";
+    const remedy = "install the version listed in quorumkv's package.json, without an override";
     throw new Error(`the etcd API can't use this version of protobufjs: ${remedy}`, { cause });
   }
 }
@@ -131,10 +131,10 @@ function tryAdditions(): void {
   const limit = { fieldsMax: Infinity, createError: () => new Error('too many fields') };
   const reader = new BoundedReader(Buffer.from(encode('LeaseGrantRequest', lease)), limit);
   const { ID, TTL } = typeOf('LeaseGrantRequest').decode(reader) as { ID?: unknown; TTL?: unknown };
-  if (ID !== lease.ID || TTL !== lease.TTL) throw new Error('it decodes integers in another way');
-  if (reader.fieldCount === 0) throw new Error('it does not count the fields of a message');
+  if (ID !== lease.ID || TTL !== lease.TTL) throw new Error('protobufjs decodes integers differently');
+  if (reader.fieldCount === 0) throw new Error("protobufjs does not count a message's fields");
   const wrap = (range: object) => encode('TxnResponse', { responses: [{ response_range: range }] });
   const pieces = [encode('RangeResponse', { count: 1 })];
   if (Buffer.compare(wrap({ pieces }), wrap({ count: 1 })) !== 0)
-    throw new Error('it leaves out the pieces of an inner message');
+    throw new Error('protobufjs omits the pre-encoded parts of a nested message');
 }

@@ -75,16 +75,17 @@ const UNTIL_MS_MAX = 60_000;
  */
 export function simulateCluster(options: SimulationOptions): SimulatedCluster {
   const { seed, nodes = 3, faults = [], faultsEveryMs = FAULTS_EVERY_MS } = options;
-  check('seed', Number.isSafeInteger(seed) && seed >= 0, 'a whole number, zero or more');
+  check('seed', Number.isSafeInteger(seed) && seed >= 0, 'a non-negative integer');
   check(
     'nodes',
     Number.isSafeInteger(nodes) && nodes >= 1 && nodes <= NODES_MAX,
     `a whole number from 1 to ${NODES_MAX}`,
   );
-  check('faultsEveryMs', faultsEveryMs > 0, 'more than 0');
-  for (const kind of faults) check('faults', FAULT_KINDS.includes(kind), `some of ${FAULT_KINDS.join(', ')}`);
+  check('faultsEveryMs', faultsEveryMs > 0, 'greater than 0');
+  for (const kind of faults)
+    check('faults', FAULT_KINDS.includes(kind), `a subset of ${FAULT_KINDS.join(', ')}`);
   const epochMs = new Date(options.now ?? 0).getTime();
-  check('now', epochMs >= 0, 'a date from 1970 on');
+  check('now', epochMs >= 0, 'a date in 1970 or later');
   return new Simulation({ seed, nodes, faults, faultsEveryMs, now: epochMs });
 }
 
@@ -181,7 +182,7 @@ class Simulation {
    */
   async skip(ms: number | string): Promise<void> {
     const skippedMs = toMs('skip', ms);
-    if (!Number.isFinite(skippedMs)) throw new RangeError("skip: give a finite time, such as '30d'");
+    if (!Number.isFinite(skippedMs)) throw new RangeError("skip: pass a finite duration, such as '30d'");
     await skipTime(this.#cluster, skippedMs, (stepMs) => this.run(stepMs));
   }
 
@@ -198,13 +199,16 @@ class Simulation {
     settled.catch(() => undefined);
     if (await this.#run(this.nowMs + limitMs, () => isSettled)) return settled;
     throw new Error(
-      `the task did not end within ${limitMs} simulated ms; if it waits for a later time, call skip() ` +
+      `the task did not finish within ${limitMs} simulated ms; if it waits for a later time, call skip() ` +
         'first or raise maxMs; it must not wait for real I/O or timers',
     );
   }
 
   async #run(untilMs: number, done: () => boolean): Promise<boolean> {
-    if (this.#running) throw new Error('the simulation is already running: one run() or until() at a time');
+    if (this.#running)
+      throw new Error(
+        'the simulation is already running; await each run() or until() before starting the next',
+      );
     this.#running = true;
     try {
       await runMicrotasks();
@@ -277,7 +281,7 @@ class Simulation {
   #host(id: string): Host {
     const host = this.#cluster.hostList.find((one) => one.id === id);
     if (host === undefined)
-      throw new RangeError(`there is no node ${id}; there are ${this.nodes.join(', ')}`);
+      throw new RangeError(`there is no node ${id}; the nodes are ${this.nodes.join(', ')}`);
     return host;
   }
 }

@@ -62,8 +62,8 @@ export class RealWaits {
     if (active.length === 0) return;
     this.#hasWarned = true;
     process.emitWarning(
-      `a job of ${active.map(([key]) => key).join(' or ')} seems to wait for real I/O or a real timer, ` +
-        'which never end while the simulation runs; use a fake and cluster.sleep, or a node of quorumkv/node',
+      `a job in ${active.map(([key]) => key).join(' or ')} seems to be waiting for real I/O or a real timer, ` +
+        "which can't complete while the simulation runs; use a fake and cluster.sleep, or test with quorumkv/node",
       'SimulationWarning',
     );
   }

@@ -104,9 +104,13 @@ export class World {
     this.#stepsAtOnce = atMs > this.nowMs ? 1 : this.#stepsAtOnce + 1;
     this.nowMs = atMs;
     if (this.steps > stepsMax)
-      throw new Error(`the run does not end: after ${stepsMax} steps it is at ${atMs.toFixed(1)} ms`);
+      throw new Error(
+        `the simulation is stuck in a loop: after ${stepsMax} steps, the time is ${atMs.toFixed(1)} ms`,
+      );
     if (this.#stepsAtOnce > stepsAtOnceMax)
-      throw new Error(`the run does not end: ${stepsAtOnceMax} steps, and it is still ${atMs.toFixed(3)} ms`);
+      throw new Error(
+        `the simulation is stuck in a loop: ${stepsAtOnceMax} steps ran without time advancing past ${atMs.toFixed(3)} ms`,
+      );
   }
 
   #push(event: Event): void {

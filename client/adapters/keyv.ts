@@ -198,7 +198,7 @@ export class KeyvQuorum extends EventEmitter {
         .join(', ');
       throw invalidArgument(
         'namespace',
-        `several namespaces share this KeyvQuorum (${names}), and Keyv 5 does not say which one to clear; give each Keyv a KeyvQuorum of its own`,
+        `several namespaces share this KeyvQuorum (${names}), and Keyv 5 does not say which one to clear; give each Keyv its own KeyvQuorum`,
       );
     }
     for (const prefix of prefixesOf(namespace)) await this.#clear(prefix);

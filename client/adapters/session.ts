@@ -60,7 +60,7 @@ export function expressSessionStore<V, Store extends object>(
 ): Store & SessionStore {
   const Base: unknown = (session as Partial<typeof session> | undefined)?.Store;
   if (typeof Base !== 'function')
-    throw invalidArgument('session', 'session must be the module express-session');
+    throw invalidArgument('session', 'session must be the express-session module');
   return Object.assign(new (Base as new () => Store)(), createStore(openSessions(kv, options, true)));
 }
 

@@ -49,21 +49,18 @@ export function createAdapter<V>(kv: KVClient<V>, options: SocketIoAdapterOption
 function checkServer(namespace: SocketNamespace): void {
   // Socket.IO does not tell its version. This method came with 4.6.0.
   if (!('serverSideEmitWithAck' in namespace))
-    throw invalidArgument(
-      'adapter',
-      'the adapter of quorumkv needs Socket.IO 4.6 or later; upgrade socket.io',
-    );
+    throw invalidArgument('adapter', 'the quorumkv adapter needs Socket.IO 4.6 or later; upgrade socket.io');
   const { _opts: serverOptions } = namespace.server;
   // Both are private. Without the first, state recovery would be accepted, and recover nothing.
   if (serverOptions === undefined || typeof namespace._onServerSideEmit !== 'function')
     throw invalidArgument(
       'adapter',
-      'the adapter of quorumkv does not know this release of Socket.IO; install socket.io@4.8, or upgrade quorumkv',
+      'the quorumkv adapter does not support this version of Socket.IO; install socket.io@4.8, or upgrade quorumkv',
     );
   if (serverOptions.connectionStateRecovery)
     throw invalidArgument(
       'connectionStateRecovery',
-      'the adapter of quorumkv has no connectionStateRecovery; remove that option',
+      'the quorumkv adapter does not support connectionStateRecovery; remove that option',
     );
 }
 

@@ -38,6 +38,6 @@ export function isQueued(state: CallState): boolean {
 
 /** What the timeout of a call in these states says about its wait. */
 export const WAIT_REASONS: Partial<Record<CallState, string>> = {
-  held: 'it follows a watch whose start no node has confirmed',
-  blocked: 'an earlier write of the same key was given up, and may still arrive',
+  held: 'it is queued behind a watch that no node has confirmed yet',
+  blocked: 'an earlier write to the same key was abandoned and may still arrive',
 };

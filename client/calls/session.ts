@@ -92,8 +92,8 @@ export class Sessions {
     const time = `${Math.round(ms)} ms`;
     const message =
       request === undefined
-        ? `${SESSION_WINDOW} writes have started since the oldest pending one, which has not settled within ${time}`
-        : `no session from ${request.origin} within ${time}`;
+        ? `timed out after ${time} waiting for the oldest pending write; ${SESSION_WINDOW} more have started since, which is the limit`
+        : `${request.origin} did not open a session within ${time}`;
     if (request !== undefined && isTimeout) this.#channel.nodes.recordFailure(request.origin);
     if (this.#waiters.size === 0) {
       this.#openRequest = undefined;

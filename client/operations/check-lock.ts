@@ -13,7 +13,7 @@ import { LOCK_RULE } from './checks.js';
  */
 export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic<V> {
   if (!isRecord(atomic) || typeof atomic.check !== 'function')
-    throw invalidArgument('atomic', 'atomic must be a transaction that atomic() has returned');
+    throw invalidArgument('atomic', 'atomic must be a transaction returned by atomic()');
   if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
   // A second signature of `check` would break typed mocks, and loops that carry a revision.
   return (atomic as unknown as { check(lock: object): Atomic<V> }).check(lock);

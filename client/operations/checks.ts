@@ -22,7 +22,7 @@ export interface Hold {
   readonly check: Check;
 }
 
-export const LOCK_RULE = 'lock must be a lock, a permit or a leadership that this client has acquired';
+export const LOCK_RULE = 'lock must be a lock, a permit or a leadership acquired by this client';
 
 const holds = new WeakMap<object, Hold>();
 

@@ -23,7 +23,7 @@ export function fullKey(prefix: string, key: unknown, field = 'key'): string {
   if (typeof key !== 'string') throw invalidArgument(field, `${field} must be a string`);
   const fault = keyError(key) ?? (prefix === '' ? undefined : keyError(prefix + key));
   if (fault === undefined) return prefix + key;
-  const where = prefix === '' ? '' : `, the namespace ${JSON.stringify(prefix)} included`;
+  const where = prefix === '' ? '' : `, including the namespace ${JSON.stringify(prefix)}`;
   throw invalidArgument(field, `${field} ${fault}${where}`);
 }
 
@@ -72,7 +72,7 @@ const OPTION_KINDS: Readonly<Record<OptionKind, (name: string, value: unknown) =
   },
   lease(name, value) {
     if (typeof value === 'string') return value;
-    throw invalidArgument(name, `${name} must be the id of a lease, a string`);
+    throw invalidArgument(name, `${name} must be a lease id (a string)`);
   },
 };
 
@@ -112,10 +112,9 @@ export function encodeOptions<Name extends WriteName>(
   }
   if (fields === undefined) return undefined;
   const [name = '', other] = CONDITIONS.filter((one) => one in fields).sort();
-  if (other !== undefined)
-    throw invalidArgument(name, `${name} and ${other} contradict each other; give one of them`);
+  if (other !== undefined) throw invalidArgument(name, `${name} can't be combined with ${other}`);
   if ('expiresAt' in fields && 'ttlMs' in fields)
-    throw invalidArgument('expiresAt', 'expiresAt and ttlMs contradict each other; give one of them');
+    throw invalidArgument('expiresAt', "expiresAt can't be combined with ttlMs");
   // The nodes refuse null, which some languages send for an option that is not set.
   if (fields['ifRevision'] === null) Object.assign(fields, { ifRevision: undefined, ifAbsent: true });
   return fields as WireOptions<Name>;
@@ -162,7 +161,7 @@ export function tryDecode<V>(
 /** The entry without its value. Only the fields that this package needs are checked. */
 export function keyOf(namespace: string, body: unknown): KVKey {
   if (!isRecord(body)) throw new Error('an entry is missing');
-  if (typeof body['revision'] !== 'string') throw new Error('an entry lacks its revision');
+  if (typeof body['revision'] !== 'string') throw new Error('an entry has no revision');
   const { value, valueBase64, ...entry } = body;
   return { ...(entry as unknown as KVKey), key: innerKey(namespace, entry['key']) };
 }
@@ -177,7 +176,7 @@ export function encodeValue<V>(codec: Codec<V>, value: V, what = 'the value'): s
     encoded = codec.encode(value);
   } catch (error) {
     if (error instanceof KVError) throw error;
-    throw invalidArgument('value', `the codec refused ${what}: ${messageOf(error)}`, error);
+    throw invalidArgument('value', `the codec rejected ${what}: ${messageOf(error)}`, error);
   }
   if (typeof encoded === 'string') return encoded;
   if (ArrayBuffer.isView(encoded)) {
@@ -197,5 +196,5 @@ export function bytesOf({ value, valueBase64 }: ResponseBody): Uint8Array {
   if (typeof value === 'string') return new TextEncoder().encode(value);
   if (typeof valueBase64 === 'string') return fromBase64(valueBase64);
   if (value instanceof Uint8Array) return new Uint8Array(value);
-  throw new Error('an entry lacks its value');
+  throw new Error('an entry has no value');
 }

@@ -73,7 +73,7 @@ async function takeInSlot(
       if (!(error instanceof KVError) || error.code !== 'too-large') throw error;
     }
     if (limit.leftMs() > 0) continue;
-    const message = `${JSON.stringify(key)} was changed by others during each attempt to get and delete it`;
+    const message = `${JSON.stringify(key)} was changed by another writer during every attempt to get and delete it`;
     throw createError({ code: 'revision-mismatch', message, key, retryable: true });
   }
 }

@@ -51,7 +51,7 @@ async function revertInSlot(
   if (target?.type === 'erased')
     throw goneError(
       key,
-      `the value of ${JSON.stringify(key)} at revision ${target.revision} was erased; set a new one`,
+      `the value of ${JSON.stringify(key)} at revision ${target.revision} was erased; set a new value instead`,
     );
   const ifRevision = latest.type === 'delete' ? undefined : latest.revision;
   if (target?.type === 'put') {
@@ -60,7 +60,7 @@ async function revertInSlot(
     if (to === undefined && isSameValue && isExpiryKept)
       throw invalidArgument(
         'to',
-        `the last write of ${JSON.stringify(key)} left its value as it was, and a revert can't put back an earlier expiry; name a revision from its history, or set the expiry`,
+        `the last write to ${JSON.stringify(key)} did not change its value, and a revert can't restore an earlier expiry; choose a revision from its history, or set the expiry`,
       );
     // A value that was permanent must not end with the expiry of the write that is undone.
     const keepTtl = isExpiring(target) || !isExpiring(latest);
@@ -101,7 +101,7 @@ async function findVersions(
   const name = JSON.stringify(key);
   const query = { consistency: 'linearizable', limit: to === undefined ? 2 : PAGE_VERSIONS } as const;
   const notAVersion = (): KVError =>
-    invalidArgument('to', `${name} was not changed at revision ${to}; take a revision from its history`);
+    invalidArgument('to', `${name} was not changed at revision ${to}; choose a revision from its history`);
   let latest: Version | undefined;
   let position: PagePosition | undefined = {};
   while (position !== undefined) {
@@ -123,7 +123,7 @@ async function findVersions(
   const wanted = to === undefined ? 'no earlier version' : `no version at revision ${to}`;
   throw goneError(
     key,
-    `the history of ${name} has ${wanted}; a backup may have it, and a rule (kv keep) keeps future changes`,
+    `the history of ${name} has ${wanted}; a backup may have it; to keep future changes, add a history rule (kv keep)`,
   );
 }
 

@@ -72,7 +72,7 @@ async function updateInSlot<V, R extends V | undefined>(
       const waitMs = backoffMs(context, attempts);
       // An attempt that the deadline cuts short would leave its outcome unknown.
       if (waitMs + 2 * (limit.nowMs() - startMs) >= limit.leftMs()) {
-        const message = `${JSON.stringify(key)} was changed by others during each attempt to update it (${attempts} in all)`;
+        const message = `${JSON.stringify(key)} was changed by another writer during every attempt to update it (attempts: ${attempts})`;
         const { code, currentRevision } = error;
         throw createError({ code, message, key, currentRevision, retryable: true, cause: error });
       }

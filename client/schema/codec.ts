@@ -42,10 +42,10 @@ interface SchemaIssue {
 const ISSUES_SHOWN_MAX = 3;
 
 const NOT_REVERSIBLE =
-  "the schema does not keep its own output, so a value that was read can't be written back; " +
-  'set its input, or use a codec whose encode undoes the transform';
+  "the schema rejects or changes its own output, so a value that was read can't be written back; " +
+  "write the schema's input form, or use a codec whose encode undoes the transform";
 const NOT_MERGEABLE =
-  "an update has dropped stored fields that the schema does not know, since they don't fit the new value; " +
+  "an update dropped stored fields that are not in the schema, because they don't fit the new value; " +
   'add them to the schema to keep them';
 
 const warnOnce = createWarnOnce();
@@ -62,7 +62,7 @@ export function createSchemaCodec<V>(
   { stringify: stringifyGiven, stringifyQuietly: stringify, parse }: Json,
 ): Codec<V, unknown> {
   if ((schema as Partial<typeof schema> | undefined)?.['~standard']?.version !== 1)
-    throw invalidArgument('schema', 'schema must be a Standard Schema, such as one of zod or valibot');
+    throw invalidArgument('schema', 'schema must be a Standard Schema, such as a zod or valibot schema');
   // The schema sees what readers will get: a `Date`, for example, has become a string.
   const read = (text: string): V => validate(schema, JSON.parse(text));
   const decode = (bytes: Uint8Array): V => validate(schema, parse(bytes));

@@ -21,7 +21,7 @@ const LONG_NUMBER = /(?:^|[:,[\s])(-?\d(?:[\d.]{15,}(?:[eE][+-]?\d+)?|[\d.]*[eE]
 const TOKEN = /\\.|"|-?\d[\d.eE+-]*/g;
 
 const TWINS_WARNING =
-  "an update has read two long numbers that JavaScript can't tell apart, so it may store one in place of the other; store numbers of more than 15 digits as strings";
+  "an update read two long numbers that JavaScript can't tell apart, so it may store one instead of the other; store numbers with more than 15 digits as strings";
 
 const utf8 = new TextDecoder();
 const warnOnce = createWarnOnce();

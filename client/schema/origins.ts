@@ -30,7 +30,7 @@ interface Choice {
 }
 
 const LOST_ITEMS =
-  'an update has dropped stored items of a list that the schema does not show; let the schema accept them to keep them';
+  'an update dropped stored list items that the schema filters out; to keep them, make the schema accept them';
 
 export class Origins {
   readonly #keepKnown: (stored: unknown) => unknown;
@@ -134,15 +134,15 @@ function listUnknown(item: Origin | undefined): string[] {
 
 function describeGuess(name: string): string {
   return (
-    `an update had to guess which item of a list owns the stored field ${JSON.stringify(name)}, which the schema does not know; ` +
+    `an update had to guess which list item owns the stored field ${JSON.stringify(name)}, which is not in the schema; ` +
     'add it to the schema, give the items an id, or change them in place'
   );
 }
 
 function describeLostField(name: string): string {
   return (
-    `an update has replaced an item of a list, with its stored field ${JSON.stringify(name)}, which the schema does not know; ` +
-    'to keep that, add it to the schema, give the items an id, or change them in place'
+    `an update replaced a list item and dropped its stored field ${JSON.stringify(name)}, which is not in the schema; ` +
+    'to keep the field, add it to the schema, give the items an id, or change them in place'
   );
 }
 

@@ -64,7 +64,7 @@ export function refuseCoercedNulls(
   throw new Error(
     describeAt(
       refused.path,
-      `${what} is null in JSON, of which the schema would make another value; give a valid one`,
+      `${what} becomes null in JSON, which the schema would coerce to a different value; pass a valid value`,
     ),
   );
 }

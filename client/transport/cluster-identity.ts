@@ -161,11 +161,11 @@ export class ClusterIdentity {
     if (cluster.isReplaced()) return movedFailure(cluster);
     const retry = { retryable: true, nodeFailed: true };
     if (id === undefined)
-      return { code: 'unavailable', message: `${origin} does not name its cluster`, ...retry };
+      return { code: 'unavailable', message: `${origin} did not report its cluster id`, ...retry };
     const remedy = isEndpoint
-      ? 'correct the endpoints, or stop the nodes of the cluster that was replaced and restart this client'
-      : 'a member advertises this address, but from here it leads elsewhere';
-    const message = `${origin} belongs to the cluster ${id}, not to ${cluster.id ?? 'that of the endpoints'}; ${remedy}`;
+      ? "correct the endpoints, or stop the replaced cluster's nodes and restart this client"
+      : 'a member advertises this address, but from this client it reaches a different cluster';
+    const message = `${origin} belongs to the cluster ${id}, not to ${cluster.id ?? "the endpoints' cluster"}; ${remedy}`;
     return { code: 'wrong-cluster', message, ...retry };
   }
 
@@ -261,12 +261,12 @@ function isDoubtful(facts: NodeFacts): boolean {
 
 /** Another node may do, since this one may only be behind in its log. */
 function tooOldFailure(origin: string, { format }: NodeFacts): Failure {
-  const message = `${origin} has state format ${format}, but this client needs ${OLDEST_SERVED_FORMAT}: upgrade every node to 0.6.0 or later, or use the client of the nodes' release`;
+  const message = `${origin} has state format ${format}, but this client needs ${OLDEST_SERVED_FORMAT}: upgrade every node to 0.6.0 or later, or use the client version that matches the nodes`;
   return { code: 'upgrade-pending', message, retryable: true, nodeFailed: true };
 }
 
 function proxyFailure(origin: string, status: number): Failure {
-  const message = `the response is not from a quorumkv node (${status} from ${origin}); check the proxy there`;
+  const message = `the response is not from a quorumkv node (${status} from ${origin}); check the proxy at that address`;
   return { code: 'unavailable', message, retryable: true, nodeFailed: true };
 }
 

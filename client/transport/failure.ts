@@ -42,8 +42,8 @@ export function isCertificateFailure(failure: Failure | undefined): boolean {
  * @param reason why it was not sent, if that is known
  */
 export function createTimeout(origin: string | undefined, ms: number, reason?: string): Failure {
-  const what = origin === undefined ? 'it could not be sent' : `no response from ${origin}`;
-  const cause = reason === undefined ? '' : `, since ${reason}`;
+  const what = origin === undefined ? 'the request could not be sent' : `no response from ${origin}`;
+  const cause = reason === undefined ? '' : `, because ${reason}`;
   const message = `${what} within ${Math.round(ms)} ms${cause}`;
   return {
     code: 'timeout',

@@ -5,7 +5,7 @@ import { isRecord } from '../json.js';
 
 /** The cause of the error for such a response, since the code does not tell its status. */
 export function createForeignCause(status: number): Error {
-  const message = `a response with the status ${status} is not from a quorumkv node`;
+  const message = `a response with status ${status} is not from a quorumkv node`;
   return Object.assign(new Error(message), { foreignStatus: status });
 }
 

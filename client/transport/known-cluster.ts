@@ -33,6 +33,6 @@ export interface ClusterPin {
 
 /** The failure of what has begun in this cluster, and can't go on in its successor. */
 export function replacedFailure({ id = 'of this client' }: KnownCluster): Failure {
-  const message = `the cluster ${id} was replaced by another one, as after a restore or a wipe`;
+  const message = `the cluster ${id} was replaced by another one, for example by a restore or a wipe`;
   return { code: 'wrong-cluster', message, retryable: false, outcome: 'not-applied' };
 }

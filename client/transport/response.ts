@@ -72,7 +72,7 @@ export function interpretResult(origin: string, key: string, result = NO_RESULT)
   const { status, result: body, error } = parseObject(result.bytes) ?? {};
   if (status === 200 && isRecord(body)) return { body };
   if (typeof status !== 'number' || !isRecord(error))
-    return { failure: badResponse(`${origin} sent an invalid result in a pipeline, or too few`) };
+    return { failure: badResponse(`${origin} sent invalid or missing results for a pipeline`) };
   return isResult(error) ? { body: error } : { failure: failureOfResponse(origin, status, {}, error) };
 }
 
@@ -131,19 +131,19 @@ function failureWithoutResponse(origin: string, exchange: Exclude<Exchange, { ki
   if (exchange.kind === 'rejected') return exchange.failure;
   const { kind, timedOutMs, cause } = exchange;
   const isTimeout = timedOutMs !== undefined;
-  const time = `within ${Math.round(timedOutMs ?? 0)} ms`;
+  const ms = Math.round(timedOutMs ?? 0);
   // Nothing was sent.
   if (kind === 'no-token')
     return {
       code: isTimeout ? 'timeout' : 'unauthenticated',
-      message: `auth.token ${isTimeout ? `returned no token ${time}` : `failed: ${reasonOf(cause)}`}`,
+      message: `auth.token ${isTimeout ? `returned no token within ${ms} ms` : `failed: ${reasonOf(cause)}`}`,
       retryable: isTimeout,
       cause,
     };
   const problem = exchange.sent ? 'no response from' : 'cannot connect to';
   return {
     code: isTimeout ? 'timeout' : 'unavailable',
-    message: `${problem} ${origin}: ${isTimeout ? `nothing ${time}` : reasonOf(cause)}`,
+    message: `${problem} ${origin}: ${isTimeout ? `timed out after ${ms} ms` : reasonOf(cause)}`,
     retryable: true,
     outcome: exchange.sent ? 'unknown' : 'not-applied',
     nodeFailed: true,
@@ -223,12 +223,9 @@ function reasonOf(cause: unknown): string {
   if (!(cause instanceof Error)) return String(cause);
   const { code } = cause as { readonly code?: string };
   if (code === 'EPROTO' && cause.message.includes('wrong version number'))
-    return 'it does not speak TLS; for plain HTTP, the endpoint begins with http://';
+    return 'it does not speak TLS; for plain HTTP, use an http:// endpoint';
   const isUntrusted = /SELF_SIGNED_CERT|UNABLE_TO_(GET|VERIFY)/.test(code ?? '');
-  return (
-    (cause.message || cause.name) +
-    (isUntrusted ? '; give the certificate of its authority in the option ca' : '')
-  );
+  return (cause.message || cause.name) + (isUntrusted ? '; pass its CA certificate as tls.ca' : '');
 }
 
 function asString(value: unknown): string | undefined {

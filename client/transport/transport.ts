@@ -179,9 +179,9 @@ export function checkToken(token: unknown): string {
 
 /** Never quotes the token. */
 function describeBadToken(token: unknown): string {
-  const remedy = 'is its variable set? For a cluster that requires no token, give none';
+  const remedy = 'check its environment variable, or omit it if the cluster needs no token';
   if (token === undefined || token === null) return `is not set; ${remedy}`;
   if (typeof token !== 'string') return 'must be a string, or a function that returns one';
   if (token.trim() === '') return `is empty; ${remedy}`;
-  return 'may only contain letters, digits and ._~+/- (RFC 6750), and at most 4096 of them';
+  return 'may only contain letters, digits and ._~+/- (RFC 6750), up to 4096 characters';
 }

@@ -36,7 +36,7 @@ function isSupported(options: RequestInit): boolean {
 
 export function createFetchTransport({ tls, connect }: TransportOptions, clock: Clock): Transport {
   if (tls !== undefined)
-    throw invalidArgument('tls', 'tls needs Node.js; here the runtime checks the certificates of https://');
+    throw invalidArgument('tls', 'tls needs Node.js; this runtime verifies https:// certificates itself');
   if (connect !== undefined) throw invalidArgument('connect', 'connect needs Node.js');
   const destroyed = new AbortController();
 

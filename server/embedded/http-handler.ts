@@ -38,15 +38,15 @@ type Connect = (mayWrite: boolean) => Duplex;
 export const EMBEDDED_HOST = 'embedded-node';
 
 const WRONG_FRAMEWORK =
-  'handler: it takes the request and response of node:http or Express; ' +
+  'handler: expected a node:http or Express request and response; ' +
   'with Koa, write app.use(handler.koa), and with Fastify, app.register(handler.fastify)';
 
 const WRONG_PATH =
-  'give node.handler the whole path, with those of outer routers, and with Koa, mount handler.koa';
+  'pass node.handler the full path, including the paths of parent routers; with Koa, mount handler.koa';
 
 export function createHttpHandler(path: string, connect: Connect) {
   if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
-    throw new NodeError('config', "handler: give the path under which it is mounted, such as '/admin/store'");
+    throw new NodeError('config', "handler: pass the path where it is mounted, such as '/admin/store'");
   const base = path.replace(/\/$/, '');
   const isBelow = (url: string): boolean => url.startsWith(base) && !/^[^/?]/.test(url.slice(base.length));
   const serve = (request: Request, response: ServerResponse, url: string): void =>
@@ -76,7 +76,7 @@ export function createHttpHandler(path: string, connect: Connect) {
       const prefix = scope.prefix.replace(/\/$/, '');
       if (!base.startsWith(prefix))
         return Promise.reject(
-          new NodeError('config', `handler: give the whole path, with the prefix ${prefix}`),
+          new NodeError('config', `handler: pass the full path, including the prefix ${prefix}`),
         );
       scope.removeAllContentTypeParsers();
       scope.addContentTypeParser('*', () => Promise.resolve());
@@ -136,7 +136,7 @@ function contain(response: ServerResponse, status: number, action: () => void): 
   try {
     action();
   } catch (error) {
-    answer(response, status, `the request can't be passed on: ${messageOf(error)}`);
+    answer(response, status, `the request can't be forwarded: ${messageOf(error)}`);
   }
 }
 

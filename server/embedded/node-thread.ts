@@ -63,7 +63,7 @@ export class NodeThread {
       this.#giveUp = () => resolve(this.#failure);
       worker.once('exit', (code) => {
         if (this.#stopTimer === undefined)
-          this.#fail(new NodeError('bug', `the node's thread ended with the code ${code}`));
+          this.#fail(new NodeError('bug', `the node's thread exited with code ${code}`));
         this.#isOver = true;
         clearInterval(this.#stopTimer);
         if (dataDir !== undefined) removeTemporaryDirectory(dataDir);
@@ -113,7 +113,7 @@ export class NodeThread {
       this.#fail(
         new NodeError(
           'disk',
-          "the node can't stop, since its disk does not respond; acknowledged writes are safe",
+          "the node can't stop because its disk is not responding; acknowledged writes are safe",
         ),
       );
       void this.#worker.terminate();

@@ -126,7 +126,7 @@ export class PortSocket extends Duplex {
 }
 
 function brokenPipe(): Error {
-  return Object.assign(new Error('the other thread has closed the connection'), {
+  return Object.assign(new Error('the other thread closed the connection'), {
     code: 'EPIPE',
     syscall: 'write',
   });

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { PNP_REMEDY } from '../../configs/problem.js';
 import { NodeError } from './node-error.js';
 
-const GUIDE = 'docs/applications/runtimes.md in the package quorumkv';
+const GUIDE = 'docs/applications/runtimes.md in the quorumkv package';
 
 /** In earlier releases, node:http can't use the streams that connect `node.kv` with its node. */
 const BUN_MIN = '1.5';
@@ -16,7 +16,7 @@ export function checkRuntime(): void {
   const { bun, pnp } = process.versions;
   if (pnp !== undefined) throw new NodeError('config', PNP_REMEDY);
   if (bun === undefined || bun.localeCompare(BUN_MIN, 'en', { numeric: true }) >= 0) return;
-  throw new NodeError('config', `a node needs Bun ${BUN_MIN} or later, and this is ${bun}: run bun upgrade`);
+  throw new NodeError('config', `a node needs Bun ${BUN_MIN} or later, but this is ${bun}; run bun upgrade`);
 }
 
 /** The file that the node's thread runs. Next.js keeps its path when it bundles this module. */
@@ -28,8 +28,8 @@ export function findWorkerFile(): string {
   if (file !== undefined && existsSync(file)) return file;
   throw new NodeError(
     'config',
-    "the node's thread needs the files of the package quorumkv, which a bundle lacks: install it beside the bundle, " +
-      "and leave it external (esbuild: --external:quorumkv; Next.js: serverExternalPackages: ['quorumkv']); " +
+    "the node's thread needs files from the quorumkv package that a bundle doesn't include: install the package next to the bundle, " +
+      "and mark it as external (esbuild: --external:quorumkv; Next.js: serverExternalPackages: ['quorumkv']); " +
       `with output: 'standalone', also copy node_modules into that folder (${GUIDE})`,
   );
 }
@@ -39,6 +39,6 @@ export function explainFailure(failure: NodeError): NodeError {
   if (!failure.message.includes('in use')) return failure;
   const cluster = process.getBuiltinModule('node:cluster') as unknown as Cluster;
   if (!cluster.isWorker) return failure;
-  const remedy = `this is a worker of node:cluster or PM2: start one node, and give each worker a KVClient (${GUIDE})`;
+  const remedy = `this process is a node:cluster or PM2 worker; start only one node, and give each worker a KVClient (${GUIDE})`;
   return new NodeError(failure.code, `${failure.message}; ${remedy}`, { cause: failure.cause });
 }

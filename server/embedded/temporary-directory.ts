@@ -12,7 +12,7 @@ export function createTemporaryDirectory(): string {
   try {
     directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-'));
   } catch (cause) {
-    const remedy = 'set TMPDIR to a directory that this process may write';
+    const remedy = 'set TMPDIR to a directory that this process can write to';
     throw new NodeError('data-directory', `a temporary node can't use ${tmpdir()}: ${remedy}`, { cause });
   }
   if (inUse.size === 0) process.once('exit', removeAll);
@@ -27,7 +27,7 @@ export function removeTemporaryDirectory(directory: string): void {
     // At the exit of the process, the node's thread may still be creating files.
     rmSync(directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 10 });
   } catch (error) {
-    process.emitWarning(`the directory of a temporary node is left: ${String(error)}`);
+    process.emitWarning(`could not remove a temporary node's directory: ${String(error)}`);
   }
 }
 

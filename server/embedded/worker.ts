@@ -39,7 +39,7 @@ let accept: ((connection: Duplex) => void) | undefined;
 
 /** Ends at once: after a failed write or a broken invariant, nothing may be acknowledged. */
 function fatal(error: unknown): never {
-  runner?.logger.fatal({ err: error }, 'the node stops');
+  runner?.logger.fatal({ err: error }, 'the node is stopping');
   reportFailure(classifyFailure(error), error);
   process.exit(1);
 }
@@ -81,7 +81,10 @@ export async function main(): Promise<void> {
           void clients
             .releaseFormer(ready)
             .catch((err: unknown) =>
-              runner?.logger.warn({ err }, 'earlier locks and claims are left to expire'),
+              runner?.logger.warn(
+                { err },
+                "could not release the previous run's locks and claims; they will expire instead",
+              ),
             )
             .then(() => report({ type: 'ready' })),
       },

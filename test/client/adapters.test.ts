@@ -171,7 +171,7 @@ test('the stores name a wrong argument', (t) => {
   const kv = clientOf(t, 'localhost:1');
   t.throws(() => rateLimitStore({ kv } as never), { message: /must be a KVClient/ });
   t.throws(() => expressSessionStore(kv, { prefix: 'a/' } as unknown as typeof session), {
-    message: /module express-session/,
+    message: /express-session module/,
   });
   t.throws(() => fastifySessionStore(kv, { ttl: 5 } as never), { message: /no option ttl/ });
   t.throws(() => new KeyvQuorum(kv, { prefix: '' }), { message: /prefix must not be empty/ });

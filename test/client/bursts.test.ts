@@ -164,6 +164,7 @@ const pendingCall = (deadlineMs: number, isExtensible: boolean) => ({
   index: 0,
   number: 0,
   deadlineMs,
+  timeoutMs: deadlineMs,
   isExtensible,
   expire: ignore,
   cancelIfClosed: ignore,

@@ -100,7 +100,7 @@ for (const autoPipeline of [true, false])
     t.is((await errorOf(t, kv.delete('k', ABSENT))).name, 'ConflictError');
     t.regex(
       (await errorOf(t, kv.set('k', '2', { ifExists: true, ...ABSENT }))).message,
-      /ifRevision contradict/,
+      /can't be combined with ifRevision/,
     );
     t.is(await kv.get('k'), '1');
   });
@@ -140,7 +140,7 @@ test('the check of a lock outlasts a renewal, but no expiry that its holder has 
   advance(21_000);
   await waitFor('it is renewed', async () => (await other.getEntry('lock'))?.revision !== lock.token);
   t.like(await checkLock(kv.atomic(), lock).commit(), { ok: true });
-  t.throws(() => checkLock(other.atomic(), lock), { message: /that this client has acquired/ });
+  t.throws(() => checkLock(other.atomic(), lock), { message: /acquired by this client/ });
   await store.pass(120_000);
   await waitFor('it has expired', async () => (await other.get('lock')) === undefined);
   t.true(lock.isHeld());
@@ -183,7 +183,7 @@ test('checkLock refuses what is no transaction or no lock', async (t) => {
   const { kv } = await setUp(t);
   const acquiring = kv.lock('lock', LONG);
   const lock = await acquiring;
-  t.throws(() => checkLock(kv as never, lock), { message: /atomic\(\) has returned/ });
+  t.throws(() => checkLock(kv as never, lock), { message: /returned by atomic\(\)/ });
   for (const wrong of [undefined, lock.key, acquiring])
     t.throws(() => checkLock(kv.atomic(), wrong as never), { message: /lock must be a lock/ });
 });
@@ -203,7 +203,7 @@ test('a step and the completion of a job can check a lock', async (t) => {
   );
   t.is(await queue.result((await queue.enqueue('held')).id), 'done');
   await kv.delete('lock');
-  await t.throwsAsync(queue.result((await queue.enqueue('lost')).id), { message: /check of "lock"/ });
+  await t.throwsAsync(queue.result((await queue.enqueue('lost')).id), { message: /check on "lock"/ });
   t.is(await kv.get('n'), '2');
   await worker.close();
 });

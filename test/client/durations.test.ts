@@ -24,6 +24,6 @@ test('every duration and size may be a string with a unit', async (t) => {
   await watch.return?.();
   await t.throwsAsync(kv.set('a', '1', { ttlMs: '3M' }), {
     instanceOf: InvalidArgumentError,
-    message: /^ttlMs: "3M" could be minutes or months/,
+    message: /^ttlMs: "3M" could mean minutes or months/,
   });
 });

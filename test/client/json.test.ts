@@ -162,7 +162,7 @@ test('a copy of the JSON codec keeps its own methods in an update', (t) => {
 });
 
 test.serial("what JSON can't hold is stored with a warning that names its field", async (t) => {
-  const warnings = collectWarnings(t, /a value is incomplete/);
+  const warnings = collectWarnings(t, /part of a value will be lost/);
   const kv = await connect(t);
   const fine = {
     empty: {},
@@ -262,7 +262,7 @@ test('a Map or a Set is refused if JSON leaves out all its fields', (t) => {
 });
 
 test('the JSON codec writes the text of JSON.stringify, and leaves the value as it is', (t) => {
-  collectWarnings(t, /a value is incomplete/);
+  collectWarnings(t, /part of a value will be lost/);
   const shared = { at: new Date(0) };
   const special = fc.constantFrom<unknown>(
     [shared, shared, () => 1, Symbol('item')],

@@ -130,7 +130,7 @@ test('a revert takes back an expiry or a lease, and says when it cannot put one 
 
     const { revision } = await kv.set('a', 'good', ending);
     for (const value of ['renewed', 'renewed']) await kv.set('a', value, ending);
-    await t.throwsAsync(kv.revert('a'), { name: 'InvalidArgumentError', message: /name a revision/ });
+    await t.throwsAsync(kv.revert('a'), { name: 'InvalidArgumentError', message: /choose a revision/ });
     t.like(await kv.revert('a', { to: revision }), { isExpiryKept: true });
     t.is(await read(), 'good ends');
   }

@@ -42,7 +42,7 @@ test('Keyv 5: on a shared store, clear refuses to guess the namespace', async (t
   a!.on('error', (error: Error) => errors.push(error));
   await a!.clear();
   t.is((await keys()).length, 2);
-  t.regex(errors[0]?.message ?? '', /"a", "b".*KeyvQuorum of its own/);
+  t.regex(errors[0]?.message ?? '', /"a", "b".*its own KeyvQuorum/);
 });
 
 test('Keyv 5: a namespace may be changed before clear', async (t) => {

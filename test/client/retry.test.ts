@@ -55,7 +55,7 @@ test('if the deadline ends the last attempt, the error says why the one before i
   const error = await failure;
   t.regex(
     error.message,
-    /nothing within \d+ ms, after 2 attempts in \d+ ms; before that: .*: socket hang up; .* leader$/,
+    /timed out after \d+ ms, after 2 attempts in \d+ ms; before that: .*: socket hang up; .* leader$/,
   );
   t.regex(String(error.cause), /socket hang up/);
 });

@@ -337,5 +337,5 @@ test('an invalid Date does not become 1970, and NaN does not become 0', (t) => {
 
 test('an invalid date does not become 1970 behind a check of its type', (t) => {
   const codec = codecs.schema(z.object({ at: z.string().nullable().pipe(z.coerce.date()) }));
-  t.throws(() => codec.encode({ at: new Date(NaN) }), { message: /^at: an invalid date is null/ });
+  t.throws(() => codec.encode({ at: new Date(NaN) }), { message: /^at: an invalid date becomes null/ });
 });

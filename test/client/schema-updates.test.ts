@@ -149,7 +149,7 @@ test('an update keeps the items of a list that the schema filters out', (t) => {
 });
 
 test('an update keeps a list that was shown as a fallback, or warns if it changes that', async (t) => {
-  const warnings = collectWarnings(t, /items of a list that the schema does not show/);
+  const warnings = collectWarnings(t, /list items that the schema filters out/);
   const schema = z.array(z.string().refine(isKnownRole)).catch(() => []);
   t.deepEqual(
     [update(schema, ['user', 'banned'], (roles) => roles), await warnings()],
@@ -198,7 +198,7 @@ test('a text that passes from one item to another takes no stored field along', 
 });
 
 test('if two keys pair the items differently and equally well, the first decides, with a warning', async (t) => {
-  const warnings = collectWarnings(t, /guess which item of a list owns the stored field "phone"/);
+  const warnings = collectWarnings(t, /guess which list item owns the stored field "phone"/);
   const schema = z.array(z.object({ name: z.string(), shift: z.string() }));
   const swap = <T extends { shift: string }>(items: T[]) =>
     items.map((item) => ({ ...item, shift: item.shift === 'day' ? 'night' : 'day' }));

@@ -294,7 +294,7 @@ test('a session that can’t be opened: no call waits beyond its own time limit'
   const error = await failure;
   t.true(error instanceof TimeoutError);
   t.is(error.outcome, 'not-applied');
-  t.regex(error.message, /no session from http/);
+  t.regex(error.message, /http.* did not open a session/);
   t.deepEqual(await kv.set('k', 'v'), { revision: '2' });
   t.deepEqual([node.openings.length, other.openings.length], [1, 1]);
 });
@@ -307,7 +307,10 @@ test('if time runs out without a session, the error says why there was none befo
   await node.arrived(2, 'openings');
   advance(500);
   const error = await failure;
-  t.regex(error.message, /^no session from .*, after 2 attempts in \d+ ms; before that: .*no-leader/);
+  t.regex(
+    error.message,
+    /^http.* did not open a session .*, after 2 attempts in \d+ ms; before that: .*no-leader/,
+  );
 });
 
 test('aborting the call that started to open a session does not affect the others', async (t) => {

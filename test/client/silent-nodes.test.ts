@@ -303,5 +303,5 @@ test('failFast tells a pause of the event loop from an outage', async (t) => {
 
   network.silence(...network.endpoints);
   await t.throwsAsync(network.run(kv.get('k')), { code: 'timeout' });
-  await t.throwsAsync(kv.get('k'), { message: /failFast does not wait/ });
+  await t.throwsAsync(kv.get('k'), { message: /failed immediately .failFast/ });
 });

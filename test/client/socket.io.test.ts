@@ -411,7 +411,7 @@ test('connectionStateRecovery is refused', async (t) => {
 
 test('a release of Socket.IO without the private members that the adapter uses is refused', (t) => {
   const adapter = createAdapter(clientOf(t, 'localhost:1'));
-  const refusal = { code: 'invalid-argument', message: /does not know this release of Socket\.IO/ };
+  const refusal = { code: 'invalid-argument', message: /does not support this version of Socket\.IO/ };
   const recovering = new Server({ connectionStateRecovery: {} });
   Object.defineProperty(recovering, '_opts', { value: undefined });
   t.throws(() => recovering.adapter(adapter), refusal);

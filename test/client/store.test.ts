@@ -105,7 +105,7 @@ test('keys and prefixes of a namespace', async (t) => {
   t.throws(() => kv.namespace(''), { instanceOf: InvalidArgumentError });
   t.throws(() => kv.namespace('x'.repeat(5_000)), { instanceOf: InvalidArgumentError });
   const error = await errorOf(t, kv.namespace('x'.repeat(4_000)).get('y'.repeat(100)));
-  t.regex(error.message, /4096 bytes in UTF-8, the namespace/);
+  t.regex(error.message, /4096 bytes in UTF-8, including the namespace/);
   t.is((await errorOf(t, kv.namespace('x').get(''))).code, 'invalid-argument');
 });
 

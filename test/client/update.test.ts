@@ -107,7 +107,7 @@ test('an update that conflicts until its time is over changes nothing, and names
   });
   const error = await t.throwsAsync(update, {
     instanceOf: ConflictError,
-    message: /^"a" was changed by others/,
+    message: /^"a" was changed by another writer/,
   });
   t.like(error, { key: 'a', outcome: 'not-applied', retryable: true });
   t.is(await kv.get('a'), 'other');

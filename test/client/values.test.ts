@@ -155,7 +155,7 @@ test('https to a server of an unknown authority: the error names the option, as 
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
   const kv = clientOf(t, `https://127.0.0.1:${port}`, { retry: { ...QUICK, attemptsMax: 1 } });
-  t.regex((await errorOf(t, kv.get('k'))).message, /certificate of its authority in the option ca/);
+  t.regex((await errorOf(t, kv.get('k'))).message, /pass its CA certificate as tls.ca/);
 });
 
 test('keys and strings of every kind are transmitted unchanged', async (t) => {

@@ -135,7 +135,7 @@ test('an invalid variable is reported', (t) => {
       'environment HTTP_PORT: httpAddr: "http" is not a port number; use a number from 0 to 65535',
       'environment KV_PEERS: cluster.peers: "n1" is not a peer; use id=host:port, or id=raft|rpc|http with three addresses',
       'environment KV_NODE_ID: raft.nodeID: "a b" is not a name; use 1 to 64 letters, digits, ".", "_" and "-", starting with a letter or digit',
-      'environment HEARTBEAT_INTERVAL: raft.heartbeatInterval: "soon" is not a duration; write a number and a unit, such as "150ms", "1h30m" or "7 days"',
+      'environment HEARTBEAT_INTERVAL: raft.heartbeatInterval: "soon" is not a duration; use a number and a unit, such as "150ms", "1h30m" or "7 days"',
       'environment ELECTION_TIMEOUT_MIN: raft.electionTimeout: the minimum, 400ms, is greater than the maximum, 300ms; swap or correct them',
     ],
   );

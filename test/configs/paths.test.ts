@@ -161,5 +161,5 @@ test('a backups.keep that is probably in the wrong unit gets a warning', (t) => 
   t.regex(warn('keep: 7s'), /only the two newest full backups are kept/);
   for (const settings of ['keep: 7 days', 'keep: 3', 'keep: 90m', 'keep: 6min, every: 1m', 'every: 1w'])
     t.is(warn(settings), '', settings);
-  t.regex(refused(t, `${ID}backups: { keep: 3 months }`).join(), /has months, whose lengths differ/);
+  t.regex(refused(t, `${ID}backups: { keep: 3 months }`).join(), /uses months, which vary in length/);
 });

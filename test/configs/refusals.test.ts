@@ -70,7 +70,7 @@ cluster:
     'F:4:3: raft.nodeID: is set twice; keep only one',
     'F:5:3: raft.electionTimout: is not a known key; did you mean raft.electionTimeout?',
     'F:6:3: raft.maxSnapshots: "five" is not a whole number from 1 to 1000',
-    'F:7:3: raft.heartbeatInterval: "5 parsecs" is not a duration; write a number and a unit, such as "150ms", "1h30m" or "7 days"',
+    'F:7:3: raft.heartbeatInterval: "5 parsecs" is not a duration; use a number and a unit, such as "150ms", "1h30m" or "7 days"',
     'F:8:3: raft.logLevel: "INFOS" is not a valid value; use one of trace, debug, info, warn, error, silent; the closest match is info',
     'F:9:3: raft.dataDir: has no value; set one, or remove the key',
     'F:10:1: http: is not a mapping; list its keys below it, indented, one per line',
@@ -297,13 +297,13 @@ test('other values', (t) => {
   );
   t.is(
     one('limits: { valueBytes: 1GiB }'),
-    'F:2:11: limits.valueBytes: "1GiB" is out of range; give 1B to 64MiB',
+    'F:2:11: limits.valueBytes: "1GiB" is out of range; use a value from 1B to 64MiB',
   );
   t.is(
     one('limits: { cacheBytes: 5GiB }'),
-    'F:2:11: limits.cacheBytes: "5GiB" is out of range; give 0B to 4GiB',
+    'F:2:11: limits.cacheBytes: "5GiB" is out of range; use a value from 0B to 4GiB',
   );
-  t.is(one('http: { requestTimeout: 0 }'), 'F:2:9: http.requestTimeout: 0 is out of range; give 1ms to 24h');
+  t.is(one('http: { requestTimeout: 0 }'), 'F:2:9: http.requestTimeout: 0 is out of range; use a value from 1ms to 24h');
   t.is(
     refused(t, 'raft: { nodeID: -1 }')[0],
     'F:1:9: raft.nodeID: "-1" is not a name; use 1 to 64 letters, digits, ".", "_" and "-", starting with a letter or digit',

@@ -59,17 +59,17 @@ test('durations and sizes as people and other programs write them', (t) => {
 
 test('an amount with two meanings is refused', (t) => {
   for (const text of ['10.000', '1.500', '10.000ms', '1.000.000', '1,5h', '10,000 ms'])
-    t.regex(String(ms(text)), /^could have a fraction or thousands/, text);
-  t.regex(String(ms('3M')), /^could be minutes or months/);
-  t.regex(String(ms('3mo')), /^has months/);
+    t.regex(String(ms(text)), /^has an ambiguous separator/, text);
+  t.regex(String(ms('3M')), /^could mean minutes or months/);
+  t.regex(String(ms('3mo')), /^uses months/);
   t.regex(String(ms('P3M')), /^is not a duration/);
-  t.is(bytes('64m'), 'could be in powers of 1,000 or of 1,024; write MB or MiB');
+  t.is(bytes('64m'), 'could mean powers of 1,000 or of 1,024; use MB or MiB');
   for (const setting of [
     'limits: { valueBytes: 10.000 }',
     'sessions: { max: 10.000 }',
     'sessions: { ttl: "10.000" }',
   ])
-    t.regex(refused(t, `raft: { nodeID: n1 }\n${setting}`).join(), /"10\.000" could have a fraction/);
+    t.regex(refused(t, `raft: { nodeID: n1 }\n${setting}`).join(), /"10\.000" has an ambiguous separator/);
 });
 
 test('property: a duration in parts is their sum', (t) => {
@@ -83,13 +83,13 @@ test('property: a duration in parts is their sum', (t) => {
 });
 
 test('invalid values and their messages', (t) => {
-  const usage = 'write a number and a unit, such as "150ms", "1h30m" or "7 days"';
+  const usage = 'use a number and a unit, such as "150ms", "1h30m" or "7 days"';
   t.is(ms('5 parsecs'), `is not a duration; ${usage}`);
   t.is(ms('30m1h'), `is not a duration; ${usage}`);
   t.is(ms('30', 's'), `has no unit; ${usage}`);
   t.is(ms('1h30'), `has no unit after 30; ${usage}`);
   t.is(ms('0.5ms'), 'is not a whole number of milliseconds; round it');
-  t.is(ms('-5ms'), 'is out of range; give 0ms to 9007199254740991ms');
+  t.is(ms('-5ms'), 'is out of range; use a value from 0ms to 9007199254740991ms');
   t.is(bytes('0.3KiB'), 'is not a whole number of bytes; round it');
   t.regex(String(bytes('1GiB 5MiB')), /^is not a size/);
   for (const value of [
@@ -117,10 +117,13 @@ test('the range is inclusive, and named in the error', (t) => {
   const range = { min: 10, max: 2000 };
   t.deepEqual(readDurationMs(10, 'ms', range), { ok: true, value: 10 });
   t.deepEqual(readDurationMs('2s', 'ms', range), { ok: true, value: 2000 });
-  t.deepEqual(readDurationMs(9, 'ms', range), { ok: false, problem: 'is out of range; give 10ms to 2s' });
+  t.deepEqual(readDurationMs(9, 'ms', range), {
+    ok: false,
+    problem: 'is out of range; use a value from 10ms to 2s',
+  });
   t.deepEqual(readSizeBytes('2KiB', range), {
     ok: false,
-    problem: 'is out of range; give 10B to 2000B',
+    problem: 'is out of range; use a value from 10B to 2000B',
   });
 });
 

@@ -292,7 +292,7 @@ export class Host {
   #join(self: Identity, control: ControlPlane, clock: Clock): ReturnType<typeof join> {
     const { journal, hosts } = this.#environment;
     this.#isJoining = true;
-    journal.note(`${self.id} asks to join, with ${self.incarnation}`);
+    journal.note(`${self.id} asks to join with disk ${self.incarnation}`);
     const pause = (): Promise<void> => new Promise((resolve) => void clock.after(JOIN_RETRY_MS, resolve));
     const peers = [...hosts.keys()].filter((peer) => peer !== self.id);
     return join({ self, returning: this.membership === 'returning', control, peers, pause });
@@ -361,7 +361,7 @@ export class Host {
     const { lastNode } = this;
     const event = fields instanceof Object && 'event' in fields ? fields.event : undefined;
     if (event !== 'slow-disk-transfer' || lastNode === undefined) return;
-    journal.note(`${this.id} hands over because of its slow disk`);
+    journal.note(`${this.id} transfers leadership because its disk is slow`);
     this.#checked(() => handovers.checkTransfer(lastNode, world.nowMs));
   }
 
@@ -374,10 +374,10 @@ export class Host {
           journal.note(`${this.id} has members ${describeMembers(configuration)}`);
         if (role === 'leader') elected(this);
       },
-      refused: (what) => fail(new Error(`${this.id} refused a message of a correct node: ${what}`)),
+      refused: (what) => fail(new Error(`${this.id} rejected a message from a correct node: ${what}`)),
       unfit: (why) => journal.note(`${this.id} ${why ?? 'is healthy again'}`),
       invariantViolated: fail,
-      removed: () => this.#run(generation, () => this.#depart('was removed, and stops')),
+      removed: () => this.#run(generation, () => this.#depart('was removed and is stopping')),
       unusable: ({ what }) => fail(new Error(`${this.id}: ${what}`)),
       replaced: fail,
     };

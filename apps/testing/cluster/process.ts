@@ -55,7 +55,7 @@ export function peersWithoutHello(
       unreachableOf: () => [],
     },
     // New nodes ask to join by themselves.
-    handshake: () => Promise.reject(new Error('nobody listens there')),
+    handshake: () => Promise.reject(new Error('nothing is listening on that address')),
     askDeparture: ({ id }: Member) =>
       peers.control.call(id, CLUSTER_STATUS_METHOD, {}, CALL_TIMEOUT_MS).then(() => undefined, readDeparture),
   };

@@ -47,11 +47,14 @@ export class DateInvariants {
     this.answers[isFound ? 'found' : 'missing'] += 1;
     if (!isFound) this.#checkPassed(key, date);
     else if (!this.#mayBeLate && askedMs > this.doubtedUntilMs)
-      invariant(askedMs <= date + LATE_MS_MAX, () => `${key} was found ${askedMs - date} ms after its date`);
+      invariant(
+        askedMs <= date + LATE_MS_MAX,
+        () => `${key} still existed ${askedMs - date} ms after its expiry date`,
+      );
   }
 
   #checkPassed(key: string, date: number): void {
     const earlyMs = date - this.#trueMs();
-    invariant(earlyMs <= DRIFT_MS_MAX + 1, () => `${key} has ended ${earlyMs} ms before its date`);
+    invariant(earlyMs <= DRIFT_MS_MAX + 1, () => `${key} expired ${earlyMs} ms before its expiry date`);
   }
 }

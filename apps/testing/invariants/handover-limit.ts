@@ -38,7 +38,7 @@ export class HandoverLimit {
     if (last?.voters !== this.#last.voters || !last.permits.every((isBinding) => isBinding())) return;
     invariant(
       atMs - last.atMs >= INTERVAL_MS,
-      `${leader.state.id} makes a slow-disk transfer ${Math.round(atMs - last.atMs)} ms after the last one`,
+      `${leader.state.id} transferred leadership for a slow disk only ${Math.round(atMs - last.atMs)} ms after the last transfer`,
     );
   }
 }

@@ -68,12 +68,12 @@ export class MemberInvariants {
     }
     invariant(
       (agreed ?? text) === text,
-      () => `node ${id} has other members at ${known.index} than another node`,
+      () => `node ${id} disagrees with another node about the members at index ${known.index}`,
     );
     const last = this.#indexes.findLast((index) => index <= log.commit);
     invariant(
       last === known.index,
-      () => `node ${id}: the members changed at ${last}, it knows ${known.index} only`,
+      () => `node ${id}: the members changed at index ${last}, but it only knows those at ${known.index}`,
     );
   }
 }
@@ -94,10 +94,13 @@ function checkStep(
     invariant(!isJoint(to), () => `${where}: a joint configuration follows another one`);
     invariant(
       isSame(voters(before), voters(to)),
-      () => `${where}: the joint configuration led to other voters`,
+      () => `${where}: the joint configuration ended with the wrong voters`,
     );
   } else if (isJoint(to))
-    invariant(isSame(voters(before), to.outgoing ?? []), () => `${where}: others voted before`);
+    invariant(
+      isSame(voters(before), to.outgoing ?? []),
+      () => `${where}: the outgoing voters differ from the previous voters`,
+    );
   else
     invariant(
       isSame(voters(before), voters(to)),

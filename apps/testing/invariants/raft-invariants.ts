@@ -16,7 +16,7 @@ function checkNode(state: Readonly<RaftState>): void {
   const where = (): string => `node ${id}, term ${state.term}`;
   invariant(log.base.index <= log.commit, () => `${where()}: the log starts after the commit index`);
   if (log.lacksState)
-    invariant(state.current.role !== 'leader', () => `${where()}: it leads without a state`);
+    invariant(state.current.role !== 'leader', () => `${where()}: it is the leader but has no state`);
   invariant(
     log.applied <= log.applicable,
     () => `${where()}: applied ${log.applied} beyond ${log.applicable}`,
@@ -30,7 +30,7 @@ function checkNode(state: Readonly<RaftState>): void {
     state.offsetInProgress <= log.lastIndex,
     () => `${where()}: offsetInProgress beyond the log's end`,
   );
-  invariant(state.term >= log.lastTerm, () => `${where()}: the last entry is of a later term`);
+  invariant(state.term >= log.lastTerm, () => `${where()}: the last entry is from a later term`);
   invariant(log.uncommittedBytes >= 0, () => `${where()}: uncommitted bytes below zero`);
   log.termRuns.forEach((run, at) => {
     const before = log.termRuns[at - 1];
@@ -40,9 +40,9 @@ function checkNode(state: Readonly<RaftState>): void {
   });
   const { current } = state;
   if (current.role === 'candidate')
-    invariant(state.vote === id, () => `${where()}: a candidate voted for another`);
+    invariant(state.vote === id, () => `${where()}: a candidate voted for another node`);
   if (current.role !== 'leader') return;
-  invariant(state.vote === id, () => `${where()}: a leader voted for another`);
+  invariant(state.vote === id, () => `${where()}: a leader voted for another node`);
   const opening = current.firstIndex > log.base.index ? log.termAt(current.firstIndex) : state.term;
   invariant(opening === state.term, () => `${where()}: a leader without its no-op`);
   for (const [peer, progress] of current.progress) {
@@ -159,10 +159,13 @@ export class ClusterInvariants {
       this.#committed[entry.index] = entry;
       return;
     }
-    invariant(known.term === entry.term, () => `node ${id} applies another entry ${entry.index}`);
+    invariant(
+      known.term === entry.term,
+      () => `node ${id} applies a different entry at index ${entry.index}`,
+    );
     invariant(
       Buffer.compare(known.data, entry.data) === 0,
-      () => `node ${id} applies other data at ${entry.index}`,
+      () => `node ${id} applies different data at ${entry.index}`,
     );
   }
 
@@ -231,11 +234,11 @@ export class ClusterInvariants {
     const { id, term, log, current } = state;
     const seen = this.#seen.get(id);
     if (seen !== undefined) {
-      invariant(disk.term >= seen.diskTerm, () => `node ${id}: the term on disk went back`);
+      invariant(disk.term >= seen.diskTerm, () => `node ${id}: the term on disk decreased`);
       if (!restarted) {
-        invariant(term >= seen.term, () => `node ${id}: the term went back`);
-        invariant(log.commit >= seen.commit, () => `node ${id}: the commit index went back`);
-        invariant(log.applied >= seen.applied, () => `node ${id}: applied went back`);
+        invariant(term >= seen.term, () => `node ${id}: the term decreased`);
+        invariant(log.commit >= seen.commit, () => `node ${id}: the commit index decreased`);
+        invariant(log.applied >= seen.applied, () => `node ${id}: the applied index decreased`);
         const stillLeads = seen.ledTo !== undefined && current.role === 'leader' && term === seen.term;
         // By Log Matching, the last entry stands for all before it.
         invariant(
@@ -342,7 +345,10 @@ function checkMatching(a: Readonly<RaftState>, b: Readonly<RaftState>): void {
     if (end < first) return;
     if (start > end) continue;
     const same = a.log.termAt(end) === b.log.termAt(end);
-    invariant(same || !agree, () => `logs of ${a.id} and ${b.id} agree after ${end} but not there`);
+    invariant(
+      same || !agree,
+      () => `logs of ${a.id} and ${b.id} match after index ${end}, but differ at that index`,
+    );
     agree ||= same;
     end = start - 1;
   }

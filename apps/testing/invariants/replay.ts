@@ -40,7 +40,7 @@ export function applyEntry(
   const commands = commandsOf(data);
   const { changes, results } = applyToRows(rows, [{ commands, index, stampMs: readStamp(data) }]);
   const [entryResults = []] = results;
-  invariant(entryResults.length === commands.length, () => `entry ${index} has as many results as commands`);
+  invariant(entryResults.length === commands.length, () => `entry ${index} must have one result per command`);
   const applied = entryResults.flatMap((result, at) => {
     const done = commands[at];
     return done === undefined ? [] : [{ command: done, result }];
@@ -140,7 +140,7 @@ export class Replay {
     const livedMs = (nowMs - lifetime.askedMs) * CLOCK_RATE_MAX;
     invariant(
       livedMs >= lifetime.ttlMs,
-      () => `${key} has a TTL of ${lifetime.ttlMs} ms, but expired after ${livedMs} at most`,
+      () => `${key} has a TTL of ${lifetime.ttlMs} ms, but expired within ${livedMs} ms`,
     );
   }
 
@@ -151,7 +151,7 @@ export class Replay {
     invariant(
       isRight,
       () =>
-        `${command.op} was answered ${describe(result)}; expected: ${expected.map(describe).join(' or ') || 'nothing'}`,
+        `${command.op} returned ${describe(result)}; expected: ${expected.map(describe).join(' or ') || 'nothing'}`,
     );
     if (command.op === 'txn' && result.status === 'txn') this.#checkConditions(command, result);
   }
@@ -232,7 +232,7 @@ export class Replay {
     const later = (this.#versions.get(key) ?? []).filter(({ index }) => index > from);
     invariant(
       [this.#at(key, from), ...later].some((version) => isEqual(entry, version)),
-      () => `${key} is read as ${describeEntry(entry)}, which it was not since ${from}`,
+      () => `${key} is read as ${describeEntry(entry)}, a value that it has not had since revision ${from}`,
     );
   }
 
@@ -246,7 +246,7 @@ export class Replay {
         expected,
       ),
       () =>
-        `under ${prefix} are ${entries.map(({ key }) => key).join()} at ${revision}; expected ${expected.join()}`,
+        `the keys under ${prefix} are ${entries.map(({ key }) => key).join()} at ${revision}; expected ${expected.join()}`,
     );
     for (const entry of entries) this.checkRead(entry.key, entry, revision);
   }
@@ -269,7 +269,7 @@ export class Replay {
     const next = this.#eventAt(after, count);
     invariant(
       next === undefined || next.revision > seen,
-      () => `a watch has seen ${seen}, and did not report ${next === undefined ? '' : textOf(next)}`,
+      () => `a watch reached revision ${seen} without reporting ${next === undefined ? '' : textOf(next)}`,
     );
   }
 

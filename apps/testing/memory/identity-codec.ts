@@ -17,7 +17,7 @@ export function identityCodec(defer: (task: () => void) => void): Codec {
     async decompress(block, bytesMax) {
       await later();
       if (block.length <= bytesMax) return block;
-      throw new SnapshotError('damaged', `a block of ${block.length} bytes, not ${bytesMax}`);
+      throw new SnapshotError('damaged', `a block is ${block.length} bytes, but the limit is ${bytesMax}`);
     },
   };
 }

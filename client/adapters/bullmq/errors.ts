@@ -27,7 +27,7 @@ export const errors = {
   largeResult: (id: string) =>
     Object.assign(
       new UnrecoverableError(
-        `the result of job ${id} is too large for one request; return a reference to it`,
+        `the result of job ${id} is too large for one request; store it elsewhere and return a reference`,
       ),
       { code: 'too-large' },
     ),

@@ -63,7 +63,8 @@ export class EventReader {
       const { revision, position } = this.#next;
       this.#changes ??= this.#store.kv.watch({ key: this.#key }, { fromRevision: String(revision), signal });
       const next = await this.#changes.next();
-      if (next.done === true) throw new Error('the client of these QueueEvents is closed; close them first');
+      if (next.done === true)
+        throw new Error('the client was closed while QueueEvents was using it; close QueueEvents first');
       this.#wantsAll = false;
       const change = next.value;
       if (change.type === 'delete') return [];
@@ -85,7 +86,9 @@ export class EventReader {
       const wantsAll = this.#wantsAll || this.#next?.revision === 1n;
       this.#next = { revision: BigInt(oldestRevision), position: 0 };
       if (wantsAll) return [];
-      throw new Error('events were missed, since they are older than watch.historyTime', { cause: error });
+      throw new Error('some events were missed because they are older than watch.historyTime', {
+        cause: error,
+      });
     }
   }
 

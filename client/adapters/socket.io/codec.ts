@@ -28,7 +28,7 @@ export function encodeMessage(message: Message): Buffer[] {
   if (whole.length > MESSAGE_BYTES_MAX)
     throw createError({
       code: 'too-large',
-      message: `a message of Socket.IO has ${whole.length} bytes, and the limit is ${MESSAGE_BYTES_MAX}; send less at once`,
+      message: `a Socket.IO message is ${whole.length} bytes, but the limit is ${MESSAGE_BYTES_MAX}; send smaller messages`,
     });
   const { uid, nsp } = message;
   const id = randomUUID();

@@ -100,7 +100,7 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
 
   expire(): void {
     const { key, timeoutMs } = this.#limits;
-    const message = `earlier calls on the key ${JSON.stringify(key)} have not ended within ${timeoutMs} ms`;
+    const message = `timed out after ${timeoutMs} ms waiting for earlier calls on the key ${JSON.stringify(key)}`;
     this.#endWait?.(createError({ code: 'timeout', message, key, retryable: true }));
   }
 

@@ -168,7 +168,7 @@ export class SharedStream {
         }
         if (reader.failure !== undefined || this.#isClosed) return reader.failure;
         if (reader.hasLeader === false && leaderlessMs > LEADERLESS_MS_MAX)
-          return { ...ended, message: `${this.#origin} gets no changes from a leader` };
+          return { ...ended, message: `${this.#origin} has no leader, so it is not receiving changes` };
         if (reader.hasLeader !== undefined) this.#keepalive.expectKeepalives(retry, this.#owner.hadSilence());
         if (this.#demand.size === 0) await this.#waitForDemand();
         else this.#keepalive.resume();
@@ -260,7 +260,7 @@ export class SharedStream {
 /** The failure in an exchange that should have been a stream; the pool of nodes learns of it. */
 export function recordFailure({ nodes }: Channel, origin: string, exchange: Exchange): Failure {
   const result = interpret(origin, [], exchange);
-  const failure = 'failure' in result ? result.failure : badResponse(`${origin} has no watches`);
+  const failure = 'failure' in result ? result.failure : badResponse(`${origin} does not support watches`);
   recordOutcome(nodes, origin, result, failure);
   return failure;
 }

@@ -40,7 +40,7 @@ export async function listPage<V>(
   // The cursor already includes the offset of the first page.
   const page = typeof options.cursor === 'string' ? { ...options, offset: undefined } : options;
   const first = await listPages(namespace, page).next();
-  if (first.done === true) throw new Error('a listing has ended without a page');
+  if (first.done === true) throw new Error('the listing returned no page');
   return first.value;
 }
 
@@ -70,7 +70,7 @@ export async function* listPages<V>(
   };
   const isLatest = options.latest === true;
   if (isLatest && options.revision !== undefined)
-    throw invalidArgument('latest', 'latest and revision contradict each other; give one of them');
+    throw invalidArgument('latest', "latest can't be combined with revision");
   const raw = namespace.withCodec(codecs.bytes).pinned();
   const readEntry = (entry: unknown): RawEntry => {
     if (options.keysOnly === true) return keyOf(raw.prefix, entry);
@@ -167,6 +167,6 @@ function decodePage(
 
 function decodeFolder(namespace: string, folder: unknown): KVFolder {
   const { prefix, count, bytes } = isRecord(folder) ? folder : {};
-  if (typeof count !== 'number' || typeof bytes !== 'number') throw new Error('a folder lacks its count');
+  if (typeof count !== 'number' || typeof bytes !== 'number') throw new Error('a folder has no count');
   return { prefix: innerKey(namespace, prefix), count, bytes };
 }

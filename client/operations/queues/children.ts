@@ -32,7 +32,7 @@ const FAILURES: Readonly<Record<Exclude<ChildEnd, 'completed'>, readonly [KVErro
   dead: ['job-dead', 'is dead'],
   cancelled: ['job-cancelled', 'was cancelled'],
   removed: ['job-not-found', 'was removed from its queue'],
-  dropped: ['disk-full', 'is completed, but its parent had no room for its result'],
+  dropped: ['disk-full', 'completed, but its parent had no room for its result'],
 };
 
 /** Undefined unless the message reports a child without a result. */
@@ -47,6 +47,6 @@ export function findChildError({ name, end = 'completed', value }: StepInfo): KV
 
 export function createOlderJobError(): KVError {
   const message =
-    'job.call needs version 0.6.0 on every node, and a job whose steps began after that upgrade';
+    'job.call needs version 0.6.0 or later on every node, and only works in jobs whose steps started after that upgrade';
   return createError({ code: 'upgrade-pending', message, retryable: true });
 }

@@ -55,7 +55,7 @@ export function encodeJob<J>({ codec, defaults }: QueueTarget<J>, value: J, opti
   const delayMs = checkDelay('delayMs', options.delayMs);
   const runAt = options.runAt === undefined ? undefined : checkDate('runAt', options.runAt);
   if (runAt !== undefined && delayMs !== undefined)
-    throw invalidArgument('runAt', 'runAt and delayMs contradict each other; give one of them');
+    throw invalidArgument('runAt', "runAt can't be combined with delayMs");
   const keepIdMs = checkDelay('keepIdMs', options.keepIdMs ?? defaults.keepIdMs);
   const replace = checkFlag('replace', options.replace, false);
   if (replace && id === undefined)
@@ -99,8 +99,7 @@ export function encodeRunOptions(options: RunOptions, defaults: RunOptions) {
 }
 
 function encodeDedupe(dedupe: NonNullable<JobOptions['dedupe']>, id: string | undefined) {
-  if (id !== undefined)
-    throw invalidArgument('dedupe', 'dedupe and id contradict each other; give one of them');
+  if (id !== undefined) throw invalidArgument('dedupe', "dedupe can't be combined with id");
   checkKnownOptions(dedupe, ['key', 'keepLast'], 'dedupe.');
   return {
     key: checkLabel('dedupe.key', dedupe.key),
@@ -177,14 +176,16 @@ const warnOnce = createWarnOnce();
  * `Set` that nobody uses, and its effect has happened, so a loss is only warned of.
  */
 export function stringifyResult(what: string, value: unknown): string | undefined {
-  return stringifyJson(what, value, (loss) => warnOnce(`${what} is incomplete: ${loss}, or return nothing`));
+  return stringifyJson(what, value, (loss) =>
+    warnOnce(`part of ${what} will be lost: ${loss}, or return nothing`),
+  );
 }
 
 export function checkResultSize<T extends string | Uint8Array>(what: string, encoded: T): T {
   if (encoded.length * 3 <= JOB_RESULT_BYTES_MAX) return encoded;
   const { length } = typeof encoded === 'string' ? new TextEncoder().encode(encoded) : encoded;
   if (length <= JOB_RESULT_BYTES_MAX) return encoded;
-  const message = `${what} has ${length} bytes, but the limit is ${JOB_RESULT_BYTES_MAX}; write it to a key, and pass on the name of that key`;
+  const message = `${what} is ${length} bytes, but the limit is ${JOB_RESULT_BYTES_MAX}; store it in a key, and use the key's name instead`;
   throw createError({ code: 'too-large', message });
 }
 

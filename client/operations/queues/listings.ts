@@ -173,7 +173,7 @@ export function decodeSteps(steps: StepInfo[]): JobStep[] {
 }
 
 function decodeStats({ key, ...stats }: ResponseBody): QueueStats {
-  if (typeof stats['waiting'] !== 'number') throw new Error('the numbers of jobs are missing');
+  if (typeof stats['waiting'] !== 'number') throw new Error('the job counts are missing');
   return stats as unknown as QueueStats;
 }
 

@@ -78,7 +78,7 @@ export async function awaitResult(queue: Context, id: string, options: CallOptio
     stop.abort();
   }
   if (signals.some((signal) => signal?.aborted === true)) throw stopError({ closed, signal: options.signal });
-  const message = `the job ${JSON.stringify(id)} has not ended within ${timeoutMs} ms; it goes on`;
+  const message = `timed out after ${timeoutMs} ms waiting for job ${JSON.stringify(id)}; the job was not cancelled`;
   throw createError({ code: 'timeout', message, retryable: true });
 }
 
@@ -89,21 +89,21 @@ function checkMayComplete(id: string, job: WireJob | undefined): WireJob {
   if (job === undefined || (job.state === 'completed' && !keepsResult))
     throw createError({
       code: 'job-not-found',
-      message: `there is no ${name}; one that has ended is kept only for its keepResultMs`,
+      message: `${name} was not found; finished jobs are kept only for keepResultMs`,
     });
   if (job.state === 'dead')
     throw createError({
       code: 'job-dead',
-      message: `the ${name} is dead: ${job.error ?? 'its last attempt has failed'}`,
+      message: `${name} is dead: ${job.error ?? 'its last attempt failed'}`,
     });
   if (job.state === 'cancelled')
-    throw createError({ code: 'job-cancelled', message: `the ${name} was cancelled` });
+    throw createError({ code: 'job-cancelled', message: `${name} was cancelled` });
   if (!keepsResult)
-    throw invalidArgument('keepResultMs', `the ${name} keeps no result; enqueue it with keepResultMs`);
+    throw invalidArgument('keepResultMs', `${name} does not keep its result; enqueue it with keepResultMs`);
   if (job.resultDropped === true)
     throw createError({
       code: 'disk-full',
-      message: `the ${name} is completed, but there was no room for its result`,
+      message: `${name} completed, but there was no room for its result`,
     });
   return job;
 }

@@ -133,7 +133,10 @@ export class Run {
 
   #checkRunning(): void {
     if (this.#hasEnded)
-      throw invalidArgument('tx', 'the function of this transaction has returned; await all its work in it');
+      throw invalidArgument(
+        'tx',
+        'the transaction callback has already returned; await all of its work before it returns',
+      );
   }
 }
 
@@ -153,7 +156,7 @@ function addToCounter(key: string, value: Uint8Array | null, added: number): Uin
   if (/^-?\d+$/.test(text)) return encodeText(String(Number(text) + added));
   throw createError({
     code: 'not-an-integer',
-    message: `the value of ${JSON.stringify(key)} is no integer`,
+    message: `the value of ${JSON.stringify(key)} is not an integer`,
     key,
   });
 }

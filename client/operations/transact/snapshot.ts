@@ -44,7 +44,7 @@ export class Snapshot {
   async read(keys: readonly string[]): Promise<Found> {
     for (const key of keys) this.keys.add(key);
     if (this.keys.size > TXN_CHECKS_MAX)
-      throw invalidArgument('keys', `a transaction reads at most ${TXN_CHECKS_MAX} keys; split it`);
+      throw invalidArgument('keys', `a transaction can read at most ${TXN_CHECKS_MAX} keys; split it`);
     for (const key of keys) if (!this.#answers.has(key)) this.#request(key);
     const found = new Map<string, KVEntry<Uint8Array> | undefined>();
     for (const key of keys) {
@@ -108,7 +108,7 @@ export class Snapshot {
       return latest.found;
     }
     this.isOutdated = true;
-    const message = 'a key has expired and others have changed, so the transaction starts over';
+    const message = 'one key expired and others changed, so the transaction is restarting';
     throw createError({ code: 'check-failed', message, retryable: true });
   }
 

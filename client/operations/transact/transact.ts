@@ -40,7 +40,7 @@ export async function transact<V, R>(
   const limit = new TimeLimit(context, timeoutMs, options.timeoutMs === undefined);
   const limits = (): CallOptions => {
     if (limit.leftMs() >= ATTEMPT_MIN_MS) return limit.takeCallOptions(signal);
-    const message = 'the function of the transaction has used up its time limit; give it a longer timeoutMs';
+    const message = 'the transaction callback timed out; increase timeoutMs';
     throw createError({ code: 'timeout', message, retryable: true });
   };
   const root = new Namespace({ ...settings, codec: codecs.bytes }, context, '', closed).pinned();
@@ -131,6 +131,6 @@ function createOutageError(nodes: NodePool, silentMs: number): KVError {
 
 function createConflictError([key]: readonly string[], runs: number): KVError {
   const what = key === undefined ? 'its keys' : JSON.stringify(key);
-  const message = `the transaction ran out of time after run ${runs}, since others kept changing ${what}; give it a longer timeoutMs, or use increment or a lock`;
+  const message = `the transaction ran out of time after attempt ${runs} because other writers kept changing ${what}; increase timeoutMs, or use increment or a lock`;
   return createError({ code: 'check-failed', message, retryable: true });
 }

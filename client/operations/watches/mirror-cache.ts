@@ -44,7 +44,7 @@ export class MirrorCache {
     const { clock, timeoutMs } = this.#source;
     const result = await withTimeout(clock, this.#read(), timeoutMs, signal);
     if (result.settled) return result.value;
-    if (!signal.aborted) this.#warn('used', `load has not ended within ${timeoutMs} ms`);
+    if (!signal.aborted) this.#warn('used', `load timed out after ${timeoutMs} ms`);
     return undefined;
   }
 
@@ -73,7 +73,7 @@ export class MirrorCache {
   async flush(): Promise<void> {
     const { clock, timeoutMs } = this.#source;
     const { settled } = await withTimeout(clock, this.#saved, timeoutMs, new AbortController().signal);
-    if (!settled) this.#warn('saved', `save has not ended within ${timeoutMs} ms`);
+    if (!settled) this.#warn('saved', `save timed out after ${timeoutMs} ms`);
   }
 
   async #read(): Promise<Map<string, RawValue> | undefined> {
@@ -103,7 +103,7 @@ export class MirrorCache {
 
   #warn(action: 'used' | 'saved', reason: string): void {
     const prefix = JSON.stringify(this.#source.prefix + this.#prefix);
-    warn(new Error(`the cache of the mirror of ${prefix} was not ${action}: ${reason}`));
+    warn(new Error(`the mirror cache for ${prefix} was not ${action}: ${reason}`));
   }
 }
 
@@ -121,7 +121,7 @@ function parseCopy(text: string): { readonly scope: unknown; readonly entries: r
   }
   const { scope, entries } = isRecord(copy) ? copy : {};
   if (Array.isArray(entries) && entries.every(isSavedEntry)) return { scope, entries };
-  throw new Error('it is damaged; load must return the whole text that save has got');
+  throw new Error('it is damaged; load must return exactly the text that was passed to save');
 }
 
 function isSavedEntry(entry: unknown): entry is SavedEntry {

@@ -154,7 +154,7 @@ function checkWatchOptions(options: WatchOptions): void {
   checkFlag('previous', options.previous, false);
   checkDuration('timeoutMs', options.timeoutMs, 0);
   if (checkFlag('initial', options.initial, false) && options.fromRevision !== undefined)
-    throw invalidArgument('initial', 'initial and fromRevision contradict each other; give one of them');
+    throw invalidArgument('initial', "initial can't be combined with fromRevision");
 }
 
 /** A checked copy with exactly one field, since the caller may change or reuse its object. */

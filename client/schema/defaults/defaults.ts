@@ -12,11 +12,11 @@ import { ClockProbe, hasTime, toTimeMs } from './clock-probe.js';
 import { StoredInput } from './stored-input.js';
 
 const UNSTORABLE =
-  "its default can't be stored, and would differ in each read; " +
-  'let the field accept its own output as JSON, as with z.coerce.date() in place of z.date()';
+  "its default can't be stored, and would differ on every read; " +
+  'make the field accept its own output as JSON, for example with z.coerce.date() instead of z.date()';
 const VARYING =
-  "the schema makes another value in each read, which can't be stored; " +
-  'if that is a default, give the field a value';
+  "the schema produces a different value on every read, which can't be stored; " +
+  'if it comes from a default, set the field explicitly';
 
 const warnOnce = createWarnOnce();
 

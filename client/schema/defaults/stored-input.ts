@@ -112,7 +112,7 @@ export class StoredInput {
     this.json = copy(this.json);
     for (const path of paths) {
       const text = JSON.stringify(convert(readPath(this.#output, path)));
-      if (text.includes(INSTANCE)) throw new Error("JSON can't hold this default");
+      if (text.includes(INSTANCE)) throw new Error("this default can't be represented in JSON");
       this.json = writePath(
         this.json,
         name === undefined ? path : [...path.slice(0, -1), name],

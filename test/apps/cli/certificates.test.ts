@@ -41,7 +41,7 @@ test('a certificate of an unknown authority: the error names --ca', async (t) =>
   for (const error of await errorsOf(t, {}, false)) {
     // Later releases of Node.js add a hint of their own in between.
     t.regex(error, /unable to verify the first certificate;.* CA certificate with --ca\n$/);
-    t.notRegex(error, /nodes? running|option ca/);
+    t.notRegex(error, /nodes? running|tls\.ca/);
   }
 });
 

@@ -108,7 +108,7 @@ longTest.serial('usage errors: exit code 1, and the correct usage', async (t) =>
     [['get'], /missing required argument 'key'/],
     [['set', 'k', 'two', 'words'], /A value with spaces goes in quotes\./],
     [['import', '/no/such/file'], /^kv: ENOENT/],
-    [['get', 'k', '--timeout', '5'], /has no unit; write a number and a unit, such as "150ms"/],
+    [['get', 'k', '--timeout', '5'], /has no unit; use a number and a unit, such as "150ms"/],
     [['get', 'k', '--output', 'xml'], /Allowed choices are table, json, plain/],
     [['get', 'k', '--endpoints', ','], /at least one node/],
     [['get', 'k', '--endpoints', 'ftp://x'], /http:\/\/host:port/],

@@ -6,7 +6,7 @@ import { never, setUp } from './simulated-queue.js';
 
 const TTL_MS = 3000;
 const FORCED =
-  'the run has not ended after its signal was aborted, so it loses what it has deferred, such as a lock; stop its work when job.signal is aborted';
+  'the handler kept running after job.signal was aborted, so its deferred callbacks are running now and may release its locks; stop the handler when job.signal is aborted';
 
 type Scene = ReturnType<typeof setUp> & { readonly worker: Worker };
 
@@ -34,7 +34,7 @@ for (const group of [undefined, 'g'])
     const { cluster, log, errors, stats } = await hang({ runTimeoutMs: 1000, group });
     await cluster.run(1000 + TTL_MS);
     t.deepEqual(log, ['locked', 'released', 'locked', 'released']);
-    t.deepEqual(errors, ['the handler has not ended within its runTimeoutMs of 1000 ms', FORCED]);
+    t.deepEqual(errors, ['the handler timed out after 1000 ms (runTimeoutMs)', FORCED]);
     t.like(await stats(), { completed: 1, failed: 1 });
   });
 

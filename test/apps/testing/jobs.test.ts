@@ -56,7 +56,7 @@ test('result says why there is none', async (t) => {
     await queue.enqueue('', { id: 'later', delayMs: '1h', keepResultMs });
     await queue.enqueue('', { id: 'unkept', delayMs: '1h' });
     await t.throwsAsync(queue.result('dead'), { code: 'job-dead', message: /declined/ });
-    await t.throwsAsync(queue.result('large'), { code: 'job-dead', message: /has 300002 bytes/ });
+    await t.throwsAsync(queue.result('large'), { code: 'job-dead', message: /is 300002 bytes/ });
     await t.throwsAsync(queue.result('unkept'), { message: /enqueue it with keepResultMs/ });
     await t.throwsAsync(queue.result('none'), { code: 'job-not-found' });
     await t.throwsAsync(queue.result('later', { timeoutMs: 1500 }), { code: 'timeout' });
@@ -136,7 +136,7 @@ test('a handler that hangs ends at runTimeoutMs, frees its slot and commits noth
   t.like(jobs, [{ id: 'hangs' }, { id: 'next' }]);
   t.like(jobs[0]!.signal.reason, { code: 'timeout' });
   await t.throwsAsync(jobs[0]!.atomic().commit(), { code: 'job-lost' });
-  t.deepEqual(errors, ['the handler has not ended within its runTimeoutMs of 2000 ms']);
+  t.regex(errors.join('\n'), /^.*timed out after 2000 ms.*runTimeoutMs.*$/);
   t.like(await cluster.until(() => queue.get('hangs')), { state: 'dead', error: errors[0] });
 });
 
@@ -232,7 +232,7 @@ test('a worker says so if its claims keep running out before they are answered',
     cluster.pause('n1', 150);
     await cluster.run(151);
   }
-  t.regex(errors.join(), /^jobs arrive too late to be started/);
+  t.regex(errors.join(), /^jobs are arriving too late to start/);
 });
 
 for (const isShared of [false, true])

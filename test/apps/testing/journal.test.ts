@@ -528,7 +528,7 @@ test('a progress that is too long is reported, and fails nothing', async (t) => 
   await cluster.run(500);
   t.deepEqual(
     [(await get())?.state, errors],
-    ['completed', ['progress must have at most 1000 characters as JSON']],
+    ['completed', ['progress must be at most 1000 characters as JSON']],
   );
 });
 

@@ -108,7 +108,7 @@ test('a handler that returns after a failed check has not completed its job', as
   await cluster.run(4000);
   const counts = await cluster.until(() => kv.getMany(['ignores', 'repeats', 'gives up', 'does not await']));
   t.deepEqual(counts, ['1', '1', undefined, '1']);
-  t.regex(errors.join('\n'), /^the handler returned after the check of "k" had failed; [^\n]*$/);
+  t.regex(errors.join('\n'), /^the handler returned after the check on "k" failed; [^\n]*$/);
   t.like(await stats(), EMPTY);
 });
 

@@ -19,7 +19,7 @@ async function collectWarnings(step: (cluster: SimulatedCluster) => unknown): Pr
 
 test.serial('a step that awaits a file or a real timer is explained, once', async (t) => {
   for (const step of [() => readFile('package.json'), () => setTimeout(1)])
-    t.regex(await collectWarnings(step), /^SimulationWarning: a job of queues\/jobs\/ .* real I\/O .*$/);
+    t.regex(await collectWarnings(step), /^SimulationWarning: a job in queues\/jobs\/ .* real I\/O .*$/);
 });
 
 test.serial('a step that waits in simulated time, or does not await its I/O, gets no warning', async (t) => {

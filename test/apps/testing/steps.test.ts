@@ -192,7 +192,7 @@ test('no charge follows a bill after a snooze, another error or a retry', async 
   await cluster.until(() => queue.retry('a'));
   await cluster.run(500);
   t.deepEqual([log, (await get())?.state], [['charge', 'bill'], 'completed']);
-  t.regex(errors[0]!, /"charge".*stays failed, also after a snooze/);
+  t.regex(errors[0]!, /"charge".*stays failed, even after a snooze/);
 });
 
 test('neither a step within the failing one nor the next of a pool makes an error final', async (t) => {
@@ -320,11 +320,11 @@ test('a step outlasts an outage, without an error and without using an attempt',
 test('a mistake with steps fails its job with a clear error', async (t) => {
   const { cluster, queue, work } = setUp(1);
   const mistakes: [RegExp, (job: Job) => unknown][] = [
-    [/used the name "s" for a step already/, (job) => job.step('s', () => 1).then(() => job.sleep('s', 1))],
-    [/step "s" has 300002 bytes/, (job) => job.step('s', () => 'x'.repeat(300_000)).catch(() => 0)],
+    [/already has a step named "s"/, (job) => job.step('s', () => 1).then(() => job.sleep('s', 1))],
+    [/step "s" is 300002 bytes/, (job) => job.step('s', () => 'x'.repeat(300_000)).catch(() => 0)],
     [/step "s" must be a JSON value/, (job) => job.step('s', () => 1n)],
     [/don't call commit/, (job) => job.step('s', ({ atomic }) => atomic.commit())],
-    [/check of "k" in the step "s"/, (job) => job.step('s', ({ atomic }) => atomic.check('k', '1'))],
+    [/check on "k" failed in the step "s"/, (job) => job.step('s', ({ atomic }) => atomic.check('k', '1'))],
     [/not awaited/, (job) => void job.step('s', () => Promise.reject(new Error('not awaited')))],
     [/sleep "w" is inside the step "s"/, (job) => job.step('s', () => job.sleep('w', '1h'))],
     [

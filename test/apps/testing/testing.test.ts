@@ -203,7 +203,7 @@ test('invalid options are refused with the remedy', (t) => {
   t.throws(() => simulateCluster({ seed: -1 }), { instanceOf: RangeError, message: /seed must be/ });
   t.throws(() => simulateCluster({ seed: 1, nodes: 0 }), { message: /nodes must be .* 1 to 9/ });
   t.throws(() => simulateCluster({ seed: 1 }).client({ tls: {} } as object), { message: /no option tls/ });
-  t.throws(() => simulateCluster({ seed: 1 }).crash('n9'), { message: /no node n9; there are n1, n2, n3/ });
+  t.throws(() => simulateCluster({ seed: 1 }).crash('n9'), { message: /no node n9; the nodes are n1, n2, n3/ });
 });
 
 test('options and values of calls are checked as by the real client', async (t) => {
@@ -251,7 +251,7 @@ test('a task that waits for something real is reported', async (t) => {
   const cluster = simulateCluster({ seed: 1 });
   await t.throwsAsync(
     cluster.until(() => new Promise(() => undefined), 100),
-    { message: /did not end within 100 simulated ms.* skip\(\) .* real I\/O/ },
+    { message: /did not finish within 100 simulated ms.* skip\(\) .* real I\/O/ },
   );
 });
 

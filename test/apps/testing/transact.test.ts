@@ -38,7 +38,7 @@ test('a transaction changes over to other namespaces, also that of a job', async
   // @ts-expect-error Its values are strings.
   t.throws(() => kv.atomic().in(names).set('1', 1), { code: 'invalid-argument' });
   for (const foreign of [other, 'names/' as never])
-    t.throws(() => kv.atomic().in(foreign), { message: /must be the client of the transaction/ });
+    t.throws(() => kv.atomic().in(foreign), { message: /must be the transaction's client/ });
 });
 
 test('both forms of a transaction take every write, with its conditions', async (t) => {
@@ -90,7 +90,7 @@ test('transact reads its own writes, and writes nothing if it throws or takes to
       t.deepEqual(await tx.getMany(keys), [3, undefined, 5, 7]);
       return tx;
     });
-    t.throws(() => ended.delete('a'), { message: /has returned/ });
+    t.throws(() => ended.delete('a'), { message: /has already returned/ });
     const error = new Error('no');
     await t.throwsAsync(
       kv.transact((tx) => (tx.delete('a'), Promise.reject(error))),

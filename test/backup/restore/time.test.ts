@@ -71,7 +71,7 @@ test.serial('--at refuses what has two meanings, or none', (t) => {
   const refusals = {
     '2026-03-01': /no time of day/,
     '10m': /no time of day/,
-    '3 months ago': /has months, whose lengths differ/,
+    '3 months ago': /uses months, which vary in length/,
     '3M ago': /minutes or months/,
     '01/02/2026': /the month could be 01 or 02; write it as 2026-MM-DD/,
     '03/04/2026 10:00': /the month could be 03 or 04/,

@@ -52,7 +52,7 @@ export const simulateWith =
   (title: string, body: Body): void => {
     declare.serial(title, async (t) => {
       // BullMQ starts real timers, which no test awaits.
-      collectWarnings(t, /seems to wait for real I\/O or a real timer/);
+      collectWarnings(t, /seems to be waiting for real I\/O or a real timer/);
       const cluster = simulateCluster({ seed: 1, nodes: 1 });
       await cluster.until(() => body(t, createInstance(cluster.client()), cluster), '10m');
     });

@@ -65,7 +65,7 @@ test.serial('a version of protobufjs that would bypass the limit on fields is re
   const codec = import.meta.resolve('../../../api/etcd/codec.js');
   const loadedAgain = (await import(`${codec}?again`)) as { checkProtobuf: typeof checkProtobuf };
   const error = t.throws(loadedAgain.checkProtobuf, { message: /can't use this version of protobufjs/ });
-  t.regex(String(error.cause), /does not count the fields/);
+  t.regex(String(error.cause), /does not count .* fields/);
 });
 
 test('the packages whose internals we use have exact versions', (t) => {

@@ -72,7 +72,7 @@ export class ScriptRunner {
 
   async run<T>(script: Script<T>, hints: Hints): Promise<T> {
     if (this.#tasks.length >= PENDING_SCRIPTS_MAX) {
-      const message = `${PENDING_SCRIPTS_MAX} calls of BullMQ are pending; await some of them`;
+      const message = `${PENDING_SCRIPTS_MAX} BullMQ calls are pending; await some of them before making more`;
       throw translateError(createError({ code: 'rate-limited', message, retryable: true }));
     }
     const { length } = this.#tasks;

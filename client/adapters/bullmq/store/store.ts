@@ -39,7 +39,7 @@ export class Store {
     this.#readOptions = { consistency: 'linearizable', ...limit };
     this.kv = kv.namespace(NAMESPACE, { codec: codecs.string, ...(outlastsOutages && { failFast: false }) });
     if (!(INTERNALS in this.kv))
-      throw invalidArgument('kv', 'the client is older than this adapter; upgrade it');
+      throw invalidArgument('kv', 'the client is older than this adapter; upgrade the client');
     this.internals = this.kv[INTERNALS] as Internals;
     const { namespace } = this.internals;
 

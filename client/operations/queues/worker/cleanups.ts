@@ -49,7 +49,7 @@ export class Cleanups {
     if (this.#hasEndedInTime()) return this.call();
     if (this.hasPending) {
       const message =
-        'the run has not ended after its signal was aborted, so it loses what it has deferred, such as a lock; stop its work when job.signal is aborted';
+        'the handler kept running after job.signal was aborted, so its deferred callbacks are running now and may release its locks; stop the handler when job.signal is aborted';
       this.#claim.report(createError({ code: 'timeout', message }));
     }
     // The handler loses what it holds, so its further work must not complete the job.

@@ -4,7 +4,7 @@ import { JOB_ERROR_LENGTH_MAX, JOB_STACK_LENGTH_MAX } from '../../../../api/queu
 import { isRecord } from '../../../json.js';
 
 const CAUSES_SHOWN_MAX = 5;
-const UNREADABLE = 'a value that is no error was thrown';
+const UNREADABLE = 'a value that is not an Error was thrown';
 
 /** The error itself, then its causes and the parts of an `AggregateError`, each of them once. */
 export function listCauses(thrown: unknown, max: number): unknown[] {

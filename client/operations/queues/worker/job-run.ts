@@ -132,7 +132,7 @@ export class JobRun {
     const { runTimeoutMs } = claim.job;
     if (runTimeoutMs === undefined || this.#resolve === undefined) return;
     const expire = (): void => {
-      const message = `the handler has not ended within its runTimeoutMs of ${runTimeoutMs} ms`;
+      const message = `the handler timed out after ${runTimeoutMs} ms (runTimeoutMs)`;
       const error = createError({ code: 'timeout', message, retryable: true });
       claim.decide(claim.may('renew') ? claim.createFailure(error) : claim.createRelease(), error);
       void this.#endOverdue();
@@ -326,7 +326,8 @@ export class JobRun {
   #call(...args: Parameters<CallStep>): Promise<never> {
     if (this.claim.state !== 'completed' || this.#resolve === undefined)
       return this.#openSteps().call(...args, this.#isStarting) as Promise<never>;
-    const message = 'job.atomic() has completed the job, so no step can follow; use the atomic of a step';
+    const message =
+      "job.atomic() already completed the job, so no more steps can run; use a step's atomic instead";
     throw invalidArgument('name', message);
   }
 
@@ -338,7 +339,7 @@ export class JobRun {
     if (this.claim.limitHold(idleSinceMs, holdMs) < ageMs)
       throw invalidArgument(
         'runTimeoutMs',
-        'the work beside a wait takes most of runTimeoutMs; put it into a step',
+        'work that runs alongside a wait uses up most of runTimeoutMs; move that work into a step',
       );
     const { id, claim } = job;
     if (job.outcomes !== undefined) {
@@ -360,22 +361,19 @@ function encodeTime(time: unknown): Snooze {
   if (time instanceof Date) return { runAt: checkDate('time', time) };
   const delayMs = checkWait('time', time);
   if (delayMs !== undefined) return { delayMs };
-  throw invalidArgument('time', "time is missing; give a duration such as '5m', or a Date");
+  throw invalidArgument('time', "time is missing; pass a duration such as '5m', or a Date");
 }
 
 function encodeProgress(progress: unknown): string {
   const text = stringifyJson('progress', progress) ?? 'null';
   if (text.length <= JOB_PROGRESS_LENGTH_MAX) return text;
-  throw invalidArgument(
-    'progress',
-    `progress must have at most ${JOB_PROGRESS_LENGTH_MAX} characters as JSON`,
-  );
+  throw invalidArgument('progress', `progress must be at most ${JOB_PROGRESS_LENGTH_MAX} characters as JSON`);
 }
 
 function createDecidedError(cause: Error | undefined): KVError {
   return createError({
     code: 'job-lost',
-    message: `this attempt can commit nothing more: ${cause?.message ?? 'it has ended'}`,
+    message: `this attempt can no longer commit: ${cause?.message ?? 'it has ended'}`,
     cause,
   });
 }
@@ -388,9 +386,9 @@ function createUncommittedError(): KVError {
 
 function createCheckError(keys: readonly string[]): KVError {
   const names = keys.map((key) => JSON.stringify(key)).join(', ');
-  const remedy = 'commit again, or complete the job without writes by job.atomic().commit()';
+  const remedy = 'commit again, or complete the job without writes by calling job.atomic().commit()';
   return createError({
     code: 'check-failed',
-    message: `the handler returned after the check of ${names} had failed; ${remedy}`,
+    message: `the handler returned after the check on ${names} failed; ${remedy}`,
   });
 }

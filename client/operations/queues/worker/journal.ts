@@ -237,7 +237,7 @@ export class Journal {
     if (position === undefined) return;
     // The failures that have ended the handler stay unstored, so others get their positions.
     if (this.unstored.size > 0 && this.#claim.hasThrown) return void this.order.push(outcome);
-    invariant(!this.order[position], `two outcomes have the position ${position}`);
+    invariant(!this.order[position], `two step outcomes have the same position, ${position}`);
     this.order[position] = outcome;
   }
 

@@ -47,5 +47,5 @@ export const RUN_STATES: Readonly<Record<RunState, Row>> = {
 };
 
 export function invariant(holds: boolean, broken: string): asserts holds {
-  if (!holds) throw new Error(`a bug in the worker of quorumkv: ${broken}`);
+  if (!holds) throw new Error(`a bug in the quorumkv worker: ${broken}`);
 }

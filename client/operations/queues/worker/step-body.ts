@@ -73,7 +73,10 @@ export function withAtomic(
     const atomic = createAtomic(claim.queue.namespace, {
       onWrite() {
         if (returned !== undefined)
-          throw invalidArgument('atomic', `${what} has returned; await all its work in it`);
+          throw invalidArgument(
+            'atomic',
+            `${what} has already returned; await all of its work before it returns`,
+          );
       },
       commit(send): Promise<CommitResult> {
         if (returned !== undefined)
@@ -85,7 +88,7 @@ export function withAtomic(
     const result = await atomic.commit();
     if (result.ok) return;
     const keys = result.failed.map((key) => JSON.stringify(key)).join(', ');
-    throw createError({ code: 'check-failed', message: `the check of ${keys} in ${what} has failed` });
+    throw createError({ code: 'check-failed', message: `the check on ${keys} failed in ${what}` });
   };
 }
 

@@ -127,11 +127,11 @@ export class StepFailures {
     const { attempt, maxAttempts } = this.#claim.job;
     if (found.length + causes.length === 0 && latest.length > 0 && attempt >= maxAttempts) {
       const names = JSON.stringify(listNames(latest).slice(0, RESET_STEPS_MAX));
-      const note = `the steps ${names} stay failed, unless a retry names them in resetSteps`;
+      const note = `the steps ${names} will not run again unless a retry lists them in resetSteps`;
       return { ...settlement, error: `${settlement.error} (${note})` };
     }
     if (final === undefined) return settlement;
-    const error = `${settlement.error} (${describeFinal(final)}; only a retry of the dead job runs it again)`;
+    const error = `${settlement.error} (${describeFinal(final)}; to run it again, retry the dead job)`;
     return { ...settlement, error, final: true, resetSteps: listNames(causes).slice(0, RESET_STEPS_MAX) };
   }
 
@@ -140,8 +140,8 @@ export class StepFailures {
     const [last, followed] = [this.delivered.at(-1), this.#findFollowed()];
     await this.#reset(followed, []);
     if (last === undefined || !followed.has(last)) return;
-    const remedy = 'to try it again, snooze before any further step; to wait, use job.sleep';
-    this.#claim.report(invalidArgument('handler', `${describeFinal(last)}, also after a snooze; ${remedy}`));
+    const remedy = 'to retry it, snooze before starting another step; to wait, use job.sleep';
+    this.#claim.report(invalidArgument('handler', `${describeFinal(last)}, even after a snooze; ${remedy}`));
   }
 
   #isStored({ name }: Call): boolean {
@@ -183,6 +183,6 @@ export class StepFailures {
 }
 
 function describeFinal({ name, body }: Call): string {
-  const why = body?.retry === undefined ? 'the job has gone on after the error of' : 'no attempt is left for';
-  return `${why} the step ${JSON.stringify(name)}, so that stays failed`;
+  const why = body?.retry === undefined ? 'the job continued after the error in' : 'no attempts are left for';
+  return `${why} the step ${JSON.stringify(name)}, so that step stays failed`;
 }

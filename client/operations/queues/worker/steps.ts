@@ -100,15 +100,18 @@ export class Steps {
     const [quoted, stored] = [JSON.stringify(name), this.journal.records.get(name)?.kind ?? kind];
     const remedy =
       kind === 'receive'
-        ? 'to wait for a message again, keep the promise of its receive'
-        : 'in a loop, add a number to it';
+        ? 'to wait for the same message again, reuse the promise that receive returned'
+        : 'in a loop, add a number to the name';
     if (this.#calls.has(name))
-      throw invalidArgument('name', `this job has used the name ${quoted} for a step already; ${remedy}`);
+      throw invalidArgument('name', `this job already has a step named ${quoted}; ${remedy}`);
     if (stored !== kind)
-      throw invalidArgument('name', `${quoted} is stored as a ${stored}; give this ${kind} another name`);
+      throw invalidArgument(
+        'name',
+        `${quoted} is stored as a ${stored}; use a different name for this ${kind}`,
+      );
     if (outer === undefined || kind === 'step') return;
     const mistake = `the ${kind} ${quoted} is inside the step ${JSON.stringify(outer)}`;
-    throw invalidArgument('name', `${mistake}, where it would hold the worker; wait between two steps`);
+    throw invalidArgument('name', `${mistake}, where it would block the worker; wait between steps instead`);
   }
 
   /** Called when the handler has ended. Waits for its steps, except for the losers of races. */
@@ -291,7 +294,7 @@ export class Steps {
       if (!isAtStep) idleness.suspend(claim.createRelease(), undefined);
       else if (idleness.graceEndMs < Infinity) claim.release();
       else {
-        const message = 'the job is given back, since its worker has no free slot for it';
+        const message = 'the job was returned to the queue because its worker has no free slot';
         claim.decide(claim.createRelease(), createError({ code: 'job-lost', message }));
       }
     });

@@ -118,7 +118,7 @@ test.serial('a client whose connect throws rejects its call, which was not appli
   const kv = new KVClient({ endpoints: 'http://unused', connect, retry: { attemptsMax: 1 } });
   t.teardown(() => kv.close());
   t.like(await t.throwsAsync(kv.set('key', 'value'), { message: /no stream/ }), { outcome: 'not-applied' });
-  t.throws(() => new KVClient({ endpoints: 'unused', connect, tls: {} }), { message: /excludes tls/ });
+  t.throws(() => new KVClient({ endpoints: 'unused', connect, tls: {} }), { message: /combined with tls/ });
 });
 
 test.serial('without a codec, the client of a node has strings, whatever the type argument', async (t) => {
@@ -254,7 +254,7 @@ test.serial('a worker of node:cluster that finds the directory in use is told th
      }`,
   );
   const { stdout } = spawnSync(process.execPath, [file], { encoding: 'utf8' });
-  t.regex(stdout, /in use.*worker of node:cluster or PM2/);
+  t.regex(stdout, /in use.*node:cluster or PM2 worker/);
 });
 
 test('a node does not put its data where the next build of Next.js deletes it', async (t) => {

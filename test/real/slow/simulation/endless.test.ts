@@ -10,7 +10,7 @@ test('an endless run fails after a number of steps', (t) => {
     () => {
       while (world.step(Infinity));
     },
-    { message: 'the run does not end: after 100 steps it is at 101.0 ms' },
+    { message: /stuck in a loop: after 100 steps, .* 101\.0 ms$/ },
   );
 });
 
@@ -22,7 +22,7 @@ test('a run in which time does not advance fails', (t) => {
     () => {
       while (world.step(Infinity));
     },
-    { message: 'the run does not end: 10 steps, and it is still 5.000 ms' },
+    { message: /stuck in a loop: 10 steps .* 5\.000 ms$/ },
   );
 });
 

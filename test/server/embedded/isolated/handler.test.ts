@@ -154,7 +154,7 @@ test('below a router of Express, the handler asks for the whole path', async (t)
   const app = express().use('/outer', express.Router().use('/admin/store', store));
   const answer = await fetch(`http://127.0.0.1:${await listen(t, createServer(app))}/outer/admin/store/ui/`);
   t.is(answer.status, 404);
-  t.regex(await answer.text(), /give node\.handler the whole path/);
+  t.regex(await answer.text(), /node\.handler the full path/);
 });
 
 test('the plain handler tells Koa and Fastify which form to use', async (t) => {
