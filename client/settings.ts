@@ -246,7 +246,10 @@ function checkConnect({
   tls,
 }: Pick<KVClientOptions, 'connect' | 'tls'>): KVClientOptions['connect'] {
   if (connect === undefined || (typeof connect === 'function' && tls === undefined)) return connect;
-  throw invalidArgument('connect', 'connect must be a function that returns a stream, and can\'t be combined with tls');
+  throw invalidArgument(
+    'connect',
+    "connect must be a function that returns a stream, and can't be combined with tls",
+  );
 }
 
 function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
@@ -281,7 +284,8 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
       throw invalid(`not contain credentials or a query, but got "${hidden}"; pass a token as auth.token`);
     const text = describeEndpoint(endpoint);
     // Here it is unclear which part is the secret, as in `token@host`.
-    if (/[@?]|%40/.test(text)) throw invalid('not contain credentials or a query; pass a token as auth.token');
+    if (/[@?]|%40/.test(text))
+      throw invalid('not contain credentials or a query; pass a token as auth.token');
     const shown = typeof endpoint === 'string' ? JSON.stringify(text) : text;
     const cause = hasBrokenScheme(text) ? ', whose scheme is wrong' : '';
     throw invalid(`be strings of the form ${form}, not ${shown}${cause}`);
@@ -310,7 +314,10 @@ export function checkKnownOptions(options: unknown, known: readonly string[], pa
   if (typeof options !== 'object' || options === null) {
     const name = path === '' ? 'the options' : path.slice(0, -1);
     const field = path === '' ? 'options' : name;
-    throw invalidArgument(field, `${name} must be an object with any of these properties: ${known.join(', ')}`);
+    throw invalidArgument(
+      field,
+      `${name} must be an object with any of these properties: ${known.join(', ')}`,
+    );
   }
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown !== undefined) {

@@ -303,7 +303,10 @@ test('other values', (t) => {
     one('limits: { cacheBytes: 5GiB }'),
     'F:2:11: limits.cacheBytes: "5GiB" is out of range; use a value from 0B to 4GiB',
   );
-  t.is(one('http: { requestTimeout: 0 }'), 'F:2:9: http.requestTimeout: 0 is out of range; use a value from 1ms to 24h');
+  t.is(
+    one('http: { requestTimeout: 0 }'),
+    'F:2:9: http.requestTimeout: 0 is out of range; use a value from 1ms to 24h',
+  );
   t.is(
     refused(t, 'raft: { nodeID: -1 }')[0],
     'F:1:9: raft.nodeID: "-1" is not a name; use 1 to 64 letters, digits, ".", "_" and "-", starting with a letter or digit',

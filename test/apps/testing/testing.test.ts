@@ -203,7 +203,9 @@ test('invalid options are refused with the remedy', (t) => {
   t.throws(() => simulateCluster({ seed: -1 }), { instanceOf: RangeError, message: /seed must be/ });
   t.throws(() => simulateCluster({ seed: 1, nodes: 0 }), { message: /nodes must be .* 1 to 9/ });
   t.throws(() => simulateCluster({ seed: 1 }).client({ tls: {} } as object), { message: /no option tls/ });
-  t.throws(() => simulateCluster({ seed: 1 }).crash('n9'), { message: /no node n9; the nodes are n1, n2, n3/ });
+  t.throws(() => simulateCluster({ seed: 1 }).crash('n9'), {
+    message: /no node n9; the nodes are n1, n2, n3/,
+  });
 });
 
 test('options and values of calls are checked as by the real client', async (t) => {

@@ -12,15 +12,22 @@ import type { Scope } from '../../support/shared-fixture.js';
 import { toCurrentPath } from '../../support/moved-folders.js';
 import { run } from '../programs.js';
 import { RELEASES } from '../releases.js';
-import { NO_PROGRAMS } from './differences.js';
+import { NO_PROGRAMS, REWORDED } from './differences.js';
 
 const BUILD = path.join(ROOT, 'dist');
-export const TEST_FOLDERS = ['test/client', 'test/testing'];
+const TEST_FOLDERS = ['test/client', 'test/testing', 'test/apps/testing'];
 /** The SDK serves no node before the latest release, so the fake ones are always of that one. */
 const FAKE_NODES = ['test/client/scripted-server.ts', 'test/client/proxied-node.ts'];
 const LATEST_COMMIT = Object.values(RELEASES).at(-1)!;
 /** The paths of pages, and of the sources with examples, in the tests that read the manual. */
 const MANUAL_PATH = /(?<=["`])(?=docs\/|client\/README|client")/g;
+
+/** The simulator's tests moved in 0.14.0. */
+export function listTestFolders(commit: string): string[] {
+  const commits: readonly string[] = Object.values(RELEASES);
+  const hasMoved = commits.indexOf(commit) >= commits.indexOf(RELEASES['0.14.0']);
+  return ['test/client', hasMoved ? 'test/apps/testing' : 'test/testing'];
+}
 
 /** Resolves with a folder within this package, so that the name `quorumkv` means this build. */
 export async function checkOut(scope: Scope, commit: string): Promise<string> {
@@ -36,7 +43,7 @@ export async function checkOut(scope: Scope, commit: string): Promise<string> {
     'README.md',
     'docs',
     'client',
-    ...TEST_FOLDERS,
+    ...listTestFolders(commit),
   ]);
   await run(folder, ['tar', '-xf', archive]);
   for (const file of FAKE_NODES)
@@ -74,7 +81,8 @@ function compile(folder: string, file: string, started = new Set<string>()): str
   const target = path.join(folder, file);
   if (!started.has(file) && !existsSync(target)) {
     started.add(file);
-    const source = readFileSync(target.replace(/\.js$/, '.ts'), 'utf8');
+    let source = readFileSync(target.replace(/\.js$/, '.ts'), 'utf8');
+    for (const [released, current] of REWORDED) source = source.replaceAll(released, () => current);
     let { code } = transformSync(source, { loader: 'ts', format: 'esm', target: 'node20' });
     if (code.includes('blocksOf')) code = code.replaceAll(MANUAL_PATH, `${path.relative(ROOT, folder)}/`);
     const linked = code.replaceAll(/(?<= from ")\.\.?\/[^"]+(?=";$)/gm, (relative) => {

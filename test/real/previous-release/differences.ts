@@ -9,6 +9,57 @@ export const NO_PROGRAMS: Readonly<Record<string, string>> = {
   'test/testing/package.test.ts': 'It packs the sources of its release.',
 };
 
+/**
+ * Messages whose wording has changed, as the source of a release's tests quotes them, and what
+ * replaces each quote. The tests still run, and check everything else as before.
+ */
+export const REWORDED: readonly (readonly [released: string, current: string])[] = [
+  [
+    'the run has not ended after its signal was aborted, so it loses what it has deferred, such as a lock; stop its work when job.signal is aborted',
+    'the handler kept running after job.signal was aborted, so its deferred callbacks are running now and may release its locks; stop the handler when job.signal is aborted',
+  ],
+  ['has not ended within its runTimeoutMs of 1000 ms', 'timed out after 1000 ms (runTimeoutMs)'],
+  ['has not ended within its runTimeoutMs of 2000 ms', 'timed out after 2000 ms (runTimeoutMs)'],
+  ['jobs arrive too late to be started', 'jobs are arriving too late to start'],
+  ['progress must have at most', 'progress must be at most'],
+  ['the check of "k" had failed', 'the check on "k" failed'],
+  ['used the name "s" for a step already', 'already has a step named "s"'],
+  ['check of "k" in the step', 'check on "k" failed in the step'],
+  ['check of "lock"', 'check on "lock"'],
+  ['did not end within 100 simulated', 'did not finish within 100 simulated'],
+  ['must be the client of the transaction', "must be the transaction's client"],
+  ['module express-session', 'express-session module'],
+  ['seems to wait for real', 'seems to be waiting for real'],
+  ['that this client has acquired', 'acquired by this client'],
+  ['could be minutes or months', 'could mean minutes or months'],
+  ['a value is incomplete', 'part of a value will be lost'],
+  ['/name a revision/', '/choose a revision/'],
+  ['KeyvQuorum of its own', 'its own KeyvQuorum'],
+  ['items of a list that the schema does not show', 'list items that the schema filters out'],
+  ['which item of a list owns', 'which list item owns'],
+  ['no session from http', 'http.* did not open a session'],
+  ['^no session from .*,', '^http.* did not open a session .*,'],
+  ['failFast does not wait', 'failed immediately .failFast'],
+  ['does not know this release of Socket', 'does not support this version of Socket'],
+  ['in UTF-8, the namespace', 'in UTF-8, including the namespace'],
+  ['was changed by others', 'was changed by another writer'],
+  ['ifRevision contradict', "can't be combined with ifRevision"],
+  ['/nothing within \\d+ ms', '/timed out after \\d+ ms'],
+  ['certificate of its authority in the option ca', 'pass its CA certificate as tls.ca'],
+  ['has 300002 bytes', 'is 300002 bytes'],
+  ['a job of queues', 'a job in queues'],
+  ['stays failed, also after a snooze', 'stays failed, even after a snooze'],
+  ['there are n1, n2, n3', 'the nodes are n1, n2, n3'],
+  ['/has returned/', '/has already returned/'],
+  ['/atomic\\(\\) has returned/', '/returned by atomic\\(\\)/'],
+  ['an invalid date is null', 'an invalid date becomes null'],
+  ['holds a value that is no lock', 'holds a value that is not a lock'],
+  [
+    '; if http:\\S+ is running, its cluster may have no majority',
+    '; http:\\S+ may be frozen, overloaded, or waiting for a leader',
+  ],
+];
+
 const REFUSED_UPDATE = 'An update that 0.5.0 had stored was refused.';
 const DEAD_BY_SET = 'A step that returned a Set, which 0.5.0 allows, made its job dead after its effect.';
 const NO_FINALLY = 'A close left the handler before its next step, so that its finally never ran.';
@@ -60,11 +111,7 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.14.0': {
-    ...KNOWN_METHODS,
-    'a lock on a key that holds data waits for its deletion, and otherwise names the cause':
-      'It matches the wording of a message, whose code and type are unchanged.',
-  },
+  '0.14.0': KNOWN_METHODS,
   '0.13.0': KNOWN_METHODS,
   '0.12.0': KNOWN_METHODS,
   '0.11.0': {

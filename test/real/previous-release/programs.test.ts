@@ -14,7 +14,7 @@ import { Reader } from '../../docs/reader.js';
 import { needs, TERMINAL } from '../../support/needs.js';
 import { programIn, run } from '../programs.js';
 import { RELEASES } from '../releases.js';
-import { checkOut, TEST_FOLDERS, writeSuite } from './checkout.js';
+import { checkOut, listTestFolders, writeSuite } from './checkout.js';
 import { DIFFERENCES } from './differences.js';
 
 const RUN_MS_MAX = 900_000;
@@ -32,7 +32,7 @@ if (commit === undefined || !(version in DIFFERENCES))
   throw new Error(`RELEASE must be one of ${Object.keys(DIFFERENCES).join(', ')}`);
 const release = shared((scope) => checkOut(scope, commit));
 
-for (const tests of TEST_FOLDERS)
+for (const tests of listTestFolders(commit))
   test.serial(`${tests} of ${version} passes, but for the listed differences`, async (t) => {
     t.timeout(RUN_MS_MAX);
     const config = writeSuite(await release(), tests, Object.keys(DIFFERENCES[version] ?? {}));
