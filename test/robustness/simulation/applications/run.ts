@@ -3,6 +3,7 @@
  * again soon after the last fault, without a restart, and must keep working.
  */
 
+import { setImmediate } from 'node:timers/promises';
 import { createNamespace } from '../../../../apps/testing/client.js';
 import { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import { REAL_LIMITS } from '../../../../apps/testing/cluster/settings.js';
@@ -57,6 +58,8 @@ export async function runApplications(
   episodes: readonly Episode[] = drawEpisodes(seed),
   sources: Sources = SOURCES,
 ): Promise<number[]> {
+  // A run never yields to the event loop, so the test runner could not report the previous one.
+  await setImmediate();
   const run = new Run(seed, sources);
   try {
     return await run.play(episodes);
