@@ -22,7 +22,7 @@ export function describeOutage(failure: Failure, pool: NodePool, needsMajority: 
     nodes.every((node) => node.failure === undefined)
   )
     return failure;
-  // A bad certificate needs a person, whereas a node that is down may come back.
+  // Report a bad certificate first: it needs a person, whereas a node that is down may come back.
   const certificate = nodes.find((node) => node.isEndpoint && isCertificateFailure(node.failure))?.failure;
   const isFromNode = failure.requestId !== undefined;
   const first = isFromNode ? failure : (certificate ?? failure);
@@ -73,7 +73,9 @@ function describeNode({ origin, failure, hasResponded }: NodeReport): string {
   return failure?.message ?? `${origin} ${hasResponded ? 'answered its last request' : 'was not tried'}`;
 }
 
-/** If no node can be reached at all, a wrong address or the client's network is as likely. */
+/**
+ * Whether most nodes are down, but not all. If all are, a wrong address or network is as likely.
+ */
 function suggestsLostMajority(nodes: readonly NodeReport[]): boolean {
   // Discovered addresses may be aliases of the endpoints, or unreachable from here by design.
   const counted = nodes.filter(({ isEndpoint, hasResponded }) => isEndpoint || hasResponded);

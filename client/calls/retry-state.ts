@@ -30,11 +30,13 @@ export class RetryState {
   #misses: Map<string, number> | undefined;
   #isUncertain = false;
   /**
-   * A limit has refused the write with its present number. A proxy may have sent it twice, and the
-   * first copy may have used up the limit.
+   * A rate limit refused the write under its current number. The outcome is still unknown: a proxy
+   * may have sent the write twice, and the first copy may have been applied and used up the limit.
    */
   #wasRefused = false;
-  /** No copy of the write with its present number has reached a node before this time. */
+  /**
+   * A lower bound on when any copy of the write, with its current sequence number, reached a node.
+   */
   #firstSentMs = Infinity;
   #attempts = 0;
   /** Consecutive redirects. */
@@ -42,15 +44,16 @@ export class RetryState {
   #renewals = 0;
   /** How often a `fenced` write has taken a new number. */
   #renumberings = 0;
-  /** Refusals by a limit, to which the client slows down. They don't lengthen the backoff. */
+  /** Refusals by a rate limit, which slow the client down but don't lengthen the backoff. */
   #throttles = 0;
   /**
    * The refusals by a limit of operations or bytes, which don't count against `attemptsMax` either.
    */
   #uncountedThrottles = 0;
   /**
-   * Not counted as attempts. They can't go on forever: the first call on each key of a batch, and
-   * its first read, are never refused because of others.
+   * Refusals caused by other calls in the same batch, which don't count as attempts. They can't
+   * repeat forever, since a batch's first call on each key, and its first read, are never refused
+   * this way.
    */
   batchRefusals = 0;
   /** The last error response, as opposed to a failure without a response. */
@@ -115,12 +118,13 @@ export class RetryState {
     if (failure.outcome === 'unknown' && this.#operation.retry !== 'read') this.#isUncertain = true;
     if (this.#mayRefuseRepetition(failure)) this.#isUncertain = true;
     if (hasNumber && isThrottle(failure)) this.#wasRefused = true;
-    // A final answer holds for every copy.
+    // A final answer applies to every copy of the write, so the outcome is known again.
     else if (failure.retryable === false && !failure.code.startsWith('session-')) this.#wasRefused = false;
   }
 
   /**
-   * Records an attempt with a sequence number. A proxy may have sent it twice, whatever its answer.
+   * Records an attempt with a sequence number. Whatever the response was, a proxy may have sent the
+   * request twice.
    */
   recordSent(sentMs: number, { code, nodeFailed, outcome }: Failure): void {
     const hadNoConnection = nodeFailed === true && outcome === 'not-applied' && code !== 'shutting-down';
@@ -128,8 +132,9 @@ export class RetryState {
   }
 
   /**
-   * Whether a node may have refused the platform's own repetition of a write that it had applied.
-   * A final answer is that of the session, and so holds for both.
+   * Whether the platform, such as a browser, may have resent a write that was applied, and this
+   * failure answers the second copy. A final answer comes from the session, so it holds for both
+   * copies.
    */
   #mayRefuseRepetition({ code, retryable }: Failure): boolean {
     if (this.#channel.platform.repeatsRequests !== true || this.#operation.retry !== 'session') return false;
@@ -163,7 +168,8 @@ export class RetryState {
     const isLeaderBusy =
       this.#operation.route === 'leader' &&
       (failure.code === 'overloaded' || failure.code === 'rate-limited');
-    // After a miss, the same address beats an unreachable one: it may be a load balancer.
+    // If a node said to ask another one, don't avoid its address: that may be a load balancer, and
+    // is a better choice than an unreachable node.
     this.#avoided = isLeaderBusy || isMiss || failure.isBatchRefusal === true ? undefined : origin;
     if (origin !== undefined) (this.#readyTimes ??= new Map()).set(origin, readyMs);
     // Other refusals concern only the node that responded.
@@ -222,8 +228,8 @@ export class RetryState {
     // the last attempt short.
     const earlier = this.#lastRefusal ?? (failure.code === 'timeout' ? this.#lastConnectionError : undefined);
     const lastRefusal = failure.nodeFailed === true ? earlier : undefined;
-    // Which node was tried last is arbitrary. If one reported that there is no leader, prefer that.
-    // The same goes for a history that is too short.
+    // Which node was tried last is arbitrary, so prefer a more telling error from an earlier node:
+    // that there is no leader, or that its history is too short.
     const miss = failure.retryable === true || failure.nodeFailed === true ? this.#lastMiss : undefined;
     const telling =
       miss ?? (failure.code === 'unavailable' && lacksLeader(lastRefusal) ? lastRefusal : undefined);

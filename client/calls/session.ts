@@ -49,7 +49,7 @@ export class Sessions {
   #session: Session | undefined;
   /** The request for a session, which all waiters share. */
   #openRequest: { readonly origin: string; readonly stop: AbortController } | undefined;
-  /** They have no timers or signals of their own, since there may be thousands. */
+  /** The waiters have no timers or signals of their own, since there may be thousands. */
   readonly #waits = new LinkedList<Wait>();
   readonly #waiters = new Map<Waiter, ListNode<Wait>>();
 
@@ -66,7 +66,10 @@ export class Sessions {
     return this.#session?.hasEnded === false;
   }
 
-  /** The next number, if one is free and nobody waits for it. `clientId`: only in this session. */
+  /**
+   * Takes the next sequence number, if one is free and nobody waits for it. With `clientId`, only
+   * from that session.
+   */
   take(clientId?: number): SequenceNumber | undefined {
     if (this.#waiters.size > 0) return undefined;
     if (!this.isOpen) return this.#lender?.take(clientId);
@@ -83,8 +86,8 @@ export class Sessions {
   }
 
   /**
-   * Removes a waiter that has waited for `ms`, and returns its failure; undefined if it was not
-   * waiting any more.
+   * Removes a waiter that has waited for `ms`, and returns the failure to report. Returns undefined
+   * if it was no longer waiting.
    */
   cancelWait(waiter: Waiter, ms: number, isTimeout: boolean): FailedAttempt | undefined {
     if (!this.#remove(waiter)) return undefined;
@@ -152,7 +155,8 @@ export class Sessions {
     const { nodes, retry } = this.#channel;
     const request = { origin: nodes.pick(nodeRequest), stop: new AbortController() };
     this.#openRequest = request;
-    // The caller may be making a burst of calls, which must not use up the time of this attempt.
+    // Yield first: the caller may be making a burst of calls, which must not use up this attempt's
+    // time.
     await Promise.resolve();
     if (request.stop.signal.aborted) return;
     const limits = { remainingMs: retry.attemptTimeoutMs, signal: request.stop.signal };

@@ -1,7 +1,7 @@
 /**
- * The time limit of a method that makes several calls, such as `transact` or `lock`. One that its
- * caller has given always runs, and bounds each call. The client's default stands still while a
- * limit of the cluster holds the client back, and leaves each call its own default.
+ * The time limit of a method that makes several calls, such as `transact` or `lock`. An explicit
+ * limit always runs, and bounds each call. The client's default limit pauses while the client is
+ * rate-limited, and each call gets its own default timeout.
  */
 
 import { TIMER_MS_MAX } from '../../api/limits.js';
@@ -11,8 +11,8 @@ import { ATTEMPT_MIN_MS } from './call.js';
 import type { CallRegistry } from './call-registry.js';
 
 /**
- * The share of a default limit that one call may use up. A node may hold a call for half of the
- * client's time limit without a refusal, which would leave no time to start over after a conflict.
+ * The largest share of a default limit that one call is charged. A rate-limited node may delay a
+ * call for half of the client's timeout, which would leave no time to retry after a conflict.
  */
 const CALL_SHARE_MAX = 0.05;
 
@@ -50,7 +50,7 @@ export class TimeLimit {
   leftMs(): number {
     const leftMs = this.#endMs - this.nowMs();
     if (leftMs <= 0 || leftMs === Infinity) return leftMs;
-    // Rounding alone can take the longest limit beyond what a call or a timer accepts.
+    // Capped, since rounding alone can take the longest limit beyond what a call or timer accepts.
     return Math.min(leftMs + (this.isDefault ? this.#calls.throttledForMs() : 0), TIMER_MS_MAX);
   }
 

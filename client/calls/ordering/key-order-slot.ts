@@ -1,4 +1,6 @@
-/** A method with several requests on one key, such as `update`, takes one place in its order. */
+/**
+ * Reserves one place in a key's order for a method that makes several requests, such as `update`.
+ */
 
 import { createError, type KVError } from '../../errors.js';
 import { onAbort } from '../../transport/signals.js';
@@ -45,7 +47,7 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
       else this.#endWait = resolve;
     });
     removeListener?.();
-    // From now on, its requests count as the pending calls.
+    // From now on, the slot's own requests count as pending calls instead of the slot.
     this.#context.calls.delete(this);
     if (error !== undefined) throw error;
   }
@@ -59,9 +61,9 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
   }
 
   /**
-   * Runs a function of the user. Its calls are part of this turn, since they would wait for ever
-   * behind it. The function may also await a later call that was made elsewhere, which can't be
-   * seen. So the place is given up if it takes half of the time limit.
+   * Runs a user's callback. Calls that it makes run inside this slot, since they would deadlock
+   * behind it. The callback may also await a later call made elsewhere, which can't be detected. So
+   * the slot is released if the callback takes half of the timeout.
    */
   async run<R>(task: () => R | Promise<R>): Promise<R> {
     const { orders, clock, calls } = this.#context;
@@ -70,14 +72,14 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
       orders.close(nested);
       this.#place.leave();
     };
-    // The calls behind it usually have the client's limit.
+    // The calls queued behind this slot usually have the client's default timeout.
     const limitMs = Math.min(this.#limits.timeoutMs, calls.timeoutMs) / 2;
     const cancel = clock.after(orders.followsAwaits ? limitMs : 0, giveUp, true);
     try {
       return await orders.run(nested, task);
     } finally {
       orders.close(nested);
-      // Whoever has awaited the method must see the writes that the function has not awaited.
+      // Wait for writes that the callback didn't await, so that the method's caller sees them.
       await new Promise<void>((onFree) => {
         if (new Place(nested, { onFree }, EVERY_KEY, true).isFree) onFree();
       });

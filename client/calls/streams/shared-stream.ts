@@ -49,7 +49,7 @@ export class SharedStream {
   readonly #channel: Channel;
   readonly #origin: string;
   readonly #owner: StreamOwner;
-  /** Its signal closes the connection. */
+  /** This timer's signal closes the connection. */
   readonly #keepalive: KeepaliveTimer;
   /** By the ids of their watches, including those that are still to join. */
   readonly #subscriptions = new Map<number, Subscription>();
@@ -143,7 +143,7 @@ export class SharedStream {
     return [subscription];
   }
 
-  /** Passes messages to their subscriptions, and returns why there are no more. */
+  /** Passes messages to their subscriptions until the stream ends, and returns why it ended. */
   async #read(chunks: AsyncIterable<Uint8Array>): Promise<Failure | undefined> {
     // The node is stopping, or has lost contact with the others.
     const ended: Failure = {
@@ -153,7 +153,8 @@ export class SharedStream {
     };
     const reader = new EventReader();
     const { clock, retry } = this.#channel;
-    // Only time spent waiting for the node counts: keep-alives that lay unread may be outdated.
+    // Only time spent waiting for the node counts, since keep-alives that sat unread may be
+    // outdated.
     let leaderlessMs = 0;
     let waitStartMs = 0;
     this.#keepalive.resume();
@@ -257,7 +258,9 @@ export class SharedStream {
   }
 }
 
-/** The failure in an exchange that should have been a stream; the pool of nodes learns of it. */
+/**
+ * Turns a response that should have been a stream into a failure, and reports it to the node pool.
+ */
 export function recordFailure({ nodes }: Channel, origin: string, exchange: Exchange): Failure {
   const result = interpret(origin, [], exchange);
   const failure = 'failure' in result ? result.failure : badResponse(`${origin} does not support watches`);

@@ -100,7 +100,10 @@ export class JobRun {
     });
   }
 
-  /** The next run finds free what this one has held. Never rejects. */
+  /**
+   * Runs the job's cleanups before the run ends, so that the next attempt can take the same locks.
+   * Never rejects.
+   */
   async #finish(): Promise<void> {
     this.#hasEndedInTime ||= this.claim.isHeld || this.claim.isSnoozed;
     if (this.claim.isSnoozed) await this.#steps?.failures.onSnooze();

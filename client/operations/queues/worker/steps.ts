@@ -1,7 +1,9 @@
 /**
- * `job.step`, `job.sleep` and `job.receive` in one run of a handler. The handler gets one outcome
- * in each turn, in the order of the journal, and has reacted to it before it gets the next. So all
- * runs take the same way; see docs/internals/workers.md.
+ * Implements `job.step`, `job.sleep` and `job.receive` for one run of a handler.
+ *
+ * A **turn** begins when the handler has no promise callback left to run. Each turn gives the
+ * handler at most one outcome, in the order of the journal. So every run of a job takes the same
+ * path; see docs/internals/workers.md.
  */
 
 import type { NewStep, StepKind } from '../../../../api/types/queues.js';
@@ -40,12 +42,15 @@ export class Steps {
   readonly #ready = new Set<Call>();
   readonly #running = new Set<Call>();
   readonly #failed = new Set<Call>();
-  /** Those that were made in this turn. */
+  /** The calls that the handler has made in this turn. */
   readonly #fresh: Call[] = [];
   /** The position of the next outcome, and the outcomes that need not wait for theirs. */
   #cursor = 0;
   readonly #unordered: Outcome[] = [];
-  /** What has made the handler go on in this turn. Undefined after an `await` of its own. */
+  /**
+   * The call whose outcome resumed the handler in this turn. Undefined if the handler resumed from
+   * an `await` of something other than a step.
+   */
   #cause: Call | 'start' | undefined;
   /** A branch has gone on out of sight while another waited, and may still be at work. */
   #hasHiddenBranch = false;
@@ -154,7 +159,7 @@ export class Steps {
     });
   }
 
-  /** One turn. Returns the age of the claim at which the next one is due, if nothing happens. */
+  /** Runs one turn. Returns the claim's age at which the next turn is due if nothing happens. */
   #advance(): number {
     const claim = this.#claim;
     if (this.#observer.resumeLosers()) return 0;
@@ -300,7 +305,10 @@ export class Steps {
     });
   }
 
-  /** If failures are unstored, it stores them instead, and a later turn decides again. */
+  /**
+   * Ends the run, unless some failures are not stored yet. It then stores them, and a later turn
+   * decides again.
+   */
   #endRun(end: () => void): number {
     const { journal } = this;
     if (journal.unstored.size > 0) void journal.runExclusive(() => journal.write([]));
