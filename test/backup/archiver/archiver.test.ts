@@ -392,7 +392,7 @@ test('another cluster, and a copy of this one, write no backups into its archive
   const others: [Archiver, RegExp][] = [
     [start(log, { clusterId: 'restored' }), /archive of cluster kv \(c\), but this is cluster restored/],
     [start(behind), /goes beyond revision 2, .* of this cluster/],
-    [start(diverged), /differs at revision 3 of this cluster/],
+    [start(diverged), /differs at revision 3 from the log of this cluster/],
   ];
   for (const [other, message] of others) {
     await whenState(other, 'conflict');
