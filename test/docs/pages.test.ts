@@ -175,7 +175,7 @@ test('the messages that the page for trouble quotes are in the source', (t) => {
   const inTables = (tables.join('').match(/^\|[^|]*/gm) ?? []).flatMap(spansOf);
   // Outside the first column, a quote is three or more plain words that are not a command.
   const inProse = spansOf(remedies.replace(/^```[^]*?^```/gm, '')).filter((span) =>
-    /^(?!kv |npm |npx )[a-z…]+(?: [a-z…][a-z',-]*){2,}$/.test(span),
+    /^(?!kv |mv |npm |npx )[a-z…]+(?: [a-z…][a-z',-]*){2,}$/.test(span),
   );
   const quoted = [...inTables, ...inProse].flatMap((text) => text.split('…'));
   t.true(quoted.includes('is running as a single-node cluster'));
