@@ -192,7 +192,7 @@ export class Getters extends EventEmitter {
     { start, end, fetchJobs }: { start: number; end: number; fetchJobs?: boolean },
   ) {
     const [, id, kind] = /^(.+):(processed|dependencies)$/s.exec(key.slice(this.queue.length + 1)) ?? [];
-    if (id === undefined) throw errors.unsupported(`pages of ${key}`, 'use the getters of the queue');
+    if (id === undefined) throw errors.unsupported(`pages of ${key}`, "use the queue's getters");
     const state = kind === 'processed' ? kind : 'unprocessed';
     const children = await this.#listChildren(id, state, start, end);
     const jobs = fetchJobs ? await Promise.all(children.map((child) => this.#readJson(child))) : [];

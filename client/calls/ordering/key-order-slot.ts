@@ -52,7 +52,7 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
     if (error !== undefined) throw error;
   }
 
-  /** Call this after `begin`. A default limit has been extended by each response to earlier calls. */
+  /** Call this after `begin`, when responses to earlier calls no longer extend the deadline. */
   startTimeLimit(): TimeLimit {
     const leftMs = this.deadlineMs - this.#context.clock.nowMs();
     const limit = new TimeLimit(this.#context, leftMs, this.isExtensible);

@@ -125,7 +125,7 @@ async function waitForTurn(
 }
 
 function createOutageError(nodes: NodePool, silentMs: number): KVError {
-  const message = `the transaction timed out behind earlier ones, which got no response for ${Math.round(silentMs)} ms`;
+  const message = `the transaction timed out waiting for earlier transactions, which got no response for ${Math.round(silentMs)} ms`;
   return createError(describeOutage({ code: 'timeout', message, retryable: true }, nodes, true));
 }
 

@@ -1,7 +1,7 @@
 /** Calls that wait for each other on one key, while the cluster loses its majority. */
 
 import test from 'ava';
-import { ConflictError, type KVClient, KVError } from 'quorumkv-client';
+import { ConflictError, type KVClient, KVError } from 'quorumkv';
 import { simulateCluster } from '../../../apps/testing/index.js';
 
 const TIMEOUT_MS = 10_000;

@@ -1,4 +1,4 @@
-/** An application uses `quorumkv-client`, and its tests use `quorumkv/testing` or `quorumkv/node`. */
+/** An application uses `quorumkv-client`, and its tests use the package `quorumkv`. */
 
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
