@@ -20,7 +20,7 @@ const TEST_FOLDERS = ['test/client', 'test/testing', 'test/apps/testing'];
 const FAKE_NODES = ['test/client/scripted-server.ts', 'test/client/proxied-node.ts'];
 const LATEST_COMMIT = Object.values(RELEASES).at(-1)!;
 /** The paths of pages, and of the sources with examples, in the tests that read the manual. */
-const MANUAL_PATH = /(?<=["`])(?=docs\/|client\/README|client")/g;
+const MANUAL_PATH = /(?<=["`])(?=docs\/|client\/(?:README|RULES)|client")/g;
 
 /** The simulator's tests moved in 0.14.0. */
 export function listTestFolders(commit: string): string[] {

@@ -58,6 +58,7 @@ export const REWORDED: readonly (readonly [released: string, current: string])[]
     '; if http:\\S+ is running, its cluster may have no majority',
     '; http:\\S+ may be frozen, overloaded, or waiting for a leader',
   ],
+  ['socket hang up; if .* leader', 'socket hang up; .* leader'],
 ];
 
 const REFUSED_UPDATE = 'An update that 0.5.0 had stored was refused.';
@@ -98,6 +99,13 @@ const KNOWN_METHODS = {
     'It is no program: it fails for each new method, so that the method gets a test.',
 };
 
+const EVERY_RELEASE = {
+  'a lease whose revocation was not confirmed: unknown, whatever a retry finds':
+    'A revocation that had succeeded was reported as lease-not-found if its first response was lost.',
+  'a node that is too busy to answer, but accepts connections, gets no call twice':
+    'It expects no probes of the other nodes, which now tell whether they have elected a new leader.',
+};
+
 const GETTER_TWICE = 'A write called the getters of its value twice, so one that works once failed it.';
 const REPEATED_GETTERS = {
   'values: * and the field empty calls': GETTER_TWICE,
@@ -111,21 +119,24 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.14.0': KNOWN_METHODS,
-  '0.13.0': KNOWN_METHODS,
-  '0.12.0': KNOWN_METHODS,
+  '0.14.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
+  '0.13.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
+  '0.12.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
   '0.11.0': {
+    ...EVERY_RELEASE,
     ...KNOWN_METHODS,
     'if the deadline ends the last attempt, the error says why the one before it failed':
       'It expects the message to end without naming a missing majority as a possible cause.',
     'no URL has an id while several pages of sessions are listed and cleared':
       'It refuses the first request as too large. That now lists one key, which is never too large.',
   },
-  '0.10.0': KNOWN_METHODS,
+  '0.10.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
   '0.9.0': {
+    ...EVERY_RELEASE,
     'the retry of a hanging job * finds its lock free': 'A handler lost its lock, and onError was not told.',
   },
   '0.8.0': {
+    ...EVERY_RELEASE,
     'queue: concurrent enqueues, claims and completions share requests, and keep their order': OWN_REQUEST,
     'queue: when a handler returns, its result has a request of its own': OWN_REQUEST,
     'after a lost answer, the caller gets the value, and a newer one stays':
@@ -139,6 +150,7 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
       'A job that had not awaited its progress stayed active while the next one ran in its slot.',
   },
   '0.7.0': {
+    ...EVERY_RELEASE,
     ...EMPTY_TOKEN,
     ...OTHER_FAULTS,
     'a closing worker begins no step in the second half of its time limit': UNDONE_JOB,
@@ -146,6 +158,7 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
     'a job that gets no slot for its step reaches the finally around that step': UNDONE_JOB,
   },
   '0.6.0': {
+    ...EVERY_RELEASE,
     ...OLD_NODES,
     ...OTHER_FAULTS,
     '*: edits give what they would give without the schema, or are refused': REFUSED_UPDATE,
@@ -162,6 +175,7 @@ export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string
       'A lock did not wait for a client that had taken its key by a plain set, as it does in 0.5.0.',
   },
   '0.5.0': {
+    ...EVERY_RELEASE,
     ...OLD_NODES,
     ...OTHER_FAULTS,
     'a mirror loads again after a compaction, and after its cluster is replaced':
