@@ -17,11 +17,16 @@ export interface ResolvedHost {
   readonly lookup?: LookupFunction;
 }
 
-export async function resolveHost(host = 'localhost'): Promise<ResolvedHost> {
-  if (isIP(host) !== 0) return {};
+export function findAddresses(host = 'localhost'): Promise<LookupAddress[]> {
+  if (isIP(host) !== 0) return Promise.resolve([{ address: host, family: isIP(host) }]);
   const lookup = pending.get(host) ?? lookUp(host);
   pending.set(host, lookup);
-  const addresses = await lookup;
+  return lookup;
+}
+
+export async function resolveHost(host = 'localhost'): Promise<ResolvedHost> {
+  if (isIP(host) !== 0) return {};
+  const addresses = await findAddresses(host);
   const [first] = addresses;
   if (first === undefined) throw new Error(`DNS returned no address for ${host}`);
   return {

@@ -1,11 +1,14 @@
 /** A leader goes silent while its connections stay open. */
 
+import dns from 'node:dns';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
 import type { Dial } from '../../../server/common/ports.js';
 import { HostProbes, PROBE_ATTEMPTS } from '../../../server/node/host-probes.js';
 import { prepareDial } from '../../../server/rpc/connection/dial-host.js';
+import { onLinux } from '../../support/needs.js';
+import { waitFor } from '../../support/wait-for.js';
 import { startCluster } from '../cluster.js';
 import { read, write } from '../requests.js';
 import { virtualClock } from '../virtual-clock.js';
@@ -85,4 +88,26 @@ test('a port answers a probe without sending anything, and so does a closed one'
   server.close();
   await t.notThrowsAsync(probe());
   t.is(await prepareDial([]), undefined);
+});
+
+onLinux('a probe tries all addresses of a name at once, since any of them may be filtered', async (t) => {
+  const addresses = ['127.0.0.2', '127.0.0.1'];
+  const reached = new Set<string>();
+  let port = 0;
+  for (const address of addresses) {
+    const server = createServer(() => reached.add(address)).listen(port, address);
+    t.teardown(() => void server.close());
+    await once(server, 'listening');
+    ({ port } = server.address() as AddressInfo);
+  }
+  const { lookup } = dns;
+  const found = addresses.map((address) => ({ address, family: 4 }));
+  Object.assign(dns, {
+    lookup: (...[, , done]: ((...answer: unknown[]) => void)[]) => setImmediate(() => done!(null, found)),
+  });
+  const prepared = prepareDial([`node.test:${port}`]);
+  dns.lookup = lookup;
+  t.teardown((await prepared)!(() => undefined));
+  await waitFor('both addresses are reached', () => reached.size === 2);
+  t.deepEqual([...reached].sort(), addresses.toSorted());
 });
