@@ -157,7 +157,7 @@ test('misspelt and contradictory values are refused', async (t) => {
     [{ backups: { to: '/a/folder/of/one/pod' } }, /backups.to/],
     [
       { backups: { to: 's3://bucket', existingClaim: 'archive' } },
-      /can't be combined with  backups\.existingClaim/,
+      /can't be combined with backups\.existingClaim/,
     ],
     [{ tls: { ...OPERATORS.tls, existingSecret: 'own' } }, /can't be combined with  tls\.certManager/],
     [{ tls: { enabled: false, existingSecret: 'own' } }, /need tls\.enabled/],

@@ -163,5 +163,5 @@ test.serial('a bundle has the current settings without secrets, only for an admi
   t.notRegex(admin.stderr, /skipped/);
   const writer = await collect('hidden-token-of-bob');
   t.false(writer.text.includes('dataBytes: 7GiB'));
-  t.regex(writer.stderr, /skipped settings of .*admin/);
+  t.regex(writer.stderr, /skipped settings from .*admin/);
 });
