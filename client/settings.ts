@@ -89,6 +89,8 @@ export function settingsOf<V>(options: ClientInput<V>) {
     connect: checkConnect(options),
     discovery: checkFlag('discovery', options.discovery, true) && options.connect === undefined,
     pin,
+    /** False for the client itself, and for a namespace that only changes the codec. */
+    hasOwnPrefix: false as boolean,
     timeoutMs: checkDuration('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
     consistency: consistencyOf(options.consistency, 'linearizable'),
     fastPath: checkFlag('fastPath', options.fastPath, false),

@@ -109,6 +109,20 @@ test('keys and prefixes of a namespace', async (t) => {
   t.is((await errorOf(t, kv.namespace('x').get(''))).code, 'invalid-argument');
 });
 
+test("a namespace with an empty prefix can't delete all of its parent's keys", async (t) => {
+  const node = await (await startProxiedNode(t)).serve();
+  const tenants = clientOf(t, node.address).namespace('tenants/');
+  const unnamed = tenants.namespace('', { codec: codecs.string });
+  for (const key of ['a/1', 'b/1', 'c/1']) await unnamed.set(key, 'v');
+  const refusal = { instanceOf: InvalidArgumentError, message: /empty prefix/ };
+  await t.throwsAsync(unnamed.deletePrefix(''), refusal);
+  t.throws(() => unnamed.atomic().deletePrefix(''), refusal);
+  t.throws(() => tenants.atomic().in(unnamed).deletePrefix(''), refusal);
+  t.is(await unnamed.deletePrefix('a/'), 1);
+  t.is(await unnamed.namespace('b/').deletePrefix(''), 1);
+  t.is(await tenants.deletePrefix(''), 1);
+});
+
 test('ttlMs is sent with a set, and returned with the entry', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();

@@ -73,6 +73,27 @@ test('with passOnStoreError, no request waits once the cluster is known to be do
   t.like(await cluster.until(() => store.increment('a')), { totalHits: 2 });
 });
 
+for (const hasReads of [false, true])
+  test(`failFast writes don't wait while a single node's disk hangs, ${hasReads ? 'with' : 'without'} reads`, async (t) => {
+    const { cluster, kv, measureMs } = setUp();
+    const store = rateLimitStore(kv);
+    store.init({ windowMs: 600_000, passOnStoreError: true });
+    const fail = () => t.throwsAsync(store.increment('a'), { instanceOf: KVError });
+    await cluster.until(() => store.increment('a'));
+    cluster.inject('disk-stall', 40_000);
+    await cluster.until(() =>
+      Promise.all([fail(), hasReads && cluster.sleep(1000).then(() => store.get('b'))]),
+    );
+    for (let second = 0; second < 20; second += 5) {
+      await cluster.run(5000);
+      t.is(await measureMs(fail), 0);
+      t.like(await cluster.until(() => store.get('a')), { totalHits: 1 });
+    }
+    await cluster.run(15_000);
+    // The first failed request may have been counted, and the probes have changed nothing.
+    t.true([2, 3].includes((await cluster.until(() => store.increment('a'))).totalHits));
+  });
+
 test('failFast takes neither a restart nor an impatient call for an outage', async (t) => {
   const { cluster, kv, stop } = setUp();
   const cache = kv.namespace('cache/', { failFast: true });
