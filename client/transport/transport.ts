@@ -105,6 +105,8 @@ export type StreamExchange =
       readonly headers: ResponseHeaders;
       /** Throws if the connection breaks, or the signal of the request is aborted. */
       readonly chunks: AsyncIterable<Uint8Array>;
+      /** Call it if the node has failed the stream, so that the next one prefers another address. */
+      readonly reportFailure?: () => void;
     };
 
 export function contentType(body: string | Uint8Array | undefined): Readonly<Record<string, string>> {

@@ -103,7 +103,9 @@ export class SharedStream {
     if (typeof streamId === 'string') this.#streamId = streamId;
     else this.#handOver([...this.#toAdd], false);
     void this.#sendChanges();
-    this.#close(await this.#read(exchange.chunks), ({ isOpen }) => isOpen);
+    const failure = await this.#read(exchange.chunks);
+    if (failure !== undefined) exchange.reportFailure?.();
+    this.#close(failure, ({ isOpen }) => isOpen);
   }
 
   join(subscription: Subscription): void {

@@ -7,12 +7,13 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer, type TlsOptions } from 'node:tls';
 import anyTest, { type ExecutionContext } from 'ava';
+import { KEEPALIVE_COMMENTS } from '../../../api/watch-stream.js';
 import { getFromAny } from '../../../apps/cli/http.js';
 import { fakeNode, gatewayFor } from '../../apps/gateway/fake-node.js';
 import { certificates } from '../../support/certificates.js';
 import { waitFor } from '../../support/wait-for.js';
 import { QUICK } from '../helpers.js';
-import { found, hung, ok, problem, scripted, written } from '../scripted-server.js';
+import { found, hung, ok, problem, scripted, type Step, written } from '../scripted-server.js';
 import { clientWithStoppedClock } from '../stopped-clock.js';
 
 // Only Linux has more than one loopback address by default.
@@ -115,6 +116,25 @@ test('a cancelled call does not count against an address that answers others', a
   await cancelled;
   await Promise.all([kv.set('b', 'v'), kv.set('c', 'v')]);
   t.is(second.connections(), 0);
+});
+
+test('a watch leaves an address that has gone silent', async (t) => {
+  const stream =
+    (text: string): Step =>
+    (response) =>
+      void response.writeHead(200, { 'content-type': 'text/event-stream' }).write(text);
+  const put = (revision: number): string =>
+    `event: put\nid: ${revision}.1\ndata: {"key":"k","value":"v","revision":"${revision}"}\n\n`;
+  const frozen = await scripted(t, stream(`: ${KEEPALIVE_COMMENTS.leader}\n\n${put(7)}`), hung);
+  const healthy = await scripted(t, stream(put(8)));
+  const endpoint = await startName(t, [frozen.address, healthy.address]);
+  const { kv, advance } = clientWithStoppedClock(t, endpoint, OPTIONS);
+  const events = kv.watch({ key: 'k' }, { fromRevision: '7' })[Symbol.asyncIterator]();
+  await events.next();
+  const next = events.next();
+  await setImmediate();
+  advance(5100);
+  t.like(await Promise.race([next, frozen.arrived(2)]), { value: { revision: '8' } });
 });
 
 test('the gateway leaves a frozen address', async (t) => {
