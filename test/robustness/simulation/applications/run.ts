@@ -151,7 +151,9 @@ class Run {
     await this.#run(Math.min(ms, UNSKIPPED_MS));
     const skippedMs = isClusterUp ? 0 : ms - 2 * UNSKIPPED_MS;
     if (skippedMs > 0)
-      await skipTime(this.#cluster, skippedMs, async (stepMs) => void (await this.#run(stepMs)));
+      await skipTime(this.#cluster, skippedMs, async (stepMs) => {
+        await this.#run(stepMs);
+      });
     await this.#run(Math.max(0, Math.min(ms - UNSKIPPED_MS, UNSKIPPED_MS)));
     if (trouble !== 'the holders die in an outage') return RECOVERY_MS;
     // Keys don't expire in an outage, so their time only starts to run once the cluster is back.
