@@ -1,8 +1,10 @@
 /**
  * A load balancer that now and then loses the answer of a node. It then repeats the request, as
- * nginx and Envoy can, or breaks the connection of its client.
+ * nginx and Envoy can, or breaks the connection of its client. It may also limit the size of
+ * request bodies.
  */
 
+import { readRequest } from '../../../../../api/pipeline-codec.js';
 import { HEADERS } from '../../../../../api/types.js';
 import type { SimulatedCluster } from '../../../../../apps/testing/cluster/cluster.js';
 import type { Response, Server } from '../../../../../apps/testing/http/server.js';
@@ -18,6 +20,7 @@ const BREAK_EVERY_MS = 1000;
 const RETRY_MS = 60;
 /** More than a request takes that no limit holds. */
 const HELD_MS_MIN = 20;
+const BATCH_BYTES_MAX = 200;
 
 export function createProxy(
   cluster: SimulatedCluster,
@@ -28,6 +31,7 @@ export function createProxy(
   const repeatedShare = random.choose('repeats', [0.1, 0.5, 0.5]);
   const brokenShare = random.choose('breaks', [0, 0.1]);
   const isSpreading = random.choose('spreads', [false, false, true]);
+  const limitsBodies = random.choose('limits-bodies', [false, false, true]);
   let brokenMs = -Infinity;
   const pickNode = (): string | undefined => {
     const ready = cluster.hostList.filter(({ service }) => service?.leader() !== undefined);
@@ -43,6 +47,7 @@ export function createProxy(
     repeated.then(cancel, cancel);
   };
   return async ({ method, url, headers, body }, signal) => {
+    if (limitsBodies && isLargeBatch(url, body)) return { status: 413, headers: {}, body: Buffer.alloc(0) };
     const send = async (): Promise<Response | undefined> => {
       const origin = pickNode();
       if (origin === undefined) return undefined;
@@ -69,6 +74,13 @@ export function createProxy(
     if (hasClaimed(response)) countAsDelay(repeated);
     return repeated;
   };
+}
+
+/** The actors expect every single call to pass, so only batches can be too large. */
+function isLargeBatch(url: string, body: Buffer): boolean {
+  return (
+    url.startsWith('/pipeline') && body.length > BATCH_BYTES_MAX && (readRequest(body)?.ops.length ?? 0) > 1
+  );
 }
 
 function hasClaimed(response: Response | undefined): boolean {
