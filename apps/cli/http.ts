@@ -92,7 +92,7 @@ export async function tryEndpoints<T>(
   throw new AggregateError(errors, `${failure}: ${reasons.join('; ')}`, { cause: errors.at(-1) });
 }
 
-/** A node that doesn't answer `/livez` within this time is skipped, as the SDK skips a hung node. */
+/** An address is skipped if `/livez` takes this long, like the SDK's default attempt. */
 const LIVEZ_MS_MAX = 3_000;
 
 /**

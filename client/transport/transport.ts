@@ -105,7 +105,7 @@ export type StreamExchange =
       readonly headers: ResponseHeaders;
       /** Throws if the connection breaks, or the signal of the request is aborted. */
       readonly chunks: AsyncIterable<Uint8Array>;
-      /** Call it if the node has failed the stream, so that the next one prefers another address. */
+      /** Call it if the node fails the stream, so that the next one prefers another address. */
       readonly reportFailure?: () => void;
     };
 
