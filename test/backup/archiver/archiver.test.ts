@@ -499,7 +499,7 @@ function encryptWith(log: MemoryLog, current: WrappingKey) {
   const keys = { current, all: [OLD_KEY, NEW_KEY] };
   const announced: string[] = [];
   const write = (line: string): void =>
-    void announced.push(...(/(\w+) is needed to restore .*? revision (\d+)/.exec(line)?.slice(1) ?? []));
+    void announced.push(...(/(\w+) alone restores .*? revision (\d+)/.exec(line)?.slice(1) ?? []));
   const parts: Partial<ArchiverParts> = {
     keys: () => keys,
     logger: pino({}, { write }),

@@ -229,7 +229,7 @@ longTest('a node whose key file is lost goes on, and takes a new key', async (t)
   await node.request('/set', { key: 'a', value: 'kept' });
   fs.writeFileSync(keyFile, 'b'.repeat(64));
   await node.reload();
-  await node.waitForLog('now uses key');
+  await node.waitForLog('now uses the key');
   await node.stop();
   t.regex(await readAfterStart(node), /kept/);
 });

@@ -101,12 +101,12 @@ test.serial('after a key rotation by the manual, the new key alone restores ever
   t.deepEqual(await reader.follow('docs/operations/security.md', { from: 'Rotate the encryption key' }), []);
   const events = await reader.run('kv events filter encryption-key --output plain');
   const revision = Math.max(
-    ...events.match(/(?<=is needed to restore the backups from revision )\d+/g)!.map(Number),
+    ...events.match(/(?<=alone restores the backups from revision )\d+/g)!.map(Number),
   );
   t.true(revision > older, events);
 
   for (const id of SERVERS) {
-    t.notRegex(await waitForLog([id], /now uses key/), /only needed to restore earlier backups/);
+    t.notRegex(await waitForLog([id], /now uses the key/), /only needed to restore earlier backups/);
     t.is(await reader.run('cat /etc/quorumkv/storage.key', id), await reader.run(`sed 1q ${id}/storage.key`));
     await reader.run(RESTART, id);
     await waitForLog([id], /"ready"/);
