@@ -34,13 +34,22 @@ for (const { nodes, syncMs } of thinOut(SLOW_CLUSTERS, 6))
 test('simulated nodes wait for a paused leader, but not for one without power', async (t) => {
   const { cluster } = await startScene(3, 1);
   const leader = leaderOf(cluster);
-  leader.pause(1500);
-  await pass(cluster, 1600);
+  leader.pause(900);
+  await pass(cluster, 1000);
   t.is(cluster.leader()?.id, leader.id);
   cluster.crash(leader);
   leader.silentUntilMs = Infinity;
   const outageMs = await until(cluster, 'a new leader', 1000, () => cluster.leader() !== undefined);
   t.true(outageMs > 400, 'the followers probe the machine first');
+});
+
+test('a leader that stays frozen is replaced after about a second', async (t) => {
+  const { cluster } = await startScene(3, 1);
+  const frozen = leaderOf(cluster);
+  frozen.pause(10_000);
+  const others = cluster.hostList.filter((host) => host !== frozen);
+  const hasNewLeader = () => others.some((host) => host === cluster.leader());
+  t.true((await until(cluster, 'a new leader', 1300, hasNewLeader)) > 900);
 });
 
 longTest('a slow disk that moves to each new leader causes only one transfer', async (t) => {
