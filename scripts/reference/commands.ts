@@ -27,7 +27,7 @@ export function cliPage(): string {
   return page(
     'Commands of `kv`',
     'the help of the commands in apps/cli/',
-    '`kv help COMMAND` prints the same. [The command line](../operations/cli.md) explains files, output and the prompt.',
+    '`kv help COMMAND` prints the same text. [The command line](../operations/cli.md) explains files, output and the prompt.',
     table(
       ['Command', 'Description'],
       listed.map((command) => [
@@ -38,11 +38,11 @@ export function cliPage(): string {
     '## Options of every command',
     table(OPTION_COLUMNS, listOptions(program)),
     '## Common options',
-    'Each command says which of these it takes.',
+    'Each command lists which of these it accepts.',
     table(OPTION_COLUMNS, [...common.values()]),
     ...listed.map((command) => describeCommand(command, common)),
     '## Synonyms',
-    'These commands do what `kv status` and `kv members` do, so `kv --help` leaves them out. `kv help COMMAND` prints their options.',
+    'These commands duplicate `kv status` and `kv members`, so `kv --help` omits them. `kv help COMMAND` prints their options.',
     table(
       ['Command', 'Description'],
       commands
@@ -60,7 +60,7 @@ export function programsPage(): string {
   return page(
     'Options of the servers',
     'the output of --help',
-    'Each of these programs prints its section with `--help`. [`kv`](cli.md) has a page of its own.',
+    'Each of these programs prints its section with `--help`. [`kv`](cli.md) has its own page.',
     ...sections,
   );
 }

@@ -99,7 +99,7 @@ export function httpPages({ paths, components }: OpenApiDocument): ReadonlyMap<s
       ),
     ]),
     '## Common parameters',
-    'Each route says which of these it takes.',
+    'Each route lists which of these it accepts.',
     table(PARAMETER_COLUMNS, [...common.values()]),
     '## Common fields',
     bodies.describeCommon('Field of a request'),

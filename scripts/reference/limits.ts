@@ -71,7 +71,7 @@ const COMPARE_TRANSACTIONS = { calls: ['kv.transaction'], routes: ['POST /txn'] 
 const WATCHES = { calls: ['kv.watch'], routes: ['GET /watch', 'POST /watch/stream'] };
 
 const KEYS: readonly Limit[] = [
-  { ...SETS, text: `A key has 1 to ${count(api.KEY_BYTES_MAX)} bytes in UTF-8. Any other key is invalid.` },
+  { ...SETS, text: `A key has 1 to ${count(api.KEY_BYTES_MAX)} bytes in UTF-8. Other keys are invalid.` },
   {
     ...SETS,
     text: `A value has at most \`limits.valueBytes\`: by default ${size(limits.valueBytes)}, or ${size(ETCD_REQUEST_BYTES_MAX)} on a node with \`etcd.addr\`. A larger one fails with \`too-large\`.`,
@@ -97,7 +97,7 @@ const KEYS: readonly Limit[] = [
     calls: ['kv.listPages', 'kv.listPage'],
     routes: ['GET /kv'],
     text:
-      `A page of a listing has at most ${count(api.LIST_LIMIT_MAX)} entries, and ends early once it ` +
+      `A listing page has at most ${count(api.LIST_LIMIT_MAX)} entries, and ends early once it ` +
       `has ${size(PAGE_BYTES_MAX)}. Use its cursor to fetch the rest.`,
   },
   {
@@ -115,11 +115,11 @@ const BATCHES: readonly Limit[] = [
   {
     ...TRANSACTIONS,
     routes: ['POST /txn', 'POST /pipeline'],
-    text: `The request of a transaction or a pipeline has at most ${size(api.batchBodyBytesMax(limits.valueBytes))}. If \`limits.valueBytes\` is raised, the limit is at least six times that setting. A larger request fails with \`too-large\`.`,
+    text: `A transaction or pipeline request has at most ${size(api.batchBodyBytesMax(limits.valueBytes))}. If \`limits.valueBytes\` is raised, the limit is at least six times that setting. A larger request fails with \`too-large\`.`,
   },
   {
     ...TRANSACTIONS,
-    text: `A transaction writes at most ${size(TXN_WRITE_BYTES_MAX)} of values, whatever the settings. Beyond that it fails with \`too-large\`.`,
+    text: `A transaction writes at most ${size(TXN_WRITE_BYTES_MAX)} of values, regardless of settings. Beyond that it fails with \`too-large\`.`,
   },
   {
     routes: ['POST /txn'],
@@ -131,7 +131,7 @@ const BATCHES: readonly Limit[] = [
   },
   {
     ...COMPARE_TRANSACTIONS,
-    text: `A delete of a range that returns the previous entries removes at most ${count(PREFIX_KEYS_MAX)} keys. Beyond that it fails with \`too-large\`, and deletes nothing.`,
+    text: `A range delete that returns the previous entries removes at most ${count(PREFIX_KEYS_MAX)} keys. Beyond that it fails with \`too-large\`, and deletes nothing.`,
   },
   {
     routes: ['POST /pipeline'],
@@ -142,7 +142,7 @@ const BATCHES: readonly Limit[] = [
     text:
       `A write waits for its turn while a busy node has ${count(SHARED_WRITES_MIN)} writes in ` +
       'progress. A node that is not busy, or on which only one tenant has work, allows more. A write ' +
-      `fails with \`overloaded\` if ${size(admission.WAITING_BYTES_MAX)} are waiting, and its tenant has ` +
+      `fails with \`overloaded\` if ${size(admission.WAITING_BYTES_MAX)} are waiting and its tenant has ` +
       'more than an equal share of them. The same applies after half of its timeout if more than ' +
       '`limits.pendingRequests` writes are waiting.',
   },
@@ -157,7 +157,7 @@ const HISTORY: readonly Limit[] = [
   {
     calls: ['kv.keepHistory'],
     routes: ['PUT /history/rules'],
-    text: `A cluster has at most ${HISTORY_RULES_MAX} rules that keep changes. A rule keeps up to ${KEPT_CHANGES_MAX} changes for each key (${HISTORY_RULE_DEFAULTS.changesMax} by default), and \`bytesMax\` in all (${size(HISTORY_RULE_DEFAULTS.bytesMax)} by default). It drops the oldest changes first.`,
+    text: `A cluster has at most ${HISTORY_RULES_MAX} rules that keep changes. A rule keeps up to ${KEPT_CHANGES_MAX} changes per key (${HISTORY_RULE_DEFAULTS.changesMax} by default), and \`bytesMax\` in total (${size(HISTORY_RULE_DEFAULTS.bytesMax)} by default). It drops the oldest changes first.`,
   },
   {
     routes: ['GET /history'],
@@ -167,7 +167,7 @@ const HISTORY: readonly Limit[] = [
   },
   {
     ...WATCHES,
-    text: `A node serves \`watch.max\` watches (${count(watch.max)} by default), and \`watch.maxPerClient\` (${count(watch.maxPerClient)}) for one user or token. It refuses further watches with \`overloaded\`. While other users have watches on the node, a user is also refused once it holds ${api.HELD_PER_FREE} watches for each one that the node still has free. Over HTTP, up to ${count(STREAM_WATCHES_MAX)} watches share one of the \`http.connectionsMax\` connections (${count(http.connectionsMax)}).`,
+    text: `A node serves \`watch.max\` watches (${count(watch.max)} by default), and \`watch.maxPerClient\` (${count(watch.maxPerClient)}) per user or token. It refuses further watches with \`overloaded\`. While other users have watches on the node, a user is also refused once it holds ${api.HELD_PER_FREE} watches for each one that the node still has free. Over HTTP, up to ${count(STREAM_WATCHES_MAX)} watches share one of the \`http.connectionsMax\` connections (${count(http.connectionsMax)}).`,
   },
   {
     ...WATCHES,
@@ -180,9 +180,9 @@ const QUEUES: readonly Limit[] = [
     calls: ['Queue.enqueue', 'Queue.schedule'],
     routes: ['POST /queue/enqueue', 'POST /queue/schedules'],
     text:
-      `The key of a queue has at most ${count(queues.QUEUE_KEY_BYTES_MAX)} bytes. The id of a job has ` +
-      `at most ${queues.JOB_ID_LENGTH_MAX} characters, and the name of a schedule ` +
-      `${queues.SCHEDULE_NAME_LENGTH_MAX}. The value of a job has the same size limit as any other ` +
+      `A queue's key has at most ${count(queues.QUEUE_KEY_BYTES_MAX)} bytes. A job id has ` +
+      `at most ${queues.JOB_ID_LENGTH_MAX} characters, and a schedule name ` +
+      `${queues.SCHEDULE_NAME_LENGTH_MAX}. A job's value has the same size limit as any other ` +
       'value.',
   },
   {
@@ -195,7 +195,7 @@ const QUEUES: readonly Limit[] = [
   },
   {
     routes: ['POST /queue/settle', 'POST /queue/send'],
-    text: `The result of a job or a step, and the value of a message, have at most ${size(queues.JOB_RESULT_BYTES_MAX)}. A job has at most ${count(queues.JOB_STEPS_MAX)} steps and messages of ${size(queues.JOB_STEPS_BYTES_MAX)} in all. The name of a group, a worker, a step or a message has at most ${queues.JOB_LABEL_LENGTH_MAX} characters.`,
+    text: `A job result, step result or message value has at most ${size(queues.JOB_RESULT_BYTES_MAX)}. A job has at most ${count(queues.JOB_STEPS_MAX)} steps and messages, totalling ${size(queues.JOB_STEPS_BYTES_MAX)}. A group, worker, step or message name has at most ${queues.JOB_LABEL_LENGTH_MAX} characters.`,
   },
   {
     routes: ['POST /queue/poll', 'GET /queue/wait', 'GET /queue/result'],
@@ -223,7 +223,7 @@ const LEASES: readonly Limit[] = [
   {
     calls: ['kv.lease', 'kv.leases.grant'],
     routes: ['POST /leases'],
-    text: `A cluster has at most ${count(api.LEASES_MAX)} leases; a further one fails with \`overloaded\`. While tenants share a node, no tenant gets more than nine tenths of the leases. A lease may have any number of keys.`,
+    text: `A cluster has at most ${count(api.LEASES_MAX)} leases; another grant fails with \`overloaded\`. While tenants share a node, no tenant gets more than nine tenths of the leases. A lease may have any number of keys.`,
   },
   {
     calls: ['kv.lease', 'kv.lock', 'Election.campaign'],
@@ -232,7 +232,7 @@ const LEASES: readonly Limit[] = [
   {
     routes: ['POST /lock'],
     calls: ['kv.lock'],
-    text: `The name of a lock's holder has at most ${HOLDER_LENGTH_MAX} characters.`,
+    text: `A lock holder's name has at most ${HOLDER_LENGTH_MAX} characters.`,
   },
   {
     routes: ['POST /lock'],
@@ -243,13 +243,13 @@ const LEASES: readonly Limit[] = [
     routes: ['POST /lock'],
     calls: ['kv.lock', 'kv.semaphore'],
     text:
-      `The queue of a lock has ${count(WAITERS_MAX)} places. Additional clients wait, unordered, for a ` +
+      `A lock's queue has ${count(WAITERS_MAX)} places. Additional clients wait, unordered, for a ` +
       `free place. A waiter keeps its place for ${PLACE_MS_MAX / 1000} s, or for \`ttlMs\` if that is ` +
       'shorter, and the SDK renews it automatically.',
   },
   {
     routes: ['GET /locks'],
-    text: `A page of locks has at most ${LOCKS_LIMIT_MAX} of them, and lists the first ${LOCK_WAITERS_MAX} waiters of each.`,
+    text: `A page lists at most ${LOCKS_LIMIT_MAX} locks, with the first ${LOCK_WAITERS_MAX} waiters of each.`,
   },
   {
     routes: ['GET /locks'],
@@ -257,7 +257,7 @@ const LEASES: readonly Limit[] = [
   },
   {
     routes: ['POST /sessions'],
-    text: `A cluster has at most \`sessions.max\` client sessions (${count(sessions.max)} by default); a further one fails with \`overloaded\`. A tenant is also refused once it holds ${api.HELD_PER_FREE} sessions for each one that is still free. A session expires after \`sessions.ttl\` without a write (${minutes(sessions.ttlMs)}).`,
+    text: `A cluster has at most \`sessions.max\` client sessions (${count(sessions.max)} by default); opening another fails with \`overloaded\`. A tenant is also refused once it holds ${api.HELD_PER_FREE} sessions for each one that is still free. A session expires after \`sessions.ttl\` without a write (${minutes(sessions.ttlMs)}).`,
   },
   {
     routes: ['POST /sessions'],
@@ -271,17 +271,17 @@ const ADMINISTRATION: readonly Limit[] = [
   {
     calls: ['kv.auth.setUser', 'kv.auth.setRole', 'kv.auth.createToken'],
     routes: ['PUT /auth/users/{name}', 'PUT /auth/roles/{name}', 'POST /auth/users/{name}/tokens'],
-    text: `A cluster has at most ${count(RECORDS_MAX)} users and roles together. A user has at most ${ENTRIES_MAX} roles and ${ENTRIES_MAX} tokens. A role has at most ${ENTRIES_MAX} rules, of ${size(AUTH_RECORD_BYTES_MAX)} in all. A change beyond that fails with \`auth-conflict\`.`,
+    text: `A cluster has at most ${count(RECORDS_MAX)} users and roles together. A user has at most ${ENTRIES_MAX} roles and ${ENTRIES_MAX} tokens. A role has at most ${ENTRIES_MAX} rules, totalling ${size(AUTH_RECORD_BYTES_MAX)}. A change beyond that fails with \`auth-conflict\`.`,
   },
   {
     calls: ['kv.auth.setQuota'],
     routes: ['PUT /auth/quotas'],
-    text: `A cluster has at most ${count(QUOTAS_MAX)} quotas. A further one fails with \`auth-conflict\`.`,
+    text: `A cluster has at most ${count(QUOTAS_MAX)} quotas. Adding another fails with \`auth-conflict\`.`,
   },
   {
     calls: ['kv.cluster.log'],
     routes: ['GET /cluster/log'],
-    text: `One request returns at most ${count(api.LOG_LIMIT_MAX)} entries of the log, and ${api.LOG_LIMIT} by default.`,
+    text: `One request returns at most ${count(api.LOG_LIMIT_MAX)} log entries, and ${api.LOG_LIMIT} by default.`,
   },
   {
     routes: ['GET /events', 'GET /cluster/events'],
@@ -295,51 +295,51 @@ const ADMINISTRATION: readonly Limit[] = [
 
 const REQUESTS: readonly Limit[] = [
   {
-    text: `A node answers within \`http.requestTimeout\` (${seconds(http.requestTimeoutMs)} by default), if need be with \`timeout\`. Watches, \`GET /snapshot\` and deletes of very many keys may take longer. A request that has not arrived completely in that time, or in ${BUSY_FACTOR} times that while its connection is busy, fails with \`request-timeout\`.`,
+    text: `A node responds within \`http.requestTimeout\` (${seconds(http.requestTimeoutMs)} by default), with a \`timeout\` error if necessary. Watches, \`GET /snapshot\` and deletes of very many keys may take longer. A request that hasn't fully arrived in that time, or ${BUSY_FACTOR} times that on a busy connection, fails with \`request-timeout\`.`,
   },
   {
-    text: `A node keeps \`http.connectionsMax\` connections open (${count(http.connectionsMax)} by default) on each port, and on all ports together as many as its limit on open files allows. To make room for a further one, it closes a recent one of the user or address that has the most.`,
+    text: `A node allows \`http.connectionsMax\` connections per port (${count(http.connectionsMax)} by default), within its overall limit on open files. To make room for another, it closes a recent connection of the user or address with the most.`,
   },
   {
-    text: `At most \`limits.pendingRequests\` writes (${count(limits.pendingRequests)} by default) wait for consensus, and as many reads. The writes may have \`raft.uncommittedBytesMax\` in all (${size(raft.uncommittedBytesMax)}). Further ones fail with \`overloaded\`.`,
+    text: `At most \`limits.pendingRequests\` writes (${count(limits.pendingRequests)} by default) wait for consensus, and as many reads. The writes may total \`raft.uncommittedBytesMax\` (${size(raft.uncommittedBytesMax)}). Further ones fail with \`overloaded\`.`,
   },
   {
-    text: 'A client that exceeds `limits.requestsPerSecond` gets `rate-limited`. Beyond `limits.operationsPerSecond` or `limits.bytesPerSecond`, its calls are delayed by up to a second, and then get `rate-limited`. By default there are no such limits. Calls that keep or give back a lock, a lease or a claim have a budget of their own.',
+    text: 'A client that exceeds `limits.requestsPerSecond` gets `rate-limited`. Beyond `limits.operationsPerSecond` or `limits.bytesPerSecond`, its calls are delayed by up to a second, and then get `rate-limited`. By default there are no such limits. Calls that renew or release a lock, lease or claim have a separate budget.',
   },
   {
-    text: `A tenant has at most ${READS_MAX} long reads in progress on a node, such as listings. Up to ${count(READS_WAITING_MAX)} further ones wait, and the next fails with \`overloaded\`.`,
+    text: `A tenant has at most ${READS_MAX} long reads, such as listings, in progress on a node. Up to ${count(READS_WAITING_MAX)} more can wait, and the next fails with \`overloaded\`.`,
   },
   {
-    text: `The headers of a request have at most ${size(HEADER_BYTES_MAX)}, the URL included, and are at most ${HEADERS_MAX}. Otherwise it fails with \`headers-too-large\`.`,
+    text: `A request has at most ${HEADERS_MAX} headers, totalling ${size(HEADER_BYTES_MAX)} including the URL. Otherwise it fails with \`headers-too-large\`.`,
   },
   {
     text: `A JSON body has at most ${body.JSON_LEVELS_MAX} levels of nesting and ${count(body.JSON_PARTS_MAX)} values. Otherwise it fails with \`bad-json\`.`,
   },
   {
-    text: `The connections of clients may make a node hold ${size(memory.POOL_BYTES_MAX)}, or half of its heap limit if that is less. That counts connections, open calls, requests and unread answers. Once three quarters are in use, the last quarter is divided equally among users, or addresses without one. A connection with more than its part of that share gets \`overloaded\` for further bodies and large reads. Once all is in use, the node closes the largest connection of the user or address that holds the most.`,
+    text: `Client connections, with their open calls, requests and unread responses, may use ${size(memory.POOL_BYTES_MAX)} of a node's memory, or half its heap limit if that is less. Once three quarters are in use, the last quarter is divided equally among users (or addresses, for anonymous clients), and then among their connections. A connection over its share gets \`overloaded\` for further bodies and large reads. When it is all in use, the node closes the largest connection of the user or address using the most.`,
   },
   {
-    text: `On a node that requires credentials, connections that have shown none share ${size(memory.POOL_BYTES_MAX / memory.ANONYMOUS_DIVISOR)} instead, or less with a smaller heap. One of them is closed when a new connection needs its memory, or its place among \`http.connectionsMax\`.`,
+    text: `On a node that requires credentials, unauthenticated connections share ${size(memory.POOL_BYTES_MAX / memory.ANONYMOUS_DIVISOR)} instead, or less with a smaller heap. One of them is closed when a new connection needs its memory, or its place among \`http.connectionsMax\`.`,
   },
   {
     calls: ['new KVClient'],
-    text: `A client of the SDK has at most ${count(CLIENT_CALLS_MAX)} pending calls. Further ones reject with a \`RateLimitedError\`. It takes ${count(PRIORITY_CALLS_MAX)} more that keep or give back a lock, a lease or a claim.`,
+    text: `An SDK client has at most ${count(CLIENT_CALLS_MAX)} pending calls. Further ones reject with a \`RateLimitedError\`. It accepts ${count(PRIORITY_CALLS_MAX)} more that renew or release a lock, lease or claim.`,
   },
   {
-    text: `\`kv-gateway\` has at most ${count(gateway.REQUESTS_MAX)} pending requests, with bodies of ${size(gateway.BUFFERED_BYTES_MAX)} in all. Further ones fail with \`overloaded\`. It takes as many again from users that have up to ${count(gateway.FEW_REQUESTS)} pending, with bodies of up to ${size(gateway.SMALL_BODY_BYTES)}.`,
+    text: `\`kv-gateway\` has at most ${count(gateway.REQUESTS_MAX)} pending requests, with bodies totalling ${size(gateway.BUFFERED_BYTES_MAX)}. Further ones fail with \`overloaded\`. It accepts as many again from users with up to ${count(gateway.FEW_REQUESTS)} pending, with bodies of up to ${size(gateway.SMALL_BODY_BYTES)}.`,
   },
 ];
 
 const ETCD: readonly Limit[] = [
-  'The limits of keys, transactions, leases and watches above hold for the etcd API too, with the errors of etcd.',
-  `A request has at most ${count(FIELDS_MAX)} fields, nested ones included, and is at most as large as a transaction over HTTP. A message of a stream, such as \`Watch\`, has at most ${size(SHORT_REQUEST_BYTES_MAX)}, and so has a request that needs no credentials, such as \`Authenticate\`. A larger one fails with \`INVALID_ARGUMENT\`.`,
-  `A \`Txn\` is nested at most ${compareTxn.TXN_DEPTH_MAX} deep, and has at most ${count(compareTxn.TXN_PARTS_MAX)} compares and operations on all levels together.`,
-  `The metadata of a call has at most ${size(HEADER_LIST_BYTES_MAX)}. With more, its stream is reset.`,
-  `The memory of connections bounds the calls too: a unary call counts ${size(grpc.CALL_BYTES)} and a streaming call ${size(grpc.STREAMING_CALL_BYTES)}, besides their metadata and messages. A call or a large read for which there is no room fails with \`RESOURCE_EXHAUSTED\`.`,
-  `A request that has begun must arrive within \`http.requestTimeout\`, or within ${BUSY_FACTOR} times that while its connection is busy. Otherwise its call fails with \`DEADLINE_EXCEEDED\`. A stream may be silent between its requests for any time.`,
+  'The limits above on keys, transactions, leases and watches also apply to the etcd API, with etcd errors.',
+  `A request has at most ${count(FIELDS_MAX)} fields, nested ones included, and is at most as large as a transaction over HTTP. A message on a stream, such as \`Watch\`, has at most ${size(SHORT_REQUEST_BYTES_MAX)}, as does a request that needs no credentials, such as \`Authenticate\`. A larger one fails with \`INVALID_ARGUMENT\`.`,
+  `A \`Txn\` is nested at most ${compareTxn.TXN_DEPTH_MAX} deep, and has at most ${count(compareTxn.TXN_PARTS_MAX)} compares and operations across all levels.`,
+  `A call's metadata has at most ${size(HEADER_LIST_BYTES_MAX)}. Beyond that, its stream is reset.`,
+  `Calls count against the connection memory limit: a unary call counts ${size(grpc.CALL_BYTES)} and a streaming call ${size(grpc.STREAMING_CALL_BYTES)}, plus their metadata and messages. A call or large read that doesn't fit fails with \`RESOURCE_EXHAUSTED\`.`,
+  `A request that has begun must arrive within \`http.requestTimeout\`, or ${BUSY_FACTOR} times that on a busy connection. Otherwise its call fails with \`DEADLINE_EXCEEDED\`. A stream may idle indefinitely between requests.`,
   `A \`Range\` response has at most ${count(RANGE_LIMITS.responseBytes / 1024 ** 2)} MiB. A larger one fails with \`RESOURCE_EXHAUSTED\`: read it in pages.`,
-  `\`Range\` responses of several pages fill half of that memory at most, and one at a time may be of any size. The others wait for up to ${seconds(RANGE_LIMITS.waitMs)}.`,
-  `A watch without \`fragment\` is cancelled if the events of one revision have more than ${size(REVISION_BYTES_MAX)}.`,
+  `Multi-page \`Range\` responses use at most half of the connection memory, except that one at a time may be any size. The others wait for up to ${seconds(RANGE_LIMITS.waitMs)}.`,
+  `A watch without \`fragment\` is cancelled if the events of one revision exceed ${size(REVISION_BYTES_MAX)}.`,
   `A lock or an election has at most ${count(CONTENDERS_MAX)} contenders. With more, its calls fail with \`RESOURCE_EXHAUSTED\`.`,
 ].map((text) => ({ text }));
 
@@ -361,8 +361,8 @@ export function limitsPage(): string {
   return page(
     'Limits',
     'scripts/reference/limits.ts and the constants that it imports',
-    'A limit with the name of a [setting](settings.md) can be changed; the others are fixed. ' +
-      'The errors are given by their [code](http.md#error-codes), which the SDK has as `error.code`. ' +
+    'Limits that name a [setting](settings.md) can be changed; the others are fixed. ' +
+      'Errors are listed by [code](http.md#error-codes), which the SDK exposes as `error.code`. ' +
       '[Bounds](../internals/bounds.md) lists the limits inside a node.',
     ...Object.entries(SECTIONS).map(([title, some]) => blocks(`## ${title}`, list(some))),
   );

@@ -41,14 +41,14 @@ export async function metricsPage(): Promise<string> {
   return page(
     'Metrics',
     'server/metrics/ and apps/gateway/metrics.ts',
-    'Every node serves these metrics at `GET /metrics`, in the text format of Prometheus. ' +
+    'Every node serves these metrics at `GET /metrics`, in the Prometheus text format. ' +
       'The repository has [alerts](../../deploy/helm/quorumkv/prometheus-alerts.yaml) and a ' +
       '[Grafana dashboard](../grafana-dashboard.json) for them.',
     '## A node',
-    'A node also reports the usual metrics of a Node.js process, named `process_*` and `nodejs_*`.',
+    'A node also reports the usual Node.js process metrics, named `process_*` and `nodejs_*`.',
     describeScrape(await node.registry.metrics(), labels),
     '## The etcd API',
-    'On `etcd.addr`, `GET /metrics` adds these, so that the alerts and dashboards of etcd keep working.',
+    'On `etcd.addr`, `GET /metrics` adds these, so that etcd alerts and dashboards keep working.',
     describeScrape(await etcd.text()),
     '## `kv-gateway`',
     describeScrape(await gateway.text()),

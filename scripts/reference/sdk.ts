@@ -157,7 +157,7 @@ class Api {
       `### ${code(name)}`,
       isAlone ? undefined : fence('ts', headOf(declared, name)),
       describeComment(declared),
-      this.#exported.has(declared) ? undefined : 'The package does not export the name of this type.',
+      this.#exported.has(declared) ? undefined : 'This type is not exported by name.',
       table(
         ['Field', 'Type', 'Description'],
         fields.map((field) => [code(fieldName(field)), code(fieldType(field)), docCommentOf(field).text]),
