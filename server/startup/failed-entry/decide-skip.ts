@@ -17,7 +17,7 @@ import type { SkipReport } from '../../rpc/methods/skip-methods.js';
 export const NEEDS_RELEASE = 'start a release that can apply it, or restore a backup';
 
 export type SkipStep =
-  | { readonly action: 'go on' }
+  | { readonly action: 'continue' }
   | { readonly action: 'wait'; readonly why: string }
   | { readonly action: 'try' | 'prepare' | 'skip' | 'fetch'; readonly entry: Skipped };
 
@@ -38,7 +38,7 @@ export function decideSkip(own: SkipReport, others: Reports): SkipStep {
       ? `it was applied by ${holders.join(', ')}; if this persists, use --force-new-cluster on the node that has applied the most entries, and --rejoin on the others`
       : [own, ...reports].find((report) => report?.objection !== undefined)?.objection;
   // A member that has applied the entry never prepares, so nobody skips it.
-  if (holders.length > 0 && own.prepared !== undefined) return { action: 'go on' };
+  if (holders.length > 0 && own.prepared !== undefined) return { action: 'continue' };
   if (reports.some((report) => canSendState(report, own, entry))) return { action: 'fetch', entry };
   if (objection !== undefined)
     return { action: 'wait', why: `entry ${entry.index} was not skipped: ${objection}` };
@@ -70,12 +70,12 @@ function canSendState(other: SkipReport | undefined, own: SkipReport, entry: Pos
 /** A follower may never have learned that the entry was committed. */
 function findEntry(own: SkipReport, others: Reports): SkipStep {
   const reports = [...others.values()];
-  if (reports.some((report) => report?.isServing === true)) return { action: 'go on' };
+  if (reports.some((report) => report?.isServing === true)) return { action: 'continue' };
   const entry = reports
     .flatMap((report) => report?.prepared ?? report?.blockedAt ?? [])
     .find((one) => one.index > own.applied && !own.skipped.some((done) => isSamePosition(done, one)));
   if (entry !== undefined) return { action: 'try', entry };
-  return awaitAll(others, ({ hasTried }) => hasTried) ?? { action: 'go on' };
+  return awaitAll(others, ({ hasTried }) => hasTried) ?? { action: 'continue' };
 }
 
 function awaitAll(others: Reports, isReady: (report: SkipReport) => boolean): SkipStep | undefined {

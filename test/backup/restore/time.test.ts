@@ -69,8 +69,8 @@ test.serial('--at reads ordinary spellings, and says when it has assumed the zon
 test.serial('--at refuses what has two meanings, or none', (t) => {
   useBerlin(t);
   const refusals = {
-    '2026-03-01': /no time of day/,
-    '10m': /no time of day/,
+    '2026-03-01': /time of day is missing/,
+    '10m': /time of day is missing/,
     '3 months ago': /uses months, which vary in length/,
     '3M ago': /minutes or months/,
     '01/02/2026': /the month could be 01 or 02; write it as 2026-MM-DD/,

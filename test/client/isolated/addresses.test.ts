@@ -6,18 +6,19 @@ import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer, type TlsOptions } from 'node:tls';
-import anyTest, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { KEEPALIVE_COMMENTS } from '../../../api/watch-stream.js';
 import { getFromAny } from '../../../apps/cli/http.js';
 import { fakeNode, gatewayFor } from '../../apps/gateway/fake-node.js';
 import { certificates } from '../../support/certificates.js';
+import { onLinux } from '../../support/needs.js';
 import { waitFor } from '../../support/wait-for.js';
 import { QUICK } from '../helpers.js';
 import { found, hung, ok, problem, scripted, type Step, written } from '../scripted-server.js';
 import { clientWithStoppedClock } from '../stopped-clock.js';
 
 // Only Linux has more than one loopback address by default.
-const test = process.platform === 'linux' ? anyTest.serial : anyTest.serial.skip;
+const test = onLinux.serial;
 
 const NAME = 'kv.test';
 const OPTIONS = { discovery: false, retry: { ...QUICK, attemptTimeoutMs: 3000 } };

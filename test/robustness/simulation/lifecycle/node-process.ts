@@ -171,7 +171,7 @@ export class NodeProcess {
     const { evidence, addresses, confirmed } = survey;
     const { rule, action } = decideStart(evidence);
     volume.notes = confirmed ?? notes;
-    if (action === 'go on') return true;
+    if (action === 'continue') return true;
     this.#wait(`decides to ${action}, by the rule ${rule}`);
     if (action !== 'join') return false;
     await retry(

@@ -69,7 +69,7 @@ export const EXCUSES = {
   },
   closeInOutage: {
     page: JOBS,
-    sentence: "If the cluster is down, the worker can't report how its jobs have ended.",
+    sentence: "While the cluster is down, the worker can't report job results.",
     applies: hadOutage,
   },
   lostGrant: {
@@ -110,7 +110,7 @@ export const EXCUSES = {
   },
   runTimeout: {
     page: JOBS,
-    sentence: 'After that time, the handler can commit nothing more',
+    sentence: "After the timeout, the handler can't commit anything",
     applies: (ageMs: number, runTimeoutMs: number) => ageMs >= TIMEOUT_SHARE * runTimeoutMs,
   },
   changedRights: {
@@ -140,7 +140,7 @@ export const EXCUSES = {
   /** For a close with a time limit. `bytes` is the size of the results of all jobs. */
   largeResults: {
     page: JOBS,
-    sentence: 'Results that exceed the budget of the lane may miss that time, and their jobs then run again.',
+    sentence: "Results that exceed the lane's budget may not make it, and their jobs then run again.",
     applies: ({ plan }: Swarm, tenant: Tenant, bytes: number) =>
       tenant.isLimited && plan.has('bytes-limit') && bytes > LANE_BYTES,
   },
