@@ -10,7 +10,7 @@ import { waitFor } from '../support/wait-for.js';
 import { postJson } from '../server/http/harness.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
-import { hung, problem, type Step } from './scripted-server.js';
+import { hung, problem } from './scripted-server.js';
 import { clientWithStoppedClock } from './stopped-clock.js';
 
 const aborted = (signal: AbortSignal): Promise<void> =>
@@ -200,17 +200,22 @@ test('an acquisition that is confirmed too late and can’t be released: unknown
 test('a renewal whose response was lost, with another revision: the lock is still held', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
-  const kv = clientOf(t, node.address, { retry: { ...QUICK, attemptsMax: 1 } });
-  // Not shorter: on a busy machine it would be lost before it is kept alive.
+  const { kv, advance, delaysMs } = clientWithStoppedClock(t, node.address, {
+    retry: { ...QUICK, attemptsMax: 1 },
+  });
   const lock = await kv.lock('job', { ttlMs: 6_000 });
-  let lost = 1;
-  const flaky: Step = (response, seen, socket) => {
-    const isLost = seen.path === '/set' && (lost -= 1) >= 0;
-    (isLost ? store.loseResponse : store.step)(response, seen, socket);
-  };
   const before = node.seen.length;
-  node.script(flaky);
-  await node.arrived(before + 3);
+  node.script(store.loseResponse, store.step);
+  advance(2_000);
+  await waitFor('the pause after the failed renewal', () => delaysMs.includes(50));
+  advance(50);
+  await waitFor('the pause until the next renewal', () => delaysMs.filter((ms) => ms === 2_000).length > 1);
+  t.deepEqual(
+    node.seen.slice(before).map(({ path }) => path),
+    ['/set', '/set', '/txn'],
+  );
+  // Without that renewal, the lock would be lost by now.
+  advance(3_400);
   t.true(lock.isHeld());
   t.true(await lock.release());
   t.is((await store.entries()).size, 0);
