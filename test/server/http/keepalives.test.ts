@@ -7,7 +7,7 @@ import type { ClientService } from '../../../server/service/service.js';
 test('keep-alives come every two seconds and after a change, from one timer that ends with them', (t) => {
   const world = new World();
   const keepalives = new Keepalives(
-    { background: (ms, task) => world.after(ms, task) },
+    { nowMs: () => world.nowMs, background: (ms, task) => world.after(ms, task) },
     () => world.nowMs > 2200,
   );
   const sent: string[] = [];
@@ -26,6 +26,19 @@ test('keep-alives come every two seconds and after a change, from one timer that
   t.is(world.steps, 10);
   for (const stream of streams) keepalives.delete(stream);
   t.false(world.step(Infinity));
+});
+
+test('on a busy node, the delays of the timer do not add up', (t) => {
+  const world = new World();
+  const lateMs = 300;
+  const keepalives = new Keepalives(
+    { nowMs: () => world.nowMs, background: (ms, task) => world.after(ms + lateMs, task) },
+    () => false,
+  );
+  const sentMs: number[] = [];
+  keepalives.add({ sendKeepalive: () => void sentMs.push(world.nowMs) });
+  while (world.step(7000));
+  t.deepEqual(sentMs, [0, 2300, 4300, 6300]);
 });
 
 test('keep-alives do not pile up for a client that does not read', (t) => {

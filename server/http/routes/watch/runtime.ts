@@ -8,7 +8,7 @@ import { type TimeSlicer, timeSliced } from '../../time-slices.js';
 /** A simulated node has its own, because the event loop doesn't run during a simulation. */
 export interface StreamRuntime {
   /** For keep-alives. */
-  readonly clock: Pick<Clock, 'background'>;
+  readonly clock: Pick<Clock, 'background' | 'nowMs'>;
   /** For encoding events. */
   readonly timeSliced: TimeSlicer;
   /** Returns a promise if the write must wait. */
