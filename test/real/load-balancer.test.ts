@@ -107,7 +107,7 @@ test.serial('HTTP and gRPC connections leave a node that is cut off from its pee
   links.cut(victim);
   await Promise.all([http, grpc].map(({ waitForStates }) => waitForStates('DOWN,UP,UP')));
   await waitFor('the node closes connections', async () => {
-    const { headers } = await fetch(`${cluster.url(victim)}/livez`);
+    const { headers } = await fetch(`${cluster.url(victim)}/readyz`);
     return headers.get('connection') === 'close';
   });
   t.is(await writeOver(agent, http.address), 503, 'the open connection still leads to the node');

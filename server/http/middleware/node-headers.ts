@@ -1,6 +1,7 @@
 /** The headers that every answer of a node has. */
 
 import { randomBytes } from 'node:crypto';
+import { PATHS } from '../../../api/paths.js';
 import { HEADERS } from '../../../api/types.js';
 import type { Service } from '../../service/service.js';
 import type { Middleware } from '../context.js';
@@ -16,10 +17,16 @@ export function nodeHeaders(service: Service): Middleware {
     if (res.headersSent) return;
     setNodeHeaders(res, service, state.requestId, state.revision);
     // A TCP balancer takes a node without a leader out of rotation, but leaves connections open.
-    // Stale reads still work here, and would otherwise each pay for a handshake during an outage.
-    if (service.isLeaderless() && req.url?.includes('consistency=stale') !== true)
-      res.setHeader('Connection', 'close');
+    if (service.isLeaderless() && !keepsConnection(req.url)) res.setHeader('Connection', 'close');
   };
+}
+
+/**
+ * Stale reads need no leader, and neither do the polls that every waiting SDK client sends during
+ * an outage. A TLS handshake for each would take the CPU time that the node needs for an election.
+ */
+function keepsConnection(url = ''): boolean {
+  return url === PATHS.livez || url === PATHS.members || url.includes('consistency=stale');
 }
 
 export function setNodeHeaders(

@@ -36,7 +36,7 @@ test('no node counts as leaderless during an ordinary election', async (t) => {
   }
 });
 
-test('a leaderless node closes the connection after each response, except to a stale read', async (t) => {
+test('a leaderless node closes the connection after a response, except to stale reads and polls', async (t) => {
   const { service, url } = await startNode(t);
   const readHeader = async (path: string, init?: RequestInit) => {
     const response = await fetch(url + path, init);
@@ -49,4 +49,7 @@ test('a leaderless node closes the connection after each response, except to a s
   t.is(await readHeader('/set', set), 'close');
   t.is(await readHeader('/get?key=missing'), 'close');
   t.is(await readHeader('/get?key=k&consistency=stale'), 'keep-alive');
+  t.is(await readHeader('/pipeline', { method: 'POST', body: '{"ops":[{"op":"get","key":"k"}]}' }), 'close');
+  t.is(await readHeader('/livez'), 'keep-alive');
+  t.is(await readHeader('/cluster/members'), 'keep-alive');
 });
