@@ -58,6 +58,7 @@ export const REWORDED: readonly (readonly [released: string, current: string])[]
     '; if http:\\S+ is running, its cluster may have no majority',
     '; http:\\S+ may be frozen, overloaded, or waiting for a leader',
   ],
+  ['before that: .*: socket hang up$', 'before that: .*: socket hang up; .* leader$'],
   ['socket hang up; if .* leader', 'socket hang up; .* leader'],
 ];
 
@@ -94,12 +95,9 @@ const EMPTY_TOKEN = {
   'a token may come from a file, with its line end': 'An empty token was refused for its characters.',
 };
 
-const KNOWN_METHODS = {
+const EVERY_RELEASE = {
   'each method of the client is known to be on a single key, or not':
     'It is no program: it fails for each new method, so that the method gets a test.',
-};
-
-const EVERY_RELEASE = {
   'a lease whose revocation was not confirmed: unknown, whatever a retry finds':
     'A revocation that had succeeded was reported as lease-not-found if its first response was lost.',
   'a node that is too busy to answer, but accepts connections, gets no call twice':
@@ -119,18 +117,17 @@ const REPEATED_GETTERS = {
  * generated program's fact. `*` is any text.
  */
 export const DIFFERENCES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  '0.14.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
-  '0.13.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
-  '0.12.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
+  '0.14.0': EVERY_RELEASE,
+  '0.13.0': EVERY_RELEASE,
+  '0.12.0': EVERY_RELEASE,
   '0.11.0': {
     ...EVERY_RELEASE,
-    ...KNOWN_METHODS,
     'if the deadline ends the last attempt, the error says why the one before it failed':
       'It expects the message to end without naming a missing majority as a possible cause.',
     'no URL has an id while several pages of sessions are listed and cleared':
       'It refuses the first request as too large. That now lists one key, which is never too large.',
   },
-  '0.10.0': { ...EVERY_RELEASE, ...KNOWN_METHODS },
+  '0.10.0': EVERY_RELEASE,
   '0.9.0': {
     ...EVERY_RELEASE,
     'the retry of a hanging job * finds its lock free': 'A handler lost its lock, and onError was not told.',
