@@ -76,13 +76,13 @@ test.serial('--at refuses what has two meanings, or none', (t) => {
     '01/02/2026': /the month could be 01 or 02; write it as 2026-MM-DD/,
     '03/04/2026 10:00': /the month could be 03 or 04/,
     '2026-03-01 10:00 CST': /a zone is UTC or an offset/,
-    '2026-02-30 10:00': /no such day/,
-    '1 Foo 2026 10:00': /no such day/,
-    '2026-03-01 24:00': /no such time of day/,
-    '2026-03-01 10:00 +25:00': /no such zone/,
+    '2026-02-30 10:00': /invalid date/,
+    '1 Foo 2026 10:00': /invalid date/,
+    '2026-03-01 24:00': /invalid time of day/,
+    '2026-03-01 10:00 +25:00': /invalid time zone/,
     '2026-03-29 02:30': /Europe\/Berlin skipped that time/,
     '2026-10-25 02:30': /Europe\/Berlin showed that time twice/,
-    '14:05': /in the future in the zone Europe\/Berlin/,
+    '14:05': /in the future in time zone Europe\/Berlin/,
   };
   for (const [text, message] of Object.entries(refusals))
     t.throws(() => parseTime(text, NOW_MS), { message }, text);
