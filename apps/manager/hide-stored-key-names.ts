@@ -1,7 +1,7 @@
 /** Masks the deleted prefixes that a manager of 0.14.0 has written to its database and files. */
 
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { rename, stat } from 'node:fs/promises';
+import { rename, rm, stat } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
@@ -53,8 +53,13 @@ function wipeFreeSpace(database: EventDatabase): void {
     const size = connection.prepare(
       'SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size',
     );
-    if ((size.get() as { bytes: number }).bytes <= VACUUM_BYTES_MAX)
-      connection.exec('VACUUM; PRAGMA wal_checkpoint(TRUNCATE)');
+    if ((size.get() as { bytes: number }).bytes > VACUUM_BYTES_MAX) return;
+    try {
+      connection.exec('VACUUM');
+    } finally {
+      // If the rebuild ran out of space, its write-ahead log has filled the disk.
+      connection.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+    }
   });
 }
 
@@ -80,8 +85,14 @@ function rewriteRows(database: EventDatabase, rows: readonly Row[]): void {
 async function rewriteFile(file: string): Promise<void> {
   const { mode } = await stat(file);
   const partial = `${file}.partial`;
-  await pipeline(readHiddenLines(file), createWriteStream(partial, { mode }));
-  await rename(partial, file);
+  try {
+    // Without the flush, a power cut after the rename could leave the day's file empty.
+    await pipeline(readHiddenLines(file), createWriteStream(partial, { mode, flush: true }));
+    await rename(partial, file);
+  } finally {
+    // A copy that ran out of space would leave no room for new events.
+    await rm(partial, { force: true });
+  }
 }
 
 async function* readHiddenLines(file: string): AsyncGenerator<string, void> {

@@ -1,6 +1,6 @@
 /** The manager's files aren't encrypted, so they hold no names of deleted keys. */
 
-import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import fs, { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { DatabaseSync } from '#sqlite';
@@ -8,7 +8,10 @@ import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import type { ClusterEvent } from '../../../api/observability.js';
 import { gatewaySettings } from '../../../apps/gateway/settings.js';
+import { EventDatabase } from '../../../apps/manager/event-database.js';
+import { INDEXES, TABLES } from '../../../apps/manager/event-schema.js';
 import { EventStore, recordOf } from '../../../apps/manager/event-store.js';
+import { hideStoredKeyNames } from '../../../apps/manager/hide-stored-key-names.js';
 import { startManager } from '../../../apps/manager/manager.js';
 import { waitFor } from '../../support/wait-for.js';
 import { fakeNode } from '../gateway/fake-node.js';
@@ -94,4 +97,49 @@ test('a manager hides the key names that 0.14.0 has stored, and keeps every even
       .sort(),
     lines.sort(),
   );
+});
+
+/** One delete as 0.14.0 has stored it, in the database and in its day's file. */
+function storeOldDelete(t: ExecutionContext) {
+  const { folder, file } = setUp(t);
+  const event = createDelete(0);
+  const record = recordOf(event);
+  const dayFile = path.join(folder, 'day.log');
+  appendFileSync(dayFile, `${JSON.stringify(record)}\n`);
+  const database = new EventDatabase(file, TABLES, INDEXES);
+  t.teardown(() => database.close());
+  database.use((connection) =>
+    connection
+      .prepare("INSERT INTO rpc_events VALUES (?, ?, 'n1', '', ?, 0, ?, 0, '', ?)")
+      .run(event.id, event.time, event.type, record.Details, JSON.stringify(event)),
+  );
+  const hide = () => hideStoredKeyNames(database, () => dayFile, new AbortController().signal);
+  return { folder, file, dayFile, database, hide };
+}
+
+test.serial("a day's file stays as it is if its copy can't be synced, and the copy is removed", async (t) => {
+  const { folder, dayFile, hide } = storeOldDelete(t);
+  const before = { names: readdirSync(folder), text: readFileSync(dayFile, 'utf8') };
+  const { fsync } = fs;
+  Object.assign(fs, { fsync: (_: number, done: (error: Error) => void) => done(new Error('no space')) });
+  await t.throwsAsync(hide, { message: 'no space' }).finally(() => Object.assign(fs, { fsync }));
+  t.deepEqual({ names: readdirSync(folder), text: readFileSync(dayFile, 'utf8') }, before);
+  await hide();
+  t.regex(readFileSync(dayFile, 'utf8'), /deleted 2 keys at revision 7/);
+});
+
+test('a rebuild of the database that fails gives back the space of its write-ahead log', async (t) => {
+  const { file, database, hide } = storeOldDelete(t);
+  const use = database.use.bind(database);
+  database.use = (work) =>
+    use((connection) => {
+      const exec = (sql: string): void => {
+        if (sql.startsWith('VACUUM')) throw new Error('disk is full');
+        connection.exec(sql);
+      };
+      const prepare = (sql: string) => connection.prepare(sql);
+      return work({ exec, prepare } as typeof connection);
+    });
+  await t.throwsAsync(hide, { message: 'disk is full' });
+  t.is(statSync(`${file}-wal`).size, 0);
 });
