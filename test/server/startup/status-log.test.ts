@@ -11,7 +11,13 @@ function statusWith(...ids: readonly string[]): RaftStatus {
     ...{ id, incarnation: `of ${id}`, raft: 'h:1', rpc: 'h:2', http: 'h:3' },
     voter: true,
   }));
-  return { term: 1, role: 'leader', leader: 'n1', configuration: configuration('c1', members) };
+  return {
+    term: 1,
+    role: 'leader',
+    leader: 'n1',
+    leaderlessSinceTick: undefined,
+    configuration: configuration('c1', members),
+  };
 }
 
 /** The options of n1 with these variables instead of a file, and the warnings that it logged. */
