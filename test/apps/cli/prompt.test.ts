@@ -46,6 +46,8 @@ test('a script: runs every command, and returns the worst exit code', async (t) 
     '',
   ]);
   t.deepEqual([...(await store.entries()).keys()], ['k']);
+  const withToken = await kv(t, address, [], '--token=hunter2 get missing\n');
+  t.is(withToken.stderr, 'kv: key not found: missing\nkv: line 1: the command exited with code 2\n');
 });
 
 test('every command, with its options', async (t) => {
