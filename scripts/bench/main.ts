@@ -20,6 +20,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   queues: 'queues/main.js',
   ranges: 'sizes/ranges.js',
   restore: 'probes/restore.js',
+  sequential: 'probes/sequential.js',
   tenants: 'tenants/main.js',
   watches: 'probes/watches.js',
   report: 'etcd/documents.js',
