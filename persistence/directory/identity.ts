@@ -114,8 +114,9 @@ export async function checkIdentityFile(
 /**
  * Durably records the cluster that the directory belongs to.
  *
- * @param identity if it has no cluster id, the stored one is overwritten
- * @throws StorageError `unusable` when it belongs to another one; `write` when the disk fails.
+ * @param identity pass it with `clusterId: null` to overwrite the id on disk, as
+ *   `--force-new-cluster` does
+ * @throws StorageError `unusable` if `identity` names another cluster; `write` if the disk fails.
  */
 export async function recordClusterId(
   dataDir: string,

@@ -30,7 +30,8 @@ export class SharedState implements StateStore {
   readonly #failed: AbortSignal | undefined;
   readonly #listeners: StateListener[] = [];
   /**
-   * Writes that wait for the current one: at most one from the applier or a restore, and one local.
+   * The writes queued behind the write in progress. There are at most two: one from the applier or
+   * a restore, and one from `writeLocally`.
    */
   readonly #waiting: (() => void)[] = [];
   #applied: Applied;

@@ -71,7 +71,8 @@ export class Page {
   }
 
   /**
-   * Adds keys that were counted without being read to the last folder. `last` is the last such key.
+   * The remaining keys of a large folder are counted instead of read. This adds their number and
+   * size to the page's last folder. `last` is the last of those keys.
    */
   addRest({ keys, bytes }: Usage, last: Row | undefined): void {
     const folder = this.#folders.at(-1);

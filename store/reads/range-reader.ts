@@ -95,8 +95,9 @@ export class RangeReader {
   }
 
   /**
-   * The last key that `offset` skips; undefined if there are fewer keys. Only its stretch is
-   * scanned.
+   * The last key that `offset` skips; undefined if there are fewer keys. A large offset jumps over
+   * stretches (ranges whose key count is known), and scans only the one that holds this key. With
+   * `liveAt`, every key is scanned, because the counts include expired keys.
    */
   async #findLastSkipped(query: RangeQuery, at: Moment): Promise<string | undefined> {
     const { reverse, liveAt, offset = 0 } = query;
