@@ -45,8 +45,8 @@ const NOT_REVERSIBLE =
   "the schema rejects or changes its own output, so a value that was read can't be written back; " +
   "write the schema's input form, or use a codec whose encode undoes the transform";
 const NOT_MERGEABLE =
-  "an update dropped stored fields that are not in the schema, because they don't fit the new value; " +
-  'add them to the schema to keep them';
+  'an update dropped stored fields that are not in the schema, because the schema would reject ' +
+  'or change the new value if they were kept; add them to the schema to keep them';
 
 const warnOnce = createWarnOnce();
 

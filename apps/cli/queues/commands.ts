@@ -90,8 +90,8 @@ function addJobCommands(group: KVCommand): void {
   group
     .add('jobs <queue>', 'Print the jobs in one state.', jobs.jobs)
     .examples(`
-  kv queue jobs mail --limit 10        the next ten
-  kv queue jobs mail dead              with their errors`)
+  kv queue jobs mail --limit 10        the next ten waiting jobs
+  kv queue jobs mail dead              dead jobs, with their errors`)
     .addArgument(new Argument('[state]').choices(JOB_STATUSES).default('waiting'))
     .option('--limit <n>', 'the maximum number of jobs', parseCount);
   group.add(

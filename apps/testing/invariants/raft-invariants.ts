@@ -44,7 +44,7 @@ function checkNode(state: Readonly<RaftState>): void {
   if (current.role !== 'leader') return;
   invariant(state.vote === id, () => `${where()}: a leader voted for another node`);
   const opening = current.firstIndex > log.base.index ? log.termAt(current.firstIndex) : state.term;
-  invariant(opening === state.term, () => `${where()}: a leader without its no-op`);
+  invariant(opening === state.term, () => `${where()}: the no-op that starts the leader's term is missing`);
   for (const [peer, progress] of current.progress) {
     const whose = (): string => `${where()}: progress of ${peer}`;
     invariant(

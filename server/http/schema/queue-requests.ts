@@ -130,7 +130,7 @@ const newJob = {
       keepLast: flag(
         'Give the existing job the new value or, if it has already started, run one more job after it',
       ),
-    }).describe('An alternative to `id`. Its key is also the default `group`'),
+    }).describe('Deduplicate jobs by a key instead of by `id`. `group` defaults to this key'),
   ),
   lifo: flag(
     "Put the job ahead of waiting jobs with the same priority. Can't be combined with a group, " +
