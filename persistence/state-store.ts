@@ -32,8 +32,8 @@ export interface StateBatch {
    */
   readonly applied: Applied;
   /**
-   * True if this batch continues the last entry of the previous batch, and so may have the same
-   * index.
+   * Allows the same index as the previous batch. That is needed to continue a large entry, and to
+   * write a node's own changes between two entries.
    */
   readonly isContinued?: boolean;
   /**
@@ -60,7 +60,7 @@ export interface Range {
    */
   readonly limit: number;
   readonly bytesMax: number;
-  /** A performance hint: the range may begin with many deleted rows, and will be scanned again. */
+  /** A performance hint: the range may begin with many deleted rows, and may be scanned again. */
   readonly isHead?: boolean;
   /** A hint that saves work: a client reads this range of keys, and may read it again. */
   readonly isListing?: boolean;

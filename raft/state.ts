@@ -162,8 +162,8 @@ export interface RaftState {
   readonly graceTick: number;
 
   /**
-   * This node's disk has stalled. The node starts no elections, and as a leader it sends entries to
-   * its followers without waiting for its own disk.
+   * This node's disk has stalled, so the node can't store a vote and is unfit to lead. It starts no
+   * elections, and as a leader it sends entries to its followers without waiting for its own disk.
    */
   stalled: boolean;
   /** What this node tells its leader in `HeartbeatResponse`. */

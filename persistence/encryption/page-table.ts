@@ -96,7 +96,7 @@ export class PageTable {
 
   /**
    * The oldest pages to clean, if garbage is at least as large as the live rows. They add up to
-   * twice `writtenBytes`, so that cleaning keeps up with writes.
+   * twice `writtenBytes`, so that outdated rows never take more space than current ones.
    */
   pagesToClean(writtenBytes: number): readonly Page[] {
     const isDue = this.garbageBytes >= Math.max(this.#liveBytes, GARBAGE_BYTES_MIN);

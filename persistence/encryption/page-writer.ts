@@ -26,7 +26,10 @@ const ROW_OVERHEAD_BYTES = 128;
 const PAGES_PER_TURN = 16;
 /** Pages are cleaned in steps of twice this size. */
 const CLEAN_STEP_BYTES = 512 * 1024;
-/** A sync cleans the state only up to this size, since cleaning may rewrite all of it. */
+/**
+ * A sync cleans a state up to this size thoroughly, which may rewrite all of it. A larger state is
+ * cleaned only in proportion to what was written.
+ */
 const CLEAN_LIVE_BYTES_MAX = 16 * 1024 * 1024;
 const CLEAN_STEPS_MAX = 64;
 /**

@@ -171,7 +171,8 @@ export const LOW_DISK_BYTES = 256 * 1024 * 1024;
 /**
  * Whether to compact because the disk is nearly full. Deleted rows keep their space until a
  * compaction, which normally only more writes trigger, and a full disk admits no writes. A
- * compaction that runs out of space stops the node, so a copy of all tables must fit.
+ * compaction that runs out of space stops the node, so a copy of all tables must fit. That
+ * condition also limits how long the compaction takes.
  */
 export async function isCompactionDue(
   directory: string,

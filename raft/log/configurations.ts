@@ -24,7 +24,7 @@ export function committedConfiguration({ configurations, configuration, log }: R
 
 /**
  * Whether a membership change is still in progress: the latest configuration is uncommitted or
- * joint. The next change must wait until then.
+ * joint. No further change may begin while this is true.
  */
 export function isChangePending({ configurations, configuration, log }: RaftState): boolean {
   return isJoint(configuration) || (configurations.at(-1)?.index ?? 0) > log.commit;

@@ -59,7 +59,10 @@ export class EntryCache {
     }
   }
 
-  /** Evicts the oldest entries down to `bytesMax`. Entries after `through` are always kept. */
+  /**
+   * Evicts the oldest entries down to `bytesMax`. Entries after `through` are always kept, since
+   * they may not be on disk yet.
+   */
   evict(through: Index, bytesMax = this.#bytesMax): void {
     while (this.#bytes > bytesMax) {
       const oldest = this.#entries[this.#head];

@@ -1,7 +1,7 @@
 /**
  * A bounded cache of rows in one block of memory, used as a ring: new rows overwrite the oldest
- * ones, and a row that is read moves to the front. Rows aren't separate objects, since garbage
- * collections would have to visit a hundred thousand of them.
+ * ones. A row from the previous pass over the ring moves to the front when it is read. Rows aren't
+ * separate objects, since garbage collections would have to visit a hundred thousand of them.
  *
  * The operating system commits the block's memory only when it is first written. The ring starts
  * small, and grows only for rows that still exist and that reads have missed. So neither

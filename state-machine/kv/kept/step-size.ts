@@ -10,7 +10,7 @@ import type { RowReads } from '../row-reads.js';
 import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
-/** A step ends once its keys reach this size. The value is part of the state format. */
+/** A step ends once its copied blobs reach this size. The limit is part of the state format. */
 const STEP_BYTES_MAX = 1024 * 1024;
 
 /** The size of the blob that the deletion of this key copies; usually 0. */

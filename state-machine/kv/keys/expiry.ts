@@ -24,7 +24,10 @@ export interface RemovalResult {
   readonly count: number;
 }
 
-/** Removes the expired keys, which must be in the working set. Returns how many of them existed. */
+/**
+ * Removes those of the keys that have expired, and returns their number. All of the keys must be in
+ * the working set.
+ */
 export function* removeExpiredKeys(workingSet: WorkingSet, keys: readonly string[]): RowReads<number> {
   const handled = yield* workingSet.hooks.beforeExpiry(keys);
   let { count } = handled;

@@ -107,9 +107,9 @@ export function removeKey(
 }
 
 /**
- * Writes a row of the deadline index. If the working set hasn't seen the row, the store can't have
- * it either, so it is marked as new. Deleting it soon, as for a job's claim, then writes no
- * tombstone.
+ * Writes a row of the deadline index. The store can have this row only if the key had the same
+ * deadline before, and then this batch has already deleted the row. So a row that the working set
+ * hasn't seen is marked as new. Deleting it soon, as for a job's claim, then writes no tombstone.
  */
 function putExpiryRow(workingSet: WorkingSet, row: Row): void {
   if (!workingSet.has(row)) workingSet.addFetched(row, undefined);
