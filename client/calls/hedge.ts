@@ -14,8 +14,8 @@ import type { AttemptLimits, AttemptResult, Operation } from './operation.js';
 const HEDGES_MAX = 2;
 
 /**
- * Renewals aren't hedged sooner than this. A lock that short can't outlast an election anyway, and
- * a busy node would get every renewal twice.
+ * A renewal isn't hedged if its delay would be shorter than this. A lock that short can't outlast
+ * an election anyway, and a busy node would get every renewal twice.
  */
 const RENEWAL_DELAY_MS_MIN = 500;
 

@@ -45,7 +45,7 @@ export interface ContentSource extends SideReads {
   readonly next: () => Promise<readonly StateRow[]>;
 }
 
-/** The tables that the view leaves out of a snapshot. */
+/** The tables that the view skips. The rows that a snapshot needs from them are read separately. */
 export function skippedTables(format: number): readonly RowBounds[] {
   return !supports(format, 'versionRows') ? [] : [...HISTORY_TABLES, rowsUnder(blobRowAt(0, 0).charAt(0))];
 }

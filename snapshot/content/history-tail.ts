@@ -35,7 +35,10 @@ export interface SideReads {
   readonly scan: (range: Range) => Promise<Scan>;
 }
 
-/** The tail's rows up to `applied`, in order and without blobs, plus the history's counter rows. */
+/**
+ * The tail's rows up to `applied`, in order and without blobs. They include the tail's own trimmed
+ * revision and counters.
+ */
 export async function readHistoryTail(reads: SideReads, applied: Index): Promise<StateRow[]> {
   const trimmed = decodeCount(await reads.getOne(HISTORY_TRIMMED_ROW));
   const { rows, lost } = await readNewestRows(reads, trimmed, applied);

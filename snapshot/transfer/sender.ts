@@ -32,8 +32,8 @@ export class Throttle {
   }
 
   /**
-   * Takes the tokens and returns true if any are left. A chunk that is larger than the bucket is
-   * allowed, and paid for afterwards.
+   * If the bucket has any tokens, takes `bytes` of them and returns true. A chunk that is larger
+   * than the bucket is allowed, and paid for afterwards.
    */
   take(bytes: number, nowMs: number): boolean {
     const filled = ((nowMs - this.#filledMs) * this.#bytesPerSecond) / 1000;

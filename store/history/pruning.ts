@@ -10,9 +10,9 @@ import type { StateReads } from '../reads/state-reads.js';
 const POLL_MS = 20;
 
 /**
- * Also waits for compacted large deletes to be purged. Pruning pauses while a snapshot is written,
- * so growth of `snapshotBytes` counts as progress. Rejects with `timeout` after `stallMs` without
- * progress.
+ * Waits until the compacted history is deleted, including the rows of large deletes that were
+ * compacted before their last purge. Pruning pauses while a snapshot is written, so growth of
+ * `snapshotBytes` counts as progress. Rejects with `timeout` after `stallMs` without progress.
  */
 export async function waitForPruning(
   state: StateReads,

@@ -45,8 +45,8 @@ const STEP_CHANGES = 2000;
  */
 const SLACK_MS = 1000;
 /**
- * A history over its size limit is cut to this share below the limit, but at most
- * `SLACK_BYTES_MAX`.
+ * A history over its size limit is cut to below the limit, by this share of the limit or by
+ * `SLACK_BYTES_MAX`, whichever is less.
  */
 const SLACK_SHARE = 1 / 16;
 const SLACK_BYTES_MAX = 1024 * 1024;

@@ -139,7 +139,7 @@ async function waitForIndex(
 /**
  * Whether this node has yet to learn that the entry that added it, with its current disk, is
  * committed. That entry was written after the disk was created. So from that entry on, the state
- * has every write that was acknowledged while the node had an earlier disk, or none.
+ * has every write that was acknowledged before this disk existed.
  */
 function isNew({ state, configuration }: Node): boolean {
   const { log, configurations, options } = state;
