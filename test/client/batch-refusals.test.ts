@@ -112,3 +112,15 @@ test('jobs that are too large for a proxy together are enqueued once, in order',
     t.deepEqual(values, NUMBERS.map(padded));
   }
 });
+
+test('jobs whose results are too large for a proxy together are completed', async (t) => {
+  const { kv, countRefusals } = await startBehindBodyLimit(t);
+  const queue = kv.queue('mail');
+  const options = { keepResultMs: 60_000, maxAttempts: 1 };
+  await Promise.all(NUMBERS.map((n) => queue.enqueue(String(n), { id: `j${n}`, ...options })));
+  const worker = queue.work((job) => padded(Number(job.value)), { concurrency: NUMBERS.length });
+  const results = await Promise.all(NUMBERS.map((n) => queue.result(`j${n}`)));
+  await worker.close();
+  t.deepEqual(results, NUMBERS.map(padded));
+  t.true(countRefusals() > 0);
+});
