@@ -43,7 +43,7 @@ needs(program('promtool'))('a cluster without a leader raises an alert after hal
     exp_labels: { severity: 'critical', job: 'quorumkv' },
     exp_annotations: {
       summary: 'quorumkv has no leader: nothing can be written',
-      description: 'Restart nodes until a majority is up.',
+      description: 'Bring nodes back until a majority is up.',
     },
   });
 });

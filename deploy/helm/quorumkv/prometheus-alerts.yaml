@@ -20,7 +20,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} has no leader: nothing can be written'
-          description: 'Restart nodes until a majority is up.'
+          description: 'Bring nodes back until a majority is up.'
       - record: quorumkv:leader_missing
         expr: >-
           max by (job) (ALERTS{alertname="QuorumkvNoLeader"})

@@ -50,7 +50,7 @@ export function confirmMove(config: Config, own: Seat, answers: readonly Seat[])
     return unconfirmed('only some members have moved, or their cluster.peers differ');
   if (!holdsCommitted(own.configuration, [own, ...partners]))
     return unconfirmed(
-      'the disks were copied at different times, and too many of them are missing committed writes',
+      'the disks are from different points in time, and too many of them are missing committed writes',
     );
   if (config.backups.to !== '')
     return unconfirmed(

@@ -71,7 +71,7 @@ function findOutage({ members, leaderId }: Status): Problem | undefined {
         ...(nodes.length === 0 ? [] : [silent]),
         spare < 0 ? `${count}, and ${majorityOf(voters)} are needed.` : 'An election is in progress.',
       ],
-      remedies: spare < 0 ? ['Restart nodes until a majority is up.'] : [],
+      remedies: spare < 0 ? ['Bring nodes back until a majority is up.'] : [],
       nodes,
     };
   const isAtRisk = up < voters && spare <= 0;

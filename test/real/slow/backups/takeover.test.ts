@@ -55,9 +55,9 @@ test.serial('an owner that was seen alive keeps its archive until an operator gi
   rmSync(link);
   await set(old.first, 'b');
   Object.assign(TIMING, { probeMs: 150 });
-  await whenHeld(next.first, /stopped writing/);
+  await whenHeld(next.first, /stopped responding/);
   await next.first.restart();
-  const early = await whenHeld(next.first, /stopped writing/);
+  const early = await whenHeld(next.first, /stopped responding/);
   await next.first.stop();
 
   symlinkSync(target.location, link);
@@ -66,7 +66,7 @@ test.serial('an owner that was seen alive keeps its archive until an operator gi
   await old.first.stop();
   allowTakeover(next.first, early);
   next.start();
-  allowTakeover(next.first, await whenHeld(next.first, /stopped writing/));
+  allowTakeover(next.first, await whenHeld(next.first, /stopped responding/));
   await next.first.restart();
   t.deepEqual(await listKeys(next.first), ['a', 'b', 'c']);
 });
@@ -173,7 +173,7 @@ for (const gap of ['was down', 'had no target'])
     Object.assign(TIMING, { probeMs: 150 });
     symlinkSync(target.location, nextLink);
     if (gap === 'was down') next.start();
-    t.regex(await whenHeld(next.first, /stopped writing/), /backups.takeOver/);
+    t.regex(await whenHeld(next.first, /stopped responding/), /backups.takeOver/);
   });
 
 for (const restore of ['if-exists', 'never'])

@@ -61,7 +61,7 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
           {keptBy === undefined
             ? 'No changes are kept for this folder. An administrator can add a rule to keep ' +
               'changes and their authors.'
-            : 'No changes yet.'}
+            : 'No changes have been kept yet.'}
         </p>
       )}
       <ol>
