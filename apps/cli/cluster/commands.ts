@@ -29,7 +29,7 @@ export function addClusterCommands(program: KVCommand): void {
   program
     .add(
       'top',
-      'Show the busiest users and addresses over the last few seconds, across all nodes.',
+      'Show the busiest users and addresses in the last few seconds, summed over all nodes.',
       listTenants,
     )
     .option('--limit <number>', `the maximum number to print (default: ${TENANTS_LIMIT})`, parseCount)
