@@ -32,6 +32,14 @@ export function usesSession(retry: Retry): boolean {
   return retry === 'session' || retry === 'fenced';
 }
 
+/**
+ * How long an attempt waits for its response. A `fenced` write may need two commits in a row, and
+ * a retry starts over. With the usual time, it would never finish on disks where other writes do.
+ */
+export function scaleAttemptMs(retry: Retry, attemptTimeoutMs: number): number {
+  return retry === 'fenced' ? 2 * attemptTimeoutMs : attemptTimeoutMs;
+}
+
 /** Stands for the type of some JSON. The compiler holds the server's schemas to it. */
 export interface Json<T> {
   readonly type?: T;

@@ -3,9 +3,11 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import { formatCallerTimeout, TIMEOUT_HEADER } from '../../api/caller-timeout.js';
 import { type ErrorCode, type Outcome, PROBLEM_TYPE } from '../../api/errors.js';
+import { type Retry, scaleAttemptMs } from '../../api/operations/operation.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
 import { recordOutcome, type Channel } from '../../client/calls/attempt.js';
+import type { FailedAttempt } from '../../client/calls/operation.js';
 import { RetryState } from '../../client/calls/retry-state.js';
 import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { type Failure, isThrottle } from '../../client/transport/failure.js';
@@ -111,7 +113,7 @@ async function forward(
   const callerEndMs = Math.min(endMs, startMs + callerTimeoutMs);
   const takeNumber = () => nextNumber(kind, request.slot, endMs, signal);
   const first = await takeNumber();
-  if (first !== undefined && 'failure' in first) return problem('no-leader', first.failure.message);
+  if (first !== undefined && 'failure' in first) return explainNoSession(first);
   let sequence = first;
   const policy =
     kind.takesSession && kind.retry === 'session' && first === undefined ? 'at-most-once' : kind.retry;
@@ -128,11 +130,7 @@ async function forward(
       ({ cluster } = identity);
       if (sequence !== undefined && sequence.session.cluster !== cluster) {
         const next = await takeNumber();
-        if (next === undefined || 'failure' in next)
-          return problem(
-            'no-leader',
-            next?.failure.message ?? 'the new cluster rejected the session request',
-          );
+        if (next === undefined || 'failure' in next) return explainNoSession(next);
         sequence.release();
         sequence = next;
         continue;
@@ -140,7 +138,7 @@ async function forward(
       const origin = nodes.pick(state.nodeRequest());
       const sentMs = clock.nowMs();
       const { isStream } = kind;
-      const limits = calculateLimits(channel, endMs, request.body, isStream || policy === 'at-most-once');
+      const limits = calculateLimits(channel, endMs, request.body, policy, isStream);
       const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
       const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
       const needsAnswer =
@@ -178,6 +176,10 @@ async function forward(
   } finally {
     sequence?.release();
   }
+}
+
+function explainNoSession(failed: FailedAttempt | undefined): Reply {
+  return problem('no-leader', failed?.failure.message ?? 'the new cluster rejected the session request');
 }
 
 function sendGuarded(
@@ -224,11 +226,20 @@ function rememberStream(streamNodes: Map<string, string>, stream: Streaming, ori
   return stream;
 }
 
-/** @param isOnlyAttempt it can't be retried, so it may wait for its response until the deadline */
-function calculateLimits({ clock, retry }: Channel, endMs: number, body: Buffer, isOnlyAttempt: boolean) {
+/** A request that can't be retried may wait for its response until the deadline. */
+function calculateLimits(
+  { clock, retry }: Channel,
+  endMs: number,
+  body: Buffer,
+  policy: Retry,
+  isStream: boolean,
+) {
+  const isOnlyAttempt = isStream || policy === 'at-most-once';
   const remainingMs = Math.max(1, endMs - clock.nowMs());
   const phaseMs = Math.min(retry.attemptTimeoutMs, remainingMs);
-  const responseMs = isOnlyAttempt ? remainingMs : calculateResponseMs(phaseMs, remainingMs, body.length);
+  const responseMs = isOnlyAttempt
+    ? remainingMs
+    : calculateResponseMs(scaleAttemptMs(policy, phaseMs), remainingMs, body.length);
   return { remainingMs, phaseMs, responseMs };
 }
 

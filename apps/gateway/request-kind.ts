@@ -67,7 +67,7 @@ export function kindOf(operation: OperationSpec | undefined, request: Request): 
       isStream: isLong && method === 'GET',
     };
   }
-  const retry = operation === undefined ? 'at-most-once' : retryOfWrite(operation, request);
+  const retry = operation === undefined ? 'at-most-once' : retryOfWrite(operation, request, isFromSdk);
   const takesSession = usesSession(retry) && !hasSession(headers);
   return {
     retry,
@@ -109,9 +109,12 @@ export function waitMsOf(operation: OperationSpec | undefined, { searchParams }:
   return waitMs > 0 ? Math.min(waitMs, WAIT_MS_MAX) : 0;
 }
 
-function retryOfWrite(operation: OperationSpec, { headers, body }: Request): Retry {
+function retryOfWrite(operation: OperationSpec, { headers, body }: Request, isFromSdk: boolean): Retry {
   const { retry, isReadOnly, isIdempotent } = operation;
   if (!usesSession(retry) || hasSession(headers)) return retry;
+  // `lease.revoke()` sends no session, since its id is never used again. A session would cost a
+  // second commit, for which the SDK doesn't wait.
+  if (isFromSdk && operation.path === PATHS.revokeLease) return 'idempotent';
   if (needsReadFirst(headers)) return 'at-most-once';
   return (isReadOnly ?? isIdempotent) === undefined ? retry : retryFor(operation, parseBounded(body));
 }

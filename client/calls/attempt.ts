@@ -1,5 +1,6 @@
 /** One attempt of a call: one request to one node. */
 
+import { scaleAttemptMs } from '../../api/operations/operation.js';
 import { HEADERS } from '../../api/types.js';
 import { TRACEPARENT } from '../../api/types/trace-context.js';
 import type { Failure } from '../transport/failure.js';
@@ -87,7 +88,11 @@ export async function attempt<T>(
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
     responseMs: waitsToDeadline
       ? remainingMs
-      : calculateResponseMs(retry.attemptTimeoutMs, remainingMs, text?.length),
+      : calculateResponseMs(
+          scaleAttemptMs(operation.retry, retry.attemptTimeoutMs),
+          remainingMs,
+          text?.length,
+        ),
     isRepeatable:
       !waitsToDeadline && needsAnswer !== true && isLongPoll !== true && !isLargeUpload(text?.length),
   });

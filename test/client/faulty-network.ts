@@ -1,7 +1,7 @@
 /** A client of three simulated nodes, on a network that can go silent and a loop that can pause. */
 
 import { createPlatform } from '../../apps/testing/client.js';
-import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import { type ClusterOptions, SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { originOf } from '../../apps/testing/http/transport.js';
 import { Random } from '../../apps/testing/random.js';
 import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
@@ -15,8 +15,8 @@ import type { Exchange, Request, Transport } from '../../client/transport/transp
 import { drainTicks } from '../robustness/simulation/swarm/simulated-globals.js';
 
 export class FaultyNetwork {
-  readonly cluster = new SimulatedCluster(3, new Random(1), REAL_LIMITS);
-  readonly endpoints = this.cluster.hostList.map(originOf);
+  readonly cluster: SimulatedCluster;
+  readonly endpoints: string[];
   readonly requests: Request[] = [];
   readonly platform: Platform;
   /** The delay of a response. The node gets the request in any case. */
@@ -27,7 +27,9 @@ export class FaultyNetwork {
   /** What happens to the next writes, instead of their delivery. */
   readonly #faults: ((transport: Transport, request: Request) => void)[] = [];
 
-  constructor(traits: Partial<Platform>) {
+  constructor(traits: Partial<Platform>, nodes: ClusterOptions = {}) {
+    this.cluster = new SimulatedCluster(3, new Random(1), { ...REAL_LIMITS, ...nodes });
+    this.endpoints = this.cluster.hostList.map(originOf);
     const plain = createPlatform('client', this.cluster, new Random(2));
     const transport = plain.createTransport({}, plain.clock);
     this.platform = {
@@ -150,8 +152,9 @@ export class FaultyNetwork {
 export async function startFaultyNetwork(
   options: Partial<KVClientOptions> = {},
   traits: Partial<Platform> = {},
+  nodes: ClusterOptions = {},
 ) {
-  const network = new FaultyNetwork(traits);
+  const network = new FaultyNetwork(traits, nodes);
   await network.cluster.run(1000);
   const settings = settingsOf<string>({ endpoints: network.endpoints, ...options });
   const namespace = new Namespace(settings, createContext(settings, network.platform));

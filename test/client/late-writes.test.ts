@@ -3,7 +3,9 @@
 import test from 'ava';
 import { PATHS } from '../../api/paths.js';
 import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
+import type { Server } from '../../apps/testing/http/server.js';
 import type { KVClient } from '../../client/client.js';
+import { USER_AGENT } from '../../client/transport/http-transport.js';
 import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
 import { startFaultyNetwork } from './faulty-network.js';
 
@@ -141,7 +143,7 @@ test('a write that has timed out holds up only later writes of its key', async (
   network.holdNextWrite();
   const other = kv.set('other', 'x');
   await t.throwsAsync(network.run(kv.set('k', 'older', { timeoutMs: 100 })));
-  const { ms } = await network.run(Promise.all([kv.get('k'), kv.set('third', 'x'), lock?.release()]));
+  const { ms } = await network.run(Promise.all([kv.get('k'), kv.set('third', 'x'), lock.release()]));
   t.true(ms < 100, `${ms} ms`);
   const error = await t.throwsAsync(network.run(kv.set('k', 'newer', { timeoutMs: 100 })));
   t.like(error, { code: 'timeout', outcome: 'not-applied' });
@@ -192,4 +194,37 @@ test('a pause is retried in a new session, even if its outcome is unknown', asyn
   network.loseNextResponse();
   await network.run(pause(kv));
   t.true((await network.run(isPaused(kv))).value);
+});
+
+async function revokeThrough(gateway: Server, id: string, headers = {}): Promise<number | undefined> {
+  const request = { method: 'DELETE', url: `/leases/${id}`, headers, socket: {}, body: Buffer.alloc(0) };
+  return (await gateway(request, new AbortController().signal))?.status;
+}
+
+test('a call that needs two commits succeeds on disks where a plain write does', async (t) => {
+  const timeouts = { slowNodeTimeoutMs: 'auto', diskStallTimeoutMs: 2000, requestTimeoutMs: 5000 } as const;
+  const { network, kv } = await startFaultyNetwork({}, {}, { timeouts });
+  const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
+  for (const id of ['7', '8', '9']) await network.run(kv.leases.grant(600_000, { id }));
+  await network.run(revokeThrough(gateway, '7'));
+  // Behind another write, a commit takes up to two syncs.
+  for (const { disk } of network.cluster.hostList) disk.quality = { delayMs: [1400, 1400] };
+  for (const [call, result] of [
+    [() => kv.leases.revoke('8'), 0],
+    [() => revokeThrough(gateway, '9'), 200],
+  ] as const) {
+    void kv.set('k', 'v');
+    await network.idle(100);
+    const { value, ms } = await network.run(call());
+    t.is(value, result);
+    t.true(ms > 3000, `${ms} ms is within one attempt`);
+  }
+});
+
+test("the gateway adds no session, and so no second commit, to the SDK's lease.revoke()", async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
+  await network.run(grant(kv));
+  t.is((await network.run(revokeThrough(gateway, '7', { 'user-agent': USER_AGENT }))).value, 200);
+  t.deepEqual(network.receivers(PATHS.openSession), []);
 });

@@ -27,6 +27,10 @@ const FIRST_LEASE_ID = 5000;
 /** Each has its own client, since a round takes up to a second. */
 const WRITERS = 3;
 const RETRY_MS = 200;
+/** Without these, the gateway takes a request for that of a plain HTTP client. */
+const SDK_HEADERS = new Set(
+  [HEADERS.session, HEADERS.cluster, 'user-agent'].map((name) => name.toLowerCase()),
+);
 
 export const lateWrites: Actor = {
   name: 'late-writes',
@@ -152,9 +156,9 @@ function connect(
 }
 
 function withoutSessions(gateway: Server): FindPeer {
-  const serve: Server = (
-    { headers: { [HEADERS.session.toLowerCase()]: _, ...headers }, ...request },
-    closed,
-  ) => gateway({ ...request, headers }, closed);
+  const serve: Server = (request, closed) => {
+    const plain = Object.entries(request.headers).filter(([name]) => !SDK_HEADERS.has(name));
+    return gateway({ ...request, headers: Object.fromEntries(plain) }, closed);
+  };
   return () => ({ id: 'gateway', isUp: () => true, arrive: (task) => task(serve) });
 }
