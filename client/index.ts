@@ -57,7 +57,7 @@ export { UnrecoverableError } from './operations/queues/unrecoverable-error.js';
 export type * from './operations/queues/needs-codec.js';
 export type * from './operations/queues/types.js';
 export type * from './operations/queues/worker/types.js';
-export type { Registration } from './operations/registration.js';
+export type { Registration } from './registration-types.js';
 export type { Lock, Semaphore } from './lock-types.js';
 export type { Mirror, MirrorChange } from './operations/watches/mirror-types.js';
 export type * from './history-types.js';

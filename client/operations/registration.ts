@@ -11,6 +11,7 @@ import type { Namespace } from '../namespace.js';
 import type { CallOptions, LeaseOptions, SetOptions } from '../options.js';
 import { runInBackground, warn } from '../platform.js';
 import { checkFunction, checkOptions } from '../settings.js';
+import type { Registration } from '../registration-types.js';
 import type { KnownCluster } from '../transport/known-cluster.js';
 import { linkedController, onAbort, sleep } from '../transport/signals.js';
 import type { Lease } from '../types.js';
@@ -23,33 +24,6 @@ import { RENEWAL_FRACTION, ttlMsOf } from './renewer.js';
 const CHECK_MS_MAX = 3000;
 /** How often one check starts over because the key or the lease has changed in the meantime. */
 const ROUNDS_MAX = 3;
-
-/** A key that the client keeps present until it is closed. */
-export interface Registration<V = string> extends AsyncDisposable {
-  readonly key: string;
-  /** False while the client can't confirm that the key is present and belongs to it. */
-  readonly isRegistered: boolean;
-  /** Why `isRegistered` is false. Undefined while it is true, and after `close`. */
-  readonly error: KVError | undefined;
-  /**
-   * Calls the listener when the registration is lost or restored, and returns a function that
-   * removes it. Without a listener, each loss emits a process warning.
-   */
-  onChange(listener: (isRegistered: boolean) => void): () => void;
-  /**
-   * Changes the value. If this call fails in an outage, the value is written afterwards.
-   *
-   * @throws {ConflictError} another client has taken over the key.
-   */
-  update(value: V): Promise<void>;
-  /**
-   * Deletes the key, unless another client has taken it over. It never rejects: after an outage,
-   * the client deletes the key in the background.
-   */
-  close(): Promise<void>;
-  /** Calls `close`. */
-  [Symbol.asyncDispose](): Promise<void>;
-}
 
 export async function register<V>(
   namespace: Namespace<V>,

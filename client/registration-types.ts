@@ -1,0 +1,32 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+/** The public type of `kv.register`. */
+
+import type { KVError } from './errors.js';
+
+/** A key that the client keeps present until it is closed. */
+export interface Registration<V = string> extends AsyncDisposable {
+  readonly key: string;
+  /** False while the client can't confirm that the key is present and belongs to it. */
+  readonly isRegistered: boolean;
+  /** Why `isRegistered` is false. Undefined while it is true, and after `close`. */
+  readonly error: KVError | undefined;
+  /**
+   * Calls the listener when the registration is lost or restored, and returns a function that
+   * removes it. Without a listener, each loss emits a process warning.
+   */
+  onChange(listener: (isRegistered: boolean) => void): () => void;
+  /**
+   * Changes the value. If this call fails in an outage, the value is written afterwards.
+   *
+   * @throws {ConflictError} another client has taken over the key.
+   */
+  update(value: V): Promise<void>;
+  /**
+   * Deletes the key, unless another client has taken it over. It never rejects: after an outage,
+   * the client deletes the key in the background.
+   */
+  close(): Promise<void>;
+  /** Calls `close`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
