@@ -97,7 +97,7 @@ export function readReachableAddress(value: unknown, allowPort0: boolean): Parse
   if (!result.ok) return result;
   const { host, port } = result.value;
   if (isWildcardHost(host))
-    return bad(`${show(value)} is not a specific host; use the host that other nodes use to reach this node`);
+    return bad(`${show(value)} is not a specific host; use the host that other nodes use to reach that node`);
   if (port === 0 && !allowPort0)
     return bad(`${show(value)} has port 0, which can't be connected to; use the actual port`);
   return good(formatAddress(result.value));

@@ -191,7 +191,7 @@ export class RaftLog {
    * entries can be included.
    */
   compactTo(index: Index): void {
-    invariant(index <= this.#applied, `entry ${index} is not applied, and no snapshot covers it`);
+    invariant(index <= this.#applied, `entry ${index} is not applied, so no snapshot covers it`);
     const term = this.termAt(index);
     invariant(term !== undefined, `the log does not contain entry ${index}`);
     if (index === this.#lastIndex) this.#terms = new TermRuns([]);

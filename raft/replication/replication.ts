@@ -110,11 +110,7 @@ export function onAppendResponse(state: RaftState, lead: LeaderState, message: A
   const progress = lead.progress.get(message.from);
   if (progress === undefined) return;
   if (message.index > state.log.lastIndex) {
-    refuse(
-      state,
-      message,
-      `it acknowledges index ${message.index}, but the log ends at ${state.log.lastIndex}`,
-    );
+    refuse(state, message, `it refers to index ${message.index}, but the log ends at ${state.log.lastIndex}`);
     return;
   }
   progress.contactTick = state.now;

@@ -57,11 +57,7 @@ export function onInstallSnapshotResponse(
   const progress = lead.progress.get(message.from);
   if (progress === undefined) return;
   if (message.index > state.log.lastIndex) {
-    refuse(
-      state,
-      message,
-      `it acknowledges index ${message.index}, but the log ends at ${state.log.lastIndex}`,
-    );
+    refuse(state, message, `it refers to index ${message.index}, but the log ends at ${state.log.lastIndex}`);
     return;
   }
   progress.contactTick = state.now;

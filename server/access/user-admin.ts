@@ -235,7 +235,7 @@ export class UserAdmin {
         'anyone who can reach rpcAddr could write without credentials: set the same auth.peerSecret on every node first',
       );
     if (value && !this.#hasAdmin())
-      throw conflict('this would lock everyone out: create a user with the admin role and a token first');
+      throw conflict('nobody could undo this: create a user with the admin role and a token first');
     await this.#change(requester, 'setting', REQUIRED_SETTING, { value }, () => ({ value }));
   }
 

@@ -200,7 +200,7 @@ export class Members {
     if (progress === undefined) return `${id} to catch up`;
     if (state.current.role === 'leader' && isInactive(state, state.current, id))
       return `${id} to respond: is it running?`;
-    if (progress.mode === 'snapshot') return `${id} to receive a snapshot`;
+    if (progress.mode === 'snapshot') return `${id} to finish receiving a snapshot`;
     return `${id} to catch up: it is ${state.log.lastIndex - progress.match} entries behind`;
   }
 

@@ -251,11 +251,7 @@ function nodeGauges(registry: Registry, sources: EtcdMetricSources): void {
     'The oldest revision in the history',
     sources.compactRevision,
   );
-  gauge(
-    'etcd_debugging_auth_revision',
-    'The revision of the latest user or role change',
-    sources.authRevision,
-  );
+  gauge('etcd_debugging_auth_revision', 'The revision of the newest user or role', sources.authRevision);
   gauge('etcd_mvcc_db_total_size_in_bytes', 'Size of the data', () => space()?.usedBytes);
   gauge(
     'etcd_mvcc_db_total_size_in_use_in_bytes',

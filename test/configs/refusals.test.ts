@@ -230,7 +230,7 @@ test('relations among peers', (t) => {
   ]);
   t.deepEqual(refused(t, `${ID}${PEERS}    - { id: n2, raft: ":1", rpc: "b:0" }\n`), [
     'F:5:7: cluster.peers[1].http: is missing; add it',
-    'F:5:17: cluster.peers[1].raft: ":1" is not a specific host; use the host that other nodes use to reach this node',
+    'F:5:17: cluster.peers[1].raft: ":1" is not a specific host; use the host that other nodes use to reach that node',
     'F:5:29: cluster.peers[1].rpc: "b:0" has port 0, which can\'t be connected to; use the actual port',
   ]);
 });
@@ -271,7 +271,7 @@ test('advertised addresses', (t) => {
     "F:2:1: advertisedHttpAddr: z:0 has port 0, which can't be connected to; use the port that is forwarded to httpAddr",
   ]);
   t.deepEqual(refused(t, `${ID}advertisedHttpAddr: "0.0.0.0:80"\n`), [
-    'F:2:1: advertisedHttpAddr: "0.0.0.0:80" is not a specific host; use the host that other nodes use to reach this node',
+    'F:2:1: advertisedHttpAddr: "0.0.0.0:80" is not a specific host; use the host that other nodes use to reach that node',
   ]);
 });
 

@@ -69,7 +69,7 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
       const { etcdRevision } = await call.service.read([], 'linearizable');
       if (revision > reportedRevision(etcdRevision)) throw futureRevision();
       if (revision < 0 || (await call.service.compact(revision, physical)).isRepeated)
-        throw new ServiceError('revision-compacted', 'the history was already compacted to that revision');
+        throw new ServiceError('revision-compacted', 'the history was already compacted at least that far');
       return {};
     },
     async 'etcdserverpb.KV/Txn'(request, call) {

@@ -41,7 +41,7 @@ export async function checkSavedData(config: Config, rejoin: StartOptions['rejoi
     const places = noted.filter((_, at) => existing[at]).join(' and ');
     const where = places || `${noted.join(' and ')} (since moved or deleted)`;
     const hasData = [IDENTITY_FILE, RESTORE_FILE].some((name) => existsSync(path.join(dataDir, name)));
-    const text = `an earlier run left its data in ${where}, and ${dataDir} has ${hasData ? 'different data' : 'none'}. To keep using that run's data, move it to ${dataDir} while the node is stopped, or point raft.dataDir at it. To start without that data, delete ${note}`;
+    const text = `an earlier run left its data in ${where}, and ${dataDir} has ${hasData ? 'different data' : 'none'}. To keep using that run's data, replace ${dataDir} with it while the node is stopped, or point raft.dataDir at it. To start without that data, delete ${note}`;
     // Nobody can delete the note of a pod that does not start, or give that pod a flag.
     const isRequested = config.recovery.rejoin.includes(nodeID) && isRecoveryDue(config, Date.now());
     if (!hasData && rejoin === false && !isRequested) throw new StorageError('unusable', text);

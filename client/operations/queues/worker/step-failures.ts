@@ -127,11 +127,11 @@ export class StepFailures {
     const { attempt, maxAttempts } = this.#claim.job;
     if (found.length + causes.length === 0 && latest.length > 0 && attempt >= maxAttempts) {
       const names = JSON.stringify(listNames(latest).slice(0, RESET_STEPS_MAX));
-      const note = `the steps ${names} will not run again unless a retry lists them in resetSteps`;
+      const note = `the steps ${names} stay failed unless a retry lists them in resetSteps`;
       return { ...settlement, error: `${settlement.error} (${note})` };
     }
     if (final === undefined) return settlement;
-    const error = `${settlement.error} (${describeFinal(final)}; to run it again, retry the dead job)`;
+    const error = `${settlement.error} (${describeFinal(final)}; it only runs again if you retry the dead job)`;
     return { ...settlement, error, final: true, resetSteps: listNames(causes).slice(0, RESET_STEPS_MAX) };
   }
 
