@@ -74,7 +74,7 @@ export const AUTH_OPERATIONS = {
     summary: 'Create or change a role, with rights by prefix (longest match wins)',
     body: json<RoleChange>(),
   },
-  deleteRole: { ...CHANGE, method: 'DELETE', path: ROLE, summary: 'Delete an unused role' },
+  deleteRole: { ...CHANGE, method: 'DELETE', path: ROLE, summary: 'Delete a role that no user has' },
   quotas: {
     ...READ,
     path: '/auth/quotas',

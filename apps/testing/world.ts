@@ -105,7 +105,7 @@ export class World {
     this.nowMs = atMs;
     if (this.steps > stepsMax)
       throw new Error(
-        `the simulation is stuck in a loop: after ${stepsMax} steps, the time is ${atMs.toFixed(1)} ms`,
+        `the simulation may be stuck in a loop: after ${stepsMax} steps, the time is ${atMs.toFixed(1)} ms`,
       );
     if (this.#stepsAtOnce > stepsAtOnceMax)
       throw new Error(

@@ -49,7 +49,7 @@ function addUsers(auth: KVCommand): void {
     )
     .option(
       '--bytes <size>',
-      "bytes per second, such as 10MiB; 0 uses the nodes' default limit",
+      "bytes of keys and jobs per second, such as 10MiB; 0 uses the nodes' default limit",
       zeroOr(parseSize),
     )
     .option('--password', 'read a password for etcd clients from standard input')
@@ -83,7 +83,7 @@ function addUsers(auth: KVCommand): void {
 function addRoles(auth: KVCommand): void {
   auth
     .add('roles', 'Print roles and their rules.', listRoles)
-    .add('delete <name>', 'Delete an unused role.', deleteRole);
+    .add('delete <name>', 'Delete a role that no user has.', deleteRole);
   auth
     .add('allow <role>', "Set a role's access to a key prefix.", allow)
     .addArgument(new Argument('<right>').choices(['read', 'write', 'deny']))

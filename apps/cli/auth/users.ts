@@ -137,7 +137,7 @@ function describeDeletion(user: User): Effect {
     ...(tokens.length === 0 ? [] : [tokens.length === 1 ? 'its token' : `its ${tokens.length} tokens`]),
     ...(user.hasPassword ? ['its password'] : []),
   ].join(' and ');
-  const what = `the user ${name}${secrets === '' ? '' : ` and ${secrets} (this can't be undone)`}`;
+  const what = `the user ${name}${secrets === '' ? '' : `, along with ${secrets}, which can't be restored`}`;
   const options = [
     ...(roles.length === 0 ? [] : ['--roles', roles.join(',')]),
     ...(requestsPerSecond === undefined ? [] : ['--rate', String(requestsPerSecond)]),

@@ -42,8 +42,8 @@ export async function readWithCache(
     if (!(error instanceof Error && 'syscall' in error)) throw error;
     // The file may be another user's, or no cache at all, so it is not replaced.
     warn(
-      `ignoring the cache, because it can't be read (${error.message}); make this user its ` +
-        'owner, or pass another file to --cache',
+      `ignoring the cache, because it can't be read (${error.message}), and not replacing it; ` +
+        'make this user its owner, or pass another file to --cache',
     );
     return (await read()).variables;
   }
@@ -52,7 +52,7 @@ export async function readWithCache(
     // Other reads may lower the revision, since the cluster may have been restored.
     if (isStale && Number(revision) < Number(saved?.revision ?? 0))
       warn(
-        `starting with a stale read of revision ${revision}, but the cache has the newer ` +
+        `starting with a stale read of revision ${revision}, but the cache keeps the newer ` +
           `revision ${saved?.revision}; if the cluster was restored, delete ${file}`,
       );
     else await save(file, { kvExec: source, time: new Date().toISOString(), revision, variables });

@@ -12,7 +12,7 @@ const HEAD = ['lease', 'ttl', 'left', 'keys'];
 export function addLeaseCommands(program: KVCommand): void {
   const lease = program
     .command('lease')
-    .description('Manage leases. When a lease expires, its keys are deleted together.');
+    .description('Manage leases. Unless a lease is kept alive, its keys are deleted together.');
   lease
     .add('grant', 'Create a lease, and print its id.', grant)
     .examples(`

@@ -92,7 +92,7 @@ function describeForeignAnswer({ type, status, headers }: Response): string {
       `${BASE.host} requires Basic authentication, which uses the same header as the token: have ` +
       'the proxy send the token, or turn off its password'
     );
-  const remedy = 'if your login has expired, sign in again in another tab';
+  const remedy = 'if your login there has expired, sign in again in another tab';
   if (type === 'opaqueredirect') return `${BASE.host} redirected the request: ${remedy}`;
   const answer = `${BASE.host} returned status ${status}`;
   if (status === 415) return `${answer}: with Fastify, register handler.fastify instead of a route`;

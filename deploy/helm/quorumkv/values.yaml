@@ -1,6 +1,6 @@
 # The chart's values and their defaults. docs/operations/helm.md explains how to use them.
 
-# The number of nodes, usually 3 or 5. Changing it adds or removes members. With 0, the cluster is
+# The number of nodes, ideally 3 or 5. Changing it adds or removes members. With 0, the cluster is
 # paused, and keeps its members and volumes.
 replicas: 3
 

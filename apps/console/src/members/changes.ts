@@ -52,7 +52,7 @@ export function actionsFor(
       isDangerous: true,
       effect: voter
         ? `${id} leaves the cluster and stops. The cluster will then need ` +
-          `${majorityOf(voters - 1)} of ${voters - 1} voters to be up. To join again, it needs ` +
+          `${majorityOf(voters - 1)} of ${voters - 1} voters to be up. To join again, ${id} needs ` +
           'an empty data directory.'
         : `${id} leaves the cluster and stops. It has no vote.`,
       work: () => change('DELETE', path),

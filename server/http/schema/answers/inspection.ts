@@ -73,7 +73,7 @@ const nodeWatches = z.strictObject({
 
 const tenantCounts = z.strictObject({
   operations: z.number().describe('Keys and jobs that were read or written; 100 scanned keys count as one'),
-  bytes: z.number().describe('The total size of those keys and values'),
+  bytes: z.number().describe('The total size of the names and values of those keys and jobs'),
   waitedMs: z.number().describe('The total time that calls spent queued or throttled'),
   refused: z.number().describe('Calls that were rate-limited or timed out in the queue'),
   requests: z.number().describe('Requests for keys, leases and jobs, including rejected ones').optional(),
