@@ -8,8 +8,8 @@ import type { ClientContext } from '../../calls/context.js';
 interface Turns {
   /** The end of the last turn that was asked for on each key. */
   readonly last: Map<string, Promise<unknown>>;
-  /** When a transaction last succeeded in a turn. */
-  succeededMs: number;
+  /** When a turn last ended with a result, or with an error of the callback's own. */
+  progressMs: number;
   pendingRequests: number;
   /** Since when the transactions have been sending requests without getting any response. */
   silentSinceMs: number | undefined;
@@ -29,7 +29,7 @@ export class RetryTicket {
     this.#calls = context.calls;
     this.#turns = turnsOfClients.get(context) ?? {
       last: new Map(),
-      succeededMs: -Infinity,
+      progressMs: -Infinity,
       pendingRequests: 0,
       silentSinceMs: undefined,
     };
@@ -42,9 +42,9 @@ export class RetryTicket {
     return this.#calls.unthrottledNowMs();
   }
 
-  /** When a transaction of the client last succeeded in a turn. */
-  get succeededMs(): number {
-    return this.#turns.succeededMs;
+  /** When a transaction of the client last made use of its turn. */
+  get progressMs(): number {
+    return this.#turns.progressMs;
   }
 
   /** How long the client's transactions have been waiting for any response. */
@@ -67,8 +67,8 @@ export class RetryTicket {
     }
   }
 
-  recordSuccess(): void {
-    if (this.#keys.size > 0) this.#turns.succeededMs = this.nowMs();
+  recordProgress(): void {
+    if (this.#keys.size > 0) this.#turns.progressMs = this.nowMs();
   }
 
   has(key: string): boolean {

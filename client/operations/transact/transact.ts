@@ -9,7 +9,7 @@ import { stopError } from '../../calls/stop-error.js';
 import { TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
 import { codecs } from '../../codec.js';
-import { createError, type KVError } from '../../errors.js';
+import { createError, KVError } from '../../errors.js';
 import { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { checkDuration, checkFunction, checkOptions } from '../../settings.js';
@@ -52,7 +52,11 @@ export async function transact<V, R>(
     const result: Promise<R> = run.execute(namespace, body);
     const [outcome] = await Promise.allSettled([result]);
     if (snapshot.isOutdated) return { failed: [] };
-    if (outcome.status === 'rejected') throw outcome.reason;
+    if (outcome.status === 'rejected') {
+      // A callback that refuses its input, as when an item is sold out, also moves the line along.
+      if (!(outcome.reason instanceof KVError)) ticket.recordProgress();
+      throw outcome.reason;
+    }
     if (!run.hasWrites && complete === undefined) return { result: outcome.value };
     // A newcomer that overtook those who wait for their turn could starve them.
     const failed = run.updatedKeys.filter((key) => ticket.isTakenByOther(key));
@@ -73,7 +77,7 @@ export async function transact<V, R>(
       const snapshot = new Snapshot(root, send, likelyKeys);
       const outcome = await attempt(snapshot);
       if ('result' in outcome) {
-        ticket.recordSuccess();
+        ticket.recordProgress();
         return outcome.result;
       }
       likelyKeys = [...snapshot.keys];
@@ -103,7 +107,7 @@ export async function transact<V, R>(
 
 /**
  * Resolves with false if no more than `neededMs` are left before the turn comes. As in a burst of
- * calls, a default limit is extended up to the last success of the transactions ahead.
+ * calls, a default limit is extended up to the last progress of the transactions ahead.
  */
 async function waitForTurn(
   clock: Clock,
@@ -117,8 +121,8 @@ async function waitForTurn(
   let extendedToMs = ticket.nowMs();
   while (!stop.aborted && limit.leftMs() - neededMs >= 1) {
     const { settled } = await withTimeout(clock, turn, limit.leftMs() - neededMs, stop);
-    limit.extend(Math.max(0, ticket.succeededMs - extendedToMs));
-    extendedToMs = Math.max(extendedToMs, ticket.succeededMs);
+    limit.extend(Math.max(0, ticket.progressMs - extendedToMs));
+    extendedToMs = Math.max(extendedToMs, ticket.progressMs);
     if (settled) return true;
   }
   return false;

@@ -82,3 +82,19 @@ test('a burst on one key may take much longer than the timeout while the cluster
   );
   t.is(await cluster.until(() => kv.get('k')), '60');
 });
+
+test('a burst of transactions is also extended by callbacks that throw', async (t) => {
+  const { cluster, kv, runAll } = await setUp();
+  const failures = await runAll(30, () =>
+    kv.transact(async (tx) => {
+      const sold = Number(await tx.get('k'));
+      await cluster.sleep(500);
+      if (sold === 4) throw new Error('sold out');
+      tx.set('k', String(sold + 1));
+    }),
+  );
+  t.deepEqual(
+    failures.map(({ error }) => error.message),
+    Array.from({ length: 26 }, () => 'sold out'),
+  );
+});
