@@ -158,7 +158,10 @@ class Run {
     if (trouble !== 'the holders die in an outage') return RECOVERY_MS;
     // Keys don't expire in an outage, so their time only starts to run once the cluster is back.
     for (const kind of ['service', 'scheduler', 'lock'] as const) this.#start(kind);
-    return RECOVERY_MS + EXPIRY_MS;
+    this.#cluster.heal();
+    if (!(await this.#run(RECOVERY_MS, () => this.#cluster.leader() !== undefined)))
+      throw new Error('the cluster elects no leader');
+    return EXPIRY_MS;
   }
 
   #begin(trouble: Episode['trouble'], freezeMs: number, locker: Program): void {
