@@ -105,7 +105,7 @@ test('a watch continues through kills of the leader, without gaps or duplicates'
   const names = kv.namespace('watched/');
   const { revision } = await names.set('first', 'v');
   const unknown = names.watch({ prefix: '' }, { fromRevision: String(BigInt(revision) + 100_000n) });
-  await t.throwsAsync(unknown.next(), { code: 'bad-request', message: /has not reached revision/ });
+  await t.throwsAsync(unknown.next(), { code: 'bad-request', message: /has never had revision/ });
   const watches = ['', ''].map((prefix) => names.watch({ prefix }, { fromRevision: revision }));
   const seen: Seen[][] = watches.map(() => []);
   const followers = watches.map(async (events, at) => {
