@@ -15,10 +15,10 @@ test('a client keeps at most 10,000 background releases, and tries one at a time
   let failures = 0;
   const released = new Set<number>();
   const releaseLater = (id: number) =>
-    retryInBackground(namespace, async () => {
-      if (!isDown) return released.add(id);
+    retryInBackground(namespace, () => {
+      if (!isDown) return Promise.resolve(released.add(id));
       failures += 1;
-      throw createError({ code: 'unavailable', message: 'the cluster is down', retryable: true });
+      return Promise.reject(createError({ code: 'unavailable', message: 'no node is up', retryable: true }));
     });
   for (let id = 0; id <= BACKGROUND_TASKS_MAX; id += 1) void releaseLater(id);
   await run(3000);
