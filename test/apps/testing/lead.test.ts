@@ -1,6 +1,12 @@
 import { once } from 'node:events';
 import test from 'ava';
-import { checkLock, type FencedLeadership, type Leadership, type LeadOptions } from 'quorumkv-client';
+import {
+  checkLock,
+  type Election,
+  type FencedLeadership,
+  type Leadership,
+  type LeadOptions,
+} from 'quorumkv-client';
 import { simulateCluster } from '../../../apps/testing/index.js';
 
 function setUp() {
@@ -117,4 +123,15 @@ test('lead rejects for invalid arguments, and when its client is closed', async 
   await cluster.run('1s');
   await cluster.until(() => Promise.all([kv.close(), rejected]));
   t.deepEqual(errors, []);
+});
+
+test('a typed wrapper of campaign may return a plain Leadership, which has a token', async (t) => {
+  const { cluster, kv } = setUp();
+  const election = kv.election('leader');
+  const wrapped: Election<string> = {
+    ...election,
+    campaign: (value, options): Promise<Leadership> => election.campaign(value, options),
+  };
+  const { token, revision } = await cluster.until(() => wrapped.campaign('me'));
+  t.is(token, revision);
 });
