@@ -44,7 +44,7 @@ longTest('kv imports only through its tunnel, and takes no other cluster for a h
   t.deepEqual([(await local.service.entries()).size, (await remote.service.entries()).size], [0, length]);
   t.regex(
     String((await runKv(t, tunnel.url, [...TIMEOUT, 'health', 'check'])).stdout),
-    /leads to another cluster/,
+    /reaches a different cluster/,
   );
 });
 

@@ -159,7 +159,7 @@ test('misspelt and contradictory values are refused', async (t) => {
       { backups: { to: 's3://bucket', existingClaim: 'archive' } },
       /can't be combined with backups\.existingClaim/,
     ],
-    [{ tls: { ...OPERATORS.tls, existingSecret: 'own' } }, /can't be combined with  tls\.certManager/],
+    [{ tls: { ...OPERATORS.tls, existingSecret: 'own' } }, /can't be combined with tls\.certManager/],
     [{ tls: { enabled: false, existingSecret: 'own' } }, /need tls\.enabled/],
     [{ recovery: { forceNewCluster: 'kv-quorumkv-0' } }, /requires recovery\.requestedAt/],
     [{ recovery: { rejoin: ['quorumkv-0'] } }, /quorumkv-0 is not a pod of this release/],

@@ -111,9 +111,17 @@ test.serial('a bad date is refused with its cause, and a jump of the clock raise
   for (const [route, body, cause] of [
     ['/set', { key: 'a', value: 'v', expiresAt: Math.floor(date / 1000) }, /looks like seconds/],
     ['/set', { key: 'a', value: 'v', expiresAt: 'tomorrow' }, /must be a date/],
-    ['/txn', { ops: [{ op: 'increment', key: 'a', expiresAt: date, ttlMs: 1 }] }, /contradict/],
+    [
+      '/txn',
+      { ops: [{ op: 'increment', key: 'a', expiresAt: date, ttlMs: 1 }] },
+      /can't be combined with ttlMs/,
+    ],
     ['/txn', { ops: [{ op: 'expire', key: 'a' }] }, /ttlMs is missing/],
-    ['/queue/enqueue', { key: 'queues/q/', jobs: [{ value: 'v', runAt: date, delayMs: 1 }] }, /contradict/],
+    [
+      '/queue/enqueue',
+      { key: 'queues/q/', jobs: [{ value: 'v', runAt: date, delayMs: 1 }] },
+      /can't be combined with delayMs/,
+    ],
   ] as const) {
     const { status, text } = await node.request(route, body);
     t.is(status, 400);
