@@ -161,7 +161,7 @@ test('misspelt and contradictory values are refused', async (t) => {
     ],
     [{ tls: { ...OPERATORS.tls, existingSecret: 'own' } }, /can't be combined with tls\.certManager/],
     [{ tls: { enabled: false, existingSecret: 'own' } }, /need tls\.enabled/],
-    [{ recovery: { forceNewCluster: 'kv-quorumkv-0' } }, /requires recovery\.requestedAt/],
+    [{ recovery: { forceNewCluster: 'kv-quorumkv-0' } }, /needs recovery\.requestedAt/],
     [{ recovery: { rejoin: ['quorumkv-0'] } }, /quorumkv-0 is not a pod of this release/],
     [{ recovery: { rejoin: ['kv-quorumkv-0'], requestedAt: '2999-01-01T00:00:00Z' } }, /in the future/],
   ] as const)
