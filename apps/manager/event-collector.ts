@@ -93,14 +93,14 @@ export class EventCollector {
   }
 
   async #run(): Promise<void> {
-    await this.#store
-      .hideStoredKeyNames(this.#stopping.signal)
-      .catch((error: unknown) =>
-        this.#logger.error(
-          { why: messageOf(error) },
-          'could not mask the key names in stored events; restart kv-manager to try again',
-        ),
-      );
+    await this.#store.hideStoredKeyNames(this.#stopping.signal).catch((error: unknown) =>
+      this.#logger.error(
+        { why: messageOf(error) },
+        // A restart doesn't rebuild the database if all of its rows are already masked.
+        'could not remove all key names from stored events; restart kv-manager to mask the ' +
+          'rest, then stop it and run "sqlite3 FILE VACUUM" to wipe them from free space',
+      ),
+    );
     while (!this.#stopping.signal.aborted) {
       try {
         await this.#poll();

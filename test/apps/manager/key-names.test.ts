@@ -143,3 +143,20 @@ test('a rebuild of the database that fails gives back the space of its write-ahe
   await t.throwsAsync(hide, { message: 'disk is full' });
   t.is(statSync(`${file}-wal`).size, 0);
 });
+
+test('after a failed rebuild, which no restart repeats, the log says how to run it', async (t) => {
+  const { folder, file, database } = storeOldDelete(t);
+  // The manager lacks this function, so it can't rebuild the index.
+  database.use((connection) => {
+    connection.function('custom', { deterministic: true, varargs: true }, () => 0);
+    connection.exec('CREATE TABLE notes (text); CREATE INDEX notes_by_text ON notes (custom(text))');
+  });
+  database.close();
+  const node = await fakeNode(t, (_, response) => response.writeHead(503).end());
+  const gateway = gatewaySettings({ endpoints: node.address, listen: '127.0.0.1:0' }, {}, folder);
+  const settings = { gateway, dbPath: file, outputDir: folder, retentionMs: 9 * DAY_MS };
+  const lines: string[] = [];
+  const manager = await startManager(settings, pino({}, { write: (line) => void lines.push(line) }));
+  await waitFor('the first poll', () => node.requests.length > 0).finally(() => manager.stop(0));
+  t.regex(lines.join(''), /custom.*sqlite3 FILE VACUUM/);
+});
