@@ -7,8 +7,13 @@
 import { TIMER_MS_MAX } from '../../api/limits.js';
 import type { Clock } from '../clock.js';
 import type { AbortSignalLike, CallOptions } from '../options.js';
-import { ATTEMPT_MIN_MS } from './call.js';
 import type { CallRegistry } from './call-registry.js';
+
+/**
+ * No attempt is started with less time left: it would just time out, and hide the more useful error
+ * of the previous one.
+ */
+export const ATTEMPT_MIN_MS = 10;
 
 /**
  * The largest share of a default limit that one call is charged. A rate-limited node may delay a

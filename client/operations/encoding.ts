@@ -32,6 +32,19 @@ export function fullPrefix(namespace: string, prefix: unknown): string {
   return prefix === '' && namespace !== '' ? namespace : fullKey(namespace, prefix, 'prefix');
 }
 
+/**
+ * The stored prefix for `deletePrefix`. In `namespace(name, { codec })`, a name that is empty by
+ * accident must not turn "all keys of this tenant" into all keys of the parent.
+ */
+export function resolvePrefixToDelete(namespace: Namespace<unknown>, prefix: unknown): string {
+  const full = fullPrefix(namespace.prefix, prefix);
+  if (prefix !== '' || namespace.settings.hasOwnPrefix) return full;
+  throw invalidArgument(
+    'prefix',
+    "prefix must not be empty in a namespace with an empty prefix; to delete all keys of the parent, call the parent's deletePrefix('')",
+  );
+}
+
 /** The argument of `expire` as fields of a request. Throws an `InvalidArgumentError`. */
 export function encodeExpiry(given: unknown) {
   if (given instanceof Date) return { expiresAt: checkDate('expiresAt', given) };

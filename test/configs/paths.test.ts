@@ -132,7 +132,10 @@ longTest('paths: data that an earlier release has stored in a folder named ~ sta
   mkdirSync(path.join(cwd, '~/data'), { recursive: true });
   const check = () => run('kv-server', '--check', '--id', 'n1', '--data-dir', '~/data');
   const output = await check();
-  t.true(output.includes(`raft.dataDir: ~/data looks like a home directory, but is ${cwd}/~/data`), output);
+  t.true(
+    output.includes(`raft.dataDir: ~/data looks like a home directory, but is treated as ${cwd}/~/data`),
+    output,
+  );
   t.regex(output, /^ {2}dataDir: ~\/data$/m);
   mkdirSync(path.join(home, 'data'));
   t.regex(await check(), /raft\.dataDir: could be \S+~\/data or \S+home\/data, which both exist/);

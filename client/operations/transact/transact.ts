@@ -3,10 +3,9 @@
  * checks every key that it has read. A run that only reads, or throws, took place at its snapshot.
  */
 
-import { ATTEMPT_MIN_MS } from '../../calls/call.js';
 import { describeOutage } from '../../calls/describe-outage.js';
 import { stopError } from '../../calls/stop-error.js';
-import { TimeLimit } from '../../calls/time-limit.js';
+import { ATTEMPT_MIN_MS, TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
 import { codecs } from '../../codec.js';
 import { createError, KVError } from '../../errors.js';

@@ -2,7 +2,7 @@
 
 import type { EventSourceMessage } from 'eventsource-parser';
 import { OPERATIONS } from '../../../api/operations/table.js';
-import { ATTEMPT_MIN_MS } from '../../calls/call.js';
+import { ATTEMPT_MIN_MS } from '../../calls/time-limit.js';
 import { describeOutage } from '../../calls/describe-outage.js';
 import { stopError } from '../../calls/stop-error.js';
 import { RetryState } from '../../calls/retry-state.js';

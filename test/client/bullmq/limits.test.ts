@@ -10,10 +10,10 @@ const LOCK_MS = 10_000;
 
 async function takeJob(t: ExecutionContext, opts: JobsOptions = {}) {
   const { clientOf, run, clock, time } = await start(t, { sweeping: true });
-  const root = createInstance(clientOf('root') as never);
+  const root = createInstance(clientOf('root'));
   await run(root.queue.addBulk(['first', 'second'].map((name) => ({ name, data: {}, opts }))));
   const kv = clientOf('ann');
-  const { take, queue: ownQueue } = createInstance(kv as never, { lockDuration: LOCK_MS, concurrency: 1 });
+  const { take, queue: ownQueue } = createInstance(kv, { lockDuration: LOCK_MS, concurrency: 1 });
   const job = (await run(take()))!;
   await run(root.kv.auth.setUser('ann', { operationsPerSecond: 10 }));
   await run(overdraw(kv));
@@ -50,11 +50,11 @@ for (const [state, opts, end] of thinOut(ENDS, 4))
 
 longTest('stores the failures of many jobs, although their locks are renewed meanwhile', async (t) => {
   const { clientOf, run } = await start(t, { sweeping: true });
-  const root = createInstance(clientOf('root') as never);
+  const root = createInstance(clientOf('root'));
   const concurrency = 40;
   await run(root.queue.addBulk(Array.from({ length: concurrency }, () => ({ name: 'job', data: {} }))));
   const kv = clientOf('ann');
-  const { take } = createInstance(kv as never, { lockDuration: LOCK_MS, concurrency });
+  const { take } = createInstance(kv, { lockDuration: LOCK_MS, concurrency });
   const jobs = await run(Promise.all(Array.from({ length: concurrency }, () => take())));
   await run(root.kv.auth.setUser('ann', { operationsPerSecond: 10 }));
   await run(overdraw(kv));

@@ -76,7 +76,7 @@ longTest('apply and revert explain mistakes and partly denied prefixes, and chan
     'revert --prefix d/': /no kv keep rule .* --revision/,
     [`revert --prefix d/ --revision ${revision}`]: /changed again .*: d\/A;/,
     'revert --prefix d/ --revision 1': /changed no value/,
-    'revert --prefix d/ --revision 99999': /revision 99999 does not exist yet/,
+    'revert --prefix d/ --revision 99999': /there is no revision 99999 yet/,
     'revert --prefix d/ --to 1': /had no keys/,
     'revert --prefix d/ --to yesterday': /must be a revision/,
     'revert d/A --dry-run': /--dry-run needs --prefix/,
