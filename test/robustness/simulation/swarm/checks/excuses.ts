@@ -64,7 +64,7 @@ export const EXCUSES = {
   },
   stalledFence: {
     page: RULES,
-    sentence: 'A node that stalls between that check and the write can still apply it late.',
+    sentence: 'If a node freezes or is cut off between the two, it can make the change after your next call',
     applies: hadOutage,
   },
   closeInOutage: {
