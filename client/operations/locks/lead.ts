@@ -37,7 +37,8 @@ export async function lead(
     try {
       if (await runTerm(namespace, await campaign({ ttlMs, signal }), work, signal, report)) return;
     } catch (error) {
-      if (isStopped() && (isAbort(error, signal?.reason) || isTransient(error, namespace))) return;
+      const isPartOfStop = isAbort(error, signal?.reason) || isClosed(error) || isTransient(error, namespace);
+      if (isStopped() && isPartOfStop) return;
       if (!isTransient(error, namespace)) throw error;
       report(error);
     }
@@ -77,6 +78,11 @@ async function runTerm(
     for (const remove of removers) remove?.();
     await leadership[Symbol.asyncDispose]();
   }
+}
+
+/** A program that shuts down aborts its signal, and may close its client in the same tick. */
+function isClosed(error: unknown): boolean {
+  return error instanceof KVError && error.code === 'closed';
 }
 
 function isAbort(error: unknown, reason: unknown): boolean {

@@ -125,6 +125,17 @@ test('lead rejects for invalid arguments, and when its client is closed', async 
   t.deepEqual(errors, []);
 });
 
+test('lead resolves if a program aborts its signal and then closes the client at once', async (t) => {
+  const { cluster, kv, lead, errors } = setUp();
+  const stop = new AbortController();
+  const leaderAndWaiter = [1, 2].map(() => lead(untilAborted, { signal: stop.signal }));
+  const ended = t.notThrowsAsync(Promise.all(leaderAndWaiter));
+  await cluster.run('1s');
+  stop.abort();
+  await cluster.until(() => Promise.all([kv.close(), ended]));
+  t.deepEqual(errors, []);
+});
+
 test('a typed wrapper of campaign may return a plain Leadership, which has a token', async (t) => {
   const { cluster, kv } = setUp();
   const election = kv.election('leader');
