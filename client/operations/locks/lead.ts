@@ -37,7 +37,8 @@ export async function lead(
     try {
       if (await runTerm(namespace, await campaign({ ttlMs, signal }), work, signal, report)) return;
     } catch (error) {
-      const isPartOfStop = isAbort(error, signal?.reason) || isClosed(error) || isTransient(error, namespace);
+      const isPartOfStop =
+        isAbort(error, signal?.reason) || isOwnClose(error, namespace) || isTransient(error, namespace);
       if (isStopped() && isPartOfStop) return;
       if (!isTransient(error, namespace)) throw error;
       report(error);
@@ -81,8 +82,8 @@ async function runTerm(
 }
 
 /** A program that shuts down aborts its signal, and may close its client in the same tick. */
-function isClosed(error: unknown): boolean {
-  return error instanceof KVError && error.code === 'closed';
+function isOwnClose(error: unknown, { closed }: Namespace<unknown>): boolean {
+  return error instanceof KVError && error.code === 'closed' && closed.some(({ aborted }) => aborted);
 }
 
 function isAbort(error: unknown, reason: unknown): boolean {

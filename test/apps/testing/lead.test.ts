@@ -136,6 +136,16 @@ test('lead resolves if a program aborts its signal and then closes the client at
   t.deepEqual(errors, []);
 });
 
+test('lead rejects if its work uses another client that is closed, even while it stops', async (t) => {
+  const { cluster, other, stop, lead } = setUp();
+  await cluster.until(() => other.close());
+  const flush = (leadership: Leadership) => untilAborted(leadership).then(() => other.set('k', 'v'));
+  const rejected = t.throwsAsync(lead(flush), { name: 'ClosedError' });
+  await cluster.run('1s');
+  stop.abort();
+  await cluster.until(() => rejected);
+});
+
 test('a typed wrapper of campaign may return a plain Leadership, which has a token', async (t) => {
   const { cluster, kv } = setUp();
   const election = kv.election('leader');
