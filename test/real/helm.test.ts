@@ -88,7 +88,7 @@ async function underLoad(t: ExecutionContext, change: () => Promise<void>): Prom
 }
 
 const hasLeft = ({ name, log }: Pod): boolean =>
-  log.some((line) => line.includes(`${name} was removed from`));
+  log.some((line) => line.includes(`${name} was removed from the cluster, because its pod`));
 
 test.serial('helm install: three pods form a cluster that refuses strangers', async (t) => {
   const { api, kubelet, createNamespace, deploy } = await kubernetes();
