@@ -117,7 +117,7 @@ test.serial('kv backups prune deletes what --keep does not cover, unless a resto
     prune('--keep', '1', '--dry-run'),
     prune('--keep', '1'),
   ]);
-  t.regex(bad.stderr, /--keep 0 is neither/);
+  t.regex(bad.stderr, /--keep 0 is not valid; .*number of full backups, or a duration/);
   t.regex(dry.stdout, /would delete [1-9] full backups with their changes, leaving 1/);
   t.regex(held.stderr, /a restore is still reading the remaining backups/);
   t.deepEqual([bad.code, dry.code, held.code], [1, 0, 1]);
