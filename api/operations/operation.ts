@@ -33,6 +33,12 @@ export function usesSession(retry: Retry): boolean {
 }
 
 /**
+ * Ends the `KV-Session` of a `fenced` request. The node ignores a header without this suffix,
+ * because an HTTP client that sends it with every write expects a retry to succeed unchanged.
+ */
+export const FENCE_SUFFIX = ';fence';
+
+/**
  * How long an attempt waits for its response. A `fenced` write may need two commits in a row, and
  * a retry starts over. With the usual time, it would never finish on disks where other writes do.
  */

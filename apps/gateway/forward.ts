@@ -139,7 +139,7 @@ async function forward(
       const sentMs = clock.nowMs();
       const { isStream } = kind;
       const limits = calculateLimits(channel, endMs, request.body, policy, isStream);
-      const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
+      const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence, policy);
       const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
       const needsAnswer =
         policy === 'at-most-once' ||
@@ -208,11 +208,12 @@ function waitsForLimit({ isFromSdk }: RequestKind, { retryAfterMs = 0 }: Failure
 function addHeaders(
   given: OutgoingHttpHeaders,
   waitMs: number,
-  sequence?: SequenceNumber,
+  sequence: SequenceNumber | undefined,
+  retry: Retry,
 ): OutgoingHttpHeaders {
   const headers: OutgoingHttpHeaders = Object.assign({}, given);
   headers[TIMEOUT_HEADER] = formatCallerTimeout(waitMs);
-  if (sequence !== undefined) headers[HEADERS.session] = sequence.header();
+  if (sequence !== undefined) headers[HEADERS.session] = sequence.header(retry);
   return headers;
 }
 

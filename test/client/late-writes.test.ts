@@ -1,6 +1,7 @@
 /** A request that its sender has given up arrives after the client's next call. */
 
 import test from 'ava';
+import { OPERATIONS } from '../../api/operations/table.js';
 import { PATHS } from '../../api/paths.js';
 import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
 import type { Server } from '../../apps/testing/http/server.js';
@@ -200,6 +201,42 @@ async function revokeThrough(gateway: Server, id: string, headers = {}): Promise
   const request = { method: 'DELETE', url: `/leases/${id}`, headers, socket: {}, body: Buffer.alloc(0) };
   return (await gateway(request, new AbortController().signal))?.status;
 }
+
+test('an HTTP client that sends KV-Session with every write can resend each one unchanged', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
+  const send = async (method: string, url: string, fields?: object, session?: string) => {
+    const headers = { 'content-type': 'application/json', ...(session && { 'kv-session': session }) };
+    const body = Buffer.from(fields === undefined ? '' : JSON.stringify(fields));
+    const request = { method, url, headers, socket: {}, body };
+    return (await network.run(gateway(request, new AbortController().signal))).value;
+  };
+  const opened = await send('POST', PATHS.openSession);
+  const { clientId } = JSON.parse(String(opened?.body)) as { clientId: string };
+  const writes = [
+    ['POST', PATHS.configureQueue, { key: 'queues/q/', paused: true }],
+    [
+      OPERATIONS.putSchedule.method,
+      PATHS.putSchedule,
+      { key: 'queues/q/', name: 'n', cron: '0 3 * * *', value: 'v' },
+    ],
+    [OPERATIONS.keepHistory.method, PATHS.keepHistory, { prefix: 'config/' }],
+    ['POST', PATHS.grantLease, { ttlMs: 60_000 }],
+  ] as const;
+  for (const [seq, [method, url, fields]] of writes.entries())
+    for (const attempt of [1, 2]) {
+      const response = await send(method, url, fields, `${clientId}/${seq}/${seq}`);
+      t.true([200, 201].includes(response?.status ?? 0), `${url}, attempt ${attempt}: ${response?.status}`);
+    }
+  await network.run(grant(kv));
+  const revokeAs = async (session: string) => (await send('DELETE', '/leases/7', undefined, session))?.status;
+  t.deepEqual([await revokeAs(`${clientId}/4/4`), await revokeAs(`${clientId}/4/4`)], [200, 404]);
+
+  await network.run(grant(kv));
+  t.is(await revokeAs(`${clientId}/5/5;fence`), 200);
+  await network.run(grant(kv));
+  t.is(await revokeAs(`${clientId}/5/5;fence`), 409);
+});
 
 test('a call that needs two commits succeeds on disks where a plain write does', async (t) => {
   const timeouts = { slowNodeTimeoutMs: 'auto', diskStallTimeoutMs: 2000, requestTimeoutMs: 5000 } as const;
