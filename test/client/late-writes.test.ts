@@ -102,6 +102,23 @@ test('a resume that changes nothing still rules out a pause that has timed out',
   t.falsy((await network.run(isPaused(kv))).value);
 });
 
+test("a new client's revocation that has timed out can't end the lease that it grants next", async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  await network.run(grant(kv));
+  await network.run(revoke(kv));
+  const client = network.connect({});
+  let deliver: (() => Promise<number | undefined>) | undefined;
+  // The write to hold back is the one after the request that opens a session.
+  network.delayMs = ({ url }) => {
+    if (url.endsWith(PATHS.openSession)) deliver ??= network.holdNextWrite();
+    return 0;
+  };
+  await t.throwsAsync(network.run(client.leases.revoke('7', { timeoutMs: 100 })), { code: 'timeout' });
+  await network.run(grant(client));
+  t.is(await deliver?.(), 409);
+  t.deepEqual((await network.run(listLeases(kv))).value, ['7']);
+});
+
 for (const autoPipeline of [true, false])
   for (const end of ['times out', 'is aborted'])
     test(`a write that ${end} behind a pending one can't undo the next (autoPipeline: ${autoPipeline})`, async (t) => {
