@@ -4,6 +4,7 @@
  * for a whole time to live after the cluster has returned.
  */
 
+import { trackAttempt, waitForAttempts } from '../calls/background-attempts.js';
 import type { ClientContext } from '../calls/context.js';
 import { KVError } from '../errors.js';
 import { isRecord } from '../json.js';
@@ -107,9 +108,14 @@ class RetryQueue {
     this.#isRunning = true;
     let isClusterUp = false;
     while (this.#tasks.size > 0) {
-      if (!isClusterUp) await sleep(clock, drawPauseMs(this.#context), destroyed.signal, true);
+      if (!isClusterUp) {
+        await waitForAttempts(clock);
+        await sleep(clock, drawPauseMs(this.#context), destroyed.signal, true);
+      }
       const next: Task[] = [...this.#tasks].slice(0, isClusterUp ? CONCURRENT_TASKS_MAX : 1);
-      isClusterUp = (await Promise.all(next.map((task) => this.#attempt(task)))).every(Boolean);
+      isClusterUp = (await trackAttempt(clock, Promise.all(next.map((task) => this.#attempt(task))))).every(
+        Boolean,
+      );
     }
     this.#isRunning = false;
   }

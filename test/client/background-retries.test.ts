@@ -4,8 +4,12 @@ import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
 import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
 import { Random } from '../../apps/testing/random.js';
 import { createError } from '../../client/errors.js';
+import { KVClient } from '../../client/client.js';
+import { createContext, Namespace } from '../../client/namespace.js';
+import { settingsOf } from '../../client/settings.js';
 import { BACKGROUND_TASKS_MAX, retryInBackground } from '../../client/operations/background-retries.js';
 import { drainTicks } from '../robustness/simulation/swarm/simulated-globals.js';
+import { startFaultyNetwork } from './faulty-network.js';
 
 test('a client keeps at most 10,000 background releases, and tries one at a time in an outage', async (t) => {
   const cluster = new SimulatedCluster(1, new Random(1), REAL_LIMITS);
@@ -31,3 +35,40 @@ test('a client keeps at most 10,000 background releases, and tries one at a time
   await run(1000);
   t.true(released.has(-1));
 });
+
+const PROCESSES = {
+  'a failFast client': { clients: 1, failFast: true, releases: false },
+  'a failFast client with a failed release': { clients: 1, failFast: true, releases: true },
+  'five clients with failed releases': { clients: 5, failFast: false, releases: true },
+};
+
+for (const [name, { clients, failFast, releases }] of Object.entries(PROCESSES))
+  test(`${name}: the process can exit during an outage`, async (t) => {
+    const { network, kv } = await startFaultyNetwork();
+    const settings = settingsOf<string>({ endpoints: network.endpoints, timeoutMs: 4000 });
+    const contexts = Array.from({ length: clients }, () => createContext(settings, network.platform));
+    const kvs = contexts.map((context) => new KVClient(new Namespace(settings, context)));
+    const lockAll = () => Promise.all(kvs.map((one, at) => one.lock(`lock${at}`, { ttlMs: 600_000 })));
+    const { value: locks } = await network.run(lockAll());
+    for (const origin of network.endpoints) network.connectErrors.set(origin, new Error('refused'));
+    if (failFast) await t.throwsAsync(network.run(kvs[0]!.namespace('cache/', { failFast }).get('k')));
+    for (const lock of releases ? locks : []) await t.throwsAsync(network.run(lock.release()));
+
+    // A pending call keeps the process alive, and the pauses between attempts don't.
+    const { world } = network.cluster;
+    let idleMs = world.nowMs;
+    let longestBusyMs = 0;
+    const endMs = world.nowMs + 60_000;
+    while (world.nowMs < endMs) {
+      await network.idle(20);
+      if (contexts.every(({ calls }) => calls.size === 0)) idleMs = world.nowMs;
+      longestBusyMs = Math.max(longestBusyMs, world.nowMs - idleMs);
+    }
+    t.true(longestBusyMs > 2000 && longestBusyMs < 8000, `${longestBusyMs} ms`);
+
+    network.connectErrors.clear();
+    await network.idle(4000);
+    t.is((await network.run(kvs[0]!.namespace('cache/', { failFast }).get('k'))).value, undefined);
+    const held = await network.run(Promise.all(locks.map((_, at) => kv.has(`lock${at}`))));
+    t.deepEqual(held.value, Array<boolean>(clients).fill(!releases));
+  });
