@@ -98,7 +98,7 @@ const defaults = {
     /** A number of full backups, or a duration with its unit. */
     keep: '24h' as number | string,
     backlogBytes: 8192 * MIB,
-    restore: 'never' as 'never' | 'if-exists' | 'always',
+    restore: 'manual' as 'manual' | 'if-exists' | 'always' | 'never',
     takeOver: '',
     s3: {
       endpoint: '',
@@ -172,4 +172,9 @@ export function resolveSlowNodeTimeoutMs({ slowNodeTimeoutMs }: Defaults['raft']
 /** The name of the cluster in its data directories, and in the calls between its nodes. */
 export function internalClusterName({ cluster }: Config): string {
   return cluster.formerName === '' ? cluster.name : cluster.formerName;
+}
+
+/** Whether nodes that all start with empty disks restore their archive and take it over. */
+export function restoresAutomatically({ restore }: Defaults['backups']): boolean {
+  return restore === 'if-exists' || restore === 'always';
 }

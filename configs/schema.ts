@@ -149,7 +149,7 @@ export const FILE_SCHEMA = strict('', {
     maxInterval: field.durationMs('s', 1000, RETENTION_MS_MAX),
     keep: field.countOrDuration(10_000, 10 * RETENTION_MS_MAX),
     backlog: field.sizeBytes(1024),
-    restore: field.oneOf(['never', 'if-exists', 'always']),
+    restore: field.oneOf(['manual', 'if-exists', 'always', 'never']),
     takeOver: field.word(),
     s3: section('backups.s3', {
       endpoint: field.httpUrl(),

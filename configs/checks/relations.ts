@@ -3,7 +3,7 @@
 import path from 'node:path';
 import { formatDurationMs } from '../../api/units.js';
 import { isWildcardHost, parseAddress } from '../address.js';
-import type { Config } from '../config.js';
+import { restoresAutomatically, type Config } from '../config.js';
 import { pathOf, type Path, type Problem } from '../problem.js';
 import { peersOf, podOrdinal } from '../resolve.js';
 import type { FileConfig } from '../schema.js';
@@ -97,7 +97,7 @@ function checkRecovery({ recovery, backups }: Config, report: Report): void {
   for (const [key, value] of Object.entries(recovery))
     if (requestedAt === '' && (typeof value === 'boolean' ? value : value.length > 0))
       report(`recovery.${key}`, 'requires recovery.requestedAt; set that to the current time');
-  if (recovery.restoreAt !== '' && backups.restore === 'never')
+  if (recovery.restoreAt !== '' && !restoresAutomatically(backups))
     report('recovery.restoreAt', 'requires backups.restore; set that to always', 'backups.restore');
   if (rejoin.includes(forceNewCluster))
     report(
@@ -173,8 +173,9 @@ function checkEncryption({ storage }: Config, report: Report): void {
     );
 }
 
-function checkBackups({ backups: { to, restore, s3 }, raft }: Config, report: Report): void {
-  if (restore !== 'never' && to === '')
+function checkBackups({ backups, raft }: Config, report: Report): void {
+  const { to, s3 } = backups;
+  if (restoresAutomatically(backups) && to === '')
     report('backups.restore', 'requires backups.to, which points to the archive to restore', 'backups.to');
   if ((s3.accessKeyId === '') !== (s3.secretAccessKey === '')) {
     const [given, missing] =

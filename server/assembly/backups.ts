@@ -3,7 +3,7 @@
 import type { Retention } from '../../backup/retention.js';
 import type { Target } from '../../backup/targets/target.js';
 import { readDurationMs } from '../../api/units.js';
-import type { Config } from '../../configs/config.js';
+import { restoresAutomatically, type Config } from '../../configs/config.js';
 import { openArchiveRecord } from '../backups/archive-record.js';
 import { Backups } from '../backups/backups.js';
 import { openCommittedLog } from '../backups/committed-log.js';
@@ -22,7 +22,7 @@ import type { NodeParts } from './parts.js';
 export function createBackups(parts: NodeParts, node: Node, snapshots: Snapshots, target: Target): Backups {
   const { settings, disk, peers, clock, wallMs, logger, events } = parts;
   const { config } = settings;
-  const isRestoring = config.backups.restore !== 'never';
+  const isRestoring = restoresAutomatically(config.backups);
   const { clusterId } = node.configuration;
   const log = openCommittedLog(node, disk.logStore, wallMs);
   // Not through the service, which refuses all calls once the node has begun to stop.

@@ -64,7 +64,7 @@ export interface ClusterEvidence {
   readonly dissenting: readonly Unready[];
   /** A cluster that misses this node has had the time to call it. */
   readonly hasListened: boolean;
-  /** Undefined without `backups.restore`. */
+  /** Undefined if the backup target has no bearing on the start. */
   readonly archive: ArchiveEvidence | undefined;
 }
 
@@ -77,6 +77,8 @@ export interface ArchiveEvidence {
   readonly content: 'unread' | 'unavailable' | 'nothing' | 'no-full-backup' | 'backups';
   /** `backups.restore: always`. */
   readonly isRequired: boolean;
+  /** `backups.restore: manual`. */
+  readonly isManual: boolean;
   /** Why the target is unavailable, or which of its newest writes the archive has lost. */
   readonly fault?: string | undefined;
   /** Set if the content is `backups`. */

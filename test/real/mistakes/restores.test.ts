@@ -37,7 +37,7 @@ async function createScene(t: ExecutionContext, source: (typeof SOURCES)[number]
   const to = path.join(cluster.folder, 'backup');
   if (source !== 'a file') {
     fs.mkdirSync(to);
-    const backups = { to, restore: source === 'an archive' ? 'never' : 'if-exists' };
+    const backups = { to, restore: source === 'an archive' ? 'manual' : 'if-exists' };
     for (const id of ALL) cluster.reload(id, (file) => ({ ...file, backups }));
   }
   cluster.startAll();

@@ -115,7 +115,7 @@ test('backups are encrypted, have the last write before a stop, and refuse a sec
   t.true(entries.some(({ data }) => Buffer.from(data).includes('before the stop')));
 
   const second = (await testNodes(t, 1))[0]!;
-  second.settings = { backups: { to: target.location } };
+  second.settings = { backups: { to: target.location, restore: 'never' } };
   second.start();
   t.regex((await whenAlarm(second, 'backup-conflict')).remedy, /new, empty backups\.to/);
   await set(second, 'served');

@@ -129,6 +129,7 @@ function decideRestore(owner: Partial<OwnerEvidence>, more: Partial<ClusterEvide
     archive: {
       content: 'backups',
       isRequired: false,
+      isManual: false,
       owner: { ...silentOwner, liveness: 'silent', members: nodes('a', 'b'), ...owner },
     },
     ...more,
