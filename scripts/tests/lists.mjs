@@ -66,7 +66,7 @@ export const WHOLE = [
 /** `npm run test:long` also runs these, from `test/real/`, except what `RELEASE` names. */
 export const LONG = [
   // Earlier releases, and the installed package.
-  ...['upgrade-data', 'packages', 'upgrade', 'previous-release', 'recovery'],
+  ...['upgrade-data', 'packages', 'upgrade', 'previous-manual', 'recovery'],
   // Whole clusters, the programs, and the workloads of the simulator.
   'slow',
   // Kills, power cuts, faults of disks, and floods.

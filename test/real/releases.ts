@@ -26,9 +26,10 @@ export const RELEASES = {
   '0.12.0': '8fe232d',
   '0.13.0': '2288f65',
   '0.14.0': 'd0ed5c1',
+  '0.15.0': 'c4cba38a',
 } as const;
 /** The one that must be able to share a cluster with this release. */
-export const PREVIOUS_VERSION = '0.14.0';
+export const PREVIOUS_VERSION = '0.15.0';
 export const PREVIOUS_RELEASE = RELEASES[PREVIOUS_VERSION];
 
 const UPGRADE_MS_MAX = 120_000;
