@@ -8,6 +8,7 @@ import type { BaseLogger } from 'pino';
 import { QUOTAS_MAX } from '../../api/limits.js';
 import { tokenId } from '../../api/operations/auth.js';
 import type {
+  AccessRule,
   AuthResponse,
   RangeRule,
   RoleChange,
@@ -178,6 +179,7 @@ export class UserAdmin {
       name,
       { rules, ranges: change.ranges, grant, revoke },
       (before = { rules: [] }) => {
+        refuseWildcardDenial([...(rules ?? []), ...grant], before.rules);
         const kept = (rules ?? before.rules).filter(({ prefix }) => !replaced.has(prefix));
         const ranges = (change.ranges ?? (rules === undefined ? (before.ranges ?? []) : [])).filter(
           (rule) => ![...replaced].some((prefix) => hasKeys(rule, rangeOfPrefix(prefix))),
@@ -310,6 +312,18 @@ function encodeValidRecord<Kind extends AuthKind>(kind: Kind, name: string, reco
   throw conflict(
     `${name} would have more than ${ENTRIES_MAX} roles, tokens or rules, or more than ${AUTH_RECORD_BYTES_MAX} bytes of them`,
   );
+}
+
+/** A `deny` with a wildcard would protect nothing. A stored rule may be written back unchanged. */
+function refuseWildcardDenial(rules: readonly AccessRule[], stored: readonly AccessRule[]): void {
+  const isStored = (prefix: string) => stored.some((rule) => rule.right === 'deny' && rule.prefix === prefix);
+  for (const { right, prefix } of rules) {
+    if (right !== 'deny' || !prefix.includes('*') || isStored(prefix)) continue;
+    const start = JSON.stringify(prefix.slice(0, prefix.indexOf('*')));
+    throw conflict(
+      `can't deny ${JSON.stringify(prefix)}: prefixes don't support wildcards, so the rule would protect nothing; deny ${start}, or add one rule for each prefix`,
+    );
+  }
 }
 
 /** Leaves out an empty list of ranges, so that older releases can read the record. */

@@ -4,9 +4,9 @@ import { Argument, Option } from 'commander';
 import type { KVCommand } from '../command.js';
 import type { Context, YesFlag } from '../context.js';
 import { parseCount, parseRoles, parseSize } from '../options.js';
-import { printLine, warn } from '../output.js';
+import { printLine } from '../output.js';
 import { listQuotas, setQuota } from './quotas.js';
-import { revokeToken, toTokenId } from './revoke-token.js';
+import { revokeTokens } from './revoke-token.js';
 import { allow, deleteRole, forget, listRoles } from './roles.js';
 import { changeUser, deleteUser, listUsers, setUser } from './users.js';
 
@@ -72,12 +72,8 @@ function addUsers(auth: KVCommand): void {
     )
     .option('--label <text>', "a note about the token's purpose, shown by kv auth users");
   tokens
-    .add('revoke <user>', 'Revoke a token on every node.', revokeToken)
-    .argument('<id>', 'as printed by kv auth users, or the token itself')
-    .hook('preAction', ({ args: [, id = '', ...further] }) => {
-      if (further.length > 0)
-        warn(`only the first token (${toTokenId(id)}) is revoked; run the command once per token`);
-    });
+    .add('revoke <user>', 'Revoke tokens on every node.', revokeTokens)
+    .argument('<id...>', 'as printed by kv auth users, or the token itself');
 }
 
 function addRoles(auth: KVCommand): void {

@@ -17,10 +17,10 @@ export function toTokenId(idOrToken: string): string {
   return tokenId(createHash('sha256').update(idOrToken.trim()).digest('hex'));
 }
 
-export async function revokeToken(
+export async function revokeTokens(
   { client, format, signal }: Context,
   name: string,
-  idOrToken: string,
+  idsOrTokens: readonly string[],
 ): Promise<void> {
   // A token in place of the user must not be sent, since the node's refusal would repeat it.
   if (TOKEN.test(name.trim())) {
@@ -28,10 +28,12 @@ export async function revokeToken(
     if (!users.some((user) => user.name === name))
       throw new Error('pass the user name first, then the token or its id');
   }
-  // Only the id is sent, since the path of a request appears in errors and in the logs of proxies.
-  const id = toTokenId(idOrToken);
-  await client.auth.revokeToken(name, id, { signal });
-  if (id !== idOrToken) await printLine(format, { id }, id, `revoked the token ${id}`);
+  for (const idOrToken of idsOrTokens) {
+    // Only the id is sent, since the path of a request appears in errors and in proxy logs.
+    const id = toTokenId(idOrToken);
+    await client.auth.revokeToken(name, id, { signal });
+    if (id !== idOrToken) await printLine(format, { id }, id, `revoked the token ${id}`);
+  }
 }
 
 /**

@@ -123,11 +123,12 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   const { node, client } = await startScene(t);
   await client.auth.setUser('ann', { roles: [] });
   const leaked = await client.auth.createToken('ann');
+  const second = await client.auth.createToken('ann');
   const kept = await client.auth.createToken('ann');
   // One token in 64 begins with a dash.
   const dashed = ['-x', '-e', '-o', '-V', '--'].map((start) => `${start}${leaked.token.slice(2)}`);
   const words = [
-    `ann ${leaked.token} ${kept.id}`,
+    `ann ${leaked.token} ${second.id}`,
     `ann -- ${leaked.token}`,
     ...dashed.map((token) => `ann '${token} ' ${token} -o plain`),
     `-- ${leaked.token} ann`,
@@ -138,8 +139,7 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   const { stdout, stderr } = await kv(t, node.url, ['--token', TOKEN], script);
   t.is(String(stdout), `${leaked.id}\n`);
   t.is(stderr.match(/ann has no token [\da-f]{8};/g)?.length, 1 + dashed.length, stderr);
-  t.regex(stderr, /^kv: only the first token[^]*(pass the user name first[^]*){2}unknown option '--dry-run'/);
-  t.true(stderr.includes(`only the first token (${leaked.id})`));
+  t.regex(stderr, /(pass the user name first[^]*){2}unknown option '--dry-run'/);
   t.false([stderr, ...node.logged].join().includes(leaked.token.slice(3)));
   const { users } = await client.auth.status();
   t.deepEqual(
