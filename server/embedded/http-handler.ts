@@ -6,7 +6,9 @@ import { endToEnd } from '../../api/end-to-end.js';
 import { PROBLEM_TYPE } from '../../api/errors.js';
 import { PATHS } from '../../api/paths.js';
 import { messageOf } from '../../configs/problem.js';
+import type { Caller } from './messages.js';
 import { NodeError } from './node-error.js';
+import type { HandlerOptions } from './options.js';
 
 interface Request extends IncomingMessage {
   /** Express takes the path off `url`. */
@@ -32,7 +34,10 @@ interface FastifyScope {
   all(path: string, route: FastifyRoute): void;
 }
 
-type Connect = (mayWrite: boolean) => Duplex;
+interface Upstream {
+  readonly connect: (caller: Caller) => Duplex;
+  readonly fullAccess: boolean;
+}
 
 /** Names the node in messages, and to HTTP mocks. It is never resolved. */
 export const EMBEDDED_HOST = 'embedded-node';
@@ -44,9 +49,12 @@ const WRONG_FRAMEWORK =
 const WRONG_PATH =
   'pass node.handler the full path, including the paths of parent routers; with Koa, mount handler.koa';
 
-export function createHttpHandler(path: string, connect: Connect) {
+export function createHttpHandler(path: string, options: HandlerOptions, connect: Upstream['connect']) {
   if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
     throw new NodeError('config', "handler: pass the path where it is mounted, such as '/admin/store'");
+  const { fullAccess = false, ...unknown } = options;
+  if (typeof fullAccess !== 'boolean' || Object.keys(unknown).length > 0)
+    throw new NodeError('config', 'handler: the only option is fullAccess, which must be true or false');
   const base = path.replace(/\/$/, '');
   const isBelow = (url: string): boolean => url.startsWith(base) && !/^[^/?]/.test(url.slice(base.length));
   const serve = (request: Request, response: ServerResponse, url: string): void =>
@@ -58,7 +66,7 @@ export function createHttpHandler(path: string, connect: Connect) {
       // Relative, since a proxy may have taken a path of its own off.
       else if (!target.startsWith('/'))
         response.writeHead(302, { Location: `.${base.slice(base.lastIndexOf('/'))}${PATHS.console}/` }).end();
-      else forward(request, response, target, connect);
+      else forward(request, response, target, { connect, fullAccess });
     });
   const handler = (request: Request, response: ServerResponse): void => {
     if (typeof response.writeHead !== 'function') throw new NodeError('config', WRONG_FRAMEWORK);
@@ -88,7 +96,12 @@ export function createHttpHandler(path: string, connect: Connect) {
   });
 }
 
-function forward(request: Request, response: ServerResponse, path: string, connect: Connect): void {
+function forward(
+  request: Request,
+  response: ServerResponse,
+  path: string,
+  { connect, fullAccess }: Upstream,
+): void {
   // What a parser has made of a body may differ from it, and would be stored like that.
   if (request.readableDidRead) {
     const remedy =
@@ -98,11 +111,18 @@ function forward(request: Request, response: ServerResponse, path: string, conne
   }
   // The client may have left while the application checked its login.
   if (response.destroyed) return;
-  // The credentials are the application's own.
+  // Cookies belong to the application's own login, and with full access so does `Authorization`.
   const { authorization: _authorization, cookie: _cookie, ...others } = endToEnd(request.headers);
-  const headers = { ...others, ...frameBody(request) };
+  const { authorization } = request.headers;
+  const credentials = fullAccess || authorization === undefined ? {} : { authorization };
+  const headers = { ...others, ...credentials, ...frameBody(request) };
   const { method } = request;
-  const createConnection = (): Duplex => connect(method !== 'GET' && method !== 'HEAD');
+  const caller = {
+    isTrusted: fullAccess,
+    isRemoteWriter: method !== 'GET' && method !== 'HEAD',
+    remoteAddress: request.socket.remoteAddress,
+  };
+  const createConnection = (): Duplex => connect(caller);
   // HTTP mocks ignore the `createConnection` of a request, and global-agent patches `http.request`.
   // Either would send the request out of the process.
   const agent = Object.assign(new http.Agent(), { createConnection });

@@ -14,8 +14,18 @@ export interface ThreadData {
   readonly log: MessagePort | undefined;
 }
 
+/** Who is behind a connection to the node. */
+export interface Caller {
+  /** True if the caller has all rights without credentials. */
+  readonly isTrusted: boolean;
+  /** True if the caller may take a lock or a claim, and outlive this process. */
+  readonly isRemoteWriter: boolean;
+  /** The address from which the caller reached the application's server. */
+  readonly remoteAddress?: string | undefined;
+}
+
 export type ThreadRequest =
-  | { readonly type: 'connect'; readonly port: MessagePort; readonly isRemoteWriter: boolean }
+  | { readonly type: 'connect'; readonly port: MessagePort; readonly caller: Caller }
   | { readonly type: 'stop' };
 
 export type ThreadReport =

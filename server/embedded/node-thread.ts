@@ -2,7 +2,7 @@
 
 import { createInterface } from 'node:readline';
 import { MessageChannel, Worker, type MessagePort, type WorkerOptions } from 'node:worker_threads';
-import type { ThreadData, ThreadReport, ThreadRequest } from './messages.js';
+import type { Caller, ThreadData, ThreadReport, ThreadRequest } from './messages.js';
 import { NodeError } from './node-error.js';
 import type { NodeLogger, NodeOptions } from './options.js';
 import { PortSocket } from './port-socket.js';
@@ -72,18 +72,11 @@ export class NodeThread {
     });
   }
 
-  /**
-   * A new connection to the node's HTTP API.
-   *
-   * @param isRemoteWriter its client may take a lock or a claim, and outlive this process
-   */
-  connect(isRemoteWriter = false): PortSocket {
+  /** A new connection to the node's HTTP API. */
+  connect(caller: Caller): PortSocket {
     const { port1, port2 } = new MessageChannel();
     if (this.#isOver) port2.close();
-    else
-      this.#worker.postMessage({ type: 'connect', port: port2, isRemoteWriter } satisfies ThreadRequest, [
-        port2,
-      ]);
+    else this.#worker.postMessage({ type: 'connect', port: port2, caller } satisfies ThreadRequest, [port2]);
     return new PortSocket(port1);
   }
 

@@ -41,6 +41,15 @@ export interface NodeOptions<V = string> {
   readonly temporary?: boolean | undefined;
 }
 
+/** Options of `handler`. */
+export interface HandlerOptions {
+  /**
+   * Gives every request all rights, without the node's credentials. Use this only behind your own
+   * authentication. Default: false.
+   */
+  readonly fullAccess?: boolean | undefined;
+}
+
 /** Options of `ready`. */
 export interface ReadyOptions {
   /** Aborts the wait, which rejects with the signal's reason. The node keeps running. */

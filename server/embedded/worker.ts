@@ -35,7 +35,7 @@ function reportFailure(code: NodeErrorCode, error: unknown): void {
 
 let runner: NodeRunner | undefined;
 /** Undefined until the node listens; the client then tries again, as with a closed port. */
-let accept: ((connection: Duplex) => void) | undefined;
+let accept: ((connection: Duplex, isTrusted: boolean) => void) | undefined;
 
 /** Ends at once: after a failed write or a broken invariant, nothing may be acknowledged. */
 function fatal(error: unknown): never {
@@ -94,8 +94,9 @@ export async function main(): Promise<void> {
       if (request.type === 'stop') node.stop();
       else if (accept === undefined) request.port.close();
       else {
-        if (request.isRemoteWriter) clients.admitRemoteWriter();
-        accept(new PortSocket(request.port));
+        const { isRemoteWriter, isTrusted, remoteAddress } = request.caller;
+        if (isRemoteWriter) clients.admitRemoteWriter();
+        accept(Object.assign(new PortSocket(request.port), { remoteAddress }), isTrusted);
       }
     });
     await node.start(rejoin);

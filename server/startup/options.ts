@@ -48,8 +48,11 @@ export interface StartOptions {
 export interface Embedding {
   /** The data directory is deleted when the node ends, so no start depends on it. */
   readonly isTemporary?: boolean;
-  /** Called with the function that serves a connection of the application, which has all rights. */
-  readonly onListening: (accept: (connection: Duplex) => void) => void;
+  /**
+   * Called with the function that serves a connection from the application. A trusted connection
+   * has all rights, and any other is checked like a connection to `httpAddr`.
+   */
+  readonly onListening: (accept: (connection: Duplex, isTrusted: boolean) => void) => void;
   /** The start has done all that needs no other node. May be called several times. */
   readonly onWaiting: () => void;
   /** The node has a leader, and has applied what was committed before its start. */

@@ -75,7 +75,7 @@ const useEmbeddedNode = (neighbour: string): string => `
     if (outcome === 'not-applied') throw new Error('a write that was applied counts as unsent');
 
     const [browser, socket] = require('node:stream').duplexPair();
-    require('node:http').createServer(node.handler('/store')).emit('connection', socket);
+    require('node:http').createServer(node.handler('/store', { fullAccess: true })).emit('connection', socket);
     browser.write('GET /store/get?key=k HTTP/1.1\\r\\nHost: shop\\r\\nConnection: close\\r\\n\\r\\n');
     results.push((await browser.toArray()).join('').split('\\r')[0]);
     await node.stop();

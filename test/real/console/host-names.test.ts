@@ -25,8 +25,8 @@ needs(BROWSER)('the console works under its own names, and explains others', asy
   const [listed, unknown] = [`http://listed.company.test:${port}`, `http://kv.company.test:${port}`];
   const node = await startNode({ raft: { nodeID: 'a' }, http: { cors: [listed] } }, { temporary: true });
   t.teardown(() => node.stop());
-  app.use('/admin/store', node.handler('/admin/store'));
-  app.use('/parsed', express.text(), node.handler('/parsed'));
+  app.use('/admin/store', node.handler('/admin/store', { fullAccess: true }));
+  app.use('/parsed', express.text(), node.handler('/parsed', { fullAccess: true }));
   app.get('/wiki', (_request, response) => void response.send('<p>A page of another site</p>'));
   const browser = await launch();
   t.teardown(() => browser.close());

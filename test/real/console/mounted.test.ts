@@ -40,7 +40,10 @@ async function start(t: ExecutionContext, ...middleware: express.RequestHandler[
   const node = await startNode({ raft: { nodeID: 'a' }, httpAddr }, { temporary: true });
   t.teardown(() => node.stop());
   await node.kv.set('colour', 'blue');
-  const app = await listen(t, express().use('/admin/store', ...middleware, node.handler('/admin/store')));
+  const app = await listen(
+    t,
+    express().use('/admin/store', ...middleware, node.handler('/admin/store', { fullAccess: true })),
+  );
   const browser = await launch();
   t.teardown(() => browser.close());
   const page = await browser.newPage({ httpCredentials: { username: 'me', password: 'of the proxy' } });
@@ -74,7 +77,7 @@ test('the console writes below the path of a proxy, and behind body parsers', as
 
 test('the console says why it cannot write through a route of Fastify', async (t) => {
   const { node, page, edit, save } = await start(t);
-  const store = node.handler('/store');
+  const store = node.handler('/store', { fullAccess: true });
   const app = fastify().all('/store/*', ({ raw }, reply) => store(raw, reply.hijack().raw));
   await app.ready();
   await edit(`${await listen(t, (...args) => app.routing(...args))}/store/ui/`, 'red');

@@ -1,5 +1,6 @@
 /** `node.handler` in the servers of applications. An uncaught exception fails this file. */
 
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
@@ -164,4 +165,26 @@ test('the plain handler tells Koa and Fastify which form to use', async (t) => {
   t.regex(String(await failed), /app\.use\(handler\.koa\)/);
   const { body } = await fastify().all('/admin/store/*', store).inject('/admin/store/ui/');
   t.regex(body, /app\.register\(handler\.fastify\)/);
+});
+
+test('the handler requires the credentials of the node, unless it is given full access', async (t) => {
+  const token = 'reader-0123456789';
+  const clients = [
+    { name: 'reader', sha256: createHash('sha256').update(token).digest('hex'), rights: 'read' },
+  ];
+  const settings = { raft: { nodeID: 'b' }, auth: { clients, peerSecret: 'peers-0123456789' } } as never;
+  const guarded = await startNode(settings, { temporary: true });
+  t.teardown(() => guarded.stop());
+  await guarded.kv.set('k', 'v');
+  const port = await listen(t, createServer(guarded.handler('/')));
+  const bearer = [`Authorization: Bearer ${token}`];
+  t.is(await send(port, 'GET /readyz HTTP/1.1', []), 200);
+  t.is(await send(port, 'GET /kv/k HTTP/1.1', []), 401);
+  t.is(await send(port, 'GET /kv/k HTTP/1.1', bearer), 200);
+  t.is(await send(port, 'DELETE /kv/k HTTP/1.1', bearer), 403);
+  const open = await listen(t, createServer(guarded.handler('/', { fullAccess: true })));
+  t.is(await send(open, 'DELETE /kv/k HTTP/1.1', bearer), 200);
+  t.throws(() => guarded.handler('/', { fullaccess: true } as never), {
+    message: /only option is fullAccess/,
+  });
 });
