@@ -34,12 +34,25 @@ export async function getFrom(
   ms = context.timeoutMs,
   posted?: object,
 ) {
-  const response = await openStream(context, urlOf(endpoint, path, context.access), ms, posted);
+  const access = await chooseAccess(context, endpoint, ms);
+  const response = await openStream({ ...context, access }, urlOf(endpoint, path, access), ms, posted);
   const { id } = readFacts(response.headers);
   if (id === undefined || id === (context.clusterId ?? id))
     return { clusterId: id, ...(await readResponse(response, ms)) };
   response.destroy();
   throw new Error(describeOtherCluster(endpoint, id));
+}
+
+/** An address that a member advertises gets the token only after it has named the right cluster. */
+async function chooseAccess(context: RequestContext, address: string, ms: number): Promise<Access> {
+  const { access, clusterId, endpoints } = context;
+  const url = urlOf(address, PATHS.livez, access);
+  const isEndpoint = endpoints.some((endpoint) => urlOf(endpoint, '/', access).host === url.host);
+  if (access.auth === undefined || clusterId === undefined || isEndpoint) return access;
+  const anonymous = { ...access, auth: undefined };
+  const response = await openStream({ ...context, access: anonymous }, url, ms);
+  response.destroy();
+  return readFacts(response.headers).id === clusterId ? access : anonymous;
 }
 
 /** `body` is the parsed text; undefined if it is not JSON, such as a proxy's error page. */

@@ -39,13 +39,11 @@ export function createChannel(settings: Settings<unknown>, platform = systemPlat
   const nodes = new NodePool(endpoints, platform, discovery);
   const plain = platform.createTransport(settings, clock);
   const silence = new SilenceDetector(nodes, plain, platform, retry);
-  const transport = withToken(
-    withCallerTimeout(withSilenceDetector(plain, silence), clock, settings.timeoutMs),
-    auth,
-    clock,
-  );
-  const identity = new ClusterIdentity(nodes, transport, clock, retry.attemptTimeoutMs);
-  return { nodes, identity, silence, transport: withIdentity(transport, identity), retry, platform, clock };
+  const anonymous = withCallerTimeout(withSilenceDetector(plain, silence), clock, settings.timeoutMs);
+  const authorized = auth && withToken(anonymous, auth, clock);
+  const identity = new ClusterIdentity(nodes, { anonymous, authorized }, clock, retry.attemptTimeoutMs);
+  const transport = withIdentity(authorized ?? anonymous, identity);
+  return { nodes, identity, silence, transport, retry, platform, clock };
 }
 
 const SUCCESS = [200];

@@ -4,8 +4,8 @@
  * and a node of another one refuses it.
  *
  * - Only an endpoint can say which cluster is the client's.
- * - A discovered address gets requests only after it has named the same one. Behind a tunnel, the
- *   advertised `127.0.0.1:8080` may be any program, which need not know the header.
+ * - A discovered address gets requests, and the token, only after it has named the same one. Behind
+ *   a tunnel, the advertised `127.0.0.1:8080` may be any program, which need not know the header.
  * - The client moves to another cluster only if that has taken the place of its own: no node
  *   answers for the old one, and an endpoint that led there now leads to the new one, or all do.
  *   Silence alone may be a restart.
@@ -52,10 +52,16 @@ interface Stream {
 
 type Greeting = NodeFacts | { readonly failure: Failure };
 
+interface Transports {
+  readonly anonymous: Transport;
+  /** Adds the client's token; undefined if it has none. */
+  readonly authorized: Transport | undefined;
+}
+
 export class ClusterIdentity {
   #cluster = new KnownCluster();
   readonly #nodes: NodePool;
-  readonly #transport: Transport;
+  readonly #transports: Transports;
   readonly #clock: Clock;
   readonly #attemptTimeoutMs: number;
   /** The requests for a status that are in flight, by node. */
@@ -63,9 +69,9 @@ export class ClusterIdentity {
   #survey: Promise<void> | undefined;
   readonly #stop = new AbortController();
 
-  constructor(nodes: NodePool, transport: Transport, clock: Clock, attemptTimeoutMs: number) {
+  constructor(nodes: NodePool, transports: Transports, clock: Clock, attemptTimeoutMs: number) {
     this.#nodes = nodes;
-    this.#transport = transport;
+    this.#transports = transports;
     this.#clock = clock;
     this.#attemptTimeoutMs = attemptTimeoutMs;
   }
@@ -141,7 +147,7 @@ export class ClusterIdentity {
     if (node.isEndpoint) cluster.id ??= id;
     if (id === undefined && isWithheld !== true) return node.isEndpoint;
     // A gateway without a token may not read the status, so it has nothing to compare.
-    const isAccepted = id === cluster.id || (id === undefined && node.isEndpoint);
+    const isAccepted = id === undefined ? node.isEndpoint : id === cluster.id;
     const validMs = node.isDoubtful && id !== undefined ? DOUBTFUL_CONFIRMED_MS : CONFIRMED_MS;
     node.confirmedUntilMs = isAccepted ? this.#clock.nowMs() + validMs : 0;
     if (!isAccepted) return false;
@@ -205,10 +211,13 @@ export class ClusterIdentity {
   /** Without the headers, it takes the same facts from the body. */
   async #fetchStatus(origin: string): Promise<Greeting> {
     const request = linkedController([this.#stop.signal]);
-    const exchange = await this.#transport.exchange({
+    const { anonymous, authorized } = this.#transports;
+    // The status may require the token, but the public probe names the cluster too.
+    const hidesToken = authorized !== undefined && !this.#nodes.identityOf(origin).isEndpoint;
+    const exchange = await (hidesToken ? anonymous : (authorized ?? anonymous)).exchange({
       method: 'GET',
       origin,
-      url: origin + OPERATIONS.status.path,
+      url: origin + (hidesToken ? OPERATIONS.livez : OPERATIONS.status).path,
       headers: {},
       signal: request.signal,
       remainingMs: this.#attemptTimeoutMs,

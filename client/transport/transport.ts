@@ -140,9 +140,7 @@ export function isEventStream(status: number, headers: ResponseHeaders): boolean
 }
 
 /** A transport that sends the token with every request. */
-export function withToken(transport: Transport, auth: AuthOptions | undefined, clock: Clock): Transport {
-  if (auth === undefined) return transport;
-  const { token } = auth;
+export function withToken(transport: Transport, { token }: AuthOptions, clock: Clock): Transport {
   const headersOf = async (
     { headers, signal }: StreamRequest,
     ms: number,

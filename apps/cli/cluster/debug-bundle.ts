@@ -36,11 +36,12 @@ export async function debugBundle(
 ): Promise<void> {
   const { client, signal } = context;
   const { members, clusterId } = await client.cluster.status({ signal });
+  const endpoints = [...context.endpoints, ...splitList(profile)];
   /** @param addresses pairs of name and address */
   const collect = async (addresses: [string, string][], paths: Record<string, string>): Promise<object> => {
     const parts = addresses.map(async ([name, address]) => [
       name,
-      await fetchParts({ ...context, clusterId }, address, paths),
+      await fetchParts({ ...context, clusterId, endpoints }, address, paths),
     ]);
     return Object.fromEntries(await Promise.all(parts)) as object;
   };
