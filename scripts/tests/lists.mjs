@@ -1,7 +1,6 @@
 /**
  * Which command runs which tests. A name is that of a test file without `.test.ts`, or of a folder
- * with all its files. `test/scripts/lists.test.ts` checks that no file is left out. The runs of a
- * list start in the order of `durations.json`, the longest first.
+ * with all its files. `test/scripts/lists.test.ts` checks that no file is left out.
  */
 
 const within = (folder, names) => names.map((name) => `${folder}/${name}`);
@@ -118,6 +117,17 @@ export const RELEASE = [
   // The project's own tools.
   ...['bench', 'sweeps/mutants', 'sweeps/reverts'],
   ...within('slow/programs', ['bench', 'clone-commands', 'test-command']),
+];
+
+/**
+ * The runs that take minutes, the longest first. They start before the others, so that none of them
+ * is left to run alone at the end.
+ */
+export const LONGEST = [
+  ...within('real', ['mistakes/files', 'packages', 'slow/programs', 'manual', 'slow/integration']),
+  ...within('real', ['upgrade', 'slow/backups', 'slow/simulation', 'slow/cli', 'jobs/transfers']),
+  ...within('real', ['slow/startup', 'mistakes/addresses', 'etcdctl', 'helm', 'kept-changes/story']),
+  ...['real/upgrade-data', 'programs', 'http', 'storage', 'client', 'service', 'testing', 'nodes', 'core'],
 ];
 
 /**

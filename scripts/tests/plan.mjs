@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { LONG, REDUCED_SIZES, RELEASE, SUITES, WAITING, WHOLE } from './lists.mjs';
+import { LONG, LONGEST, REDUCED_SIZES, RELEASE, SUITES, WAITING, WHOLE } from './lists.mjs';
 
 const REAL = 'test/real/';
 export const LONG_TEST_SUFFIX = ' [long]';
@@ -89,8 +89,7 @@ export function planRuns(root, list, names = []) {
   const group = (files) => groupIntoRuns(list, files, suiteByFile);
   const [whole, ofRelease] = [selectFiles(short, WHOLE), selectFiles(real, RELEASE)];
   const plan = {
-    // The isolated files are quick, so they fill the CPUs while the last suites end.
-    short: () => group([...short.filter((file) => !isIsolated(file)), ...short.filter(isIsolated)]),
+    short: () => group(short),
     long: () => [
       ...group(without(selectFiles(real, LONG), ofRelease)),
       ...group(containing(without(short, whole), /^import .*\blongTest\b/m)).map(keepLongTests),
@@ -104,5 +103,6 @@ export function planRuns(root, list, names = []) {
       ]),
     real: () => group(names.length === 0 ? real : real.filter(isNamed)),
   };
-  return plan[list]();
+  const rank = ({ name }) => (LONGEST.includes(name) ? LONGEST.indexOf(name) : LONGEST.length);
+  return plan[list]().toSorted((one, other) => rank(one) - rank(other));
 }

@@ -1,6 +1,5 @@
 /** What a list prints: its progress, a line for each run, and the details of failures only. */
 import { LONG_TEST_SUFFIX } from './plan.mjs';
-import { sumTimes } from './stopwatch.mjs';
 
 /** In a log, a line of progress is added after this long without another line. */
 const QUIET_MS_MAX = 30_000;
@@ -13,11 +12,6 @@ const SKIPPED = /^ {2}- \[skip\] .*$/gm;
 export function formatDuration(ms) {
   const seconds = Math.round(ms / 1000);
   return seconds < 120 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
-}
-
-/** The CPU time is known only on Linux. */
-export function formatTimes({ wallMs, cpuMs }) {
-  return formatDuration(wallMs) + (cpuMs > 0 ? `, CPU ${formatDuration(cpuMs)}` : '');
 }
 
 const quote = (text) => `'${text.replaceAll("'", `'\\''`)}'`;
@@ -40,7 +34,6 @@ export class Report {
   #running = new Set();
   #ended = 0;
   #passedTests = 0;
-  #cpuMs = 0;
   #repeats = [];
   #timer = setInterval(() => this.#showProgress(), REDRAW_MS);
 
@@ -57,27 +50,23 @@ export class Report {
     this.#passedTests += 1;
   }
 
-  end(run, { passed, failed, failures, laps, output }) {
-    const times = sumTimes(laps);
-    this.#cpuMs += times.cpuMs;
+  end(run, { passed, failed, failures, durationMs, output }) {
+    const took = formatDuration(durationMs);
     this.#running.delete(run.name);
     this.#ended += 1;
     const position = `[${this.#ended}/${this.#total}]`;
-    const counts = `${passed} ${passed === 1 ? 'test' : 'tests'}, ${formatTimes(times)}`;
+    const counts = `${passed} ${passed === 1 ? 'test' : 'tests'}, ${took}`;
     if (failed === 0) {
       this.#print([`ok ${position} ${run.name} (${counts})`, ...(output.match(SKIPPED) ?? [])].join('\n'));
       return;
     }
-    this.#print(
-      `FAILED ${position} ${run.name} (${formatTimes(times)})\n${output.replace(PASSED, '').trimEnd()}\n`,
-    );
+    this.#print(`FAILED ${position} ${run.name} (${took})\n${output.replace(PASSED, '').trimEnd()}\n`);
     this.#repeats.push(...listRepeats(this.#command, run, failures));
   }
 
   close() {
     clearInterval(this.#timer);
-    const wallMs = performance.now() - this.#startMs;
-    this.#print(`The tests took ${formatTimes({ wallMs, cpuMs: this.#cpuMs })}.`);
+    this.#print(`The tests took ${formatDuration(performance.now() - this.#startMs)}.`);
     if (this.#repeats.length > 0)
       this.#print(['\nTo repeat what has failed:', ...this.#repeats].join('\n  '));
   }

@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { ROOT } from '../prepare.mjs';
 import { capture, killGroup } from './commands.mjs';
-import { Stopwatch } from './stopwatch.mjs';
 
 /** Hundreds of processes load the same files: Node.js 22 and later keep here what V8 compiled. */
 export const COMPILE_CACHE = path.join(ROOT, 'dist/compile-cache');
@@ -34,22 +33,18 @@ function describeStall(child, pending, stallMs) {
 }
 
 /**
- * Resolves with `{ passed, failed, skipped, failures, laps, output }`. The first three are counts.
- * A failure has the `title` of a test, and its `file` if the test was a part of a suite. A lap has
- * those too, and the `wallMs` and `cpuMs` since the previous test ended.
+ * Resolves with `{ passed, failed, skipped, failures, durationMs, output }`. The first three are
+ * counts. A failure has the `title` of a test, and its `file` if the test was a part of a suite.
  */
 export async function runAva(args, env, { onPass, showsOutput = false } = {}) {
-  const result = { passed: 0, skipped: 0, failures: [], laps: [] };
+  const result = { passed: 0, skipped: 0, failures: [] };
+  const startMs = performance.now();
   const [fileByTitle, pending] = [new Map(), new Set()];
   const stallMs = calculateStallMs(args);
   let file;
   let stall = '';
-  let stopwatch;
-
-  const addLap = (title) => result.laps.push({ title, file: fileByTitle.get(title), ...stopwatch.lap() });
 
   function record({ type, title, skip, todo }) {
-    if (type === 'selected-test' && result.laps.length === 0) addLap('(the start)');
     if (type === 'declared-test' && todo) file = title;
     else if (type === 'declared-test') fileByTitle.set(title, file);
     else if (type === 'selected-test' && skip) result.skipped += 1;
@@ -59,10 +54,7 @@ export async function runAva(args, env, { onPass, showsOutput = false } = {}) {
       result.passed += 1;
       onPass?.();
     }
-    if (type === 'test-passed' || type === 'test-failed') {
-      pending.delete(title);
-      addLap(title);
-    }
+    if (type === 'test-passed' || type === 'test-failed') pending.delete(title);
   }
 
   // If this is set, each start of Node.js 20 takes 70 ms longer. Only downloads need it.
@@ -77,7 +69,6 @@ export async function runAva(args, env, { onPass, showsOutput = false } = {}) {
     },
     hasChannel: true,
     onSpawn(child) {
-      stopwatch = new Stopwatch(child);
       // Ava's own `timeout` no longer works after a test has set its own one.
       const watchdog = setTimeout(() => {
         stall = describeStall(child, pending, stallMs);
@@ -93,8 +84,7 @@ export async function runAva(args, env, { onPass, showsOutput = false } = {}) {
       });
     },
   });
-  addLap('(the exit)');
   // Crashes, failed hooks and errors outside of tests only show in the exit code.
   const failed = code === 0 ? 0 : Math.max(result.failures.length, 1);
-  return { ...result, failed, output: output + stall };
+  return { ...result, failed, durationMs: performance.now() - startMs, output: output + stall };
 }

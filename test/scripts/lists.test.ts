@@ -11,7 +11,7 @@ interface Plan {
   selectFiles(files: readonly string[], names: readonly string[]): string[];
   planRuns(root: string, list: string): { name: string; files: string[] }[];
 }
-type Lists = Record<'LONG' | 'RELEASE' | 'WAITING' | 'WHOLE', string[]> & {
+type Lists = Record<'LONG' | 'LONGEST' | 'RELEASE' | 'WAITING' | 'WHOLE', string[]> & {
   SUITES: Record<string, string[]>;
 };
 
@@ -50,6 +50,21 @@ test('each name in a list has tests', async (t) => {
     names.filter((name) => plan.selectFiles(files, [name]).length === 0);
   t.deepEqual(findUnused(others, [...Object.values(lists.SUITES).flat(), ...lists.WHOLE]), []);
   t.deepEqual(findUnused(real, [...lists.LONG, ...lists.RELEASE, ...lists.WAITING]), []);
+});
+
+test('the longest runs start first', async (t) => {
+  const { plan, lists } = await load();
+  const planned = ['short', 'long', 'release'].map((list) =>
+    plan.planRuns(ROOT, list).map(({ name }) => name),
+  );
+  for (const names of planned) {
+    const longest = lists.LONGEST.filter((name) => names.includes(name));
+    t.deepEqual(names.slice(0, longest.length), longest);
+  }
+  t.deepEqual(
+    lists.LONGEST.filter((name) => !planned.flat().includes(name)),
+    [],
+  );
 });
 
 test('whatever has a longer size or more variants runs again in a later list', async (t) => {

@@ -1,12 +1,11 @@
 /** `scripts/test.mjs` and plain ava, in a small project whose build only copies its files. */
 
 import { spawn, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../../../scripts/launcher/cluster.js';
 import { waitFor } from '../../../support/wait-for.js';
-import { onLinux } from '../../../support/needs.js';
 import { temporaryFolder } from '../../programs.js';
 
 const PREPARE = `
@@ -20,6 +19,7 @@ const PREPARE = `
   }`;
 const LISTS = `
   export const SUITES = { both: ['one', 'two'] };
+  export const LONGEST = [];
   export const [LONG, RELEASE, WAITING, WHOLE, REDUCED_SIZES] = [[], ['first', 'second'], [], ['two'], {}];`;
 const TESTS = {
   'one/a': "test('quiet', (t) => t.true((console.error('a warning'), true)));",
@@ -113,47 +113,6 @@ test('the long list adds the long tests and some whole files, and a release the 
   t.regex(stdout, /^ok .* both-whole \(1 test, /m);
   t.regex(stdout, /a\.test\.ts --match 'broken'\n+2 passed, 1 failed, 0 skipped$/m);
   t.regex(shell('node scripts/test.mjs release --only both').stdout, /^2 passed, 1 failed, 0 skipped$/m);
-});
-
-onLinux('the CPU time of a process includes its descendants, whether they run or have ended', (t) => {
-  const { write, shell } = createProject(t);
-  write(
-    'spin.mjs',
-    `while (process.cpuUsage().user + process.cpuUsage().system < 300_000);
-    console.log('done');
-    process.stdin.resume();`,
-  );
-  write(
-    'measure.mjs',
-    `import { spawn } from 'node:child_process';
-    import { Stopwatch } from './scripts/tests/stopwatch.mjs';
-    const child = spawn('sh', ['-c', 'node spin.mjs </dev/null >/dev/null; node spin.mjs; true']);
-    const stopwatch = new Stopwatch(child);
-    child.stdout.once('data', () => {
-      process.stdout.write(String(stopwatch.lap().cpuMs));
-      child.stdin.end();
-    });`,
-  );
-  t.true(Number(shell('node measure.mjs').stdout) >= 550);
-});
-
-onLinux('the times of a list are printed and saved, and the longest run starts first', (t) => {
-  const { cwd, write, shell } = createProject(t);
-  const read = (file: string): unknown => JSON.parse(readFileSync(path.join(cwd, file), 'utf8'));
-  write('dist/mended');
-  write('scripts/tests/durations.json', '{"release": {"quick": 1, "slow": 9}}');
-  t.regex(shell('node scripts/test.mjs short').stdout, /^ok \[1\/1\] both \(2 tests, .*, CPU \d/m);
-  t.regex(shell('npm run test:times').stdout, / test\/one\/a\.test\.ts: quiet$/m);
-  const { short } = read('scripts/tests/durations.json') as { short: object };
-  t.deepEqual(Object.keys(short), ['both']);
-
-  write(
-    'order.mjs',
-    `import { sortLongestFirst } from './scripts/tests/times.mjs';
-    const runs = ['quick', 'slow', 'new'].map((name) => ({ name }));
-    console.log(sortLongestFirst('release', runs).map(({ name }) => name).join());`,
-  );
-  t.is(shell('node order.mjs').stdout, 'new,slow,quick\n');
 });
 
 test('the release tests go on where they stopped, and start again after a change', (t) => {
