@@ -22,8 +22,6 @@ export const JOB_PROGRESS_LENGTH_MAX = 1000;
 export const JOB_PRIORITY_MAX = 1000;
 /** An enqueue of the HTTP API also takes lower ones, since BullMQ has so many. */
 export const JOB_PRIORITY_LOWEST = 1 - 2 ** 21;
-/** The first state format that has those. */
-export const LOW_PRIORITIES_FORMAT = 10;
 
 /** The characters of the name of a group, a worker, a step or a message. */
 export const JOB_LABEL_LENGTH_MAX = 200;

@@ -54,7 +54,6 @@ export {
   type KVErrorDetails,
 } from './errors.js';
 export { UnrecoverableError } from './operations/queues/unrecoverable-error.js';
-export type * from './operations/queues/needs-codec.js';
 export type * from './operations/queues/types.js';
 export type * from './operations/queues/worker/types.js';
 export type { Registration } from './registration-types.js';

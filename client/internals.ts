@@ -11,8 +11,8 @@ export const INTERNALS = Symbol.for('quorumkv.internals');
 export interface Internals {
   readonly namespace: Namespace<unknown>;
   readonly subscribe: (subscriber: Subscriber) => Poller;
-  /** A linearizable `getEntry` that keeps the key out of URLs. Clients before 0.11.0 lack it. */
-  readonly getSecretEntry?: (key: string) => Promise<KVEntry<unknown> | undefined>;
+  /** A linearizable `getEntry` that keeps the key out of URLs. */
+  readonly getSecretEntry: (key: string) => Promise<KVEntry<unknown> | undefined>;
 }
 
 export function exposeInternals(client: object, namespace: Namespace<unknown>): void {

@@ -134,23 +134,15 @@ async function tryAddresses<T>(
   return attempt(endpoint, remainingMs());
 }
 
-/** GETs JSON from the first endpoint that succeeds, for routes that the SDK has no method for. */
-export function getFromAny(context: RequestContext, path: string): Promise<unknown> {
-  return callAny(context, path, { unsupported: "not supported by this node's version" });
-}
-
-interface Call {
-  /** With a body, the request is a POST, which must be safe to repeat. */
-  readonly body?: object | undefined;
-  /** The reason to give for a node that lacks the route. */
-  readonly unsupported: string;
-}
-
-export function callAny(context: RequestContext, path: string, call: Call): Promise<unknown> {
+/**
+ * GETs JSON from the first endpoint that succeeds, for routes that the SDK has no method for. With
+ * `posted`, the request is a POST, which must be safe to repeat.
+ */
+export function getFromAny(context: RequestContext, path: string, posted?: object): Promise<unknown> {
   return tryEndpoints(context, 'no node could serve the request', async (endpoint, ms) => {
-    const { status, body } = await getFrom(context, endpoint, path, ms, call.body);
+    const { status, body } = await getFrom(context, endpoint, path, ms, posted);
     if (status === 200 && body !== undefined) return body;
-    const reason = status === 404 ? call.unsupported : describeAnswer({ status, body });
+    const reason = describeAnswer({ status, body });
     throw new (REFUSALS.includes(stringIn(body, 'code')) ? RefusalError : Error)(reason, { cause: body });
   });
 }

@@ -4,7 +4,7 @@ import { type AnyClient, isClient, checkPrefix } from './check-client.js';
 import { toExpiryDate } from './to-expiry-date.js';
 import { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
-import { invalidArgument, TooLargeError } from '../errors.js';
+import { invalidArgument } from '../errors.js';
 import type { KVClientOptions } from '../options.js';
 import { EventEmitter } from '../platform.js';
 import { checkKnownOptions, optionsOf } from '../settings.js';
@@ -14,9 +14,6 @@ const PREFIX_DEFAULT = 'keyv/';
 
 /** Separates namespace and key if Keyv leaves that to the store. Keyv itself uses a colon. */
 const SEPARATOR = '\u001f';
-
-/** How many keys `clear` deletes concurrently if there are too many for one write. */
-const CLEAR_CONCURRENCY = 256;
 
 /** Options of the store, in addition to those of the client. */
 export interface KeyvQuorumOptions extends Omit<KVClientOptions, 'codec'> {
@@ -85,7 +82,13 @@ export class KeyvQuorum extends EventEmitter {
     const { prefix = PREFIX_DEFAULT, ...rest } = optionsOf(target, options);
     this.#ownClient = new KVClient(rest);
     this.#entries = this.#ownClient.namespace(prefix);
-    this.opts = { dialect: 'etcd', url: String(rest.endpoints) };
+    this.opts = {
+      dialect: 'etcd',
+      url: [rest.endpoints]
+        .flat()
+        .map((url) => (typeof url === 'string' ? url : url.href))
+        .join(),
+    };
   }
 
   /** Only Keyv 6 reads this. */
@@ -201,7 +204,7 @@ export class KeyvQuorum extends EventEmitter {
         `several namespaces share this KeyvQuorum (${names}), and Keyv 5 does not say which one to clear; give each Keyv its own KeyvQuorum`,
       );
     }
-    for (const prefix of prefixesOf(namespace)) await this.#clear(prefix);
+    for (const prefix of prefixesOf(namespace)) await this.#entries.deletePrefix(prefix);
   }
 
   /** Iterates over keys and values, in the byte order of the keys. */
@@ -230,21 +233,6 @@ export class KeyvQuorum extends EventEmitter {
     if (namespace === undefined) return [key];
     const isPrefixed = [namespace, ...this.#otherNamespaces].some((name) => key.startsWith(`${name}:`));
     return isPrefixed ? [key] : [namespace + SEPARATOR + key, key];
-  }
-
-  async #clear(prefix: string): Promise<void> {
-    try {
-      await this.#entries.deletePrefix(prefix);
-      return;
-    } catch (error) {
-      if (!(error instanceof TooLargeError)) throw error;
-    }
-    // More keys than one write may delete. `clear` does not promise to be atomic.
-    const keys: string[] = [];
-    const remove = () => Promise.all(keys.splice(0).map((key) => this.#entries.delete(key)));
-    for await (const { key } of this.#entries.list({ prefix, keysOnly: true }))
-      if (keys.push(key) === CLEAR_CONCURRENCY) await remove();
-    await remove();
   }
 }
 

@@ -3,7 +3,7 @@
  * is applied only once, no matter how often it is sent or to which node.
  */
 
-import { CROWDED_SESSION_MS, SESSION_WINDOW } from '../../api/limits.js';
+import { SESSION_WINDOW } from '../../api/limits.js';
 import { stringField } from '../transport/response.js';
 import { attempt, type Channel } from './attempt.js';
 import type { NodeRequest } from '../transport/nodes.js';
@@ -20,8 +20,8 @@ import { type SequenceNumber, Session } from './sequence-number.js';
 
 const OPEN_SESSION = createOperation('openSession', {}, (body) => {
   const clientId = stringField(body, 'clientId');
-  // A node of 0.7.0 does not send this field.
-  const ttlMs = typeof body['ttlMsMin'] === 'number' ? body['ttlMsMin'] : CROWDED_SESSION_MS;
+  const ttlMs = body['ttlMsMin'];
+  if (typeof ttlMs !== 'number') throw new Error('the field ttlMsMin is not a number');
   if (/^\d{1,15}$/.test(clientId)) return { clientId: Number(clientId), ttlMs };
   throw new Error('the field clientId is not a number');
 });

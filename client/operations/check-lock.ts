@@ -15,6 +15,5 @@ export function checkLock<V>(atomic: Atomic<V>, lock: Lock | Leadership): Atomic
   if (!isRecord(atomic) || typeof atomic.check !== 'function')
     throw invalidArgument('atomic', 'atomic must be a transaction returned by atomic()');
   if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
-  // A second signature of `check` would break typed mocks, and loops that carry a revision.
-  return (atomic as unknown as { check(lock: object): Atomic<V> }).check(lock);
+  return atomic.check(lock);
 }

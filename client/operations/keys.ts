@@ -109,14 +109,6 @@ function revisionOf(body: ResponseBody): { revision: string } {
   return { revision: stringField(body, 'revision') };
 }
 
-/**
- * JavaScript may pass `ifRevision: null`. The public type omits null, since typed wrappers of
- * `delete` expect a string.
- */
-export interface UntypedDeleteOptions extends Omit<DeleteOptions, 'ifRevision'> {
-  ifRevision?: string | null | undefined;
-}
-
 const UNUSED_REVISION = String(Number.MAX_SAFE_INTEGER);
 
 /**
@@ -126,7 +118,7 @@ const UNUSED_REVISION = String(Number.MAX_SAFE_INTEGER);
 export function deleteKey(
   namespace: Namespace<unknown>,
   key: string,
-  options: UntypedDeleteOptions,
+  options: DeleteOptions,
 ): Promise<boolean> {
   const deleted = namespace.call(deleteOperation(namespace, key, options), options);
   if (options.ifRevision !== null) return deleted;
@@ -139,7 +131,7 @@ export function deleteKey(
 export function deleteOperation(
   namespace: Namespace<unknown>,
   key: string,
-  options: UntypedDeleteOptions,
+  options: DeleteOptions,
   sending = defaultSending(namespace),
 ): Operation<boolean> {
   checkOptions('delete', options);

@@ -82,7 +82,6 @@ async function revertInSlot(
   return { type: 'delete' };
 }
 
-/** Always false for the answer of a node before 0.11.0. */
 function isExpiring(version: Version): boolean {
   return version.type === 'put' && version.isExpiring === true;
 }

@@ -1,7 +1,6 @@
 /**
- * Keeps the requests of a client in its cluster. Every answer of a node names its cluster and its
- * state format (`KV-Cluster`, `KV-Format`). Every request names the cluster that it is meant for,
- * and a node of another one refuses it.
+ * Keeps a client's requests in its cluster. Every response names the node's cluster (`KV-Cluster`).
+ * Every request names the cluster that it is meant for, and a node of another cluster refuses it.
  *
  * - Only an endpoint can say which cluster is the client's.
  * - A discovered address gets requests, and the token, only after it has named the same one. Behind
@@ -9,23 +8,14 @@
  * - The client moves to another cluster only if that has taken the place of its own: no node
  *   answers for the old one, and an endpoint that led there now leads to the new one, or all do.
  *   Silence alone may be a restart.
- * - A node whose state format is too old gets no requests, and its answers are not used.
  */
 
 import type { Outcome } from '../../api/errors.js';
-import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import { OPERATIONS } from '../../api/operations/table.js';
 import { HEADERS } from '../../api/types.js';
 import type { Clock } from '../clock.js';
 import { KnownCluster, replacedFailure } from './known-cluster.js';
-import {
-  isFromNode,
-  isProxyPage,
-  isTooOld,
-  type NodeFacts,
-  readFacts,
-  readStatusFacts,
-} from './node-facts.js';
+import { isFromNode, isProxyPage, type NodeFacts, readFacts, readStatusFacts } from './node-facts.js';
 import type { NodePool } from './nodes.js';
 import type { Failure } from './failure.js';
 import { interpret } from './response.js';
@@ -109,18 +99,18 @@ export class ClusterIdentity {
       return isOutage ? reject(proxyFailure(target.origin, answer.status), 'unknown') : result;
     }
     const facts = readFacts(answer.headers);
-    node.isDoubtful = isDoubtful(facts);
+    node.isDoubtful = facts.id === undefined;
     let failure: Failure | undefined;
     if (cluster.isReplaced()) failure = movedFailure(cluster);
     else if (facts.id === undefined) {
       if (node.confirmedUntilMs <= this.#clock.nowMs()) failure = await this.#confirm(rest());
     } else if (!this.#accept(cluster, target.origin, facts))
       failure = await this.#refuse(cluster, rest(), facts);
-    if (failure?.code !== 'wrong-cluster' && failure?.code !== 'upgrade-pending') return result;
+    if (failure?.code !== 'wrong-cluster') return result;
     return reject(failure, readOutcome(target.origin, answer));
   }
 
-  /** Asks a node for its cluster and its format. Resolves with why it can't be used, if so. */
+  /** Asks a node for its cluster. Resolves with why it can't be used, if so. */
   async #confirm(target: Target): Promise<Failure | undefined> {
     const { origin, remainingMs, signal } = target;
     const cluster = this.#cluster;
@@ -140,10 +130,6 @@ export class ClusterIdentity {
   #accept(cluster: KnownCluster, origin: string, facts: NodeFacts): boolean {
     const { id, isWithheld } = facts;
     const node = this.#nodes.identityOf(origin);
-    if (isTooOld(facts)) {
-      node.confirmedUntilMs = 0;
-      return false;
-    }
     if (node.isEndpoint) cluster.id ??= id;
     if (id === undefined && isWithheld !== true) return node.isEndpoint;
     // A gateway without a token may not read the status, so it has nothing to compare.
@@ -157,7 +143,6 @@ export class ClusterIdentity {
 
   async #refuse(cluster: KnownCluster, target: Target, facts: NodeFacts): Promise<Failure> {
     const { origin, remainingMs, signal } = target;
-    if (isTooOld(facts)) return tooOldFailure(origin, facts);
     const { id } = facts;
     const { isEndpoint } = this.#nodes.identityOf(origin);
     if (isEndpoint) {
@@ -227,7 +212,7 @@ export class ClusterIdentity {
     const response = interpret(origin, [200], exchange);
     if (exchange.kind !== 'response') return 'failure' in response ? response : { id: undefined };
     const facts = readFacts(exchange.headers);
-    this.#nodes.identityOf(origin).isDoubtful = isDoubtful(facts);
+    this.#nodes.identityOf(origin).isDoubtful = facts.id === undefined;
     return facts.id === undefined ? readStatusFacts(response) : facts;
   }
 
@@ -262,16 +247,6 @@ function reject(failure: Failure, outcome: Outcome): Rejected {
 /** The caller decides whether its request may be repeated in the new cluster. */
 function movedFailure(cluster: KnownCluster): Failure {
   return { ...replacedFailure(cluster), retryable: true };
-}
-
-function isDoubtful(facts: NodeFacts): boolean {
-  return facts.id === undefined || isTooOld(facts);
-}
-
-/** Another node may do, since this one may only be behind in its log. */
-function tooOldFailure(origin: string, { format }: NodeFacts): Failure {
-  const message = `${origin} has state format ${format}, but this client needs ${OLDEST_SERVED_FORMAT}: upgrade every node to 0.6.0 or later, or use the client version that matches the nodes`;
-  return { code: 'upgrade-pending', message, retryable: true, nodeFailed: true };
 }
 
 function proxyFailure(origin: string, status: number): Failure {

@@ -50,8 +50,8 @@ export interface NodeRequest {
 export interface NodeIdentity {
   readonly isEndpoint: boolean;
   /**
-   * Its last answer had no `KV-Cluster`, or named too old a format. So it can't be relied on to
-   * refuse a request, and is asked for its status first.
+   * The node's last response had no `KV-Cluster`, so it can't be relied on to refuse a request, and
+   * is asked for its status first.
    */
   isDoubtful: boolean;
   /** Until then, it need not be asked for its cluster. */

@@ -1,15 +1,7 @@
 /** Conditions on a key that may be missing, and on a lock. */
 
 import test, { type ExecutionContext } from 'ava';
-import {
-  checkLock,
-  codecs,
-  type Atomic,
-  type DeleteOptions,
-  type KVClient,
-  type SetOptions,
-  type TransactionOp,
-} from 'quorumkv-client';
+import { checkLock, codecs, type Atomic, type KVClient } from 'quorumkv-client';
 import { waitFor } from '../support/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -21,50 +13,8 @@ async function setUp(t: ExecutionContext, autoPipeline = true) {
   return { store, node, kv: clientOf(t, node.address, { autoPipeline }) };
 }
 
-/** Only JavaScript can write this. */
-const ABSENT: object = { ifRevision: null };
+const ABSENT = { ifRevision: null };
 const LONG = { ttlMs: 600_000 };
-
-test('the compiler lets a program read the condition of its options as a string', (t) => {
-  const ofSet = (options: SetOptions): string | undefined => options.ifRevision;
-  const ofDelete = (options: DeleteOptions): string | undefined => options.ifRevision;
-  const ofOp = (op: TransactionOp): string | undefined => (op.op === 'set' ? op.ifRevision : undefined);
-  for (const read of [ofSet, ofDelete, ofOp])
-    t.is(read({ op: 'set', key: 'a', value: '', ifRevision: '7' }), '7');
-});
-
-test('the compiler lets a program implement Atomic without the check of a lock', async (t) => {
-  const { kv } = await setUp(t);
-  const inner: Atomic = kv.atomic();
-  const prefixed: Atomic = {
-    ...inner,
-    check: (key, revision) => inner.check('shop/'.concat(key), revision),
-  };
-  const wrapper: Pick<KVClient, 'atomic'> = { atomic: () => prefixed };
-  await kv.set('shop/a', 'taken');
-  t.like(await wrapper.atomic().check('a', null).set('b', '').commit(), { ok: false });
-});
-
-test('the compiler gives the wrappers of set, delete and check neither null nor a lock', async (t) => {
-  const { kv } = await setUp(t);
-  const seen: (string | undefined)[] = [];
-  const set: KVClient['set'] = (key, value, options) => {
-    seen.push(options?.ifRevision);
-    return kv.set(key, value, options);
-  };
-  const remove = (...[key, options]: Parameters<KVClient['delete']>): Promise<boolean> => {
-    seen.push(options?.ifRevision);
-    return kv.delete(key, options);
-  };
-  const atomic = kv.atomic();
-  const check = atomic.check.bind(atomic);
-  atomic.check = (key, revision) => check(key.toLowerCase(), revision);
-
-  const { revision } = await set('a', 'taken');
-  t.like(await atomic.check('A', null).commit(), { failed: ['a'] });
-  t.true(await remove('a', { ifRevision: revision }));
-  t.deepEqual(seen, [undefined, revision]);
-});
 
 test('the compiler infers the types of a loop that carries a revision', async (t) => {
   const { kv } = await setUp(t);
@@ -116,7 +66,7 @@ for (const [key, acquire] of Object.entries(HOLDS))
     const { kv } = await setUp(t);
     const locks = kv.namespace('locks/');
     const write = (held: Awaited<ReturnType<typeof acquire>>, value: string) =>
-      checkLock(kv.atomic(), held).set('data', value).commit();
+      kv.atomic().check(held).set('data', value).commit();
     const refusal = { ok: false, failed: [key] };
     const released = await acquire(locks);
     t.like(await write(released, 'first'), { ok: true });

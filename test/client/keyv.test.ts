@@ -6,7 +6,6 @@ import { codecs, InvalidArgumentError } from 'quorumkv-client';
 import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { simulateCluster } from '../../apps/testing/index.js';
 import { longTest } from '../support/size.js';
-import { problem } from './scripted-server.js';
 import { entriesOf, setUp, testKeyvContract } from './keyv-contract.js';
 import { shareClock } from './proxied-node.js';
 
@@ -101,16 +100,12 @@ test('entries of version 0.1.0 are found', async (t) => {
   t.false((await stored.entries()).has('keyv/plain'));
 });
 
-longTest('clear only deletes entries of Keyv, also more than one write can delete', async (t) => {
+longTest('clear only deletes entries of Keyv', async (t) => {
   const { store, node } = await setUp(t);
   const adapter = new KeyvQuorum({ endpoints: node.address, prefix: 'cache/' });
   t.teardown(() => adapter.disconnect());
   await store.put('other', 'x');
   await adapter.setMany(Array.from({ length: 300 }, (_, i) => ({ key: `k${i}`, value: 'v' })));
-  node.script((response, seen, socket) => {
-    const isPrefix = seen.method === 'DELETE' && seen.path === '/kv';
-    (isPrefix ? problem('too-large') : store.step)(response, seen, socket);
-  });
   await adapter.clear();
   t.deepEqual([...(await store.entries()).keys()], ['other']);
 });

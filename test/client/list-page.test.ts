@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { codecs, KVClient, type KVEntry, type ListPage } from 'quorumkv-client';
+import { codecs, type KVEntry, type ListPage } from 'quorumkv-client';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -56,18 +56,4 @@ test('a loop passes each cursor back, if it declares the type of the page', asyn
     cursor = page.cursor;
   } while (cursor !== null);
   t.deepEqual(pages, [[1, 2], [3]]);
-});
-
-test('a subclass can keep a different listPage', async (t) => {
-  class Catalog extends KVClient {
-    override async listPage(prefix: string, limit: number): Promise<string[]> {
-      const keys = [];
-      for await (const { key } of this.list({ prefix, limit })) keys.push(key);
-      return keys;
-    }
-  }
-  const catalog = new Catalog((await setUp(t)).address);
-  await using kv: KVClient = catalog;
-  t.deepEqual(await catalog.listPage('n/', 2), ['n/a', 'n/b']);
-  t.is(await kv.count({ prefix: 'n/' }), 3);
 });

@@ -177,7 +177,7 @@ export const granted =
   (clientId?: string, extra: Extra = {}): Step =>
   (response) => {
     response.writeHead(201, { 'content-type': 'application/json', ...headersOf(extra) });
-    response.end(JSON.stringify({ clientId: clientId ?? String((sessions += 1)) }));
+    response.end(JSON.stringify({ clientId: clientId ?? String((sessions += 1)), ttlMsMin: 60_000 }));
   };
 
 /** The response to a write that was applied. */

@@ -12,7 +12,7 @@ const createCall = (rank: number) => ({
 test('a paused call holds later ones only until it gives up', (t) => {
   const timers: (() => void)[] = [];
   const throttle = new Throttle({ ...systemClock, after: (_, task) => (timers.push(task), () => undefined) });
-  throttle.recordRefusal({ code: 'rate-limited', message: 'limits.operationsPerSecond' });
+  throttle.recordRefusal({ code: 'rate-limited', message: '', field: 'limits.operationsPerSecond' });
   const calls = Array.from({ length: 20 }, (_, rank) => createCall(rank));
   for (const call of calls) throttle.add(call);
   // The pause ends, and lets only some of them go.

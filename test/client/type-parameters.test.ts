@@ -7,7 +7,6 @@ import {
   type Job,
   KVClient,
   type KVClientOptions,
-  type NeedsCodec,
   type Queue,
   type QueueOptions,
 } from 'quorumkv-client';
@@ -62,14 +61,14 @@ test('the options of a client of strings may be undefined', async (t) => {
   t.is(value, undefined);
   // @ts-expect-error other values need a codec
   await new KVClient<Mail>(address, undefined).close();
+  // @ts-expect-error other values need a codec
+  await new KVClient<Mail>(address).close();
+  // @ts-expect-error other values need a codec
+  await new KVClient<Mail>(address, { timeoutMs: 100 }).close();
 });
 
-test('the deprecated types and generic factories of clients compile', async (t) => {
+test('generic factories of clients compile', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
-  await using kv: KVClient<string, never, string[]> = new KVClient([address], { codec: undefined });
-  // oxlint-disable-next-line typescript/no-deprecated -- declarations of programs may have it
-  const queue: Queue<Mail> | (NeedsCodec<Mail, unknown> & Queue) = kv.queue<Mail>('q');
-  t.like(await queue.stats(), { waiting: 0 });
   const open = <V, I>(codec: Codec<V, I>) => [
     new KVClient(address, { codec }),
     new KVClient({ endpoints: address, codec }),
@@ -159,7 +158,9 @@ test('the declared type of a client gives its codec the value type', async (t) =
     endpoints,
     codec: { encode: ({ to }) => JSON.stringify({ to }), decode: () => mail },
   });
+  await using second: KVClient<Mail> = new KVClient(endpoints, { codec: codecs.json() });
   await inline.set('k', mail);
+  t.is((await second.get('k'))?.to, 'ada');
   t.is((await json.get('k'))?.to, 'ada');
 });
 

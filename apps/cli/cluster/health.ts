@@ -75,10 +75,9 @@ export function classifyEndpoints(
   return { strangers, faulty };
 }
 
-/** Rejects unless the node reports its alarms, or says that its release has none. */
+/** Rejects unless the node reports its alarms. */
 async function readAlarms(context: Context, endpoint: string, waitMs: number): Promise<readonly Alarm[]> {
   const response = await getFrom(context, endpoint, PATHS.alarms, waitMs);
-  if (stringIn(response.body, 'code') === 'no-such-route') return [];
   const { alarms } = (response.body ?? {}) as Partial<AlarmsResponse>;
   if (response.status !== 200 || alarms === undefined) throw new Error(describeAnswer(response));
   return alarms;

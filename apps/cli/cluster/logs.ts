@@ -10,7 +10,6 @@ import { print, warn, write, type Cell } from '../output.js';
 
 export const LOG_HEAD = ['last snapshot', 'snapshot size', 'log entries', 'log size', 'kept because'];
 
-/** A node before 0.10.0 reports neither the size of its log nor a reason. */
 export function logCells(status: Partial<StatusResponse> = {}): readonly Cell[] {
   const { snapshots, firstLogIndex: first, lastLogIndex: last, log } = status;
   if (snapshots === undefined || first === undefined || last === undefined) return LOG_HEAD.map(() => null);

@@ -9,7 +9,7 @@ import {
   type ReclaimStep,
 } from '../../../api/reclaim.js';
 import { EXIT, confirm, type Context, type YesFlag } from '../context.js';
-import { callAny } from '../http.js';
+import { getFromAny } from '../http.js';
 import { describeSize, print, printable, warn, write } from '../output.js';
 
 const POLL_MS = 250;
@@ -101,6 +101,5 @@ function describeStep(step: ReclaimStep, { bytes, unpurgedKeys, historyBytes }: 
 /** Asks a member for the state of its run. A request with a body starts a run. */
 async function call(context: Context, id: string, body?: object): Promise<ReclaimResponse> {
   const path = OPERATIONS.reclaim.path.replace('{id}', encodeURIComponent(id));
-  const unsupported = "this version doesn't support kv reclaim; upgrade the node to 0.8.0 or later";
-  return (await callAny(context, path, { body, unsupported })) as ReclaimResponse;
+  return (await getFromAny(context, path, body)) as ReclaimResponse;
 }

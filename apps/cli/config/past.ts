@@ -1,6 +1,6 @@
 /** What a prefix was at a revision: from the history of a node, or else from the kept changes. */
 
-import { CompactedError, InvalidArgumentError, type HistoryPage, type KeptChange } from 'quorumkv-client';
+import { CompactedError, type HistoryPage, type KeptChange } from 'quorumkv-client';
 import { INTERNALS, type Internals } from '../../../client/internals.js';
 import type { Value } from '../value.js';
 import { readPrefix, type Caller, type Keys, type Listing } from './listing.js';
@@ -179,12 +179,12 @@ async function readExtent({ client, signal }: Caller, prefix: string, problem: s
   // The SDK has no method for the extent, but its retries carry the request through a failover.
   const { namespace } = Reflect.get(client, INTERNALS) as Internals;
   const query = { prefix, extent: 'true', limit: '1', consistency };
-  const { keptBy, keysSince, changesSince } = await namespace
-    .request('keptChanges', { query }, (body) => body, { signal })
-    .catch((error: unknown) => {
-      if (!(error instanceof InvalidArgumentError && error.field === 'extent')) throw error;
-      throw refuse('reverting a prefix from kept changes requires nodes on 0.12.0 or later');
-    });
+  const { keptBy, keysSince, changesSince } = await namespace.request(
+    'keptChanges',
+    { query },
+    (body) => body,
+    { signal },
+  );
   if (keptBy === undefined) throw refuse(`no kv keep rule covers all of ${prefix}`);
   if (keysSince === undefined)
     throw refuse('a large delete is still in progress, or has filled the kv keep rule');

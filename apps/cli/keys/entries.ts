@@ -1,17 +1,13 @@
 /** `kv get`, `kv set`, `kv incr`, `kv expire`, `kv delete` and `kv watch`. */
 
 import { isUtf8 } from 'node:buffer';
-import { CompactedError, TooLargeError } from 'quorumkv-client';
+import { CompactedError } from 'quorumkv-client';
 import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
-import { TXN_OPS_MAX } from '../../../api/limits.js';
 import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, describeDuration, print, printLine, printable, warn, write } from '../output.js';
 import { wireValue, type Value } from '../value.js';
 import { describeKeptVersion } from './history-hints.js';
 import { list } from './list.js';
-
-/** Size of the values deleted in one step: the history keeps them for a while. */
-const STEP_BYTES = 16 << 20;
 
 export async function get(
   context: Context,
@@ -128,7 +124,7 @@ export async function remove(
     return EXIT.done;
   }
   if (prefix === true) {
-    const deleted = await removePrefix(context, key);
+    const deleted = await client.deletePrefix(key, { signal });
     await printLine(format, { success: true, prefix: key, deleted }, deleted, `deleted ${deleted} keys`);
     return EXIT.done;
   }
@@ -136,39 +132,6 @@ export async function remove(
   if (deleted || format === 'json')
     await printLine(format, { success: true, key, deleted }, 'deleted', `deleted ${printable(key)}`);
   return deleted ? EXIT.done : notFound(key);
-}
-
-/** Falls back to deleting in steps if there is too much for one write. */
-async function removePrefix({ client, signal }: Context, prefix: string): Promise<number> {
-  try {
-    return await client.deletePrefix(prefix, { signal });
-  } catch (error) {
-    if (!(error instanceof TooLargeError)) throw error;
-  }
-  warn('too many keys for one write: deleting them in batches, not atomically');
-  let deleted = 0;
-  let keys: string[] = [];
-  let bytes = 0;
-  const flush = async () => {
-    const step = client.atomic();
-    for (const key of keys) step.delete(key);
-    await step.commit({ signal });
-    deleted += keys.length;
-    keys = [];
-    bytes = 0;
-  };
-  try {
-    for await (const { key, value } of client.list({ prefix, signal })) {
-      keys.push(key);
-      bytes += value.length;
-      if (keys.length === TXN_OPS_MAX || bytes > STEP_BYTES) await flush();
-    }
-    if (keys.length > 0) await flush();
-  } catch (error) {
-    warn(`stopped after ${deleted} keys; run the command again for the rest`);
-    throw error;
-  }
-  return deleted;
 }
 
 export function notFound(key: string): number {

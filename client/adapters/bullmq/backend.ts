@@ -339,8 +339,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
   }
 
   changePriority(id: string, priority = 0, lifo = false): Promise<void> {
-    return this.#change(id, 'changePriority', async (draft, job) => {
-      await this.store.checkPriority(priority);
+    return this.#change(id, 'changePriority', (draft, job) => {
       changePriority(draft, job, toNumber(priority), lifo);
     });
   }

@@ -155,7 +155,6 @@ async function addChunk(
     addition.isSkipped = addition.parent?.isSkipped === true || (await hasEnded(draft, addition));
     if (addition.isSkipped) continue;
     let { job } = addition;
-    await store.checkPriority(job.opts.priority);
     while (!addition.hasOwnId && (await findJob(draft, job)) !== undefined)
       job = { ...job, id: await store.ids.take(job.queue) };
     const parent = await findParent(draft, job);

@@ -77,10 +77,9 @@ export class QueueCommands extends Getters {
     jobOptions: JobsOptions,
   ) {
     const template = { ...repeat, queue: this.queue, id, next, data, opts };
-    return this.store.run(async (draft) => {
-      await this.store.checkPriority(jobOptions.priority);
-      return upsertScheduler(draft, template, jobOptions, this.backendOptions.repeatPromotedJobs ?? false);
-    });
+    return this.store.run((draft) =>
+      upsertScheduler(draft, template, jobOptions, this.backendOptions.repeatPromotedJobs ?? false),
+    );
   }
 
   updateJobSchedulerNextMillis(

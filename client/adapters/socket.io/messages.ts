@@ -1,13 +1,8 @@
-/**
- * What servers send each other. Types below 100 are those of the cluster adapter of Socket.IO,
- * which servers with the SDK of 0.6.0 speak. Those servers ignore the other types.
- */
+/** What servers send each other. Types below 100 are those of Socket.IO's cluster adapter. */
 
 import type { BroadcastFlags, Room } from 'socket.io-adapter';
 
 export const TYPES = {
-  firstHeartbeat: 1,
-  heartbeat: 2,
   broadcast: 3,
   join: 4,
   leave: 5,
@@ -18,7 +13,6 @@ export const TYPES = {
   serverAck: 10,
   clientCount: 11,
   clientAck: 12,
-  closed: 13,
   /** The response of a server that does not have the namespace of a request. */
   noNamespace: 100,
   /** One part of a message that is too large for a value. */
@@ -49,8 +43,6 @@ export type Response =
   | Of<'clientCount', { readonly clientCount: number }>
   | Of<'noNamespace', object>;
 
-export type Heartbeat = Of<'firstHeartbeat' | 'heartbeat' | 'closed', undefined>;
-
 export type Part = Of<
   'part',
   { readonly id: string; readonly index: number; readonly count: number; readonly bytes: Uint8Array }
@@ -59,19 +51,19 @@ export type Part = Of<
 /** Which request a response answers. The ids of requests are unique only within their server. */
 interface Address {
   readonly requestId: string;
-  /** The id of that server. Servers with the SDK of 0.6.0 leave it out. */
-  readonly to?: string;
+  /** The id of that server. */
+  readonly to: string;
 }
 
-export type Body = Command | (Response & { readonly data: Address }) | Heartbeat;
+export type Body = Command | (Response & { readonly data: Address });
 
 export interface Envelope {
   /** The id of the sender. */
   readonly uid: string;
   /** The name of the namespace. */
   readonly nsp: string;
-  /** True if the sender shows its presence by a lease, and not by heartbeats. */
-  readonly hasLease?: true;
+  /** Only the SDK of 0.15.0 reads this field. Without it, that SDK expects heartbeats. */
+  readonly hasLease: true;
 }
 
 export type Message = Envelope & Body;

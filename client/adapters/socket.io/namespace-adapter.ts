@@ -52,7 +52,7 @@ export class NamespaceAdapter extends Adapter {
   }
 
   override async serverCount(): Promise<number> {
-    const others = this.#asked ?? this.#link.countOthers(this.#namespace.name);
+    const others = this.#asked ?? this.#link.countOthers();
     this.#asked = undefined;
     return 1 + (await others);
   }

@@ -16,16 +16,7 @@ import { TTL_MS_MIN } from '../../operations/renewer.js';
 import type { Mirror } from '../../operations/watches/mirror-types.js';
 import { linkedController } from '../../transport/signals.js';
 import { encodeMessage, MessageDecoder } from './codec.js';
-import { HeartbeatPeers } from './heartbeat-peers.js';
-import {
-  TYPES,
-  type Body,
-  type Command,
-  type Envelope,
-  type Heartbeat,
-  type Message,
-  type Response,
-} from './messages.js';
+import { TYPES, type Body, type Command, type Envelope, type Message, type Response } from './messages.js';
 import { Requests, type RequestHandlers } from './requests.js';
 
 /** Beside the channels, so that the rights on those are enough. */
@@ -54,7 +45,6 @@ export class ServerLink {
   readonly #leaseMs: number;
   readonly #namespaces = new Map<string, CommandHandler>();
   readonly #requests = new Requests();
-  readonly #heartbeatPeers: HeartbeatPeers;
   readonly #stop = new AbortController();
   readonly #publishing = new Set<Promise<unknown>>();
   readonly #running: Promise<void>;
@@ -68,11 +58,6 @@ export class ServerLink {
   constructor(settings: LinkSettings) {
     this.#settings = settings;
     this.#leaseMs = Math.max(TTL_MS_MIN, Math.ceil(2 * (settings.heartbeatMs ?? HEARTBEAT_MS)));
-    this.#heartbeatPeers = new HeartbeatPeers({
-      heartbeatMs: settings.heartbeatMs,
-      sendHeartbeat: (nsp) => this.#sendHeartbeat(nsp, TYPES.heartbeat),
-      onGone: (uid) => this.#requests.forget(uid),
-    });
     this.started = new Promise((resolve) => (this.#onStarted = resolve));
     // Whoever hears of this server may ask for its sockets next.
     this.#sendable = this.started;
@@ -85,13 +70,11 @@ export class ServerLink {
 
   addNamespace(nsp: string, handler: CommandHandler): void {
     this.#namespaces.set(nsp, handler);
-    if (this.#heartbeatPeers.list(nsp).length > 0) this.#sendHeartbeat(nsp, TYPES.heartbeat);
   }
 
   /** The link closes with its last namespace. */
   async removeNamespace(nsp: string, handler: CommandHandler): Promise<void> {
     if (this.#namespaces.get(nsp) === handler) {
-      if (this.#heartbeatPeers.list(nsp).length > 0) this.#sendHeartbeat(nsp, TYPES.closed);
       this.#namespaces.delete(nsp);
       if (this.#namespaces.size === 0) this.#closing = this.#close();
     }
@@ -106,14 +89,13 @@ export class ServerLink {
     await Promise.all([this.#requests.drain(), ...this.#publishing]);
     this.#stop.abort();
     await this.#running;
-    this.#heartbeatPeers.close();
     await Promise.all(this.#publishing);
   }
 
   /** Counts the other servers by the mirror, so it needs no cluster. */
-  async countOthers(nsp: string): Promise<number> {
+  async countOthers(): Promise<number> {
     await this.started;
-    return this.#listOthers(nsp, this.#present?.keys() ?? []).length;
+    return this.#listOthers(this.#present?.keys() ?? []).length;
   }
 
   /** Sends a command to all other servers. Those of one namespace keep their order. */
@@ -128,7 +110,7 @@ export class ServerLink {
   async request(nsp: string, command: Command, handlers: RequestHandlers): Promise<number> {
     const requestId = this.#requests.add(handlers);
     let count = Infinity;
-    const listed = this.#readOthers(nsp).then(
+    const listed = this.#readOthers().then(
       (uids) => {
         count = uids.length;
         this.#requests.expect(requestId, uids);
@@ -145,23 +127,19 @@ export class ServerLink {
   }
 
   /** Asks the cluster, since a new server may have sockets before the mirror shows it. */
-  async #readOthers(nsp: string): Promise<string[]> {
+  async #readOthers(): Promise<string[]> {
     await this.started;
     // A server that was alone goes on without the cluster.
-    if (this.#present?.isConnected === false && (await this.countOthers(nsp)) === 0) return [];
+    if (this.#present?.isConnected === false && (await this.countOthers()) === 0) return [];
     const keys: string[] = [];
     const options = { prefix: PRESENCE, keysOnly: true, consistency: 'linearizable' } as const;
     for await (const { key } of this.#settings.kv.list(options)) keys.push(key);
-    return this.#listOthers(nsp, keys);
+    return this.#listOthers(keys);
   }
 
-  #listOthers(nsp: string, keys: Iterable<string>): string[] {
+  #listOthers(keys: Iterable<string>): string[] {
     const uids = [...keys].map((key) => key.slice(PRESENCE.length));
-    return [...uids.filter((uid) => uid !== this.#uid), ...this.#heartbeatPeers.list(nsp)];
-  }
-
-  #sendHeartbeat(nsp: string, type: Heartbeat['type']): void {
-    if (this.#namespaces.has(nsp)) this.#publish(`all${nsp}`, nsp, { type, data: undefined });
+    return uids.filter((uid) => uid !== this.#uid);
   }
 
   /** Encodes the message at once, since its caller may change the arguments afterwards. */
@@ -194,7 +172,6 @@ export class ServerLink {
           if (type === 'delete') this.#requests.forget(key.slice(PRESENCE.length));
       });
       this.#present = present;
-      for (const nsp of this.#namespaces.keys()) this.#sendHeartbeat(nsp, TYPES.firstHeartbeat);
       // The others count this server only now that it hears their requests.
       staying = this.#repeat(signal, () => this.#stayPresent(present, signal));
       await Promise.all([this.#read(commands), this.#read(responses)]);
@@ -256,10 +233,8 @@ export class ServerLink {
   }
 
   #receive(message: Message): void {
-    if (message.hasLease !== true) this.#heartbeatPeers.hear(message);
-    if (message.data === undefined) return;
     if (isResponse(message)) {
-      const { requestId, to = this.#uid } = message.data;
+      const { requestId, to } = message.data;
       if (to === this.#uid) this.#requests.receive(requestId, message.uid, message);
     } else if (COMMAND_TYPES.has(message.type)) this.#execute(message);
   }
@@ -274,15 +249,15 @@ export class ServerLink {
     }
     const respond = (response: Response): void => {
       // A listener may emit before it acknowledges, and only the same channel keeps that order.
-      const channel = response.type === TYPES.serverAck && message.hasLease ? `all${nsp}` : `to/${uid}`;
+      const channel = response.type === TYPES.serverAck ? `all${nsp}` : `to/${uid}`;
       this.#publish(channel, nsp, { ...response, data: { requestId, to: uid, ...response.data } } as Body);
     };
     if (handler !== undefined) handler(message, respond);
-    else if (message.hasLease === true) respond({ type: TYPES.noNamespace, data: {} });
+    else respond({ type: TYPES.noNamespace, data: {} });
   }
 }
 
-/** A later release may add others. */
+/** Other types are ignored: a later release may add some, and 0.15.0 sends heartbeats. */
 const COMMAND_TYPES: ReadonlySet<number> = new Set<Command['type']>([
   TYPES.broadcast,
   TYPES.join,

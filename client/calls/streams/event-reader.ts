@@ -14,10 +14,7 @@ const EVENT_CHARS_MAX = 400 << 20;
 export class EventReader {
   /** Once it is set, the rest of the stream can't be read. */
   failure: Failure | undefined;
-  /**
-   * Whether the node had a leader at the last keep-alive. Undefined without keep-alives, as from
-   * nodes before 0.14.0.
-   */
+  /** Whether the node had a leader at the last keep-alive. Undefined without keep-alives. */
   hasLeader: boolean | undefined;
   #watchId = 0;
   #messages = new Map<number, EventSourceMessage[]>();

@@ -1,6 +1,6 @@
 /**
  * Detects that a stream's connection or node is dead when its keep-alives stop. A stream without
- * keep-alives, such as an older node's, can be quiet for long, so its node is probed instead.
+ * keep-alives can be quiet for long, so its node is probed instead.
  */
 
 import { KEEPALIVE_INTERVAL_MS } from '../../../api/watch-stream.js';

@@ -6,16 +6,16 @@ import type { CampaignOptions, LeadOptions } from '../../options.js';
 import { warn } from '../../platform.js';
 import { checkFunction, checkOptions } from '../../settings.js';
 import { linkedController, onAbort, sleep } from '../../transport/signals.js';
-import type { FencedLeadership } from '../../types.js';
+import type { Leadership } from '../../types.js';
 import { drawPauseMs, isTransient } from '../background-retries.js';
 import { findHold, registerHold } from '../checks.js';
 
-type Work = (leadership: FencedLeadership) => unknown;
+type Work = (leadership: Leadership) => unknown;
 
 export async function lead(
   namespace: Namespace<unknown>,
   key: string,
-  campaign: (options: CampaignOptions) => Promise<FencedLeadership>,
+  campaign: (options: CampaignOptions) => Promise<Leadership>,
   work: Work,
   options: LeadOptions,
 ): Promise<void> {
@@ -55,7 +55,7 @@ export async function lead(
  */
 async function runTerm(
   namespace: Namespace<unknown>,
-  leadership: FencedLeadership,
+  leadership: Leadership,
   work: Work,
   signal: LeadOptions['signal'],
   report: (error: unknown) => void,

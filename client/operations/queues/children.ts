@@ -47,6 +47,6 @@ export function findChildError({ name, end = 'completed', value }: StepInfo): KV
 
 export function createOlderJobError(): KVError {
   const message =
-    'job.call needs version 0.6.0 or later on every node, and only works in jobs whose steps started after that upgrade';
+    "job.call doesn't work in a job whose steps were started by a release before 0.6.0; enqueue the job again";
   return createError({ code: 'upgrade-pending', message, retryable: true });
 }

@@ -16,7 +16,7 @@ export class UnrecoverableError extends Error {
   }
 }
 
-/** The class of an earlier release, and that of BullMQ, have only the name. */
+/** BullMQ's `UnrecoverableError` has only the name. */
 export function isUnrecoverable(thrown: unknown): boolean {
   return thrown instanceof Error && (BRAND in thrown || thrown.name === 'UnrecoverableError');
 }

@@ -32,7 +32,6 @@ export function createWatchSource<V>(
   const raw = namespace.withCodec(codecs.bytes);
   let firstReadable: unknown;
   const onHeaders = (headers: ResponseHeaders | undefined): void => {
-    // Nodes before 0.9.0 send none.
     const readable = headers?.[HEADERS.readable.toLowerCase()];
     firstReadable ??= readable;
     if (readable !== undefined && readable !== firstReadable) onRightsChange?.();

@@ -44,7 +44,8 @@ export async function fakeNode(
       const one = { method, url, headers, body };
       requests.push(one);
       handle(one, response, requests.length);
-    } else if (opensSessions) response.writeHead(201).end(`{"clientId":"${(sessions += 1)}"}`);
+    } else if (opensSessions)
+      response.writeHead(201).end(`{"clientId":"${(sessions += 1)}","ttlMsMin":60000}`);
     else problem(response, 401, 'unauthenticated', 'not-applied');
   };
   const server = createServer((request, response) => void answer(request, response));

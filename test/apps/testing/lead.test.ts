@@ -1,12 +1,6 @@
 import { once } from 'node:events';
 import test from 'ava';
-import {
-  checkLock,
-  type Election,
-  type FencedLeadership,
-  type Leadership,
-  type LeadOptions,
-} from 'quorumkv-client';
+import { checkLock, type Election, type Leadership, type LeadOptions } from 'quorumkv-client';
 import { simulateCluster } from '../../../apps/testing/index.js';
 
 function setUp() {
@@ -14,7 +8,7 @@ function setUp() {
   const [kv, other] = [cluster.client(), cluster.client()];
   const errors: unknown[] = [];
   const stop = new AbortController();
-  const lead = (work: (leadership: FencedLeadership) => unknown, options: LeadOptions = {}) =>
+  const lead = (work: (leadership: Leadership) => unknown, options: LeadOptions = {}) =>
     kv
       .election('leader')
       .lead('me', work, { signal: stop.signal, onError: (error) => errors.push(error), ...options });

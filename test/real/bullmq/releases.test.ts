@@ -13,12 +13,12 @@ import { shared } from '../../support/shared-fixture.js';
 import { needs, program } from '../../support/needs.js';
 import { STEP_MS_MAX } from '../daemon.js';
 import { installPackages, temporaryFolder } from '../programs.js';
-import { buildRelease, RELEASES } from '../releases.js';
+import { buildRelease, PREVIOUS_RELEASE } from '../releases.js';
 import { compare, FIRST_SEED, openSystems } from './comparison.js';
 
 const test = needs(program('valkey-server'));
 
-const earlier = shared((scope) => buildRelease(scope, RELEASES['0.6.0']));
+const earlier = shared((scope) => buildRelease(scope, PREVIOUS_RELEASE));
 
 async function importAdapter(dist: string): Promise<typeof bullmqBackend> {
   const file = pathToFileURL(path.join(dist, 'bullmq.mjs')).href;
@@ -63,13 +63,16 @@ test.serial('BullMQ 5 is refused', async (t) => {
 });
 
 for (const upgraded of ['workers', 'producers'])
-  test.serial(`${upgraded} of this release share queues with the others of 0.6.0`, async (t) => {
-    t.timeout(STEP_MS_MAX);
-    const release = await earlier();
-    // Once on a node of each release.
-    const connect = await startServer(t, upgraded === 'producers' ? release.server : undefined);
-    const old = (await importAdapter(path.join(release.clone, 'client/dist')))(connect(release.KVClient));
-    const current = bullmqBackend(connect());
-    const [backend, workerBackend] = upgraded === 'workers' ? [old, current] : [current, old];
-    await compare(t, await openSystems(t, upgraded, { backend, workerBackend }), FIRST_SEED, false);
-  });
+  test.serial(
+    `${upgraded} of this release share queues with the others of the previous release`,
+    async (t) => {
+      t.timeout(STEP_MS_MAX);
+      const release = await earlier();
+      // Once on a node of each release.
+      const connect = await startServer(t, upgraded === 'producers' ? release.server : undefined);
+      const old = (await importAdapter(path.join(release.clone, 'client/dist')))(connect(release.KVClient));
+      const current = bullmqBackend(connect());
+      const [backend, workerBackend] = upgraded === 'workers' ? [old, current] : [current, old];
+      await compare(t, await openSystems(t, upgraded, { backend, workerBackend }), FIRST_SEED, false);
+    },
+  );

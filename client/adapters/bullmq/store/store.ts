@@ -1,13 +1,10 @@
 import { LIST_OFFSET_MAX, TIMER_MS_MAX } from '../../../../api/limits.js';
-import { JOB_PRIORITY_MAX, LOW_PRIORITIES_FORMAT } from '../../../../api/queues.js';
 import type { KVClient } from '../../../client.js';
 import type { Clock } from '../../../clock.js';
 import { codecs } from '../../../codec.js';
-import { invalidArgument } from '../../../errors.js';
 import { INTERNALS, type Internals } from '../../../internals.js';
 import type { CountOptions, ListOptions, ReadOptions } from '../../../options.js';
 import { toInteger } from '../arguments.js';
-import { errors, hasCode } from '../errors.js';
 import { NAMESPACE } from '../layout.js';
 import { QueueEngine } from './engine.js';
 import { IdAllocator } from './id-allocator.js';
@@ -28,7 +25,6 @@ export class Store {
   readonly #client: KVClient<unknown>;
   readonly #runner: ScriptRunner;
   readonly #readOptions: ReadOptions;
-  #hasLowPriorities = false;
 
   /** @param shared makes it the store of `shared.withoutTimeLimit()` */
   constructor(kv: KVClient<unknown>, shared?: Store) {
@@ -38,9 +34,7 @@ export class Store {
     this.#client = kv;
     this.#readOptions = { consistency: 'linearizable', ...limit };
     this.kv = kv.namespace(NAMESPACE, { codec: codecs.string, ...(outlastsOutages && { failFast: false }) });
-    if (!(INTERNALS in this.kv))
-      throw invalidArgument('kv', 'the client is older than this adapter; upgrade the client');
-    this.internals = this.kv[INTERNALS] as Internals;
+    this.internals = Reflect.get(this.kv, INTERNALS) as Internals;
     const { namespace } = this.internals;
 
     this.engine = new QueueEngine(namespace, limit);
@@ -59,17 +53,6 @@ export class Store {
 
   run<T>(script: Script<T>, hints: Hints = {}): Promise<T> {
     return this.#runner.run(script, hints);
-  }
-
-  /** The engine might refuse the priority only when the job's turn comes. */
-  async checkPriority(priority: unknown): Promise<void> {
-    if (toInteger(priority) <= JOB_PRIORITY_MAX || this.#hasLowPriorities) return;
-    this.#hasLowPriorities = (await this.engine.readStateFormat()) >= LOW_PRIORITIES_FORMAT;
-    if (!this.#hasLowPriorities)
-      throw errors.unsupported(
-        `a priority above ${JOB_PRIORITY_MAX} on this cluster`,
-        'upgrade all its nodes to 0.7',
-      );
   }
 
   /** See `ScriptRunner.forget`. */
@@ -141,13 +124,7 @@ export class Store {
     const offset = start < 0 ? Math.max(0, total + start) : start;
     const stop = Math.min(end < 0 ? total + end + 1 : end + 1, Number.MAX_SAFE_INTEGER);
     if (stop <= offset || offset > LIST_OFFSET_MAX) return [];
-    try {
-      return await this.list<T>({ prefix, revision, reverse, offset, limit: stop - offset });
-    } catch (error) {
-      // A node of 0.6 knows no offset.
-      if (offset === 0 || !hasCode(error, 'bad-request')) throw error;
-      return (await this.list<T>({ prefix, revision, reverse, limit: stop })).slice(offset);
-    }
+    return this.list<T>({ prefix, revision, reverse, offset, limit: stop - offset });
   }
 }
 

@@ -1,10 +1,7 @@
 import test from 'ava';
-import { KVClient } from 'quorumkv-client';
 import { findLatestRevision } from '../../../../apps/cli/config/past.js';
 import { commitPlan } from '../../../../apps/cli/config/plan.js';
 import { planReturn, planUndo } from '../../../../apps/cli/config/revert-prefix.js';
-import { valueCodec } from '../../../../apps/cli/value.js';
-import { problem, scripted } from '../../../client/scripted-server.js';
 import { bySize, longTest } from '../../../support/size.js';
 import { checkReverts } from './revert-model.js';
 import { startScene } from './scene.js';
@@ -68,13 +65,4 @@ longTest('kept changes prove nothing while a large delete of their prefix is und
   await client.deletePrefix('c/large/');
   await t.throwsAsync(findLatestRevision(caller, 'c/'), { message: /large delete is still in progress/ });
   t.is(await findLatestRevision(caller, 'c/small/'), revision);
-});
-
-test('a revert says that a node which knows no extent needs an upgrade', async (t) => {
-  const { address } = await scripted(t, problem('bad-request', { body: { field: 'extent' } }));
-  const client = new KVClient({ endpoints: address, codec: valueCodec });
-  t.teardown(() => client.close());
-  await t.throwsAsync(findLatestRevision({ client, signal: new AbortController().signal }, 'c/'), {
-    message: /requires nodes on 0\.12\.0 .* --revision/,
-  });
 });

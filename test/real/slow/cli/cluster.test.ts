@@ -238,16 +238,6 @@ test.serial('top sums each tenant over the nodes, the busiest first', async (t) 
   t.is(stdout.toString(), 'bob\t7\t200\t4\t0\t7\tn1, n2\nann\t5\t100\t2\t0\t5\tn1\n');
 });
 
-test.serial('a release without events is reported', async (t) => {
-  const node = await scripted(t, problem('no-such-route'));
-  const { code, stderr } = await kv(t, node.address, ['events']);
-  t.is(code, 1);
-  t.is(
-    stderr,
-    `kv: no node could serve the request: ${node.address}: not supported by this node's version\n`,
-  );
-});
-
 test.serial('a critical alarm makes the cluster unhealthy', async (t) => {
   const alarm = { node: 'n2', message: 'n2 has 10 MiB of free disk.', remedy: 'Free some space.' };
   for (const [level, code] of [

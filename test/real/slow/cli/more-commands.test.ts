@@ -58,23 +58,6 @@ test.serial('keys in a pipe can be passed to `kv get`', async (t) => {
   t.regex((await kv(t, address, ['list', '-0'])).stderr, /-0 needs --keys-only/);
 });
 
-test.serial('delete --prefix accepts more keys than a node deletes at once', async (t) => {
-  const store = await startProxiedNode(t);
-  store.pageSize = 1000;
-  // As a node of an older release does.
-  const { address } = await store.serve((response, seen, socket) => {
-    const isPrefix = seen.method === 'DELETE' && seen.path === '/kv';
-    (isPrefix ? problem('too-large') : store.step)(response, seen, socket);
-  });
-  await Promise.all(Array.from({ length: 2_300 }, (_, at) => store.put(`a/${at}`, 'x')));
-  await store.put('b', 'x');
-  const { code, stdout, stderr } = await kv(t, address, ['delete', '--prefix', 'a/']);
-  t.is(code, 0, stderr);
-  t.is(stdout.toString(), '2300\n');
-  t.is(stderr, 'kv: too many keys for one write: deleting them in batches, not atomically\n');
-  t.deepEqual([...(await store.entries()).keys()], ['b']);
-});
-
 test.serial('common first commands: help, version, and the words of other stores', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   t.regex((await kv(t, address, ['help', 'set'])).stdout.toString(), /^Usage: kv set/);

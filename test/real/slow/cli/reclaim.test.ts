@@ -7,7 +7,6 @@ import test from 'ava';
 import { measureData } from '../../../../server/node/maintenance/data-sizes.js';
 import { directory, kv } from '../../../apps/cli/kv.js';
 import { clientOf } from '../../../client/helpers.js';
-import { problem, scripted } from '../../../client/scripted-server.js';
 import { peersOf, testNodes } from '../../../server/startup/nodes.js';
 
 const MIB = 1024 * 1024;
@@ -78,11 +77,3 @@ for (const isEncrypted of [false, true])
     for (const [at, value] of values.entries())
       t.true((await client.get(`${at}`)) === (isDeleted(at) ? undefined : value), `value ${at}`);
   });
-
-test('a node of an earlier release gets nothing but a question', async (t) => {
-  const { address, seen } = await scripted(t, problem('no-such-route'));
-  const { code, stderr } = await kv(t, address, ['reclaim', 'n1', '--yes']);
-  t.is(code, 1);
-  t.regex(stderr, /doesn't support kv reclaim; upgrade the node to 0\.8\.0/);
-  t.true(seen.every(({ method }) => method === 'GET'));
-});

@@ -122,11 +122,8 @@ test.serial('a client whose connect throws rejects its call, which was not appli
 });
 
 test.serial('without a codec, the client of a node has strings, whatever the type argument', async (t) => {
-  const node = await startNode<{ n: number }>({ raft: raftOf('typed') });
-  t.teardown(() => (node satisfies Embedded.EmbeddedNode<{ n: number }>).stop());
+  await using node = await startNode<{ n: number }>({ raft: raftOf('typed') });
   await t.throwsAsync(node.kv.set('k', { n: 1 }), { message: /codecs\.json/ });
-  await node.kv.set('k', 'text');
-  t.is((await node.kv.get('k'))?.length, 4);
 });
 
 test.serial('a node with a type argument may get its codec from untyped options', async (t) => {

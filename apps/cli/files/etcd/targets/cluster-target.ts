@@ -44,8 +44,6 @@ export class ClusterTarget implements Target {
     } catch (error) {
       if (!(error instanceof KVError)) throw error;
       if (error.code === 'forbidden') return 'admin rights are required';
-      if (error.code === 'upgrade-pending' || error.code === 'no-such-route')
-        return 'the cluster must finish its upgrade first';
       if (error.code !== 'revision-compacted') throw error;
     }
     return undefined;

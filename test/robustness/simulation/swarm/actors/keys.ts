@@ -171,7 +171,7 @@ class Keys {
     const revision = versions().at(context.random.pick([-1, -1, -2]))?.revision ?? 1;
     const condition: SetOptions =
       kind === 'ifAbsent' && since % 2 === 1
-        ? ({ ifRevision: null } as object)
+        ? { ifRevision: null }
         : kind === 'none'
           ? {}
           : { [kind]: kind !== 'ifRevision' || String(revision) };
