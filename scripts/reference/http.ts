@@ -16,7 +16,6 @@ import {
   findCommonRows,
   link,
   linkAcrossPages,
-  listAnchors,
   page,
   sentence,
   table,
@@ -92,10 +91,7 @@ export function httpPages({ paths, components }: OpenApiDocument): ReadonlyMap<s
       `## Routes for ${topic}`,
       table(
         ['Route', 'Description'],
-        listRoutes(topic).map((route) => [
-          indexEntry(headingOf(route), routeSection(route)),
-          sentence(route.summary),
-        ]),
+        listRoutes(topic).map((route) => [link(headingOf(route)), sentence(route.summary)]),
       ),
     ]),
     '## Common parameters',
@@ -107,7 +103,7 @@ export function httpPages({ paths, components }: OpenApiDocument): ReadonlyMap<s
     describeErrorCodes(),
     '## Bodies of answers',
     ...TOPICS.map((topic) => {
-      const entries = listAnswers(topic).map((heading) => indexEntry(heading, answerSection(heading)));
+      const entries = listAnswers(topic).map((heading) => link(heading));
       return `For ${topic}: ${entries.join(', ')}.`;
     }),
     ...listAnswers(undefined).map(answerSection),
@@ -144,12 +140,6 @@ function findAnswerTopic(name: string): Topic | undefined {
     listRoutes(topic).some(({ answers }) => Object.values<string>(answers).includes(name)),
   );
   return topics.length === 1 ? topics[0] : undefined;
-}
-
-/** The entry has the anchors of its section, so `http.md#post-set` finds a route of any topic. */
-function indexEntry(heading: string, section: string): string {
-  const anchors = listAnchors(section).map((anchor) => `<a id="${anchor}"></a>`);
-  return anchors.join('') + link(heading);
 }
 
 function describeErrorCodes(): string {

@@ -61,7 +61,7 @@ export function link(heading: string, file = ''): string {
   return `[${heading}](${file}#${toAnchor(heading)})`;
 }
 
-export function listAnchors(text: string): readonly string[] {
+function listAnchors(text: string): readonly string[] {
   return [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => toAnchor(heading));
 }
 

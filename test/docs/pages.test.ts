@@ -30,7 +30,7 @@ const { scripts } = JSON.parse(readPage('package.json')) as { readonly scripts: 
 
 const withoutBlocks = (page: string): string => readPage(page).replace(/^ *```[^]*?^ *```/gm, '');
 
-/** As GitHub makes them; a repeated heading gets a number. A moved section leaves an `<a id>`. */
+/** As GitHub makes them; a repeated heading gets a number. */
 function readAnchors(page: string): readonly string[] {
   const slugs = [...withoutBlocks(page).matchAll(/^#+ (.*)$/gm)].map(([, title = '']) =>
     title
@@ -38,11 +38,10 @@ function readAnchors(page: string): readonly string[] {
       .replace(/[^\p{L}\p{N}_\- ]/gu, '')
       .replaceAll(' ', '-'),
   );
-  const headings = slugs.map((slug, at) => {
+  return slugs.map((slug, at) => {
     const earlier = slugs.slice(0, at).filter((other) => other === slug).length;
     return earlier === 0 ? slug : `${slug}-${earlier}`;
   });
-  return [...headings, ...(withoutBlocks(page).match(/(?<=<a id=")[^"]+/g) ?? [])];
 }
 
 /** The links of a page within the repository. */
@@ -167,7 +166,7 @@ test('the messages that the page for trouble quotes are in the source', (t) => {
     .join('\n')
     // A comment may still contain the old wording of a message.
     .replace(/^ *(?:\/\/|\/?\*).*$/gm, '');
-  const remedies = ['operations/troubleshooting', 'operations/alarms', 'reference/recovery']
+  const remedies = ['operations/troubleshooting', 'operations/alarms', 'reference/start']
     .map((page) => readPage(`docs/${page}.md`))
     .join('');
   const tables = remedies.match(/^\| message .*\n(?:\|.*\n)+/gm) ?? [];
@@ -186,9 +185,8 @@ test('the messages that the page for trouble quotes are in the source', (t) => {
   );
 });
 
-test('the heading that errors name exists, also on the page that released nodes name', (t) => {
-  for (const page of ['troubleshooting', 'maintenance'])
-    t.true(readAnchors(`docs/operations/${page}.md`).includes('an-entry-stops-every-node'), page);
+test('the heading that errors name exists', (t) => {
+  t.true(readAnchors('docs/operations/troubleshooting.md').includes('an-entry-stops-every-node'));
 });
 
 test('the guide to production takes at most 20 commands, counted on each machine', (t) => {
@@ -248,8 +246,7 @@ test('the commands and options that the manual names exist, also where no test r
     .filter(([title]) => !/^(kv|Common options)/.test(title))
     .map(([, text]) => text);
   const written = pages.filter(
-    (page) =>
-      !/CHANGELOG|upgrade-notes|results\//.test(page) && !readPage(page).startsWith('<!-- Generated '),
+    (page) => !/CHANGELOG|results\//.test(page) && !readPage(page).startsWith('<!-- Generated '),
   );
   const unknown = written.flatMap((page) => {
     const text = readPage(page).replaceAll('\\\n', ' ');

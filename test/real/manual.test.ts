@@ -77,9 +77,9 @@ test.serial('the guides for operators compact, restore, grow, repair and reset a
   const url = await reader.addresses.localize('http://localhost:8080');
   const read = async (route: string): Promise<string> => (await fetch(url + route)).text();
 
-  await follow('snapshots');
+  await follow('snapshots', { until: 'Reclaim disk space' });
   await waitFor('the log is compacted', async () => /"firstLogIndex":(?![01]\b)/.test(await read('/status')));
-  await follow('disk-space');
+  await follow('snapshots', { from: 'Reclaim disk space' });
   await follow('backups', { until: 'Back up automatically' });
   t.regex(await read('/get?key=colour'), /"blue"/);
   await follow('maintenance', { until: 'Move a node' });

@@ -66,11 +66,10 @@ test('an operation of a pipeline has only its own fields, and links to its route
   t.notRegex(section, /`value\??`/);
 });
 
-test('the index of the HTTP API has the anchor of a route, and leads to its page', (t) => {
+test('the index of the HTTP API leads to the page of each route and answer', (t) => {
   const index = read('docs/reference/http.md');
-  t.regex(index, /<a id="set-in-post-txn">.*\(http-keys\.md#post-txn\)/);
-  t.regex(index, /<a id="get-status">.*\(http-administration\.md#get-status\)/);
-  t.true(index.includes('<a id="pollanswer"></a>[`PollAnswer`](http-queues.md#pollanswer)'));
+  t.true(index.includes('[`GET /status`](http-administration.md#get-status)'));
+  t.true(index.includes('[`PollAnswer`](http-queues.md#pollanswer)'));
 });
 
 test('an option of many commands is described once, and each of them names it', (t) => {
