@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { type ExecutionContext } from 'ava';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { needs, program } from '../support/needs.js';
 
 const RULES = path.resolve('deploy/helm/quorumkv/prometheus-alerts.yaml');
@@ -24,11 +24,15 @@ function assertAlert(
   runPromtool(t, [{ interval: '10s', input_series: series, alert_rule_test: checks }]);
 }
 
-function runPromtool(t: ExecutionContext, tests: readonly object[]): void {
+/** @param labels an operator adds these to every alert, to route it */
+function runPromtool(t: ExecutionContext, tests: readonly object[], labels = {}): void {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-alerts-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = path.join(folder, 'test.yaml');
-  writeFileSync(file, stringify({ rule_files: [RULES], tests }));
+  const rules = parse(readFileSync(RULES, 'utf8')) as { groups: { rules: { labels?: object }[] }[] };
+  for (const rule of rules.groups.flatMap((group) => group.rules)) Object.assign(rule.labels ?? {}, labels);
+  writeFileSync(path.join(folder, 'rules.yaml'), stringify(rules));
+  writeFileSync(file, stringify({ rule_files: ['rules.yaml'], tests }));
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
   t.is(status, 0, `${stdout}${stderr}`);
 }
@@ -402,6 +406,17 @@ needs(program('promtool'))('no alert resolves or weakens when the cluster loses 
     t,
     Object.entries(CAUSES).map(([alert, cause]) => expectLasting({ ...cause, ...outage }, alert, LASTING)),
   );
+});
+
+needs(program('promtool'))('a label that is added to the rules keeps every alert firing', (t) => {
+  // The leader is lost while each cause is still reported, so the live and the held alert overlap.
+  const outage = metric('kv_raft_has_leader', 'b', '1x30 0x9 1x9');
+  const down = { ...metric('up', 'a', '1 0x39 1x9'), ...metric('kv_raft_has_leader', 'b', '1x50') };
+  const tests = [
+    expectLasting(down, 'NodeDown warning', [5, 40]),
+    ...Object.entries(CAUSES).map(([alert, cause]) => expectLasting({ ...cause, ...outage }, alert, LASTING)),
+  ];
+  runPromtool(t, tests, { team: 'storage' });
 });
 
 needs(program('promtool'))('no alert resolves when the node that it is about dies', (t) => {

@@ -5,7 +5,8 @@
 #
 # A problem's metrics often vanish when it gets worse, as when the node with the full disk dies. So
 # each rule ends with `or quorumkv:held_alerts`, which keeps it firing then. The order of the rules
-# matters, and the held alerts are those of the previous evaluation.
+# matters, and the held alerts are those of the previous evaluation. A held alert carries its rule's
+# labels, including any that you add, so it is matched `on` the labels that identify the problem.
 groups:
   - name: quorumkv
     rules:
@@ -66,7 +67,7 @@ groups:
           unless on (job) count by (job) (up{job=~".*quorumkv.*"} == 0)
           >= count by (job) (max by (job, node) (kv_alarm{type="node-unreachable"}))
           ) and on (job) kv_alarm{type="no-quorum-margin"}
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvNodeDown",severity="critical"}
+          or on (job, instance, node) quorumkv:held_alerts{alertname="QuorumkvNodeDown",severity="critical"}
           and on (job) (quorumkv:leader_missing or kv_alarm{type="no-quorum-margin"})
         for: 1m
         labels: { severity: critical }
@@ -80,7 +81,7 @@ groups:
           or max by (job, node) (kv_alarm{type="node-unreachable"})
           unless on (job) count by (job) (up{job=~".*quorumkv.*"} == 0)
           >= count by (job) (max by (job, node) (kv_alarm{type="node-unreachable"}))
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvNodeDown",severity="warning"}
+          or on (job, instance, node) quorumkv:held_alerts{alertname="QuorumkvNodeDown",severity="warning"}
           ) unless on (job, instance, node) ALERTS{alertname="QuorumkvNodeDown",severity="critical",alertstate="firing"}
         for: 1m
         labels: { severity: warning }
@@ -91,7 +92,7 @@ groups:
         expr: >-
           max by (job, peer) (kv_raft_follower_lag_entries) > 10000
           unless on (job, peer) label_replace(kv_alarm{type="node-unreachable"}, "peer", "$1", "node", "(.*)")
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvFollowerLags",severity="warning"}
+          or on (job, peer) quorumkv:held_alerts{alertname="QuorumkvFollowerLags",severity="warning"}
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -100,7 +101,7 @@ groups:
       - alert: QuorumkvLeaderChanges
         expr: >-
           increase(kv_raft_leader_changes_total[10m]) > 3
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvLeaderChanges",severity="warning"}
+          or on (job, instance) quorumkv:held_alerts{alertname="QuorumkvLeaderChanges",severity="warning"}
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has seen {{ $value }} leaders within ten minutes'
@@ -109,7 +110,7 @@ groups:
         # Large writes are refused before the last byte of limits.dataBytes is used.
         expr: >-
           kv_space_short == 1 or rate(kv_space_refused_writes_total{of="quota"}[5m]) > 1
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvSpaceShort",severity="critical"}
+          or on (job, instance, of) quorumkv:held_alerts{alertname="QuorumkvSpaceShort",severity="critical"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -118,7 +119,7 @@ groups:
       - alert: QuorumkvQuotaFull
         expr: >-
           max by (job) (kv_alarm{type="quota-full"}) == 1
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvQuotaFull",severity="warning"}
+          or on (job) quorumkv:held_alerts{alertname="QuorumkvQuotaFull",severity="warning"}
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -127,7 +128,7 @@ groups:
       - alert: QuorumkvSlowDisk
         expr: >-
           max by (job, node) (kv_alarm{type="disk-slow"})
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvSlowDisk",severity="critical"}
+          or on (job, node) quorumkv:held_alerts{alertname="QuorumkvSlowDisk",severity="critical"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -139,7 +140,7 @@ groups:
           rate(kv_log_sync_duration_seconds_bucket[5m])
           unless on (job) ALERTS{alertname="QuorumkvSlowDisk",severity="critical",alertstate="firing"}
           )) > 0.1
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvSlowDisk",severity="warning"}
+          or on (job, instance) quorumkv:held_alerts{alertname="QuorumkvSlowDisk",severity="warning"}
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -151,7 +152,7 @@ groups:
           max by (job) (
           kv_alarm{type="backup-failing",level="critical"} unless on (job, instance) kv_raft_has_leader == 0
           )
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvBackupLags",severity="critical"}
+          or on (job) quorumkv:held_alerts{alertname="QuorumkvBackupLags",severity="critical"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -165,7 +166,7 @@ groups:
           unless on (job, instance) kv_raft_has_leader == 0
           )
           unless on (job) kv_alarm{type="backup-conflict"}
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvBackupLags",severity="warning"}
+          or on (job) quorumkv:held_alerts{alertname="QuorumkvBackupLags",severity="warning"}
           ) unless on (job) ALERTS{alertname="QuorumkvBackupLags",severity="critical",alertstate="firing"}
         for: 1m
         labels: { severity: warning }
@@ -177,7 +178,7 @@ groups:
           max by (job) (kv_backup_age_seconds > 2 * kv_backup_interval_seconds)
           unless on (job) kv_alarm{type="backup-conflict"}
           unless on (job) ALERTS{alertname="QuorumkvBackupLags",alertstate="firing"}
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvBackupOld",severity="warning"}
+          or on (job) quorumkv:held_alerts{alertname="QuorumkvBackupOld",severity="warning"}
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -186,7 +187,7 @@ groups:
       - alert: QuorumkvCertificateExpires
         expr: >-
           max by (job, node) (kv_alarm{type="certificate-expires",level="critical"})
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvCertificateExpires",severity="critical"}
+          or on (job, node) quorumkv:held_alerts{alertname="QuorumkvCertificateExpires",severity="critical"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -196,7 +197,7 @@ groups:
         expr: >-
           (
           max by (job, node) (kv_alarm{type="certificate-expires"})
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvCertificateExpires",severity="warning"}
+          or on (job, node) quorumkv:held_alerts{alertname="QuorumkvCertificateExpires",severity="warning"}
           ) unless on (job, node) ALERTS{alertname="QuorumkvCertificateExpires",severity="critical",alertstate="firing"}
         for: 5m
         labels: { severity: warning }
@@ -211,7 +212,7 @@ groups:
           unless (kv_alarm{type="disk-low"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="disk"})
           unless (kv_alarm{type="quota-near"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="quota"})
           )
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvAlarm",severity="critical"}
+          or on (job, type, node) quorumkv:held_alerts{alertname="QuorumkvAlarm",severity="critical"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -230,7 +231,7 @@ groups:
           and on (job) (kv_raft_role{role="leader"} == 1 unless on (job, instance) kv_backup_lag_seconds)
           )
           )
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvAlarm",severity="warning"}
+          or on (job, type, node) quorumkv:held_alerts{alertname="QuorumkvAlarm",severity="warning"}
           ) unless on (job, type, node) ALERTS{alertname="QuorumkvAlarm",severity="critical",alertstate="firing"}
         for: 5m
         labels: { severity: warning }
@@ -241,7 +242,7 @@ groups:
         # 507 means a full disk or quota, which have their own rules.
         expr: >-
           sum by (job) (rate(kv_http_requests_total{status=~"5..",status!="507"}[5m])) > 1
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvErrors",severity="warning"}
+          or on (job) quorumkv:held_alerts{alertname="QuorumkvErrors",severity="warning"}
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -254,7 +255,7 @@ groups:
           and on (job, queue) kv_queue_workers == 0
           and on (job, queue) kv_queue_jobs{state="active"} == 0
           unless on (job, queue) kv_queue_paused == 1
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvQueueWithoutWorker",severity="warning"}
+          or on (job, queue) quorumkv:held_alerts{alertname="QuorumkvQueueWithoutWorker",severity="warning"}
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -265,7 +266,7 @@ groups:
           max by (job, queue) (kv_queue_oldest_job_age_seconds) > 900
           unless on (job, queue) ALERTS{alertname="QuorumkvQueueWithoutWorker",alertstate="firing"}
           unless on (job, queue) kv_queue_paused == 1
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvQueueSlow",severity="warning"}
+          or on (job, queue) quorumkv:held_alerts{alertname="QuorumkvQueueSlow",severity="warning"}
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -275,7 +276,7 @@ groups:
         expr: >-
           max by (job, queue) (rate(kv_queue_failed_attempts_total[5m]))
           > max by (job, queue) (rate(kv_queue_completed_jobs_total[5m]))
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvJobsFailing",severity="warning"}
+          or on (job, queue) quorumkv:held_alerts{alertname="QuorumkvJobsFailing",severity="warning"}
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -284,7 +285,7 @@ groups:
       - alert: QuorumkvDeadJobs
         expr: >-
           max by (job, queue) (kv_queue_jobs{state="dead"}) > 0
-          or ignoring (alertname, severity) quorumkv:held_alerts{alertname="QuorumkvDeadJobs",severity="warning"}
+          or on (job, queue) quorumkv:held_alerts{alertname="QuorumkvDeadJobs",severity="warning"}
         for: 5m
         labels: { severity: warning }
         annotations:
