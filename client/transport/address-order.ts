@@ -3,8 +3,8 @@
  * every node of a cluster. Node.js uses the first address that accepts a connection, and the
  * machine of a frozen node still accepts them.
  *
- * Only the order of the addresses changes, so certificates are still checked against the name. The
- * whole process shares that order, so that the clients in a process discover a failure only once.
+ * Only the lookup changes, so certificates are still checked against the name. The whole process
+ * shares these records, so that the clients in a process discover a failure only once.
  */
 
 import dns, { type LookupAddress } from 'node:dns';
@@ -14,8 +14,15 @@ import type { LookupFunction, Socket } from 'node:net';
 /** How many addresses are remembered; the oldest is dropped. */
 const ADDRESSES_MAX = 1024;
 
+/** How long a failed address is avoided. The pause doubles with each repeated failure. */
+const PAUSE_MS = 5_000;
+const PAUSE_MS_MAX = 60_000;
+
 interface AddressState {
-  /** The value of `failures` at its last failure; 0 if it has responded since. */
+  /** The pause after the last failure; 0 after a response. */
+  pauseMs: number;
+  pausedUntilMs: number;
+  /** The value of `failures` at the address's last failure. */
   failure: number;
   responses: number;
 }
@@ -27,7 +34,7 @@ let failures = 0;
 /** The value of `failures` when each agent's idle connections were last checked. */
 const checkedAgents = new WeakMap<Agent, number>();
 
-/** Resolves a name like Node.js, but puts failed addresses last. */
+/** Resolves a name like Node.js, but leaves out addresses that have just failed. */
 export const lookUpHealthyFirst = createLookup(0);
 
 /** For a second request while the first one, on the best address, is still unanswered. */
@@ -45,22 +52,32 @@ function createLookup(skipped: number): LookupFunction {
 
 /**
  * An IPv4 and an IPv6 address usually belong to the same machine, as with `localhost`, so addresses
- * only change places within their family.
+ * only replace others of their family. A failed address can't just come last: Node.js gives all but
+ * the last address 250 ms to connect, so a distant client would always end up there.
  */
 function sortAddresses(found: readonly LookupAddress[], skipped: number): LookupAddress[] {
-  const failureOf = ({ address }: LookupAddress): number => states.get(address)?.failure ?? 0;
   return [...new Set(found.map(({ family }) => family))].flatMap((family) => {
     const addresses = found.filter((one) => one.family === family);
     if (addresses.some(({ address }) => address !== addresses[0]?.address))
       for (const { address } of addresses) remember(address);
-    addresses.sort((a, b) => failureOf(a) - failureOf(b));
-    return [...addresses.slice(skipped), ...addresses.slice(0, skipped)];
+    addresses.sort((a, b) => readLastFailure(a.address) - readLastFailure(b.address));
+    const usable = addresses.filter(({ address }, at) => at <= skipped || !isPaused(address));
+    return [...usable.slice(skipped), ...usable.slice(0, skipped)];
   });
+}
+
+function isPaused(address = ''): boolean {
+  return (states.get(address)?.pausedUntilMs ?? 0) > performance.now();
+}
+
+/** Larger for a later failure; 0 if the address isn't paused. */
+function readLastFailure(address: string): number {
+  return isPaused(address) ? (states.get(address)?.failure ?? 0) : 0;
 }
 
 function remember(address: string): void {
   if (states.has(address)) return;
-  states.set(address, { failure: 0, responses: 0 });
+  states.set(address, { pauseMs: 0, pausedUntilMs: 0, failure: 0, responses: 0 });
   const [oldest] = states.keys();
   if (states.size > ADDRESSES_MAX && oldest !== undefined) states.delete(oldest);
 }
@@ -80,7 +97,7 @@ export function closeFailedConnections(agent: Agent): void {
   if (failures === 0 || checkedAgents.get(agent) === failures) return;
   checkedAgents.set(agent, failures);
   for (const socket of Object.values(agent.freeSockets).flat())
-    if ((states.get(socket?.remoteAddress ?? '')?.failure ?? 0) > 0) socket?.destroy();
+    if (isPaused(socket?.remoteAddress)) socket?.destroy();
 }
 
 /** Records how the address of one request has performed. */
@@ -101,7 +118,8 @@ export class AddressReport {
     const state = this.#state;
     if (state === undefined) return;
     state.responses += 1;
-    state.failure = 0;
+    state.pauseMs = 0;
+    state.pausedUntilMs = 0;
     if (status === 503) this.onFailure(false);
   }
 
@@ -111,6 +129,9 @@ export class AddressReport {
     if (state === undefined || (isCancelled && state.responses > this.#responsesBefore)) return;
     failures += 1;
     state.failure = failures;
+    const nowMs = performance.now();
+    if (state.pausedUntilMs <= nowMs) state.pauseMs = Math.min(2 * state.pauseMs || PAUSE_MS, PAUSE_MS_MAX);
+    state.pausedUntilMs = nowMs + state.pauseMs;
   }
 
   #use(address = ''): void {

@@ -3,7 +3,7 @@
 import dns, { type LookupAddress } from 'node:dns';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer, type LookupFunction, Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer, type TlsOptions } from 'node:tls';
 import type { ExecutionContext } from 'ava';
@@ -103,6 +103,38 @@ test('the renewal of a short lease tries another address while the first is sile
     healthy.seen.map(({ path }) => path),
     [frozen.seen[1]!.path],
   );
+});
+
+test('an address that answered 503 gets connections again after a few seconds', async (t) => {
+  const first = await scripted(t, problem('no-leader'), found('first'));
+  const endpoint = await startName(t, [first.address, (await scripted(t, found('second'))).address]);
+  const readAnew = () => clientWithStoppedClock(t, endpoint, OPTIONS).kv.get('k');
+  t.deepEqual([await readAnew(), await readAnew()], ['second', 'second']);
+  const now = performance.now.bind(performance);
+  performance.now = () => now() + 5000;
+  t.teardown(() => void (performance.now = now));
+  t.is(await readAnew(), 'first');
+});
+
+test('a distant client leaves the last address of a name if that is frozen', async (t) => {
+  const [healthy, frozen] = [await scripted(t, found()), await scripted(t, hung)];
+  const endpoint = await startName(t, [healthy.address, frozen.address]);
+  // With a round trip above 250 ms, Node.js gives up on every address but the last.
+  const connectSocket = Reflect.get(Socket.prototype, 'connect');
+  Socket.prototype.connect = function (this: Socket, ...args: unknown[]) {
+    const options = args.flat()[0] as { lookup?: LookupFunction };
+    const { lookup } = options;
+    if (lookup !== undefined)
+      options.lookup = (host, given, done) =>
+        lookup(host, given, (error, all) => done(error, (all as LookupAddress[]).slice(-1)));
+    return Reflect.apply(connectSocket, this, args) as Socket;
+  };
+  t.teardown(() => void (Socket.prototype.connect = connectSocket));
+  const { kv, advance } = clientWithStoppedClock(t, endpoint, OPTIONS);
+  const read = kv.get('k');
+  await frozen.arrived(1);
+  advance(3000);
+  t.is(await Promise.race([read, frozen.arrived(2)]), 'v');
 });
 
 test('a cancelled call does not count against an address that answers others', async (t) => {
