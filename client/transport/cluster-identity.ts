@@ -95,8 +95,8 @@ export class ClusterIdentity {
       // Whatever answers there next may be another process.
       if (!target.signal.aborted) node.confirmedUntilMs = 0;
       // Before any node has answered, a wrong endpoint is more likely, which should fail at once.
-      const isOutage = answer.kind === 'response' && isProxyPage(answer) && cluster.id !== undefined;
-      return isOutage ? reject(proxyFailure(target.origin, answer.status), 'unknown') : result;
+      const isProxyFailure = answer.kind === 'response' && isProxyPage(answer) && cluster.id !== undefined;
+      return isProxyFailure ? reject(proxyFailure(target.origin, answer.status), 'unknown') : result;
     }
     const facts = readFacts(answer.headers);
     node.isDoubtful = facts.id === undefined;

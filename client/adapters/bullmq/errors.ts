@@ -55,7 +55,7 @@ export const errors = {
 };
 
 /** Not by `instanceof`, since the error may come from another copy of the SDK. */
-export function isOutage(error: unknown): boolean {
+export function isConnectionError(error: unknown): boolean {
   const { retryable, outcome } = error as Partial<KVError>;
   return retryable === true || outcome === 'unknown';
 }
@@ -69,6 +69,6 @@ export const hasCode = (error: unknown, code: KVError['code']): boolean =>
  * not know this class, but it knows the code.
  */
 export function translateError(error: unknown): Error {
-  if (!isOutage(error)) return error as Error;
+  if (!isConnectionError(error)) return error as Error;
   return Object.assign(new ConnectionClosedError((error as Error).message, error), { code: 'ECONNREFUSED' });
 }

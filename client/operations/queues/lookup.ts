@@ -127,8 +127,8 @@ async function awaitCompletion(
         waiters.follow(id);
       } catch (error) {
         // The job outlasts an outage, and so does the wait for it.
-        const isOutage = error instanceof KVError && error.retryable && error.code !== 'upgrade-pending';
-        if (!isOutage && !(error instanceof KVError && error.code === 'aborted')) throw error;
+        const keepsWaiting = error instanceof KVError && error.retryable && error.code !== 'upgrade-pending';
+        if (!keepsWaiting && !(error instanceof KVError && error.code === 'aborted')) throw error;
         cancelPause = queue.namespace.clock.after(OUTAGE_PAUSE_MS, () => waiter.wake());
       }
       const refusal = await woken;

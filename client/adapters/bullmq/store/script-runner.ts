@@ -7,7 +7,7 @@
 import { TimeLimit } from '../../../calls/time-limit.js';
 import { createError } from '../../../errors.js';
 import type { Namespace } from '../../../namespace.js';
-import { hasCode, isOutage, translateError } from '../errors.js';
+import { hasCode, isConnectionError, translateError } from '../errors.js';
 import { Batch, type Found } from './batch.js';
 import { Draft, type Fallback } from './draft.js';
 import type { QueueEngine, Part } from './engine.js';
@@ -125,7 +125,7 @@ export class ScriptRunner {
         this.#kept.clear();
         this.#pinned = this.#engine.pinned();
       }
-      if (!isOutage(error)) {
+      if (!isConnectionError(error)) {
         if (isReplaced) return this.#runSome(tasks);
         if (tasks.length > 1) return this.#runHalves(tasks);
         const next = chooseFallback(error, fallback);
@@ -208,7 +208,7 @@ async function fill(batch: Batch, tasks: readonly Task[], fallback: Fallback): P
       batch.add(draft);
       replies.push(reply);
     } catch (error) {
-      if (isOutage(error) || hasCode(error, 'wrong-cluster')) throw error;
+      if (isConnectionError(error) || hasCode(error, 'wrong-cluster')) throw error;
       replies.push(() => reject(error as Error));
     }
   }

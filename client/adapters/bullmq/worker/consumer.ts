@@ -1,7 +1,7 @@
 import type { JobJson, MinimalJob } from 'bullmq';
 import { JOBS_MAX } from '../../../../api/queues.js';
 import { changeEach, trim } from '../bulk.js';
-import { hasCode, isOutage, translateError } from '../errors.js';
+import { hasCode, isConnectionError, translateError } from '../errors.js';
 import { promote } from '../jobs/changes.js';
 import { requireJob } from '../jobs/job.js';
 import { listParentKeys } from '../jobs/parents.js';
@@ -290,7 +290,7 @@ export class Consumer {
     try {
       return await work;
     } catch (error) {
-      if (!isOutage(error)) this.#onError(error);
+      if (!isConnectionError(error)) this.#onError(error);
       return undefined;
     }
   }

@@ -5,7 +5,7 @@
  */
 
 import { CLAIM_TTL_MS } from '../../../../api/queues.js';
-import { isOutage } from '../errors.js';
+import { isConnectionError } from '../errors.js';
 import type { Job } from '../jobs/job.js';
 import { keys } from '../layout.js';
 import type { Store } from '../store/store.js';
@@ -96,7 +96,7 @@ export class LockKeeper {
       this.#forget(lock);
       return result;
     } catch (error) {
-      if (!isOutage(error)) this.#forget(lock);
+      if (!isConnectionError(error)) this.#forget(lock);
       throw error;
     } finally {
       this.#ending.delete(lock);
