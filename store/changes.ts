@@ -18,6 +18,8 @@ export interface ChangeListener {
   applied(entries: readonly EntryChanges[]): void;
   /** Keys of this range may have changed, by a snapshot or by an entry with too many changes. */
   skipped(range: KeyRange): void;
+  /** Follows `applied` if the earlier values of a key were erased. */
+  erased?(key: string): void;
   stopped(): void;
 }
 
@@ -28,7 +30,7 @@ export type WatchedKeys =
   | { readonly range: KeyRange };
 
 export type WatchQuery = WatchedKeys & {
-  /** Events include the previous value if it is known, as it always is from state format 5 on. */
+  /** Events include the previous value, unless it was erased or predates state format 5. */
   readonly previous?: boolean;
   /** Deletions may be left out, so that the watch never waits for a large delete to be purged. */
   readonly needsOnlyPuts?: boolean;

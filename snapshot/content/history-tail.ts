@@ -11,6 +11,7 @@ import {
   readPurgedAt,
   revisionOfHistoryRow,
 } from '../../state-machine/kv/layout/change-rows.js';
+import { erasureRows } from '../../state-machine/kv/layout/erasure-rows.js';
 import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../state-machine/kv/layout/floor.js';
 import { listOwnedRows } from '../../state-machine/kv/history.js';
 import {
@@ -49,6 +50,8 @@ export async function readHistoryTail(reads: SideReads, applied: Index): Promise
   );
   for (let from = 0; from < owned.length; from += ROWS_PER_READ)
     tail.push(...(await reads.getAll(owned.slice(from, from + ROWS_PER_READ))));
+  const erasures = { ...erasureRows(lost, applied), limit: Infinity, bytesMax: Infinity };
+  for (const row of (await reads.scan(erasures)).entries) tail.push(row);
   const counts = [
     [HISTORY_TRIMMED_ROW, lost],
     [HISTORY_COUNT_ROW, rows.filter(([row]) => countChangesBefore(row) === 0).length],

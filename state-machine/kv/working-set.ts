@@ -138,6 +138,8 @@ export class WorkingSet {
   firstChangeIndex = 0;
   /** The changes that `takeKeyChanges` has returned so far, kept for watches. */
   readonly entryChanges: EntryChanges[] = [];
+  /** The keys whose earlier values this batch has erased. */
+  readonly erasedKeys: string[] = [];
   /** Where this batch has changed the number or size of the keys, for the node's stretches. */
   readonly usageChanges: UsageChange[] = [];
   readonly hooks: Hooks;

@@ -24,6 +24,7 @@ import type { StateRow } from '../../persistence/state-store.js';
 import type { WatchChange } from '../changes.js';
 import { decodeEntry } from '../reads/entries.js';
 import type { StateReads } from '../reads/state-reads.js';
+import type { Erasures } from './erasures.js';
 
 export interface ListedChange {
   readonly key: string;
@@ -72,6 +73,7 @@ export async function fetchValues(
   state: StateReads,
   listed: readonly ListedChange[],
   withPrevious: boolean,
+  erasures: Erasures,
 ): Promise<(WatchChange | undefined)[]> {
   const records = await fetchRecords(state, listed, withPrevious);
   const changes = listed.map(({ key, stored }) =>
@@ -89,6 +91,7 @@ export async function fetchValues(
     if (blobRow !== undefined && value === undefined) return undefined;
     const change = value === undefined ? rest : { ...rest, value };
     if (!withPrevious || previous === undefined || previous.length === 0) return change;
+    if (erasures.find(change.key, previous) !== undefined) return change;
     const replaced = decodeEntry(change.key, previous, blobs);
     return 'missingBlob' in replaced ? undefined : { ...change, replaced };
   });

@@ -13,6 +13,7 @@ import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import type { WatchChange } from '../changes.js';
 import { fetchValues, listChanges, type ListedChange } from './change-values.js';
+import { Erasures } from './erasures.js';
 import { readExtent } from './past-reads.js';
 import type { StateReads } from '../reads/state-reads.js';
 
@@ -55,21 +56,24 @@ export type HistoryPage =
 /** Rejects with `shutting-down` when the store is closed. */
 export async function readHistory(state: StateReads, query: HistoryQuery): Promise<HistoryPage> {
   const { after, n = 0, withPrevious = false } = query;
+  const erasures = await Erasures.read(state, after + 1);
   const first = n === 0 ? undefined : await findRow(state, after + 1, n);
   const gte = first?.[0] ?? historyRow(after + 1);
   const { entries, more, applied } = await state.scan({ gte, lt: HISTORY_ROWS.lt, ...SCAN });
   const totals = await countTotals(state, entries, more);
   const { changes, cut } = select(entries, query);
-  const values = await fetchValues(state, changes, withPrevious);
+  const values = await fetchValues(state, changes, withPrevious, erasures);
   // Read after everything else, to detect changes that were removed in the meantime.
   const extent = await readExtent(state);
   if (isCompacted(extent, query)) {
     const oldestEtcdRevision = Math.max(extent.compacted, extent.lost && lastEtcdRevisionOf(extent.lost) + 1);
     return { status: 'compacted', oldest: extent.lost + 1, oldestEtcdRevision };
   }
-  const events = changes.map(({ revision, n: number }, at) => {
+  const events = changes.flatMap(({ revision, n: number }, at) => {
     const change = values[at];
     if (change === undefined) throw new Error('the history refers to a missing value');
+    // A later change of the key supersedes an erased write.
+    if (erasures.find(change.key, change.record) !== undefined) return [];
     return { change, revision, n: number, of: totals.get(revision) ?? number };
   });
   const last = entries.at(-1);

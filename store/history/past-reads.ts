@@ -31,6 +31,7 @@ import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';
 import { decodeEntry } from '../reads/entries.js';
 import type { Store } from '../store.js';
+import { Erasures } from './erasures.js';
 import { undoChanges } from './format-4-reads.js';
 import { findDeletedKeys, findVersions, splitAfter } from './versions.js';
 import { futureRevisionError, type Moment, type ReadResult, type StoredEntry } from '../queries.js';
@@ -178,7 +179,7 @@ export async function readPast(
   if (revision > store.appliedIndex) throw futureRevisionError(revision, store.appliedIndex);
   const at = toEtcdRevision(moment);
   const hasVersions = at >= (await readExtent(reader.state)).versionsSince;
-  const entries = await (hasVersions ? getAt(reader.state, keys, at) : listEach(reader, keys, moment));
+  const entries = await (hasVersions ? getAt(reader.state, keys, moment) : listEach(reader, keys, moment));
   return { entries, revision, etcdRevision: etcdRevisionOf(store.newestChange) };
 }
 
@@ -209,8 +210,16 @@ async function findRecords(state: StateReads, rows: readonly Row[], at: number):
   return rows.map((row, index) => current[index] ?? versions.get(row));
 }
 
-async function getAt(state: StateReads, keys: readonly string[], at: number): Promise<ReadResult['entries']> {
-  const records = await findRecords(state, keys.map(keyRow), at);
+async function getAt(
+  state: StateReads,
+  keys: readonly string[],
+  moment: Moment,
+): Promise<ReadResult['entries']> {
+  const at = toEtcdRevision(moment);
+  const rows = keys.map(keyRow);
+  const erasures = await Erasures.read(state, moment.revision);
+  const records = await findRecords(state, rows, at);
+  erasures.check(rows.map((row, index) => [row, records[index]]));
   const blobs = await state.blobs(records);
   await checkKept(state, at);
   return keys.map((key, index) => {

@@ -13,6 +13,7 @@ import {
   isFormat5,
   revisionOfHistoryRow,
 } from '../../state-machine/kv/layout/change-rows.js';
+import { erasureRows } from '../../state-machine/kv/layout/erasure-rows.js';
 import {
   EXTENT_ROWS,
   PRUNED_BYTES_ROW,
@@ -129,8 +130,11 @@ class Pruner {
     this.dueAtMs = this.#findDueTime(extent);
     const last = dropped.at(-1);
     if (last === undefined) return undefined;
+    const trimmed = revisionOfHistoryRow(last[0]);
+    const erasures = await this.#scan({ ...erasureRows(0, trimmed), ...STEP });
+    deletes.push(...erasures.entries.map(([row]) => row));
     const puts = [
-      [HISTORY_TRIMMED_ROW, encodeCount(revisionOfHistoryRow(last[0]))],
+      [HISTORY_TRIMMED_ROW, encodeCount(trimmed)],
       [PRUNED_COUNT_ROW, encodeCount(revisions)],
       [PRUNED_BYTES_ROW, encodeCount(bytes)],
     ] as const;

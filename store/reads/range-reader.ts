@@ -15,6 +15,7 @@ import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import { ServiceError, shuttingDown } from '../../api/service-error.js';
 import { decodeEntries, retryOnMissingBlob, type MissingBlob } from './entries.js';
+import { Erasures } from '../history/erasures.js';
 import { splitAfter } from '../history/versions.js';
 import { scanAt, unlessCompacted, walkAt } from '../history/past-reads.js';
 import { futureRevisionError, type ListQuery, type ListResult, type Moment } from '../queries.js';
@@ -145,6 +146,9 @@ export class RangeReader {
     const { appliedIndex, newestChange } = this.#store;
     const ranges = rowRangesOf(query);
     const page = new Page(query);
+    const hasValues = !query.keysOnly || query.hasPreviews === true;
+    const erasures =
+      at !== undefined && hasValues ? await Erasures.read(this.#state, at.revision) : undefined;
     const revision = await this.#fill(page, ranges, attempt);
     // If a large entry was applied during the scan, the scan may have seen only some of its
     // deletions.
@@ -162,6 +166,7 @@ export class RangeReader {
     this.#checkWanted(query);
 
     const { rows, more, lastKey } = page;
+    erasures?.check(rows);
     const blobs = query.keysOnly ? undefined : await this.#state.blobs(rows.map(([, record]) => record));
     const isPast = query.at !== undefined && query.isCurrent !== true;
     const entries = decodeEntries(rows, blobs, isPast ? undefined : this.#store.now());

@@ -135,6 +135,14 @@ export class Dispatcher implements ChangeListener {
     this.#advance();
   }
 
+  /** Queued events and cached pages may hold the erased values, which the history hides. */
+  erased(key: string): void {
+    const { events, index, dispatched } = this.#context;
+    events.dropPages();
+    for (const { members } of index.overlapping({ start: key, end: `${key}\0` }))
+      for (const watcher of members) watcher.fallBehind(dispatched);
+  }
+
   /**
    * Advances to the applied index. Watches affected by a new pending delete fall behind, and read
    * its changes from the history once it is fully purged.

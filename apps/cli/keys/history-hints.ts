@@ -87,27 +87,6 @@ export async function warnOfUndoneCreation(context: Context, key: string): Promi
   warnOfEarlierValue(key, search);
 }
 
-/** Follows an erasure, which leaves the values in the ordinary history. */
-export async function hintAtCompaction(context: Context, key: string): Promise<void> {
-  // A key that has only been created has no earlier value, so the search passes over that write.
-  let latest: Version | undefined;
-  const { older } = await findVersion(context, key, (version) => {
-    latest ??= version;
-    return version.type !== 'put' || version.version !== 1 || version !== latest;
-  });
-  if (latest === undefined || older === 'none') return;
-  // A compaction keeps the changes of its own revision, with the values that they replaced.
-  const revision = Number(latest.revision) + 1;
-  warn(
-    'the earlier values may still be readable, for example by a watch, until you run "kv compact ' +
-      `${revision}"`,
-  );
-  warn(
-    "compacting also drops every other key's history before that revision, except kept changes " +
-      '(kv keep); reverts, reads and watches that need that history will fail',
-  );
-}
-
 /** Undefined unless the history of the key has its value of that revision. */
 export async function describeKeptVersion(
   context: Context,

@@ -6,6 +6,7 @@ import {
   isFormat5,
   revisionOfHistoryRow,
 } from '../../../state-machine/kv/layout/change-rows.js';
+import { erasureRows } from '../../../state-machine/kv/layout/erasure-rows.js';
 import {
   HISTORY_BYTES_ROW,
   HISTORY_COUNT_ROW,
@@ -84,6 +85,8 @@ export function withoutHistoryThrough(all: Rows, trimmed: number): Map<Row, Buff
     for (const dropped of [row, ...(isFormat5(record) ? listOwnedRows(row, record) : [])])
       rows.delete(dropped);
   }
+  const { gte, lt } = erasureRows(0, trimmed);
+  for (const row of all.keys()) if (row >= gte && row < lt) rows.delete(row);
   const used = listUsedBlobs(rows);
   for (const row of all.keys())
     if (LOCAL_ROWS.includes(row) || (isBlobRow(row) && !used.has(row))) rows.delete(row);

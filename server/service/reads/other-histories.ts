@@ -7,6 +7,7 @@
 import { ServiceError } from '../../../api/service-error.js';
 import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import type { Index } from '../../../raft/entry.js';
+import { ErasedError } from '../../../store/history/erasures.js';
 import type { HistorySpan, LeaderParts } from '../parts.js';
 
 /** How long a node waits for the other members before it refuses a revision. */
@@ -30,7 +31,8 @@ export class OtherHistories {
       return await read;
     } catch (error) {
       const isCompacted = error instanceof ServiceError && error.code === 'revision-compacted';
-      throw isCompacted && after !== undefined ? await this.#withOthers(after, error) : error;
+      const mayBeElsewhere = isCompacted && after !== undefined && !(error instanceof ErasedError);
+      throw mayBeElsewhere ? await this.#withOthers(after, error) : error;
     }
   }
 

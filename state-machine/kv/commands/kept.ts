@@ -8,6 +8,8 @@ import { keyOfRow, keyRow } from '../key-order.js';
 import type { RemovalResult } from '../keys/expiry.js';
 import { recordOf } from '../keys/keys.js';
 import { fetchRows } from '../keys/reads.js';
+import { encodeErasure, erasureRow } from '../layout/erasure-rows.js';
+import { etcdRevisionOf } from '../layout/etcd-revision.js';
 import {
   KEPT_CHANGE,
   KEPT_REFS,
@@ -17,6 +19,7 @@ import {
   keptRefsRow,
   keptValueRow,
 } from '../layout/kept-rows.js';
+import { identifyRecord } from '../layout/records.js';
 import type { RowReads } from '../row-reads.js';
 import { encodeCount } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
@@ -79,8 +82,20 @@ export function* trimKept(workingSet: WorkingSet, changesMax: number): RowReads<
   return { status: 'expired', count };
 }
 
+/** Hides all versions of a key but the current one in this node's history. */
+function appendErasure(workingSet: WorkingSet, key: string): void {
+  const now = etcdRevisionOf(workingSet);
+  const current = workingSet.get(keyRow(key));
+  const { etcdRevision, changeIndex } =
+    current === undefined ? { etcdRevision: now, changeIndex: 0 } : identifyRecord(current);
+  const origin = currentOrigin(workingSet);
+  workingSet.append(erasureRow(now), encodeErasure({ key, etcdRevision, changeIndex, origin }));
+  workingSet.erasedKeys.push(key);
+}
+
 /** Deletes a key's kept values, and records in each affected change who erased the value. */
 export function* eraseKept(workingSet: WorkingSet, key: string): RowReads<RemovalResult> {
+  appendErasure(workingSet, key);
   const rule = findKeepRule(workingSet.keepRules, keyRow(key));
   if (rule === undefined) return { status: 'expired', count: 0 };
   // If the key had expired or was waiting to be purged, this entry has just removed it. Store that

@@ -44,10 +44,7 @@ test('scripts get four columns under a rule too, and never an erased value', asy
   const changes = rows.filter((row) => row.length > 1).map((row) => row.slice(2).join());
   t.deepEqual(changes.slice(0, 5), ['put,2', 'delete,', 'put,3', 'put,2', 'put,secret']);
   t.deepEqual(changes.slice(5), ['put,2', 'delete,', 'erased,', 'erased,', 'erased,']);
-  t.regex(
-    stderr,
-    /^kv: .*backups.*Rotate it\.\n.*kv compact.*\n.*\nkv: line 5: --to must be a revision.*\n$/,
-  );
+  t.regex(stderr, /^kv: .*backups.*Rotate it\.\nkv: line 5: --to must be a revision.*\n$/);
 });
 
 test('history says when versions are gone, and where to turn', async (t) => {
@@ -132,34 +129,27 @@ test('a revert says when it has not brought an earlier value back, and names the
   t.is(await client.get('a b'), 'bad');
 });
 
-test('erasing names the compaction that takes a secret from watches, and warns if it erases nothing', async (t) => {
+test('no command prints an erased value, with or without a rule, and a misspelt key is an error', async (t) => {
   const { run, client } = await startPrompt(t);
   await client.keepHistory('c/', { changesMax: 2 });
-  await client.atomic().set('c/a', 'secret').set('c/only', 'secret').set('plain', 'secret').commit();
-  const { revision } = await commit(client.atomic().set('c/a', 'new').delete('plain'));
-  const { code, stdout, stderr } = await run(
-    ...['c/a', 'plain', 'c/only'].map((key) => `history ${key} --erase`),
-  );
-  t.deepEqual([code, stdout], [0, '1\n0\n0\n']);
-  const next = String(Number(revision) + 1);
-  const [notice, ...compaction] = ['.*Rotate it.', `.*readable.*"kv compact ${next}"`, '.*every other key.*'];
-  assertLines(t, stderr, [
-    ...[notice, ...compaction],
-    ...['nothing was erased.*', notice, ...compaction],
-    ...['nothing was erased.*', notice],
-  ]);
+  const leak = client.atomic().set('c/a', 'secret').set('plain', 'secret').set('other', 'old');
+  const { revision } = await commit(leak);
+  await commit(client.atomic().set('c/a', 'new').delete('plain').set('other', 'new'));
+  const erased = await run('history c/a --erase', 'history plain --erase');
+  t.deepEqual([erased.code, erased.stdout], [0, 'erased\nerased\n']);
+  assertLines(t, erased.stderr, ['.*Rotate it.', '.*Rotate it.']);
 
-  const readPrevious = async (): Promise<string | undefined> => {
-    for await (const event of client.watch({ key: 'c/a' }, { fromRevision: revision, previous: true }))
-      return event.previous?.value;
-    return undefined;
-  };
-  await client.compact(revision);
-  t.is(await readPrevious(), 'secret');
-  await client.compact(next);
-  await t.throwsAsync(readPrevious, { name: 'CompactedError' });
   for (const value of ['1', '2', '3']) await client.set('c/a', value);
-  for await (const version of client.history('c/a')) t.notRegex(JSON.stringify(version), /secret/);
+  for (const key of ['c/a', 'plain']) {
+    const { stdout, stderr } = await run(`get ${key} --rev ${revision}`, `history ${key}`);
+    t.notRegex(stdout, /secret/);
+    t.regex(stderr, /was erased/);
+    await t.throwsAsync(client.getMany([key, 'other'], { revision }), { name: 'CompactedError' });
+  }
+  t.is((await run(`get other --rev ${revision}`)).stdout, 'old\n');
+  const misspelt = await run('history plian --erase');
+  t.not(misspelt.code, 0);
+  t.regex(misspelt.stderr, /plian has no versions to erase/);
 });
 
 test('a deleted folder and a kept version lead to their commands, and a pipe gets whole values', async (t) => {

@@ -44,6 +44,7 @@ export const listRoute = route('list', {
       count: countOnly === true,
       reverse,
       keysOnly: keysOnly || previewBytes !== undefined,
+      hasPreviews: previewBytes !== undefined,
       at: at === undefined ? undefined : { revision: at },
       bytesMax: PAGE_BYTES_MAX,
       signal: disconnectSignal(ctx),
