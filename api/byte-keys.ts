@@ -8,9 +8,9 @@
  */
 
 import { isUtf8 } from 'node:buffer';
+import { ESCAPED_BYTE } from './escaped-byte.js';
 
 const BASE = 0x10fe00;
-const ESCAPED_BYTE = /[\u{10fe80}-\u{10feff}]/u;
 
 export function keyFromBytes(bytes: Buffer): string {
   if (!isUtf8(bytes)) return escapeBytes(bytes);

@@ -1,5 +1,6 @@
-/** Chooses a unit that keeps at least two digits, so that a small limit does not become "0 MiB". */
+import prettyBytes from 'pretty-bytes';
+
+/** A size for people, rounded to three digits: `950 B`, `1.5 KiB`, `228 MiB`. */
 export function formatSize(bytes: number): string {
-  if (bytes < 10 * 1024) return `${bytes} B`;
-  return bytes < 10 * 1024 ** 2 ? `${Math.round(bytes / 1024)} KiB` : `${Math.round(bytes / 1024 ** 2)} MiB`;
+  return Number.isFinite(bytes) ? prettyBytes(Math.round(bytes), { binary: true }) : `${bytes} B`;
 }

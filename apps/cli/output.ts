@@ -2,6 +2,8 @@
 
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
+import { formatDuration } from '../../api/format-duration.js';
+import { formatSize } from '../../api/format-size.js';
 import { formatRecords, formatTable } from './table.js';
 import type { Value } from './value.js';
 
@@ -69,32 +71,6 @@ export function remedyOf(error: unknown): string | undefined {
   return remedyOf(cause);
 }
 
-const DURATION_UNITS = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['min', 60_000],
-  ['s', 1000],
-  ['ms', 1],
-] as const;
-
-/** In its two largest units, rounded down: `2d 22h`, `1min 30s`, `5s`. */
-export function describeDuration(ms: number): string {
-  const [first, second] = DURATION_UNITS.filter(([, unitMs]) => ms >= unitMs);
-  if (first === undefined || second === undefined) return `${Math.floor(ms)}ms`;
-  const rest = Math.floor((ms % first[1]) / second[1]);
-  return `${Math.floor(ms / first[1])}${first[0]}${rest === 0 ? '' : ` ${rest}${second[0]}`}`;
-}
-
-/** What would be rounded to `1024 KiB` is `1 MiB`. */
-const ROUNDING = 1024 / 1023.5;
-
-/** Rounded, in a unit that keeps it short: `950 B`, `1.5 KiB`, `228 MiB`. */
-export function describeSize(bytes: number): string {
-  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes * ROUNDING)) / 10));
-  const amount = bytes / 1024 ** power;
-  return `${Number(amount.toFixed(power > 0 && amount < 10 ? 1 : 0))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power] ?? ''}`;
-}
-
 type Amount = number | null | undefined;
 
 /** Programs get a duration in milliseconds and a size in bytes, and people get them with units. */
@@ -102,7 +78,7 @@ export type Cell = string | boolean | Amount | { readonly ms: Amount } | { reado
 
 function textOf(cell: Cell, format: Format): string {
   if (typeof cell === 'object' && cell !== null) {
-    const [amount, describe] = 'ms' in cell ? [cell.ms, describeDuration] : [cell.bytes, describeSize];
+    const [amount, describe] = 'ms' in cell ? [cell.ms, formatDuration] : [cell.bytes, formatSize];
     return format === 'table' && typeof amount === 'number' ? describe(amount) : textOf(amount, format);
   }
   if (typeof cell === 'boolean') return cell ? 'yes' : 'no';

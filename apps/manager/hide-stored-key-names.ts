@@ -1,12 +1,12 @@
 /** Masks the deleted prefixes that a manager of 0.14.0 has written to its database and files. */
 
-import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { rename, rm, stat } from 'node:fs/promises';
+import { createReadStream, existsSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
-import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
 import { DELETE_EVENT, hideKeyNames } from '../../api/hide-key-names.js';
 import type { ClusterEvent } from '../../api/observability.js';
+import { replaceFile } from '../../persistence/files.js';
 import type { EventDatabase } from './event-database.js';
 
 /** Requests are served between two steps. */
@@ -84,15 +84,7 @@ function rewriteRows(database: EventDatabase, rows: readonly Row[]): void {
 
 async function rewriteFile(file: string): Promise<void> {
   const { mode } = await stat(file);
-  const partial = `${file}.partial`;
-  try {
-    // Without the flush, a power cut after the rename could leave the day's file empty.
-    await pipeline(readHiddenLines(file), createWriteStream(partial, { mode, flush: true }));
-    await rename(partial, file);
-  } finally {
-    // A copy that ran out of space would leave no room for new events.
-    await rm(partial, { force: true });
-  }
+  await replaceFile(file, readHiddenLines(file), { mode });
 }
 
 async function* readHiddenLines(file: string): AsyncGenerator<string, void> {

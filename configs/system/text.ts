@@ -1,26 +1,12 @@
 /** Reads text files in the encodings that editors use. */
 
 import { readFileSync, statSync } from 'node:fs';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { bad, ConfigError, good, messageOf, type ParseResult } from '../problem.js';
 
-/**
- * Byte order marks (Unicode 15.0, §23.8). UTF-32 first, since its BOM starts like that of UTF-16.
- */
-const BOMS: readonly (readonly [bom: readonly number[], encoding: string])[] = [
-  [[0xff, 0xfe, 0x00, 0x00], 'UTF-32'],
-  [[0x00, 0x00, 0xfe, 0xff], 'UTF-32'],
-  [[0xef, 0xbb, 0xbf], 'utf-8'],
-  [[0xff, 0xfe], 'utf-16le'],
-  [[0xfe, 0xff], 'utf-16be'],
-];
-
-/** Without a BOM, UTF-16 is detected by the zero bytes of ASCII characters, absent in UTF-8. */
-function encodingOf(bytes: Uint8Array): string {
-  const match = BOMS.find(([bom]) => bom.every((byte, index) => bytes[index] === byte));
-  if (match !== undefined) return match[1];
-  if (bytes.length < 2 || bytes.length % 2 !== 0) return 'utf-8';
-  if (bytes[0] !== 0 && bytes[1] === 0) return 'utf-16le';
-  return bytes[0] === 0 && bytes[1] !== 0 ? 'utf-16be' : 'utf-8';
+/** Decodes the bytes that begin with `head`: as its byte order mark says, or else as UTF-8. */
+export function createDecoder(head: Uint8Array, encoding?: string) {
+  return new TextDecoder(encoding ?? getBOMEncoding(head) ?? 'utf-8', { fatal: true });
 }
 
 const SAVE_AS_UTF8 = 'save it as UTF-8';
@@ -31,17 +17,16 @@ function firstBadLine(bytes: Uint8Array): number {
   return lines.findIndex((line) => line.includes('\ufffd')) + 1;
 }
 
-/**
- * Decodes UTF-8 and UTF-16, with or without a byte order mark. Other encodings can't be
- * distinguished, and are refused.
- */
+/** Decodes UTF-8, and UTF-16 with a byte order mark. Other encodings are refused. */
 export function decodeText(bytes: Uint8Array): ParseResult<string> {
-  const encoding = encodingOf(bytes);
-  if (encoding === 'UTF-32') return bad(`it is UTF-32 text; ${SAVE_AS_UTF8}`);
+  const decoder = createDecoder(bytes);
+  const { encoding } = decoder;
   try {
-    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    const text = decoder.decode(bytes);
     return text.includes('\0')
-      ? bad('it contains NUL bytes, so it is not text; use a text file')
+      ? bad(
+          `it contains NUL characters, so it is binary, UTF-32, or UTF-16 without a byte order mark; ${SAVE_AS_UTF8}`,
+        )
       : good(text);
   } catch {
     if (encoding !== 'utf-8') return bad(`it is invalid ${encoding.toUpperCase()} text; ${SAVE_AS_UTF8}`);

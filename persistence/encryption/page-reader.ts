@@ -1,5 +1,6 @@
 /** Reads and decrypts pages, and caches them. */
 
+import { LRUCache } from 'lru-cache';
 import type { EngineDatabase } from '../engine/engine.js';
 import type { Aead } from './aead.js';
 import type { Page } from './page-table.js';
@@ -21,15 +22,16 @@ export function numberOf(key: Buffer): number {
 export class PageReader {
   readonly #inner: Pick<EngineDatabase, 'getMany'>;
   readonly #aead: Aead;
-  readonly #cacheBytes: number;
-  /** In LRU order: the most recently used page comes last. */
-  readonly #cached = new Map<Page, Buffer>();
-  #bytes = 0;
+  readonly #cached: LRUCache<Page, Buffer>;
 
   constructor(inner: Pick<EngineDatabase, 'getMany'>, aead: Aead, cacheBytes: number) {
     this.#inner = inner;
     this.#aead = aead;
-    this.#cacheBytes = cacheBytes;
+    // The library accepts only positive integers as sizes.
+    this.#cached = new LRUCache({
+      maxSize: Math.max(1, Math.floor(cacheBytes)),
+      sizeCalculation: (_plain, page) => Math.max(1, page.bytes),
+    });
   }
 
   /**
@@ -43,32 +45,19 @@ export class PageReader {
     for (const page of new Set(pages)) {
       const cached = this.#cached.get(page);
       if (cached === undefined) missing.push(page);
-      else {
-        this.#cache(page, cached);
-        plain.set(page, cached);
-      }
+      else plain.set(page, cached);
     }
     if (missing.length === 0) return plain;
     const sealed = await this.#inner.getMany(missing.map(({ number }) => pageKey(number)));
     for (const [at, page] of missing.entries()) {
       const opened = openPage(this.#aead, page.number, sealed[at]);
       plain.set(page, opened);
-      if (!skipCache) this.#cache(page, opened);
+      if (!skipCache) this.#cached.set(page, opened);
     }
     return plain;
   }
 
   forget(page: Page): void {
-    if (this.#cached.delete(page)) this.#bytes -= page.bytes;
-  }
-
-  #cache(page: Page, plain: Buffer): void {
-    this.forget(page);
-    this.#cached.set(page, plain);
-    this.#bytes += page.bytes;
-    for (const oldest of this.#cached.keys()) {
-      if (this.#bytes <= this.#cacheBytes) break;
-      this.forget(oldest);
-    }
+    this.#cached.delete(page);
   }
 }

@@ -4,6 +4,7 @@
  * revision.
  */
 
+import { LRUCache } from 'lru-cache';
 import {
   STRETCH_KEYS,
   StretchCutter,
@@ -56,14 +57,16 @@ interface DatedStretch extends Stretch {
  * Caches the stretches of paged listings as of their first page's revision, so that later pages
  * needn't undo all changes since then again.
  */
-export type Listings = Map<string, readonly Stretch[]>;
+export type Listings = LRUCache<string, readonly Stretch[]>;
+
+export const createListings = (): Listings => new LRUCache({ max: LISTINGS_MAX });
 
 export class RangeCounter {
   readonly #state: StateReads;
   readonly #store: ReadInternals;
   readonly #listings: Listings;
 
-  constructor(state: StateReads, store: ReadInternals, listings: Listings = new Map()) {
+  constructor(state: StateReads, store: ReadInternals, listings: Listings) {
     this.#listings = listings;
     this.#state = state;
     this.#store = store;
@@ -89,10 +92,8 @@ export class RangeCounter {
   }
 
   #keep(id: string, stretches: readonly Stretch[]): void {
-    this.#listings.delete(id);
     if (stretches.length > 2) this.#listings.set(id, stretches);
-    const [oldest] = this.#listings.keys();
-    if (this.#listings.size > LISTINGS_MAX && oldest !== undefined) this.#listings.delete(oldest);
+    else this.#listings.delete(id);
   }
 
   /**

@@ -65,7 +65,7 @@ export class RangeReader {
   readonly #store: ReadInternals;
   readonly #counter: RangeCounter;
 
-  constructor(state: StateReads, store: ReadInternals, listings?: Listings) {
+  constructor(state: StateReads, store: ReadInternals, listings: Listings) {
     this.#state = state;
     this.#store = store;
     this.#counter = new RangeCounter(state, store, listings);

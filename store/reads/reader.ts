@@ -3,7 +3,7 @@
 import { decodeHeader } from '../../state-machine/kv/layout/records.js';
 import { keyRow } from '../../state-machine/kv/key-order.js';
 import type { StateStore } from '../../persistence/state-store.js';
-import type { Listings } from '../counts/range-counter.js';
+import { createListings, type Listings } from '../counts/range-counter.js';
 import type { StoreHost } from '../host.js';
 import { decodeEntry, retryOnMissingBlob, type MissingBlob } from './entries.js';
 import type { ListResult, ReadResult, RowMeter, StoredEntry } from '../queries.js';
@@ -39,7 +39,7 @@ export class Reader {
     state: StateStore | StateReads,
     clock: StoreHost['clock'],
     store: ReadInternals,
-    listings: Listings = new Map(),
+    listings = createListings(),
   ) {
     this.state = state instanceof StateReads ? state : new StateReads(state, store);
     this.#clock = clock;

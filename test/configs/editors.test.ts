@@ -9,8 +9,6 @@ test('every encoding and line break of common editors', (t) => {
     `\ufeff${TEXT}`,
     Buffer.from(`\ufeff${TEXT}`, 'utf16le'),
     Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16(),
-    Buffer.from(TEXT, 'utf16le'),
-    Buffer.from(TEXT, 'utf16le').swap16(),
     TEXT.replaceAll('\n', '\r\n'),
     TEXT.replaceAll('\n', '\r'),
     TEXT.replace(': "', ':\u00a0"').replace('  nodeID', '\u00a0 nodeID'),
@@ -21,6 +19,11 @@ test('every encoding and line break of common editors', (t) => {
       t.deepEqual([config.httpAddr, config.raft.nodeID, config.raft.maxSnapshots], ['127.0.0.1:1', 'n1', 7]);
     }
   }
+});
+
+test('UTF-16 without a byte order mark is refused, with the remedy', (t) => {
+  for (const form of [Buffer.from(TEXT, 'utf16le'), Buffer.from(TEXT, 'utf16le').swap16()])
+    t.throws(() => loadConfig(fileWith(t, form), {}), { message: /byte order mark; save it as UTF-8/ });
 });
 
 test('JSON with comments and trailing commas', (t) => {
@@ -55,7 +58,7 @@ test('errors that only the author can fix are refused with the cause', (t) => {
     "F: can't be read: it is not UTF-8 text (line 2); save it as UTF-8",
   ]);
   t.deepEqual(refused(t, '\0\0\0\0'), [
-    "F: can't be read: it contains NUL bytes, so it is not text; use a text file",
+    "F: can't be read: it contains NUL characters, so it is binary, UTF-32, or UTF-16 without a byte order mark; save it as UTF-8",
   ]);
 });
 

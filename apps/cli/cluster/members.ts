@@ -1,12 +1,13 @@
 /** `kv members …`, `kv node register`, `kv snapshot` and `kv log`. */
 
 import { type ChangeResult, type NewMember, NoLeaderError, TimeoutError } from 'quorumkv-client';
+import { formatSize } from '../../../api/format-size.js';
 import type { ManagerLogResponse } from '../../../api/observability.js';
 import { PATHS } from '../../../api/paths.js';
 import type { StatusResponse } from '../../../api/types.js';
 import type { Context } from '../context.js';
 import { getFrom } from '../http.js';
-import { describeSize, print, printLine, printable } from '../output.js';
+import { print, printLine, printable } from '../output.js';
 import { RECOVERY_HINT } from './health.js';
 import { printMembers, warnIfUnknown } from './status.js';
 
@@ -86,7 +87,7 @@ export async function snapshot({ client, format, signal }: Context): Promise<voi
   const result = await client.cluster.snapshot({ signal });
   if (!result.done) return printChange(format, result);
   const { id, index, term, bytes, node } = result.snapshot;
-  const text = `${node} took a snapshot at index ${index}, term ${term} (${describeSize(bytes)})`;
+  const text = `${node} took a snapshot at index ${index}, term ${term} (${formatSize(bytes)})`;
   await printLine(format, result.snapshot, printable(id), printable(text));
 }
 

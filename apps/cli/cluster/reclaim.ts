@@ -1,6 +1,7 @@
 /** `kv reclaim`: lets the members give disk space back, one after the other. */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { formatSize } from '../../../api/format-size.js';
 import { OPERATIONS } from '../../../api/operations/table.js';
 import {
   RECLAIM_STEPS,
@@ -10,7 +11,7 @@ import {
 } from '../../../api/reclaim.js';
 import { EXIT, confirm, type Context, type YesFlag } from '../context.js';
 import { getFromAny } from '../http.js';
-import { describeSize, print, printable, warn, write } from '../output.js';
+import { print, printable, warn, write } from '../output.js';
 
 const POLL_MS = 250;
 /** A long step is printed again after this time. */
@@ -38,14 +39,14 @@ export async function reclaim(
   const ids = named.length > 0 ? named : (await client.cluster.members({ signal })).map(({ id }) => id);
   // No member gives anything up unless all of them support the command.
   const sizes: string[] = [];
-  for (const id of ids) sizes.push(`${printable(id)} (${describeSize((await call(context, id)).bytes)})`);
+  for (const id of ids) sizes.push(`${printable(id)} (${formatSize((await call(context, id)).bytes)})`);
   await write(process.stderr, describeLosses(sizes, flags));
   if (flags.yes !== true) await confirm(context, 'Discard this data?');
   const nodes = [];
   for (const id of ids) nodes.push(await reclaimOn(context, id, flags));
   const rows = nodes.map(({ id, bytesBefore, bytes }) => [
     id,
-    ...[bytesBefore, bytes].map((size) => (format === 'table' ? describeSize(size) : size)),
+    ...[bytesBefore, bytes].map((size) => (format === 'table' ? formatSize(size) : size)),
   ]);
   await print(format, [{ nodes }], ['node', 'before', 'after'], rows);
   return nodes.some(({ problems }) => problems.length > 0) ? EXIT.error : EXIT.done;
@@ -73,7 +74,7 @@ async function reclaimOn(context: Context, id: string, { keepHistory }: ReclaimF
     const { step, bytesBefore, problems, kept = [] } = status.run;
     if (step === 'done') {
       for (const { part, bytes, reason } of kept)
-        warn(`${id} still uses ${describeSize(bytes)} in ${PART_NAMES[part]}: ${reason}`);
+        warn(`${id} still uses ${formatSize(bytes)} in ${PART_NAMES[part]}: ${reason}`);
       for (const problem of problems) warn(`${id}: ${problem}`);
       return { id, bytesBefore, bytes: status.bytes, problems, kept };
     }
@@ -90,12 +91,12 @@ function describeStep(step: ReclaimStep, { bytes, unpurgedKeys, historyBytes }: 
     history:
       unpurgedKeys > 0
         ? `purging deleted keys (${unpurgedKeys} left)`
-        : `trimming the history (${describeSize(historyBytes)})`,
+        : `trimming the history (${formatSize(historyBytes)})`,
     snapshot: 'replacing the snapshots and log with a new snapshot',
     state: 'compacting the state',
   };
   const number = `${RECLAIM_STEPS.indexOf(step) + 1} of ${RECLAIM_STEPS.length}`;
-  return `step ${number}, ${describeSize(bytes)} in use: ${texts[step]}`;
+  return `step ${number}, ${formatSize(bytes)} in use: ${texts[step]}`;
 }
 
 /** Asks a member for the state of its run. A request with a body starts a run. */

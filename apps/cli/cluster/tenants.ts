@@ -1,5 +1,6 @@
 /** `kv top`. */
 
+import { formatSize } from '../../../api/format-size.js';
 import {
   TENANTS_LIMIT,
   type LimitUse,
@@ -11,7 +12,7 @@ import {
 import { PATHS } from '../../../api/paths.js';
 import type { Context } from '../context.js';
 import { getFromAny } from '../http.js';
-import { describeSize, print, warn } from '../output.js';
+import { print, warn } from '../output.js';
 
 const HEAD = ['tenant', 'ops/s', 'bytes/s', 'wait ms/s', 'refused/s', 'total ops', 'nodes'];
 
@@ -45,7 +46,7 @@ export const LIMITS_HEAD = 'per-node limits per second';
 /** `120 of 5000 ops, 2 KiB of 10 MiB, 12 of 100 requests`. */
 export function describeLimitUses(uses: readonly LimitUse[]): string | undefined {
   const texts = uses.map(({ unit, max, used }) => {
-    const format = (rate: number): string => (unit === 'bytes' ? describeSize(rate) : String(rate));
+    const format = (rate: number): string => (unit === 'bytes' ? formatSize(rate) : String(rate));
     const name = { operations: ' ops', bytes: '', requests: ' requests' }[unit];
     return `${used === undefined ? '' : `${format(Math.round(used))} of `}${format(max)}${name}`;
   });

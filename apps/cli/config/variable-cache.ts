@@ -2,10 +2,11 @@
 
 import { randomUUID } from 'node:crypto';
 import { statSync } from 'node:fs';
-import { readFile, readlink, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile, readlink, rm } from 'node:fs/promises';
 import { ForbiddenError, KVError, UnauthorizedError } from 'quorumkv-client';
 import { isForeignOutage } from '../../../client/transport/foreign-response.js';
 import { messageOf } from '../../../configs/problem.js';
+import { replaceFile } from '../../../persistence/files.js';
 import { tryParseJson } from '../http.js';
 import { warn } from '../output.js';
 
@@ -22,7 +23,7 @@ interface Cache {
   /** The endpoints and prefixes that the variables are from. */
   readonly kvExec: string;
   readonly time: string;
-  /** Absent in a cache of 0.12.0. */
+  /** Absent in a file that 0.12.0 has stored. */
   readonly revision?: string;
   readonly variables: Variables;
 }
@@ -89,11 +90,9 @@ async function load(file: string, source: string): Promise<Partial<Cache> | unde
 
 /** A full or read-only disk does not keep the command from starting. */
 async function save(file: string, cache: Cache): Promise<void> {
-  const partial = `${file}.${randomUUID()}`;
   const target = await findLinkTarget(file);
   try {
-    await writeFile(partial, JSON.stringify(cache), { mode: 0o600, flush: true });
-    await rename(partial, file);
+    await replaceFile(file, JSON.stringify(cache), { mode: 0o600, aside: `${file}.${randomUUID()}` });
     if (target !== undefined)
       warn(
         `${file} was a symlink to ${target} and is now a regular file; to keep the cache there, ` +
@@ -101,7 +100,6 @@ async function save(file: string, cache: Cache): Promise<void> {
       );
   } catch (error) {
     warn(`the cache was not saved: ${messageOf(error)}`);
-    await rm(partial).catch(() => undefined);
   }
 }
 

@@ -36,12 +36,18 @@ export class LineError extends Error {
   }
 }
 
-/** Runs `action`, and adds the line number to its errors. */
-export function atLine<T>(line: number, action: () => T): T {
+/** The error for an invalid line. A NUL doesn't make a line invalid: `kv export` writes them. */
+export function rejectLine(line: number, text: string, reason: string, cause?: unknown): LineError {
+  const hint = 'this line contains NUL characters, as in UTF-16 or UTF-32: save the whole file as UTF-8';
+  return new LineError(line, text.includes('\0') ? `${hint} (${reason})` : reason, cause);
+}
+
+/** Runs `action`, which reads a line's `text`, and adds the line number to its errors. */
+export function atLine<T>(line: number, text: string, action: () => T): T {
   try {
     return action();
   } catch (error) {
-    throw error instanceof Error ? new LineError(line, error.message, error) : error;
+    throw error instanceof Error ? rejectLine(line, text, error.message, error) : error;
   }
 }
 

@@ -4,8 +4,10 @@ import { mkdtemp, open, rm, type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
+import type { TextDecoder } from 'node:util';
 import { createGunzip } from 'node:zlib';
 import { messageOf } from '../../../configs/problem.js';
+import { createDecoder } from '../../../configs/system/text.js';
 import { LineError } from './entry.js';
 
 /** Files that are not text: their first bytes in hex, or those at an offset. */
@@ -42,7 +44,7 @@ const HEAD_BYTES = 8;
 
 /**
  * Yields the text in chunks, without a byte order mark. `encoding` is a label of the WHATWG
- * Encoding Standard; by default UTF-16 if the first bytes look like it, else UTF-8. Throws a
+ * Encoding Standard; by default the byte order mark decides, or else it is UTF-8. Throws a
  * `LineError` for invalid bytes.
  */
 export async function* readText(
@@ -60,7 +62,7 @@ export async function* readText(
   }
   if (binary !== undefined)
     throw new Error(REMEDIES[binary] ?? `this file is compressed with ${binary}: unpack it first`);
-  yield* decode(bytes, encoding ?? encodingOf(head));
+  yield* decode(bytes, createDecoder(head, encoding));
 }
 
 /** The first bytes, and all bytes including them. */
@@ -81,16 +83,9 @@ export async function* prepend<T>(head: T, rest: AsyncIterator<T>): AsyncGenerat
   yield* { [Symbol.asyncIterator]: () => rest };
 }
 
-/** Only UTF-16 has a NUL among the first two bytes. */
-function encodingOf([first, second]: Uint8Array): string {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';
-  return 'utf-8';
-}
-
 /** Decodes each line on its own, so that the error names the first invalid one. */
-async function* decode(chunks: AsyncIterable<Uint8Array>, encoding: string): AsyncGenerator<string> {
-  const decoder = new TextDecoder(encoding, { fatal: true });
+async function* decode(chunks: AsyncIterable<Uint8Array>, decoder: TextDecoder): AsyncGenerator<string> {
+  const { encoding } = decoder;
   let line = 1;
   const textOf = (bytes?: Uint8Array): string => {
     try {

@@ -2,7 +2,15 @@
 
 import { bodyBytesMax } from '../../../api/limits.js';
 import type { DateOrder } from '../time.js';
-import { atLine, LineError, parseEntry, SETTINGS_HINT, type EntryWithLine, type OnIgnored } from './entry.js';
+import {
+  atLine,
+  LineError,
+  parseEntry,
+  rejectLine,
+  SETTINGS_HINT,
+  type EntryWithLine,
+  type OnIgnored,
+} from './entry.js';
 
 /** Fits the largest configurable value, fully escaped. Bounds memory use for a damaged file. */
 export const ENTRY_CHARACTERS_MAX = bodyBytesMax(64 << 20);
@@ -74,7 +82,7 @@ class Splitter {
   }
 
   #refuse(reason: string): never {
-    throw new LineError(this.#startLine, `this entry ${reason}`);
+    throw rejectLine(this.#startLine, this.text, `this entry ${reason}`);
   }
 
   take(onIgnored: OnIgnored | undefined, order: DateOrder | undefined): EntryWithLine {
@@ -83,6 +91,9 @@ class Splitter {
     this.#depth = 0;
     this.#isNested = this.#isInString = false;
     const line = this.#startLine;
-    return { entry: atLine(line, () => parseEntry(text, (what) => onIgnored?.(line, what), order)), line };
+    return {
+      entry: atLine(line, text, () => parseEntry(text, (what) => onIgnored?.(line, what), order)),
+      line,
+    };
   }
 }

@@ -3,8 +3,9 @@
 import { isUtf8 } from 'node:buffer';
 import { CompactedError } from 'quorumkv-client';
 import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
+import { formatDuration } from '../../../api/format-duration.js';
 import { EXIT, readStdin, type Context } from '../context.js';
-import { cellOf, describeDuration, print, printLine, printable, warn, write } from '../output.js';
+import { cellOf, print, printLine, printable, warn, write } from '../output.js';
 import { wireValue, type Value } from '../value.js';
 import { describeKeptVersion } from './history-hints.js';
 import { list } from './list.js';
@@ -44,7 +45,7 @@ export async function get(
 
 function describeExpiry({ expiresAt, ttlMs, lease }: KVKey): string {
   if (expiresAt !== undefined) return new Date(expiresAt).toISOString();
-  if (ttlMs !== undefined) return `in ${describeDuration(ttlMs)}`;
+  if (ttlMs !== undefined) return `in ${formatDuration(ttlMs)}`;
   return lease === undefined ? 'never' : 'with its lease';
 }
 
@@ -97,7 +98,7 @@ export async function expire(
     );
     return EXIT.done;
   }
-  const text = `${printable(key)} ${ttlMs === null ? 'does not expire' : `expires in ${describeDuration(ttlMs)}`}`;
+  const text = `${printable(key)} ${ttlMs === null ? 'does not expire' : `expires in ${formatDuration(ttlMs)}`}`;
   await printLine(format, { success: true, key, ttlMs }, ttlMs ?? 'never', text);
   return EXIT.done;
 }

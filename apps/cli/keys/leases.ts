@@ -2,10 +2,11 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LeaseResponse } from 'quorumkv-client';
+import { formatDuration } from '../../../api/format-duration.js';
 import type { KVCommand } from '../command.js';
 import type { Context } from '../context.js';
 import { parseTtl } from '../options.js';
-import { describeDuration, print, printLine, printable, write, type Cell } from '../output.js';
+import { print, printLine, printable, write, type Cell } from '../output.js';
 
 const HEAD = ['lease', 'ttl', 'left', 'keys'];
 
@@ -30,7 +31,7 @@ export function addLeaseCommands(program: KVCommand): void {
 
 async function grant({ client, format, signal }: Context, ttlMs: number): Promise<void> {
   const id = await client.leases.grant(ttlMs, { signal });
-  await printLine(format, { id, ttlMs }, id, `granted lease ${id} for ${describeDuration(ttlMs)}`);
+  await printLine(format, { id, ttlMs }, id, `granted lease ${id} for ${formatDuration(ttlMs)}`);
 }
 
 /** Runs until Ctrl-C, which makes the delay reject. */
@@ -41,7 +42,7 @@ async function keepAlive(
 ): Promise<void> {
   for (;;) {
     const ttlMs = await client.leases.keepAlive(id, { signal });
-    await printLine(format, { id, ttlMs }, ttlMs, `renewed lease ${id} for ${describeDuration(ttlMs)}`);
+    await printLine(format, { id, ttlMs }, ttlMs, `renewed lease ${id} for ${formatDuration(ttlMs)}`);
     if (once) return;
     await delay(ttlMs / 3, undefined, { signal });
   }

@@ -1,9 +1,10 @@
 /** The commands of `kv queue` about whole queues. */
 
 import type { QueueLimits, QueueSettings, QueueSummary } from 'quorumkv-client';
+import { formatDurationMs } from '../../../api/units.js';
 import { findTroubles, sortTroubledFirst } from '../../../api/queue-trouble.js';
 import { confirmOnTerminal, type Context, type YesFlag } from '../context.js';
-import { describeDuration, print, printFields, printLine, printable, type Cell } from '../output.js';
+import { print, printFields, printLine, printable, type Cell } from '../output.js';
 import { type Flags, openNamespace, openQueue, queueExists, warnIfMissing } from './arguments.js';
 
 const COUNTS = ['waiting', 'delayed', 'active', 'dead'] as const;
@@ -61,7 +62,7 @@ function listFields(queue: QueueSummary) {
 function listLimits({ concurrency, rate }: QueueSettings): Record<string, Cell> {
   return {
     concurrency: concurrency ?? 'unlimited',
-    rate: rate === undefined ? 'unlimited' : `${rate.max}/${describeDuration(rate.perMs)}`,
+    rate: rate === undefined ? 'unlimited' : `${rate.max}/${formatDurationMs(rate.perMs)}`,
   };
 }
 

@@ -32,6 +32,23 @@ async function read(
 
 const utf16 = (text: string) => Buffer.from(text, 'utf16le');
 
+test('UTF-16 without a byte order mark needs its encoding', async (t) => {
+  for (const text of ['key,value\r\na,Ada\r\n', '{"key":"a","value":"Ada"}\r\n']) {
+    await t.throwsAsync(read(utf16(text)), { message: /NUL characters.*as UTF-8/ });
+    t.like(await read(utf16(text), { encoding: 'utf-16le' }), [{ 1: 'a', 2: 'Ada' }]);
+  }
+});
+
+test('a rejected line with NUL characters names the encoding as the cause', async (t) => {
+  const utf32 = Buffer.from(Uint32Array.from('\ufeffkey,value\na,b\n', (one) => one.charCodeAt(0)).buffer);
+  const appended = [Buffer.from('key,value\r\na,1\r\n'), utf16('b,2\r\n')];
+  const appendedJson = [Buffer.from('{"key":"a","value":"1"}\n'), utf16('{"key":"b","value":"2"}\r\n')];
+  for (const input of [utf32, appended, appendedJson])
+    await t.throwsAsync(read(input), { instanceOf: LineError, message: /NUL characters.*as UTF-8/ });
+  t.deepEqual(await read('key,value\na,x\0y\n'), [[2, 'a', 'x\0y']]);
+  await t.throwsAsync(read('key,value\na,x\0y\nb\n'), { message: /^expected one of/ });
+});
+
 test('unambiguous tables are read', async (t) => {
   const cases: [string, string | Buffer, string[][]][] = [
     [
@@ -78,7 +95,6 @@ test('unambiguous tables are read', async (t) => {
     ['a separator that is named', 'sep=;\r\nkey;value\r\na;1,5\r\n', [['a', '1,5']]],
     ['a head as people type it', '\ufeffKey, Value ,,\r\na,Ada,,\r\n', [['a', 'Ada']]],
     ['UTF-16 with a BOM', utf16('\ufeffkey,value\r\na,Zoë\r\n'), [['a', 'Zoë']]],
-    ['UTF-16 without one', utf16('key,value\r\na,Zoë\r\n'), [['a', 'Zoë']]],
     ['UTF-16, the other way round', utf16('\ufeffkey,value\na,Zoë').swap16(), [['a', 'Zoë']]],
     ['compressed', gzipSync('key,value\na,1\n'), [['a', '1']]],
     [

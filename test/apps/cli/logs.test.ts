@@ -7,7 +7,7 @@ test('kv status shows a snapshot and the compacted log, which is also an event',
   const url = cluster.url('n1');
   const print = async (...args: string[]) => String((await kv(t, url, args)).stdout).replaceAll('│', '');
   for (let count = 0; count < 10; count += 1) await cluster.http.store(url, 'k', 'v'.repeat(5000));
-  t.regex(await print('status', '-o', 'table'), /^ n1 +none +- +1-\d+ +\d+ KiB +a snapshot is due at /m);
+  t.regex(await print('status', '-o', 'table'), /^ n1 +none +- +1-\d+ +[\d.]+ KiB +a snapshot is due at /m);
 
   const index = Number((await cluster.http.call(url, 'POST', '/snapshot')).body['index']);
   await cluster.waitFor('a compaction', () => cluster.logs('n1').join().includes('compacted the log'));

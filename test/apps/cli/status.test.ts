@@ -47,7 +47,7 @@ test('kv top has two lines of headings at 80 columns, and sizes with units', asy
   const tenants = [{ name: 'shop', perSecond, total: { ...perSecond, operations: 98_765 } }];
   const { address } = await scripted(t, ok({ nodes: [{ id: 'node1', tenants }] }));
   const lines = await linesAt80Columns(t, address, ['top']);
-  t.regex(lines[2] ?? '', /^shop +1200 +3\.3 MiB /, lines.join('\n'));
+  t.regex(lines[2] ?? '', /^shop +1200 +3\.34 MiB /, lines.join('\n'));
 });
 
 longTest('kv auth quotas shows people sizes and full quotas, and scripts the numbers', async (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava';
+import { formatDuration } from '../../../api/format-duration.js';
 import { MEMBER_HEAD } from '../../../apps/cli/cluster/status.js';
-import { describeDuration } from '../../../apps/cli/output.js';
 import { formatTable } from '../../../apps/cli/table.js';
 
 const MEMBER = [
@@ -54,10 +54,12 @@ test('a value that is wider than the terminal gets a line of its own', (t) => {
 });
 
 test('a duration is shown in its two largest units', (t) => {
-  t.deepEqual([0, 999, 1500, 90_000, 3_600_000, 255_054_901].map(describeDuration), [
+  t.deepEqual([0, 0.254, 999, 1500, 44_700, 90_000, 3_600_000, 255_054_901].map(formatDuration), [
     '0ms',
+    '0.25ms',
     '999ms',
-    '1s 500ms',
+    '1.5s',
+    '45s',
     '1min 30s',
     '1h',
     '2d 22h',

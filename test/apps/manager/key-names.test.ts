@@ -1,6 +1,7 @@
 /** The manager's files aren't encrypted, so they hold no names of deleted keys. */
 
-import fs, { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { open, type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { DatabaseSync } from '#sqlite';
@@ -120,9 +121,12 @@ function storeOldDelete(t: ExecutionContext) {
 test.serial("a day's file stays as it is if its copy can't be synced, and the copy is removed", async (t) => {
   const { folder, dayFile, hide } = storeOldDelete(t);
   const before = { names: readdirSync(folder), text: readFileSync(dayFile, 'utf8') };
-  const { fsync } = fs;
-  Object.assign(fs, { fsync: (_: number, done: (error: Error) => void) => done(new Error('no space')) });
-  await t.throwsAsync(hide, { message: 'no space' }).finally(() => Object.assign(fs, { fsync }));
+  const handle = await open(dayFile);
+  await handle.close();
+  const prototype = Object.getPrototypeOf(handle) as FileHandle;
+  const sync: unknown = Reflect.get(prototype, 'sync');
+  Object.assign(prototype, { sync: () => Promise.reject(new Error('no space')) });
+  await t.throwsAsync(hide, { message: 'no space' }).finally(() => Object.assign(prototype, { sync }));
   t.deepEqual({ names: readdirSync(folder), text: readFileSync(dayFile, 'utf8') }, before);
   await hide();
   t.regex(readFileSync(dayFile, 'utf8'), /deleted 2 keys at revision 7/);

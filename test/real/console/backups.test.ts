@@ -42,15 +42,18 @@ test('the backups page says how to switch backups on, and then names their gaps'
   backups = { ...OFF, state: 'ok', target: 's3://b/p', archive, archivedRevision: 96, lagMs: 4 * 3_600_000 };
   await page.getByText("The newest changes can't be restored.").waitFor();
   const [back, upTo, newest] = await readRows(page, '.facts dd');
-  t.regex(back!, /^20 h ago /);
-  t.deepEqual([upTo, newest], ['4 h ago revision 96', '10 h ago 1 B']);
+  t.regex(back!, /^20h ago /);
+  t.deepEqual([upTo, newest], ['4h ago revision 96', '10h ago 1 B']);
   const [open, closed] = await readRows(page, '[aria-label=Gaps] tbody tr');
-  t.regex(open!, /revision 96 the next full backup 4 h$/);
-  t.regex(closed!, /revision 85 .* revision 90 5 h$/);
+  t.regex(open!, /revision 96 the next full backup 4h$/);
+  t.regex(closed!, /revision 85 .* revision 90 5h$/);
 });
 
 test('backups that work, but are far behind, are not shown as good', async (t) => {
   const backups = { ...OFF, state: 'ok', target: 's3://b/p', archivedRevision: 96, lagMs: 240_000 };
   const page = await consoleFor(t, 'backups', { backups: () => backups });
-  t.regex((await readRows(page, '.banner')).join(), /^Backups are behind\. Changes from the last 4 min /);
+  t.regex(
+    (await readRows(page, '.banner')).join(),
+    /^Backups are behind\. Changes from the last 4min( \d+s)? /,
+  );
 });

@@ -91,7 +91,7 @@ test('the backups page shows how far back a restore can go, and a target that fa
     .getByText(/\d (Ki)?B$/)
     .first()
     .waitFor();
-  t.true((await page.locator('pre').innerText()).startsWith(`kv restore --from '${folder}/it'\\''s here' `));
+  t.true((await page.locator('pre').innerText()).startsWith(`kv restore --from '${folder}/it'"'"'s here' `));
 
   renameSync(target, `${target}.away`);
   await call('POST', '/set', { key: 'app/a', value: '1' });

@@ -329,7 +329,7 @@ test('a form asks before it drops a role, a rule or a limit', async (t) => {
     'Also remove these roles from shop: shop? To keep them, include them in the list.',
     'Replace the rule "deny" for shop/ in shop?',
     'Remove the rule "deny" for shop/ from shop?',
-    'Also remove the limit of 1.0 KiB from shop/? To keep it, enter it again.',
+    'Also remove the limit of 1 KiB from shop/? To keep it, enter it again.',
   ]);
   t.deepEqual(sent, [{ roles: [] }]);
 });

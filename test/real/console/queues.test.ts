@@ -52,7 +52,7 @@ needs(BROWSER)('a user sees their queues, and retries and removes jobs where the
   t.like(await mail.stats(), { waiting: 3, dead: 0, schedules: 0 });
 
   await visit(page, 'queues?queue=shared/queues/reports/&state=delayed');
-  await page.getByRole('cell', { name: '10 h' }).waitFor();
+  await page.getByRole('cell', { name: /\b(10h|9h 59min)/ }).waitFor();
   t.deepEqual(await page.getByRole('main').getByRole('button').allInnerTexts(), ['Find', 'Reveal']);
 });
 

@@ -41,11 +41,11 @@ test('one request lists folders with their sizes, and keys with previews, whatev
     'folder/ 2 keys 32 B',
     `${IMAGE} ${IMAGE} 38 B`,
     'binary binary ff 00 01 3 B',
-    `blob ${'é'.repeat(80)}… 3.9 KiB`,
+    `blob ${'é'.repeat(80)}… 3.91 KiB`,
     'empty␣ empty 0 B',
     String.raw`odd\n\u{202e}\xff a\x00 b 4 B`,
   ]);
-  await page.getByText('7 keys, 4.1 KiB in total.').waitFor();
+  await page.getByText('7 keys, 4.07 KiB in total.').waitFor();
   t.is(requests.length, 1);
   await page.getByRole('link', { name: 'odd' }).click();
   t.is(await page.locator('pre.value').textContent(), 'a\\x00\nb');
@@ -189,7 +189,10 @@ test('locks show their holders and waiters, on whichever node those wait', async
     .locator('time')
     .getAttribute('datetime');
   t.is(acquired, (await call<HistoryResponse>('GET', '/history?key=app/nightly')).versions.at(-1)!.time!);
-  t.regex(etcd, /^hidden\/leader etcd pod-300 lease 300 requested .*, [\d:]{8} 10 h pod-26 lease 26$/);
+  t.regex(
+    etcd,
+    /^hidden\/leader etcd pod-300 lease 300 requested .*, [\d:]{8} (10h|9h 59min) pod-26 lease 26$/,
+  );
   const first = await call<LocksResponse>('GET', '/locks?limit=1');
   const second = await call<LocksResponse>('GET', `/locks?limit=1&cursor=${first.cursor!}`);
   t.deepEqual([second.locks.map(({ name }) => name), second.cursor], [['hidden/leader'], null]);
@@ -245,9 +248,10 @@ test('an administrator revokes a lease, and sets and removes a quota', async (t)
   await page.getByText('No quotas are set.').waitFor();
 
   await visit(page, 'leases');
-  t.deepEqual(await readRows(page, 'tbody tr:has-text("4096")'), [
-    '4096 hex 0000000000001000 10 h of 10 h team/a team/b team/c and 1 more',
-  ]);
+  t.regex(
+    (await readRows(page, 'tbody tr:has-text("4096")')).join(),
+    /^4096 hex 0000000000001000 (10h|9h 59min) of 10h team\/a team\/b team\/c and 1 more$/,
+  );
   await page.getByRole('link', { name: id }).click();
   await page.getByRole('link', { name: 'team/d' }).waitFor();
   await button(page, 'Revoke').click();

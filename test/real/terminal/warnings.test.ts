@@ -34,7 +34,7 @@ needs(TERMINAL).serial('kv history shortens a long value, and says how to get it
   await clientOf(t, address).set('k', `a${'😀'.repeat(3000)}`);
   const command = `${process.execPath} bin/kv.js history k --endpoints ${address}`;
   const text = await run(ROOT, ['script', '-qec', command, '/dev/null']);
-  t.regex(text, /a😀{99}… \(12 KiB\)[^]*long values are truncated.*--json/u);
+  t.regex(text, /a😀{99}… \(11\.7 KiB\)[^]*long values are truncated.*--json/u);
 });
 
 needs(TERMINAL).serial('kv events list has one line for each run of calls', async (t) => {

@@ -3,7 +3,15 @@
 import { pipeline } from 'node:stream';
 import { parse } from 'csv-parse';
 import type { DateOrder } from '../../time.js';
-import { atLine, entryOf, LineError, SETTINGS_HINT, type EntryWithLine, type OnIgnored } from '../entry.js';
+import {
+  atLine,
+  entryOf,
+  LineError,
+  rejectLine,
+  SETTINGS_HINT,
+  type EntryWithLine,
+  type OnIgnored,
+} from '../entry.js';
 import { prepend } from '../input.js';
 import { ENTRY_CHARACTERS_MAX } from '../json.js';
 import {
@@ -63,7 +71,7 @@ export async function* readCsv(
       if (isBlank(record)) continue;
       if (header === undefined || repeatsHeader(record, header)) {
         if (header !== undefined) onIgnored(line, 'a repeated header');
-        header = atLine(line, () => parseHeader(record));
+        header = atLine(line, raw, () => parseHeader(record));
         for (const [index, name] of record.entries())
           if (header.columns[index] === 'ignored')
             onIgnored(
@@ -75,8 +83,8 @@ export async function* readCsv(
         continue;
       }
       const current = header;
-      atLine(line, () => checkQuotes(record, raw, delimiter));
-      const entry = atLine(line, () => entryOf(fieldsOf(record, current, delimiter), order));
+      atLine(line, raw, () => checkQuotes(record, raw, delimiter));
+      const entry = atLine(line, raw, () => entryOf(fieldsOf(record, current, delimiter), order));
       if (TOTAL.test(entry.key) && entry.value === '' && !raw.includes(`"${entry.key}"`))
         throw new LineError(
           line,
@@ -111,9 +119,12 @@ async function readHead(chunks: AsyncIterable<string>, onIgnored: OnIgnored) {
   found ??= findHeader(lines, namesKeyAndValue) ?? findHeader(lines, namesKey);
   if (found === undefined) {
     const first = lines.findIndex((line) => line.trim() !== '');
-    throw new LineError(
+    const reason = 'the file is not JSON, and has no "key" column';
+    const text = lines[first] ?? '';
+    throw rejectLine(
       first + 1,
-      `the file is not JSON, and has no "key" column; ${EXPECTED}; ${SETTINGS_HINT}`,
+      text,
+      text.includes('\0') ? reason : `${reason}; ${EXPECTED}; ${SETTINGS_HINT}`,
     );
   }
   const { index, delimiter } = found;

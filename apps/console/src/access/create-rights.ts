@@ -1,5 +1,6 @@
 /** Answers questions about a user's rights from the answer of `GET /whoami`. */
 
+import { ESCAPED_BYTE } from '../../../../api/escaped-byte.js';
 import type { WhoamiResponse } from '../../../../api/types/whoami.js';
 
 export interface Rights {
@@ -24,8 +25,6 @@ export const UNRESTRICTED: WhoamiResponse = { name: null, admin: true, read: [{}
 
 /** Sorts after every byte. */
 const END = '\u0100';
-/** Bytes that are not UTF-8 are escaped as these characters (`api/byte-keys.ts`). */
-const ESCAPED_BYTE = /[\u{10fe80}-\u{10feff}]/u;
 
 /** One character for each byte, so that strings compare as the keys do. */
 function encodeKey(key: string): string {

@@ -1,8 +1,10 @@
 /** What the target of the backups holds. */
 
 import { useState } from 'preact/hooks';
+import { formatDuration } from '../../../../api/format-duration.js';
+import { formatSize } from '../../../../api/format-size.js';
 import type { ArchiveInfo, BackupMoment } from '../../../../api/backups.js';
-import { age, bytes, count, dateTime, duration } from '../format.js';
+import { age, count, dateTime } from '../format.js';
 
 const FULL_BACKUPS_SHOWN = 5;
 
@@ -70,7 +72,7 @@ export function Gaps({ gaps }: Pick<ArchiveInfo, 'gaps'>) {
                 </td>
                 <td>{before === null ? 'the next full backup' : <Moment moment={before} />}</td>
                 <td class="number">
-                  {duration(
+                  {formatDuration(
                     Math.max(0, (before ? Date.parse(before.time) : Date.now()) - Date.parse(after.time)),
                   )}
                 </td>
@@ -115,7 +117,7 @@ export function FullBackups({ fullBackups }: Pick<ArchiveInfo, 'fullBackups'>) {
                 <td>{dateTime(full.time)}</td>
                 <td class="minor">{age(full.time)}</td>
                 <td class="number minor">{full.revision}</td>
-                <td class="number">{bytes(full.bytes)}</td>
+                <td class="number">{formatSize(full.bytes)}</td>
               </tr>
             ))}
           </tbody>

@@ -1,10 +1,13 @@
+import { quote } from 'shlex';
+import { formatDuration } from '../../../../api/format-duration.js';
+import { formatSize } from '../../../../api/format-size.js';
 import { BACKUP_LAG_WARNING_MS, type BackupsResponse } from '../../../../api/backups.js';
 import { call, download } from '../api.js';
 import { Banner } from '../cluster/banners.js';
 import { Fact } from '../cluster/fact.js';
 import { NodeName } from '../cluster/node-name.js';
 import { PolledAlert } from '../components.js';
-import { age, bytes, count, dateTime, duration, quoteForShell } from '../format.js';
+import { age, count, dateTime } from '../format.js';
 import { usePolled } from '../hooks.js';
 import { type Prompt, PromptButton, PromptDialog, usePrompts } from '../prompt.js';
 import { Coverage, FullBackups, Gaps } from './archive.js';
@@ -50,7 +53,7 @@ interface BackupsProps {
 }
 
 function StateBanner({ backups: { state, error, lagMs, archive } }: BackupsProps) {
-  const behind = lagMs > 0 && `Changes from the last ${duration(lagMs)} can't be restored yet.`;
+  const behind = lagMs > 0 && `Changes from the last ${formatDuration(lagMs)} can't be restored yet.`;
   switch (state) {
     case 'off':
       return (
@@ -103,7 +106,7 @@ function Details({ backups, target }: BackupsProps & { readonly target: string }
       {upload !== null && (
         <p>
           <progress max={upload.totalBytes} value={upload.bytes} /> Writing a full backup:{' '}
-          {bytes(upload.bytes)} of {bytes(upload.totalBytes)}
+          {formatSize(upload.bytes)} of {formatSize(upload.totalBytes)}
         </p>
       )}
       {archive !== null && archive.spans.length > 0 && (
@@ -134,19 +137,19 @@ function BackupFacts({ backups }: BackupsProps) {
         name="Latest restore point"
         note={archivedRevision === null ? undefined : `revision ${archivedRevision}`}
       >
-        {archivedRevision === null ? undefined : lagMs === 0 ? 'now' : `${duration(lagMs)} ago`}
+        {archivedRevision === null ? undefined : lagMs === 0 ? 'now' : `${formatDuration(lagMs)} ago`}
       </Fact>
-      <Fact name="Newest full backup" note={newest && bytes(newest.bytes)}>
+      <Fact name="Newest full backup" note={newest && formatSize(newest.bytes)}>
         {newest && age(newest.time)}
       </Fact>
-      <Fact name="Waiting to upload" note={`limit: ${bytes(backlogBytesMax)}`}>
-        {bytes(backlogBytes)}
+      <Fact name="Waiting to upload" note={`limit: ${formatSize(backlogBytesMax)}`}>
+        {formatSize(backlogBytes)}
       </Fact>
       <Fact name="Archive size" note={objects}>
-        {archive && bytes(archive.bytes)}
+        {archive && formatSize(archive.bytes)}
       </Fact>
       <Fact name="Full backups" note={kept}>
-        at most every {duration(backups.everyMs)}
+        at most every {formatDuration(backups.everyMs)}
       </Fact>
       <Fact
         name="Target"
@@ -175,7 +178,7 @@ function Restore({ target }: { readonly target: string }) {
         add <code>--at TIME</code>. To restore keys into this cluster, pass <code>--prefix</code> instead of{' '}
         <code>--data-dir</code>.
       </p>
-      <pre class="command">{`kv restore --from ${quoteForShell(target)} --data-dir data/node1`}</pre>
+      <pre class="command">{`kv restore --from ${quote(target)} --data-dir data/node1`}</pre>
     </section>
   );
 }

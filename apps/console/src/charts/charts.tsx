@@ -1,7 +1,9 @@
 import { useMemo } from 'preact/hooks';
+import { formatDuration } from '../../../../api/format-duration.js';
+import { formatSize } from '../../../../api/format-size.js';
 import type { VitalsSample } from '../../../../api/observability.js';
 import { colourVariable } from '../cluster/node-name.js';
-import { bytes, count, duration } from '../format.js';
+import { count } from '../format.js';
 import { linkTo, useRoute } from '../hooks.js';
 import { Chart, type ChartProps } from './chart.js';
 import { createGrid, type Range } from './time-grid.js';
@@ -28,13 +30,13 @@ interface Measure extends Omit<ChartProps, 'times' | 'lines'> {
 
 const MEASURES: readonly Measure[] = [
   { title: 'Requests per second', pick: (sample) => sample.requestsPerSecond, format: rate },
-  { title: 'Latency, p99', pick: (sample) => sample.p99Ms, format: duration },
+  { title: 'Latency, p99', pick: (sample) => sample.p99Ms, format: formatDuration },
   { title: 'Server errors per second', pick: (sample) => sample.errorsPerSecond, format: rate },
   { title: 'Keys', pick: (sample) => sample.keys, format: count },
   { title: 'CPU, % of one core', pick: (sample) => sample.cpu * 100, format: percent },
-  { title: 'Memory', pick: (sample) => sample.memoryBytes, format: bytes, isBinary: true },
-  { title: 'Data on disk', pick: (sample) => sample.dataBytes, format: bytes, isBinary: true },
-  { title: 'Free disk', pick: (sample) => sample.diskFreeBytes, format: bytes, isBinary: true },
+  { title: 'Memory', pick: (sample) => sample.memoryBytes, format: formatSize, isBinary: true },
+  { title: 'Data on disk', pick: (sample) => sample.dataBytes, format: formatSize, isBinary: true },
+  { title: 'Free disk', pick: (sample) => sample.diskFreeBytes, format: formatSize, isBinary: true },
 ];
 
 /** The range is part of the URL. */

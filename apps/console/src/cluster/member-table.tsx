@@ -1,6 +1,7 @@
 import type { ComponentChildren } from 'preact';
+import { formatDuration } from '../../../../api/format-duration.js';
 import type { ClusterStatusResponse, MemberStatus } from '../../../../api/types.js';
-import { count, duration } from '../format.js';
+import { count } from '../format.js';
 import { CONDITION_TEXT, conditionOf } from './health.js';
 import { NodeName, nodeStyle } from './node-name.js';
 
@@ -51,7 +52,7 @@ export function MemberTable({ status, actions }: TableProps) {
                 <td class="number minor">
                   {member.role === 'leader' || member.lastContactMs === null
                     ? '–'
-                    : `${duration(member.lastContactMs)} ago`}
+                    : `${formatDuration(member.lastContactMs)} ago`}
                 </td>
                 <td class="minor wraps address">{member.http}</td>
                 <td class="minor">{member.version ?? '–'}</td>

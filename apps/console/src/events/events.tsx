@@ -1,8 +1,9 @@
 import { useRef } from 'preact/hooks';
+import { formatDuration } from '../../../../api/format-duration.js';
 import type { ClusterEvent, EventsResponse } from '../../../../api/observability.js';
 import { call } from '../api.js';
 import { NodeName } from '../cluster/node-name.js';
-import { clock, duration } from '../format.js';
+import { clock } from '../format.js';
 import { goTo, type Route, usePolled } from '../hooks.js';
 import { Alert, PolledAlert } from '../components.js';
 
@@ -87,7 +88,7 @@ export function EventLine({ event }: { readonly event: ClusterEvent }) {
   const text = (
     <>
       {message}
-      {durationMs !== undefined && <small> {duration(durationMs)}</small>}
+      {durationMs !== undefined && <small> {formatDuration(durationMs)}</small>}
       {error !== undefined && error !== '' && <small class="error"> {error}</small>}
       {client && (
         <small>

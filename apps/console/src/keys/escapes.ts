@@ -1,11 +1,11 @@
 /** Finds the characters of keys and values that would be invisible or misleading on a page. */
 
+import { ESCAPED_BYTE } from '../../../../api/escaped-byte.js';
+
 /** Controls and formatting marks, but for the joiners and tags that scripts and emoji need. */
 const HIDDEN = String.raw`(?![\u200c\u200d\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]`;
-/** In a key, these stand for bytes that are not UTF-8 (`api/byte-keys.ts`). */
-const BYTE = String.raw`[\u{10fe80}-\u{10feff}]`;
 
-const IN_KEY = new RegExp(`(^ +|(?:${HIDDEN}|${BYTE})+|(?<! ) +$)`, 'u');
+const IN_KEY = new RegExp(`(^ +|(?:${HIDDEN}|${ESCAPED_BYTE.source})+|(?<! ) +$)`, 'u');
 /** A browser shows tabs and line breaks, except for a line break at the very end. */
 const IN_VALUE = new RegExp(String.raw`((?:(?!\t|\r?\n(?!$))${HIDDEN})+)`, 'u');
 

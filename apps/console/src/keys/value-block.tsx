@@ -1,8 +1,8 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { formatSize } from '../../../../api/format-size.js';
 import type { WireValue } from '../../../../api/types.js';
 import { CopyButton } from '../components.js';
-import { bytes } from '../format.js';
 import { Concealed, Escaped } from './parts.js';
 import { formatValue, splitJson } from './value.js';
 
@@ -36,7 +36,7 @@ export function ValueBlock({ name, value, children }: ValueBlockProps) {
     <>
       <div class="value-head">
         <p class="muted">
-          {kind === 'json' ? 'JSON' : kind}, {bytes(size)}
+          {kind === 'json' ? 'JSON' : kind}, {formatSize(size)}
           {children}
         </p>
         <CopyButton

@@ -1,5 +1,6 @@
 /** What an administrator can do with the members. */
 
+import { formatSize } from '../../../../api/format-size.js';
 import type {
   ChangeResponse,
   ClusterStatusResponse,
@@ -8,7 +9,6 @@ import type {
 } from '../../../../api/types.js';
 import { call } from '../api.js';
 import { majorityOf } from '../cluster/health.js';
-import { bytes } from '../format.js';
 import type { Prompt } from '../prompt.js';
 
 const CHANGE_TIMEOUT_MS = 30_000;
@@ -72,7 +72,7 @@ export function takeSnapshot(node: string): Prompt {
       const taken = await call<Partial<SnapshotResponse>>('snapshot', { method: 'POST', signal });
       return taken.bytes === undefined
         ? 'In progress.'
-        : `Done: ${bytes(taken.bytes)} at index ${taken.index ?? 0}.`;
+        : `Done: ${formatSize(taken.bytes)} at index ${taken.index ?? 0}.`;
     },
   };
 }

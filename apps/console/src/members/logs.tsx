@@ -1,8 +1,9 @@
+import { formatSize } from '../../../../api/format-size.js';
 import type { StatusResponse } from '../../../../api/types.js';
 import { useVitals } from '../charts/vitals.js';
 import { nodeStyle } from '../cluster/node-name.js';
 import type { StatusProps } from '../cluster/status.js';
-import { bytes, count } from '../format.js';
+import { count } from '../format.js';
 
 export function describeLogRange({ firstLogIndex, lastLogIndex }: StatusResponse): string {
   return firstLogIndex > lastLogIndex ? 'empty' : `${count(firstLogIndex)} to ${count(lastLogIndex)}`;
@@ -10,7 +11,7 @@ export function describeLogRange({ firstLogIndex, lastLogIndex }: StatusResponse
 
 function describeLastSnapshot({ snapshots }: StatusResponse): string {
   const last = snapshots.at(-1);
-  return last === undefined ? 'none yet' : `${bytes(last.bytes)} at index ${count(last.index)}`;
+  return last === undefined ? 'none yet' : `${formatSize(last.bytes)} at index ${count(last.index)}`;
 }
 
 /** The last snapshot and the log of each member, as it reports them. */
@@ -39,7 +40,7 @@ export function LogTable({ status }: StatusProps) {
               </td>
               <td class="wraps">{own ? describeLastSnapshot(own) : '–'}</td>
               <td class="wraps">{own ? describeLogRange(own) : '–'}</td>
-              <td class="number minor">{own?.log ? bytes(own.log.bytes) : '–'}</td>
+              <td class="number minor">{own?.log ? formatSize(own.log.bytes) : '–'}</td>
               <td class="wraps minor">{own?.log?.reason ?? '–'}</td>
             </tr>
           ))}

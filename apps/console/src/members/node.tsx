@@ -1,3 +1,5 @@
+import { formatDuration } from '../../../../api/format-duration.js';
+import { formatSize } from '../../../../api/format-size.js';
 import type { CallStats, EventsResponse, NodeVitals } from '../../../../api/observability.js';
 import type { MemberStatus, SnapshotInfo } from '../../../../api/types.js';
 import { call } from '../api.js';
@@ -10,7 +12,7 @@ import { NodeName, nodeStyle } from '../cluster/node-name.js';
 import type { StatusProps } from '../cluster/status.js';
 import { PolledAlert } from '../components.js';
 import { EventLine } from '../events/events.js';
-import { bytes, count, duration } from '../format.js';
+import { count } from '../format.js';
 import { linkTo, usePolled, useRoute } from '../hooks.js';
 import { PromptButton, PromptDialog, usePrompts } from '../prompt.js';
 import { useRights } from '../rights.js';
@@ -113,13 +115,13 @@ function NodeFacts({ member, vitals }: FactsProps) {
   const { role, voter, lagEntries, lastContactMs, version } = member;
   const status = vitals?.status;
   const history = status?.history;
-  const heard = role === 'leader' || lastContactMs === null ? undefined : duration(lastContactMs);
+  const heard = role === 'leader' || lastContactMs === null ? undefined : formatDuration(lastContactMs);
   return (
     <dl class="facts cards">
       <Fact name="Role" note={status && `in term ${count(status.term)}`}>
         {voter ? (status?.role ?? 'voter') : 'learner'}
       </Fact>
-      <Fact name="Uptime">{status && duration(status.uptimeMs)}</Fact>
+      <Fact name="Uptime">{status && formatDuration(status.uptimeMs)}</Fact>
       <Fact name="Version" note={status?.engine && `with ${status.engine}`}>
         {version ?? status?.version}
       </Fact>
@@ -129,10 +131,12 @@ function NodeFacts({ member, vitals }: FactsProps) {
           : `${count(lagEntries)} ${lagEntries === 1 ? 'entry' : 'entries'}`}
       </Fact>
       <Fact name="Applied index">{status && count(status.lastApplied)}</Fact>
-      <Fact name="Log" note={status?.log && `${bytes(status.log.bytes)}; ${status.log.reason}`}>
+      <Fact name="Log" note={status?.log && `${formatSize(status.log.bytes)}; ${status.log.reason}`}>
         {status && describeLogRange(status)}
       </Fact>
-      <Fact name="History">{history && `${bytes(history.bytes)} of ${bytes(history.bytesMax)}`}</Fact>
+      <Fact name="History">
+        {history && `${formatSize(history.bytes)} of ${formatSize(history.bytesMax)}`}
+      </Fact>
       <Fact name="State format">{status?.stateFormat}</Fact>
       <Fact name="HTTP address">{breakAtPort(member.http)}</Fact>
       <Fact name="etcd address">{breakAtPort(member.etcd)}</Fact>
@@ -174,8 +178,8 @@ function Calls({ calls }: { readonly calls: readonly CallStats[] }) {
                 <td>{name}</td>
                 <td class="number minor">{count(total)}</td>
                 <td class="number">{count(errors)}</td>
-                <td class="number minor">{duration(p50Ms)}</td>
-                <td class="number">{duration(p99Ms)}</td>
+                <td class="number minor">{formatDuration(p50Ms)}</td>
+                <td class="number">{formatDuration(p99Ms)}</td>
               </tr>
             ))}
           </tbody>
@@ -206,7 +210,7 @@ function Snapshots({ snapshots }: { readonly snapshots: readonly SnapshotInfo[] 
               <tr key={snapshot.id}>
                 <td>{count(snapshot.index)}</td>
                 <td class="number">{count(snapshot.term)}</td>
-                <td class="number">{bytes(snapshot.bytes)}</td>
+                <td class="number">{formatSize(snapshot.bytes)}</td>
               </tr>
             ))}
           </tbody>

@@ -1,10 +1,11 @@
 /** One banner for each kind of trouble, with the queues that have it. */
 
+import { formatDuration } from '../../../../api/format-duration.js';
 import { findTroubles, QUEUE_TROUBLES, type QueueTrouble } from '../../../../api/queue-trouble.js';
 import type { JobState, QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { Banner, UnknownBanner } from '../cluster/banners.js';
-import { count, duration } from '../format.js';
+import { count } from '../format.js';
 import { usePolled } from '../hooks.js';
 import { plural } from '../keys/parts.js';
 import { QueueLink } from './parts.js';
@@ -83,7 +84,7 @@ function TroubleBanner({
       {largest.map((queue) => (
         <p key={queue.key}>
           <QueueLink queue={queue.key} state={state} /> has {plural(queue[state], `${state} job`)}
-          {state === 'waiting' && `, the oldest for ${duration(queue.oldestAgeMs ?? 0)}`}.
+          {state === 'waiting' && `, the oldest for ${formatDuration(queue.oldestAgeMs ?? 0)}`}.
         </p>
       ))}
       <p class="muted">

@@ -1,9 +1,9 @@
 /** The jobs of a queue in one state. */
 
+import { formatDuration } from '../../../../api/format-duration.js';
 import type { JobInfo, JobsResponse, JobState } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { Outcome, PolledAlert } from '../components.js';
-import { duration } from '../format.js';
 import { linkTo, useAction, usePolled } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
 import { Escaped, Loading } from '../keys/parts.js';
@@ -106,7 +106,7 @@ function Due({ job }: { readonly job: JobInfo }) {
   const awaited = listAwaited(job);
   return (
     <>
-      {ttlMs !== undefined && `in ${duration(ttlMs)}`}
+      {ttlMs !== undefined && `in ${formatDuration(ttlMs)}`}
       {runAt !== undefined && (
         <small class="line">
           <time>{formatDate(runAt)}</time>

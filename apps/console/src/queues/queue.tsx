@@ -1,13 +1,14 @@
 /** One queue: its figures, its workers, its schedules, and its jobs in one state. */
 
 import { useRef } from 'preact/hooks';
+import { formatDuration } from '../../../../api/format-duration.js';
 import { findTroubles } from '../../../../api/queue-trouble.js';
 import type { JobState, QueueSettings, QueueStats } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { Banner } from '../cluster/banners.js';
 import { Fact } from '../cluster/fact.js';
 import { ActionButton, Alert, PolledAlert, submitTo } from '../components.js';
-import { count, duration } from '../format.js';
+import { count } from '../format.js';
 import { type Action, goTo, linkTo, type Route, useAction, usePolled } from '../hooks.js';
 import { Escaped, Loading, PrefixLink } from '../keys/parts.js';
 import { useRights } from '../rights.js';
@@ -101,7 +102,7 @@ function Figures({ stats }: StatsProps) {
       <Fact name="Completed jobs">{completed === undefined ? undefined : count(completed)}</Fact>
       <Fact name="Failed attempts">{failed === undefined ? undefined : count(failed)}</Fact>
       <Fact name="Oldest ready job" note={note}>
-        {oldestAgeMs === null ? 'none' : duration(oldestAgeMs)}
+        {oldestAgeMs === null ? 'none' : formatDuration(oldestAgeMs)}
       </Fact>
       <Fact name="Limits">{describeLimits(stats)}</Fact>
     </dl>
@@ -111,7 +112,7 @@ function Figures({ stats }: StatsProps) {
 function describeLimits({ concurrency, rate }: QueueSettings): string {
   const limits = [
     ...(concurrency === undefined ? [] : [`${count(concurrency)} at a time`]),
-    ...(rate === undefined ? [] : [`${count(rate.max)} per ${duration(rate.perMs).replace('.0 ', ' ')}`]),
+    ...(rate === undefined ? [] : [`${count(rate.max)} per ${formatDuration(rate.perMs)}`]),
   ];
   return limits.length === 0 ? 'none' : limits.join(', ');
 }

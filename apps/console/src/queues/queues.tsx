@@ -1,10 +1,11 @@
 /** The queues, a page at a time, and the troubled ones first. */
 
+import { formatDuration } from '../../../../api/format-duration.js';
 import { sortTroubledFirst } from '../../../../api/queue-trouble.js';
 import type { QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { PolledAlert } from '../components.js';
-import { count, duration } from '../format.js';
+import { count } from '../format.js';
 import { linkTo, type Route, usePolled } from '../hooks.js';
 import { Loading } from '../keys/parts.js';
 import { useRights } from '../rights.js';
@@ -83,7 +84,7 @@ const COLUMNS: readonly Column<QueueStats>[] = [
     name: 'Oldest',
     class: 'number',
     render: ({ oldestAgeMs }) =>
-      oldestAgeMs === null ? <span class="muted">none</span> : duration(oldestAgeMs),
+      oldestAgeMs === null ? <span class="muted">none</span> : formatDuration(oldestAgeMs),
   },
   createCountColumn('Completed', 'completed'),
   createCountColumn('Failed', 'failed'),

@@ -1,11 +1,12 @@
 /** The leases, a page at a time, and one lease with its keys. */
 
 import { useState } from 'preact/hooks';
+import { formatDuration } from '../../../../api/format-duration.js';
 import type { LeasePageResponse, LeaseSummary } from '../../../../api/inspection/leases.js';
 import type { LeaseResponse } from '../../../../api/types.js';
 import { ApiError, call } from '../api.js';
 import { ActionButton, Alert, PolledAlert } from '../components.js';
-import { count, duration } from '../format.js';
+import { count } from '../format.js';
 import { goTo, linkTo, type Route, useAction, usePolled } from '../hooks.js';
 import { KeyLink, Loading, plural } from '../keys/parts.js';
 import { useRights } from '../rights.js';
@@ -90,7 +91,7 @@ const COLUMNS: readonly Column<LeaseSummary>[] = [
 function TimeLeft({ lease: { ttlLeftMs, ttlMs } }: { readonly lease: Omit<LeaseResponse, 'keys'> }) {
   return (
     <Gauge share={ttlLeftMs / ttlMs}>
-      {formatTimeLeft(ttlLeftMs)} <span class="muted">of {duration(ttlMs)}</span>
+      {formatTimeLeft(ttlLeftMs)} <span class="muted">of {formatDuration(ttlMs)}</span>
     </Gauge>
   );
 }

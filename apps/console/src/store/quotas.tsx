@@ -1,11 +1,12 @@
 /** The quotas of prefixes, and how much of each is used. */
 
+import { formatSize } from '../../../../api/format-size.js';
 import type { Alarm } from '../../../../api/observability.js';
 import type { QuotasResponse } from '../../../../api/types.js';
 import { call } from '../api.js';
 import { Banner, UnknownBanner } from '../cluster/banners.js';
 import { ActionButton, Field, Outcome, PolledAlert, submitTo } from '../components.js';
-import { bytes, count } from '../format.js';
+import { count } from '../format.js';
 import { useAction, usePolled } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
 import { Loading, plural, PrefixLink } from '../keys/parts.js';
@@ -30,7 +31,7 @@ function askAboutDropped(before: Quota, after: Pick<Quota, 'keysMax' | 'bytesMax
   const ask = (limit: string): string =>
     `Also remove the limit of ${limit} from ${escapeKey(before.prefix)}? To keep it, enter it ` + 'again.';
   if (after.keysMax === 0 && before.keysMax !== undefined) return ask(plural(before.keysMax, 'key'));
-  return after.bytesMax === 0 && before.bytesMax !== undefined ? ask(bytes(before.bytesMax)) : undefined;
+  return after.bytesMax === 0 && before.bytesMax !== undefined ? ask(formatSize(before.bytesMax)) : undefined;
 }
 
 /** The usage of a prefix is known only once it has a quota. A limit of 0 is none. */
@@ -42,7 +43,7 @@ function askAboutRoom(
   const mayBeFull = (max: number, used = Infinity): boolean => max > 0 && used >= max;
   const limits = [
     ...(mayBeFull(keysMax, before?.keys) ? [plural(keysMax, 'key')] : []),
-    ...(mayBeFull(bytesMax, before?.bytes) ? [bytes(bytesMax)] : []),
+    ...(mayBeFull(bytesMax, before?.bytes) ? [formatSize(bytesMax)] : []),
   ];
   if (limits.length === 0) return undefined;
   const reason = before === undefined ? 'If it already uses that much,' : 'It already uses that much, so';
@@ -59,7 +60,10 @@ export function Quotas() {
   const columns: readonly Column<Quota>[] = [
     { name: 'Prefix', render: ({ prefix }) => <PrefixLink prefix={prefix} /> },
     { name: 'Keys', render: (quota) => <Usage used={quota.keys} max={quota.keysMax} format={count} /> },
-    { name: 'Size', render: (quota) => <Usage used={quota.bytes} max={quota.bytesMax} format={bytes} /> },
+    {
+      name: 'Size',
+      render: (quota) => <Usage used={quota.bytes} max={quota.bytesMax} format={formatSize} />,
+    },
     {
       name: '',
       class: 'actions',

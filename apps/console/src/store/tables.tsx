@@ -1,7 +1,7 @@
 /** The parts of the pages that list locks, leases, quotas and watches. */
 
 import type { ComponentChildren } from 'preact';
-import { duration } from '../format.js';
+import { formatDuration } from '../../../../api/format-duration.js';
 import { linkTo } from '../hooks.js';
 import './store.css';
 
@@ -64,7 +64,7 @@ export function Gauge({ share, level, children }: GaugeProps) {
   );
 }
 
-export const formatTimeLeft = (ms: number): string => (ms === 0 ? 'expiring' : duration(ms));
+export const formatTimeLeft = (ms: number): string => (ms === 0 ? 'expiring' : formatDuration(ms));
 
 interface PagerProps {
   readonly page: string;

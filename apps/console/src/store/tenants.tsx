@@ -1,5 +1,7 @@
 /** Who keeps the nodes busy. */
 
+import { formatDuration } from '../../../../api/format-duration.js';
+import { formatSize } from '../../../../api/format-size.js';
 import {
   type LimitUse,
   type NodeTenants,
@@ -10,7 +12,7 @@ import {
 } from '../../../../api/inspection/tenants.js';
 import { call } from '../api.js';
 import { PolledAlert } from '../components.js';
-import { bytes, count, duration } from '../format.js';
+import { count } from '../format.js';
 import { usePolled } from '../hooks.js';
 import { Loading } from '../keys/parts.js';
 import { type Column, Gauge, Records } from './tables.js';
@@ -72,11 +74,11 @@ function listColumns(nodes: readonly NodeTenants[], allOperations: number): read
       ),
     },
     { name: LIMITS_NAME, render: ({ name }) => <LimitUses uses={listLimitUses(nodes, name)} /> },
-    { name: 'Bytes per second', class: 'number', render: ({ perSecond }) => bytes(perSecond.bytes) },
+    { name: 'Bytes per second', class: 'number', render: ({ perSecond }) => formatSize(perSecond.bytes) },
     {
       name: 'Wait time per second',
       class: 'number',
-      render: ({ perSecond }) => duration(perSecond.waitedMs),
+      render: ({ perSecond }) => formatDuration(perSecond.waitedMs),
     },
     { name: 'Refused per second', class: 'number', render: ({ perSecond }) => formatRate(perSecond.refused) },
     { name: 'Total operations', class: 'number', render: ({ total }) => count(total.operations) },
@@ -88,8 +90,8 @@ export function LimitUses({ uses }: { readonly uses: readonly LimitUse[] }) {
   return (
     <span class="limits">
       {uses.map(({ unit, max, used }) => {
-        const format = unit === 'bytes' ? bytes : formatRate;
-        const limit = unit === 'bytes' ? bytes(max) : `${count(max)} ${unit}`;
+        const format = unit === 'bytes' ? formatSize : formatRate;
+        const limit = unit === 'bytes' ? formatSize(max) : `${count(max)} ${unit}`;
         if (used === undefined) return <span key={unit}>{limit}</span>;
         return (
           <Gauge key={unit} share={used / max} level={used / max >= WARNING_SHARE ? 'warning' : undefined}>

@@ -70,7 +70,10 @@ for (const isEncrypted of [false, true])
     t.is(code, 0, stderr);
     const { state: stateBytes } = await measureData(node.dataDir);
     t.true(stateBytes < 1.1 * 220 * 100_000, `the state has ${stateBytes} bytes: ${stdout.toString()}`);
-    t.regex(stderr, /n1 still uses 2\d MiB in its state: .*\n.*n1 still uses \d+ MiB in snapshots: /);
+    t.regex(
+      stderr,
+      /n1 still uses 2\d(\.\d)? MiB in its state: .*\n.*n1 still uses [\d.]+ MiB in snapshots: /,
+    );
 
     await node.restart();
     await node.waitUntilReady();

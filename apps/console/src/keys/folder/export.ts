@@ -1,9 +1,9 @@
 /** Exports keys as JSON lines, as `kv export` writes and `kv import` reads them. */
 
+import { formatSize } from '../../../../../api/format-size.js';
 import { LIST_LIMIT_MAX } from '../../../../../api/limits.js';
 import type { GetResponse, LeaseResponse, ListResponse } from '../../../../../api/types.js';
 import { ApiError, call, withTimeout } from '../../api.js';
-import { bytes } from '../../format.js';
 
 /** The browser holds the whole file until it is saved. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
@@ -43,7 +43,7 @@ export async function exportKeys(
     if (size > FILE_BYTES_MAX)
       throw new ApiError(
         'too-large',
-        `The file would exceed ${bytes(FILE_BYTES_MAX)}: use kv export --prefix.`,
+        `The file would exceed ${formatSize(FILE_BYTES_MAX)}: use kv export --prefix.`,
       );
     keys += lines.length;
     onProgress(keys);

@@ -1,6 +1,7 @@
 /** Lets an administrator set and remove the rule that keeps the changes of a folder. */
 
 import { useState } from 'preact/hooks';
+import { formatSize } from '../../../../../api/format-size.js';
 import {
   HISTORY_RULE_DEFAULTS,
   KEPT_BYTES_MIN,
@@ -10,7 +11,6 @@ import {
 } from '../../../../../api/types/history.js';
 import { call } from '../../api.js';
 import { ActionButton, Field, PolledAlert, submitTo } from '../../components.js';
-import { bytes } from '../../format.js';
 import type { Action } from '../../hooks.js';
 import { escapeKey } from '../escapes.js';
 import { plural, PrefixLink } from '../parts.js';
@@ -43,7 +43,7 @@ export function FolderRule({ prefix, round, action }: RuleProps & { readonly rou
       {overlapping.map((rule) => (
         <p key={rule.prefix} class="muted">
           The rule for <PrefixLink prefix={rule.prefix} /> keeps {plural(rule.changesMax, 'change')} per key,
-          and uses {bytes(rule.bytes)} of {bytes(rule.bytesMax)}.
+          and uses {formatSize(rule.bytes)} of {formatSize(rule.bytesMax)}.
         </p>
       ))}
       {/* Rules must not overlap. */}

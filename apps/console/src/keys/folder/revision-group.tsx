@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
+import { quote } from 'shlex';
 import type { KeptChangeSummary } from '../../../../../api/types/history.js';
 import { CopyButton } from '../../components.js';
-import { quoteForShell } from '../../format.js';
 import { linkTo } from '../../hooks.js';
 import { useRights } from '../../rights.js';
 import { escapeKey } from '../escapes.js';
@@ -70,7 +70,7 @@ export function RevisionGroup({ prefix, changes, isKept, mayContinue, renderActi
 function UndoCommand({ prefix, revision }: { readonly prefix: string; readonly revision: string }) {
   // Invisible characters must not be pasted into a terminal.
   if (escapeKey(prefix) !== prefix) return null;
-  const [folder, option] = [quoteForShell(prefix), `--revision ${revision}`];
+  const [folder, option] = [quote(prefix), `--revision ${revision}`];
   const [middle, end] = prefix.startsWith('-') ? [option, `-- ${folder}`] : [folder, option];
   const start = `kv revert --prefix ${middle}`;
   return (

@@ -1,8 +1,9 @@
 /** The folders and keys below a prefix, with their sizes and the beginnings of their values. */
 
+import { formatDuration } from '../../../../../api/format-duration.js';
+import { formatSize } from '../../../../../api/format-size.js';
 import type { PreviewEntry } from '../../../../../api/inspection/previews.js';
 import { PolledAlert } from '../../components.js';
-import { bytes, duration } from '../../format.js';
 import { linkTo } from '../../hooks.js';
 import { Concealed, Escaped, Loading, plural } from '../parts.js';
 import { toHex } from '../value.js';
@@ -84,7 +85,7 @@ function SearchLink({ text }: { readonly text: string }) {
 function describeTotal(listing: Listing): string {
   const { keys, isWhole } = countListed(listing);
   const size = listing.rows.reduce((sum, row) => sum + sizeOf(row), 0);
-  return `${plural(keys, 'key')}, ${bytes(size)} ${isWhole ? 'in total' : 'so far'}.`;
+  return `${plural(keys, 'key')}, ${formatSize(size)} ${isWhole ? 'in total' : 'so far'}.`;
 }
 
 interface FolderItemProps {
@@ -104,7 +105,7 @@ function FolderItem({ row, name, share }: FolderItemProps) {
         <span>{plural(row.count, 'key')}</span>
         <span class="share" style={{ '--share': share }} />
       </span>
-      <span class="size">{bytes(row.bytes)}</span>
+      <span class="size">{formatSize(row.bytes)}</span>
     </li>
   );
 }
@@ -133,9 +134,9 @@ function KeyItem({ entry, name, prefix, isSelected }: KeyItemProps) {
             </Concealed>
           )}
         </span>
-        {ttlMs !== undefined && <span class="tag">expires in {duration(ttlMs)}</span>}
+        {ttlMs !== undefined && <span class="tag">expires in {formatDuration(ttlMs)}</span>}
       </span>
-      <span class="size">{bytes(valueBytes)}</span>
+      <span class="size">{formatSize(valueBytes)}</span>
     </li>
   );
 }

@@ -1,10 +1,10 @@
 /** The versions of a key that the history has, what each one changed, and a way back to it. */
 
 import { useState } from 'preact/hooks';
+import { formatSize } from '../../../../../api/format-size.js';
 import type { HistoryResponse, HistoryVersion } from '../../../../../api/types/history.js';
 import type { WireValue } from '../../../../../api/types.js';
 import { ActionButton, PolledAlert } from '../../components.js';
-import { bytes } from '../../format.js';
 import type { Action } from '../../hooks.js';
 import type { Entry } from '../entry.js';
 import { escapeKey } from '../escapes.js';
@@ -97,7 +97,7 @@ function Version(props: VersionProps) {
           {version.type === 'delete' && <span class="tag danger">{version.reason ?? 'deleted'}</span>}
           {isErased(version) && <span class="tag">erased</span>}
           <small>
-            {version.type === 'put' && !isErased(version) && <span>{bytes(sizeOfValue(version))}</span>}
+            {version.type === 'put' && !isErased(version) && <span>{formatSize(sizeOfValue(version))}</span>}
             <Origin origin={version} />
           </small>
         </summary>

@@ -1,8 +1,8 @@
 /** The attempts at a job, the latest first. */
 
 import type { ComponentChildren } from 'preact';
+import { formatDuration } from '../../../../../api/format-duration.js';
 import type { FailedAttempt, JobDetails } from '../../../../../api/types/queues.js';
-import { duration } from '../../format.js';
 import { Escaped } from '../../keys/parts.js';
 import { ErrorText, formatDate } from '../parts.js';
 
@@ -61,7 +61,7 @@ function Attempt({ attempt: { attempt, worker, startedAt }, outcome, endedAt, ch
       <b class={`state ${LEVELS[outcome]}`}>Attempt {attempt}</b> {outcome}
       {startedAt !== undefined &&
         endedAt !== undefined &&
-        ` after ${duration(Math.max(0, endedAt - startedAt))}`}
+        ` after ${formatDuration(Math.max(0, endedAt - startedAt))}`}
       {worker !== undefined && (
         <>
           {' '}

@@ -1,10 +1,10 @@
 /** One job: its state, its steps, its attempts, its value and its result. */
 
+import { formatDuration } from '../../../../../api/format-duration.js';
 import type { JobDetails, JobStatus } from '../../../../../api/types/queues.js';
 import { ApiError, call } from '../../api.js';
 import { Fact } from '../../cluster/fact.js';
 import { Outcome, PolledAlert } from '../../components.js';
-import { duration } from '../../format.js';
 import { useAction, usePolled } from '../../hooks.js';
 import { Escaped, Loading } from '../../keys/parts.js';
 import { toWireValue } from '../../keys/value.js';
@@ -101,7 +101,7 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
     Group: job.group,
     Priority: priority === 0 ? undefined : String(priority),
     Schedule: job.schedule,
-    'Attempt timeout': runTimeoutMs === undefined ? undefined : duration(runTimeoutMs),
+    'Attempt timeout': runTimeoutMs === undefined ? undefined : formatDuration(runTimeoutMs),
     Trace: job.traceparent?.split('-')[1],
   };
   return (
@@ -134,12 +134,12 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
       )}
       {ttlMs !== undefined && state === 'active' && (
         <Fact name="Claim expires" note="unless renewed">
-          in {duration(ttlMs)}
+          in {formatDuration(ttlMs)}
         </Fact>
       )}
       {ttlMs !== undefined && state === 'delayed' && (
         <Fact name="Due" note={runAt === undefined ? undefined : formatDate(runAt)}>
-          in {duration(ttlMs)}
+          in {formatDuration(ttlMs)}
         </Fact>
       )}
       {Object.entries(texts).map(

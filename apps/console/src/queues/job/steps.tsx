@@ -1,10 +1,10 @@
 /** The steps and messages of a job, each with a bar on a common axis of time. */
 
+import { formatDuration } from '../../../../../api/format-duration.js';
 import { findStepOutcome, type StepOutcome } from '../../../../../api/step-outcome.js';
 import type { JobDetails, StepInfo, StepsResponse } from '../../../../../api/types/queues.js';
 import { call } from '../../api.js';
 import { PolledAlert } from '../../components.js';
-import { duration } from '../../format.js';
 import { type useAction, usePolled } from '../../hooks.js';
 import { Escaped } from '../../keys/parts.js';
 import { toWireValue } from '../../keys/value.js';
@@ -74,7 +74,7 @@ function Timeline({ job, steps }: { readonly job: JobDetails; readonly steps: re
   const spanMs = Math.max(1, ...steps.map((step) => findEnd(step) - firstMs));
   return (
     <section aria-label="Steps">
-      <h2>Steps {steps.length > 1 && <small>over {duration(spanMs)}</small>}</h2>
+      <h2>Steps {steps.length > 1 && <small>over {formatDuration(spanMs)}</small>}</h2>
       <ol class="job-history steps">
         {steps.map((step) => (
           <Step
@@ -116,7 +116,7 @@ function Step({ step, isStopped, from, to }: StepProps) {
         {outcome}
         {kind !== 'message' &&
           finishedAt !== undefined &&
-          ` ${kind === 'sleep' ? 'for' : 'after'} ${duration(Math.max(0, finishedAt - startedAt))}`}
+          ` ${kind === 'sleep' ? 'for' : 'after'} ${formatDuration(Math.max(0, finishedAt - startedAt))}`}
         {step.error !== undefined &&
           ` on attempt ${step.failedAttempts} (${step.error}), and is waiting to retry`}
         {finishedAt === undefined && until !== undefined && ` until ${formatDate(until)}`}
