@@ -98,8 +98,8 @@ function indexProblems(problems: readonly Problem[]): (setting: Path) => boolean
 interface LoadOptions {
   /** Positions of variables that come from a file; see `withEnvFile`. */
   readonly origins?: ReadonlyMap<string, string>;
-  /** Warnings about values of that file, which count if the node uses their variables. */
-  readonly cutOff?: ReadonlyMap<string, string>;
+  /** Problems with values of that file, which count if the program uses their variables. */
+  readonly misread?: ReadonlyMap<string, Problem>;
   /** Notes about the origin of settings, for the log. */
   readonly notes?: readonly string[];
   /** For programs that are not nodes: needs no `raft.nodeID`, and ignores variables of nodes. */
@@ -119,7 +119,7 @@ export function loadConfig(
   path: string | undefined,
   env: NodeJS.ProcessEnv,
   flags: Flags = {},
-  { origins, cutOff, notes = [], withoutId = false }: LoadOptions = {},
+  { origins, misread, notes = [], withoutId = false }: LoadOptions = {},
 ): Config {
   const hasFlags = Object.values(flags).some((flag) => flag !== undefined);
   const document = readDocument(path === undefined ? '' : readTextFile(path, remedyFor(path)), env);
@@ -139,13 +139,17 @@ export function loadConfig(
       ...(peerList === undefined ? [] : [peerList]),
     ],
   };
-  const problems = withoutId ? [] : environment.problems;
-  const warnings = findUnknownVariables(variables).map(
-    ({ name, nearest }) =>
-      `${origins?.get(name) ?? `environment ${name}`}: is not a known variable and is ignored${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
-  );
-  for (const [name, warning] of cutOff ?? [])
-    if (VARIABLES.has(name) || document.references.has(name)) warnings.push(warning);
+  const problems = withoutId ? [] : [...environment.problems];
+  const warnings: string[] = [];
+  for (const { name, nearest, isMisspelt } of findUnknownVariables(variables)) {
+    const from = origins?.get(name) ?? `environment ${name}`;
+    const hint = nearest === undefined ? '' : `; did you mean ${nearest}?`;
+    if (isMisspelt && (!withoutId || nearest?.startsWith('KV_MANAGER_') === true))
+      problems.push({ path: [], from, message: `is not a known variable${hint} Rename it, or unset it` });
+    else warnings.push(`${from}: is not a known variable and is ignored${hint}`);
+  }
+  for (const [name, problem] of misread ?? [])
+    if (VARIABLES.has(name) || document.references.has(name)) problems.push(problem);
   return checkedConfig(source, { peerList, problems, notes, warnings, withoutId }).config;
 }
 

@@ -11,7 +11,7 @@ import { Command } from 'commander';
 import type { StatusResponse } from '../api/types.js';
 import { parsePath } from '../configs/sources/path-option.js';
 import { locateConfigFile } from '../configs/sources/command-line.js';
-import { warnOfRepeatedOptions } from '../configs/sources/repeated-options.js';
+import { refuseRepeatedOptions } from '../configs/sources/repeated-options.js';
 import { formatAddress, isWildcardHost, parseAddress } from '../configs/address.js';
 import type { Config } from '../configs/config.js';
 import { configuresNode } from '../configs/sources/env-file.js';
@@ -68,7 +68,7 @@ async function main(): Promise<void> {
     .option('--fresh', 'delete data from earlier runs first')
     .option('--logs', "print the nodes' logs, instead of writing each to <its data directory>.log");
   const warn = (text: string): void => void process.stderr.write(`warning: ${text}\n`);
-  warnOfRepeatedOptions(program, warn);
+  refuseRepeatedOptions(program);
   const {
     data,
     fresh,

@@ -261,6 +261,11 @@ export async function main(): Promise<void> {
       addAdmin: admin,
       ...inputs
     } = parseArguments(packageVersion());
+    const actions = [force, admin, rejoin || skipFailedEntry].filter((action) => action !== undefined);
+    if (actions.length > 1)
+      throw new ConfigError([
+        "--force-new-cluster and --add-admin exit when they are done, so they can't be combined with each other, --rejoin or --skip-failed-entry; run one at a time",
+      ]);
     const config = loadNodeConfig(inputs, process.env, process.cwd());
     if (check === true) await checkConfig(config, inputs);
     else if (force === true) await forceNewCluster(config, createLogger(config, output));

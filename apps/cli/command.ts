@@ -35,6 +35,11 @@ export class KVCommand extends Command {
     return super.error(withRemedy(message, this), options);
   }
 
+  /** A group takes any word, to suggest a subcommand. Its subcommands must not inherit that. */
+  override copyInheritedSettings(parent: Command): this {
+    return super.copyInheritedSettings(parent).allowExcessArguments(false);
+  }
+
   override createCommand(name?: string): KVCommand {
     return new KVCommand(name, this.#run);
   }

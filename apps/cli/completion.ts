@@ -42,13 +42,15 @@ function bodyOf(program: Command): string {
   const words = wordsByCommand(program);
   const known = [...words.keys()].filter((name) => name !== '').map((name) => `"${name}"`);
   const following = [...words].map(([name, list]) => `    "${name}") words="${list.join(' ')}" ;;`);
-  const choices = [program, ...program.commands]
-    .flatMap(({ options }) => options)
-    .filter(({ argChoices }) => argChoices !== undefined)
-    .map(({ short, long, argChoices = [] }) => {
-      const names = [short, long].filter(Boolean).join('|');
-      return `    ${names}) words="${argChoices.join(' ')}" ;;`;
-    });
+  const choices = commandsByPath(program).flatMap(([path, command]) =>
+    command.options.flatMap(({ short, long, argChoices }) => {
+      if (argChoices === undefined) return [];
+      // The options of `kv` itself may follow any command.
+      const start = command === program ? '*' : `"${path}"`;
+      const patterns = [short, long].filter(Boolean).map((name) => `${start}:${name}`);
+      return `    ${patterns.join('|')}) words="${argChoices.join(' ')}" ;;`;
+    }),
+  );
   return `_kv() {
   local current="\${COMP_WORDS[COMP_CWORD]}" previous="\${COMP_WORDS[COMP_CWORD-1]}" words="" command="" next i
   for ((i = 1; i < COMP_CWORD; i++)); do
@@ -57,9 +59,9 @@ function bodyOf(program: Command): string {
       ${known.join('|')}) command="$next" ;;
     esac
   done
-  case "$previous" in
-${[...new Set(choices)].join('\n')}
-    completion) words="${SHELLS.join(' ')}" ;;
+  case "$command:$previous" in
+${choices.join('\n')}
+    completion:completion) words="${SHELLS.join(' ')}" ;;
     *) case "$command" in
 ${following.join('\n')}
     esac ;;

@@ -73,8 +73,8 @@ export function gatewaySettings(
 ): GatewaySettings {
   const hasNodeOptions = options.config !== undefined || options.endpoints !== undefined;
   const envFile = options.envFile ?? (hasNodeOptions ? undefined : findDotEnv(directory, DOT_ENV_VARIABLES));
-  const { variables, notes, origins } = withEnvFile(env, envFile);
-  const config = loadConfig(options.config, variables, {}, { origins, withoutId: true });
+  const { variables, notes, origins, misread } = withEnvFile(env, envFile);
+  const config = loadConfig(options.config, variables, {}, { origins, misread, withoutId: true });
   const address = findVariable(variables, 'GATEWAY_ADDR');
   const reading = readAddress(options.listen ?? address?.text ?? DEFAULT_LISTEN);
   if (!reading.ok) {

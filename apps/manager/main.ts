@@ -3,8 +3,9 @@
 
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { Command } from 'commander';
+import { InvalidArgumentError, Command } from 'commander';
 import { pino } from 'pino';
+import { explainMonths } from '../../configs/checks/explain-months.js';
 import { parseCommandLine } from '../../configs/sources/command-line.js';
 import { parsePath } from '../../configs/sources/path-option.js';
 import { USAGE_OUTPUT } from '../../configs/sources/usage-error.js';
@@ -39,6 +40,12 @@ interface Options extends Pick<GatewayOptions, 'config' | 'endpoints' | 'listen'
   readonly keep?: number;
 }
 
+function parseRetention(text: string): number {
+  const doubt = explainMonths(text);
+  if (doubt !== undefined) throw new InvalidArgumentError(`It ${doubt}.`);
+  return durationOption('--keep', RETENTION_RANGE)(text);
+}
+
 function parseArguments(): Options {
   const command = new Command('kv-manager')
     .description('Stores the events of all nodes of a quorumkv cluster, and shows its state.')
@@ -48,11 +55,7 @@ function parseArguments(): Options {
     .option('-l, --listen <host:port>', 'listen address for the API and console; default: manager.httpAddr')
     .option('--db <file>', 'SQLite file for events; default: manager.dbPath', parsePath)
     .option('--output-dir <dir>', 'directory for events_*.log files; default: manager.outputDir', parsePath)
-    .option(
-      '--keep <duration>',
-      'how long to keep events; default: 30d',
-      durationOption('--keep', RETENTION_RANGE),
-    )
+    .option('--keep <duration>', 'how long to keep events; default: 30d', parseRetention)
     .option('--no-discovery', 'use only the given nodes, such as behind a tunnel or proxy')
     .option('--ca <file>', "the nodes' CA certificate, in PEM; implies https", parsePath)
     .configureOutput(USAGE_OUTPUT)

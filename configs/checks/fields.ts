@@ -15,6 +15,7 @@ import {
 import { formatAddress, readAddress, readReachableAddress } from '../address.js';
 import { automaticCacheBytes } from '../system/memory.js';
 import { bad, good, show, type ParseResult } from '../problem.js';
+import { explainMonths } from './explain-months.js';
 import { readPath, readTarget } from './paths.js';
 
 const HOUR_MS = 3_600_000;
@@ -298,7 +299,7 @@ export function word() {
   );
 }
 
-/** A whole number, or a duration with a unit, which stays text. */
+/** A retention: a whole number, or a duration with a unit, which stays text. */
 export function countOrDuration(countMax: number, msMax: number) {
   return field((value): ParseResult<number | string> => {
     const given = unquoteNumber(value);
@@ -308,6 +309,8 @@ export function countOrDuration(countMax: number, msMax: number) {
       return bad(
         `${show(value)} is neither a number from 1 to ${countMax} nor a duration; use a value like 24 or "7d"`,
       );
+    const doubt = explainMonths(given);
+    if (doubt !== undefined) return bad(`${show(value)} ${doubt}`);
     const duration = readAmount(given, (text) => readDurationMs(text, 'ms', { min: 1000, max: msMax }));
     return duration.ok ? good(given.trim()) : duration;
   });

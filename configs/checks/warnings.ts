@@ -9,8 +9,6 @@ import { describeLiteralPath } from './paths.js';
 
 /** Longer than any network needs: probably a wrong unit. */
 const ELECTION_WARNING_MS = 30_000;
-/** Up to here, a number before `m` is as likely to mean months. */
-const MONTHS_MAX = 12;
 
 /** One line each, which starts with the setting or the variable. */
 export function findWarnings(config: Config): string[] {
@@ -35,14 +33,8 @@ function checkElectionTimeout({ raft }: Config): string | undefined {
 
 function checkKeep({ backups: { to, keep, everyMs } }: Config): string | undefined {
   if (to === '' || typeof keep === 'number' || keep === DEFAULTS.backups.keep) return undefined;
-  const [, minutes] = /^(\d+)\s*m$/.exec(keep) ?? [];
-  const isShort = readDurationMs(keep, 'ms', { min: 0, max: everyMs - 1 }).ok;
-  const every = `less than backups.every, which is ${formatDurationMs(everyMs)}`;
-  if (minutes !== undefined && (isShort || Number(minutes) <= MONTHS_MAX))
-    return `${keep} means ${minutes} minutes${isShort ? `, ${every}` : ''}; write ${minutes}min for minutes, or use days for months, such as "90d"`;
-  return isShort
-    ? `${keep} is ${every}, so only the two newest full backups are kept; is the unit right?`
-    : undefined;
+  if (!readDurationMs(keep, 'ms', { min: 0, max: everyMs - 1 }).ok) return undefined;
+  return `${keep} is less than backups.every, which is ${formatDurationMs(everyMs)}, so only the two newest full backups are kept; is the unit right?`;
 }
 
 /**

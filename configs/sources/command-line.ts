@@ -4,12 +4,12 @@ import { existsSync, lstatSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import type { Command } from 'commander';
 import { withLongOptions } from './long-options.js';
-import { warnOfRepeatedOptions } from './repeated-options.js';
+import { refuseRepeatedOptions } from './repeated-options.js';
 
 /** Parses the arguments of the process, and prints its warnings to standard error. */
 export function parseCommandLine(command: Command): Command {
   const warn = (text: string): void => void process.stderr.write(`${command.name()}: warning: ${text}\n`);
-  warnOfRepeatedOptions(command, warn);
+  refuseRepeatedOptions(command);
   const { config } = command.parse(withLongOptions(command)).opts<{ config?: string }>();
   if (config !== undefined) command.setOptionValue('config', locateConfigFile(config, warn));
   return command;

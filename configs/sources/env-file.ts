@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { findVariable } from './environment.js';
 import { namesOf, VARIABLES } from './variables.js';
-import { ConfigError } from '../problem.js';
+import { ConfigError, type Problem } from '../problem.js';
 import { quoteProblem } from './normalize.js';
 import { decodeText, readTextFile } from '../system/text.js';
 
@@ -19,13 +19,15 @@ interface Environment {
   readonly origins: ReadonlyMap<string, string>;
   /** What was read, for the log. */
   readonly notes: readonly string[];
-  /** The warning for each variable whose value was cut off. */
-  readonly cutOff: ReadonlyMap<string, string>;
+  /** The problem of each variable whose value is not what its author has written or meant. */
+  readonly misread: ReadonlyMap<string, Problem>;
 }
 
 const REMEDY = 'pass --env-file a file with one NAME=value line per variable';
 const CUT_OFF =
-  'the value is cut off at its #, but systemd and shells read all of it; put the value in single quotes, or move the comment to its own line';
+  'a # would cut this value off, but systemd and shells read all of it; put the value in single quotes, or move the comment to its own line';
+const UNEXPANDED =
+  'variables in values are not expanded; write the full value, or put it in single quotes to keep the $';
 const isKnown = (name: string): boolean => VARIABLES.has(name);
 
 function lineProblem(name: string, text: string | undefined): string | undefined {
@@ -44,11 +46,19 @@ export interface FileVariable {
   readonly isPlain: boolean;
   /** Its value has ended at a `#` within a word, as in `/srv/disk#2`. Node.js reads it that way. */
   readonly isCutOff: boolean;
+  /** Its value refers to a variable, which nothing will expand. */
+  readonly isUnexpanded: boolean;
 }
 
 function isCutOffLine(line: string, text: string): boolean {
   const written = line.slice(line.indexOf('=') + 1);
   return (text === '' ? written : written.trimStart()).startsWith(`${text}#`);
+}
+
+function isUnexpandedLine(line: string, name: string, text: string): boolean {
+  // The references in a list are replaced as in a configuration file, and a shell runs a command.
+  if (/^\[.*\]$/.test(text) || name.endsWith('_COMMAND') || /^[^=]*=\s*'/.test(line)) return false;
+  return /\$(?:[{(]\w|[A-Z][A-Z_]{2})/.test(text);
 }
 
 function isPlainLine(line: string, text: string): boolean {
@@ -73,7 +83,14 @@ export function readVariables(path: string): FileVariable[] {
     const problem = isKnown(name) ? lineProblem(name, text) : undefined;
     if (problem !== undefined) problems.push(`${from}: ${problem}`);
     if (text === undefined) return [];
-    return [{ name, text, from, isPlain: isPlainLine(line, text), isCutOff: isCutOffLine(line, text) }];
+    return {
+      name,
+      text,
+      from,
+      isPlain: isPlainLine(line, text),
+      isCutOff: isCutOffLine(line, text),
+      isUnexpanded: isUnexpandedLine(line, name, text),
+    };
   });
   if (problems.length > 0) throw new ConfigError(problems);
   return variables;
@@ -106,7 +123,7 @@ export function configuresNode(env: NodeJS.ProcessEnv, directory: string): boole
  * @throws ConfigError with file and line
  */
 export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): Environment {
-  if (path === undefined) return { variables: env, origins: new Map(), notes: [], cutOff: new Map() };
+  if (path === undefined) return { variables: env, origins: new Map(), notes: [], misread: new Map() };
   const variables = readVariables(path);
   const used = variables.filter(({ name }) => findVariable(env, name) === undefined);
   const list = (some: typeof variables): string =>
@@ -114,11 +131,16 @@ export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): E
   const overridden = list(variables.filter(({ name }) => findVariable(env, name) !== undefined));
   const note = `read from ${path}: ${list(used) || 'nothing'}`;
   // Some versions of Node.js have put the file of `--env-file` into the environment already.
-  const cutOff = variables.filter(
-    (one) => one.isCutOff && (used.includes(one) || env[one.name] === one.text),
+  const misread = [...new Map(variables.map((one) => [one.name, one])).values()].filter(
+    (one) => (one.isCutOff || one.isUnexpanded) && (used.includes(one) || env[one.name] === one.text),
   );
   return {
-    cutOff: new Map(cutOff.map(({ name, from }) => [name, `${from}: ${CUT_OFF}`])),
+    misread: new Map(
+      misread.map(({ name, from, isCutOff }) => [
+        name,
+        { path: [], from, message: isCutOff ? CUT_OFF : UNEXPANDED },
+      ]),
+    ),
     variables: { ...env, ...Object.fromEntries(used.map(({ name, text }) => [name, text])) },
     origins: new Map(used.map(({ name, from }) => [name, from])),
     notes: [overridden === '' ? note : `${note}; already set in the environment: ${overridden}`],

@@ -3,25 +3,31 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from 'commander';
 
+/** A later value may override an alias's, since these options choose no data. */
+const OVERRIDABLE: ReadonlySet<string> = new Set(['output', 'timeout']);
+
 /**
- * Makes the command and its subcommands warn once of each option that loses a value. Call it after
- * all options are added. The warning has no values, since any of them may hold a secret.
+ * Makes the command and its subcommands fail if an option would lose a value. Call it after all
+ * options are added. The error has no values, since any of them may hold a secret.
  */
-export function warnOfRepeatedOptions(command: Command, warn: (text: string) => void): void {
+export function refuseRepeatedOptions(command: Command): void {
+  const earlierValues = new Map<string, unknown>();
   for (const option of command.options) {
-    let earlier: unknown;
-    let hasWarned = false;
+    const name = option.attributeName();
+    if (OVERRIDABLE.has(name)) continue;
     // Commander's own listener has stored the parsed value by now.
     command.on(`option:${option.name()}`, () => {
-      const value: unknown = command.getOptionValue(option.attributeName());
-      if (!hasWarned && earlier !== undefined && !isKept(earlier, value)) {
-        warn(`${option.long ?? option.flags} was passed more than once; only the last value is used`);
-        hasWarned = true;
+      const value: unknown = command.getOptionValue(name);
+      if (earlierValues.has(name) && !isKept(earlierValues.get(name), value)) {
+        const remedy = option.flags.endsWith('<list>') ? ', with commas between the items' : '';
+        command.error(
+          `error: ${option.long ?? option.flags} was passed more than once; pass it once${remedy}`,
+        );
       }
-      earlier = value;
+      earlierValues.set(name, value);
     });
   }
-  for (const subcommand of command.commands) warnOfRepeatedOptions(subcommand, warn);
+  for (const subcommand of command.commands) refuseRepeatedOptions(subcommand);
 }
 
 /** An option that collects its values appends each one to a list. */

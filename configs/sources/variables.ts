@@ -74,11 +74,35 @@ function nearestVariable(unknown: string): string | undefined {
   return near.sort((one, other) => costOf(one) - costOf(other))[0];
 }
 
-/** The variables that look like ours but are not, each with a similar known one, if any. */
-export function findUnknownVariables(
-  env: NodeJS.ProcessEnv,
-): { name: string; nearest: string | undefined }[] {
+const SETTING_VARIABLES = SETTINGS.flatMap((setting) => namesOf(variableOf(setting))).filter((name) =>
+  name.startsWith('KV_'),
+);
+
+/** Up to this length, two edits give another word, as from `KV_NODES` to `KV_MODE`. */
+const SHORT_NAME_LENGTH = 8;
+
+/** The variable of a setting that is within two edits. */
+function findMisspeltSetting(unknown: string): string | undefined {
+  return SETTING_VARIABLES.filter(
+    (name) => distance(unknown, name) <= (name.length > SHORT_NAME_LENGTH ? 2 : 1),
+  ).sort((one, other) => distance(unknown, one) - distance(unknown, other))[0];
+}
+
+interface UnknownVariable {
+  readonly name: string;
+  /** A similar known variable, if any. */
+  readonly nearest: string | undefined;
+  /** Whether it has a value that was almost certainly meant for `nearest`. */
+  readonly isMisspelt: boolean;
+}
+
+/** The variables that look like ours but are not. */
+export function findUnknownVariables(env: NodeJS.ProcessEnv): UnknownVariable[] {
   return Object.entries(env)
     .filter(([name, value = '']) => /^KV_/.test(name) && !KNOWN.includes(name) && !isServiceLink(name, value))
-    .map(([name]) => ({ name, nearest: nearestVariable(name.toUpperCase()) }));
+    .map(([name, value = '']) => {
+      const meant = findMisspeltSetting(name.toUpperCase());
+      const isMisspelt = meant !== undefined && value.trim() !== '';
+      return { name, nearest: meant ?? nearestVariable(name.toUpperCase()), isMisspelt };
+    });
 }

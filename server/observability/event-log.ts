@@ -125,7 +125,7 @@ export class EventLog {
     if (this.#isLoaded) return;
     this.#isLoaded = true;
     try {
-      await mkdir(directory, { recursive: true });
+      await mkdir(directory, { recursive: true, mode: 0o700 });
       const files = new Map(
         Object.entries(EVENT_FILES_MAX).map(([series, max]) => [
           series,

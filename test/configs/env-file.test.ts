@@ -126,26 +126,31 @@ test('an invalid line is reported', (t) => {
   ]);
 });
 
-test('a value that is cut off at a # gets a warning, if the node uses it', (t) => {
+test('a value that would be cut off or stay unexpanded is refused, if the node uses it', (t) => {
   const config = fileWith(t, 'raft: { nodeID: n1, dataDir: "${FOLDER}" }');
-  const load = (text: string, env: NodeJS.ProcessEnv = {}) => {
-    const envFile = fileWith(t, text, 'x.env');
-    const { raft, warnings } = loadNodeConfig({ config, envFile }, env, '/');
-    return [raft.dataDir, ...warnings.map((warning) => warning.replace(envFile, 'F').split(';')[0])];
-  };
-  const warning = 'F:1: FOLDER: the value is cut off at its #, but systemd and shells read all of it';
-  t.deepEqual(load('FOLDER=/srv/disk#2\nCOLOUR=red#1\n'), ['/srv/disk', warning]);
+  const load = (text: string, env: NodeJS.ProcessEnv = {}) =>
+    loadNodeConfig({ config, envFile: fileWith(t, text, 'x.env') }, env, '/').raft.dataDir;
+  const message = /x\.env:1: FOLDER: a # would cut this value off/;
+  t.throws(() => load('FOLDER=/srv/disk#2\n'), { message });
   // Some versions of Node.js read the file of --env-file themselves.
-  t.deepEqual(load('FOLDER=/srv/disk#2\n', { FOLDER: '/srv/disk' }), ['/srv/disk', warning]);
-  t.deepEqual(load('FOLDER=/srv/disk#2\n', { FOLDER: '/other' }), ['/other']);
-  t.deepEqual(load("FOLDER='/srv/disk#2'\n"), ['/srv/disk#2']);
-  t.deepEqual(load('FOLDER=/srv/disk # the second\n'), ['/srv/disk']);
+  t.throws(() => load('FOLDER=/srv/disk#2\n', { FOLDER: '/srv/disk' }), { message });
+  t.is(load('FOLDER=/srv/disk#2\n', { FOLDER: '/other' }), '/other');
+  t.is(load("FOLDER='/srv/disk#2'\nCOLOUR=red#1\nURL=${HOST}/x\n"), '/srv/disk#2');
+  t.is(load('FOLDER=/srv/disk # the second\n'), '/srv/disk');
+  t.throws(() => load('FOLDER=/a\nKV_BACKUPS_TO=s3://bucket/${HOST}/x\n'), {
+    message: /x\.env:2: KV_BACKUPS_TO: variables in values are not expanded/,
+  });
+  const literal = [
+    "KV_BACKUPS_TO='s3://bucket/${HOST}/x'",
+    'KV_STORAGE_ENCRYPTION_KEY_COMMAND=cat $CREDENTIALS_DIRECTORY/key',
+    'KV_CLUSTER_JOIN=["${HOST}:1"]',
+  ];
+  t.is(load(['FOLDER=/a', ...literal].join('\n'), { HOST: 'h' }), '/a');
 });
 
 test('the advice about a # and the sample file hold under systemd too', (t) => {
-  const envFile = fileWith(t, 'NODE_ID=n1\nKV_DATA_DIR=/srv/disk#2\n', 'x.env');
   t.regex(
-    loadNodeConfig({ envFile }, {}, '/').warnings.join(),
+    problems(t, 'NODE_ID=n1\nKV_DATA_DIR=/srv/disk#2\n').join(),
     /single quotes, or move the comment to its own line/,
   );
   t.deepEqual(

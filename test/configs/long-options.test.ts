@@ -25,14 +25,27 @@ longTest('kv-server takes -config and -id, and kv-manager and kv-gateway take -c
     });
 });
 
-longTest('the programs warn of a repeated option, and find a sample file by its name', async (t) => {
-  const run = (program: string, ...args: string[]) =>
-    promisify(execFile)(process.execPath, [`bin/${program}.js`, '-c', 'lost.yaml', ...args]);
-  const { stdout, stderr } = await run('kv-server', '-config', 'config1.yaml', '--check');
-  t.regex(stdout, /nodeID: ["']?node1/);
-  t.regex(stderr, /--config was passed more than once.*\n.*using configs.config1\.yaml/);
-  for (const program of ['kv-manager', 'kv-gateway'])
-    await t.throwsAsync(run(program, '--config', 'unmounted/config1.yaml'), {
-      message: /--config was passed more than once.*\n.*unmounted.config1\.yaml: can't be read/,
+longTest(
+  'the programs refuse options that they would drop, and find a sample file by its name',
+  async (t) => {
+    const run = (program: string, ...args: string[]) =>
+      promisify(execFile)(process.execPath, [`bin/${program}.js`, ...args], { timeout: 60_000 });
+    const { stdout, stderr } = await run('kv-server', '-config', 'config1.yaml', '--check');
+    t.regex(stdout, /nodeID: ["']?node1/);
+    t.regex(stderr, /using configs.config1\.yaml/);
+    await t.throwsAsync(run('kv-server', '-c', 'credentials.yaml', '-config', 'config1.yaml', '--check'), {
+      message: /--config was passed more than once; pass it once/,
     });
-});
+    await t.throwsAsync(run('kv-server', '--add-admin', 'ann', '--rejoin'), { message: /one at a time/ });
+    for (const program of ['kv-manager', 'kv-gateway']) {
+      await t.throwsAsync(run(program, '-c', 'a.yaml', '-c', 'b.yaml'), {
+        message: /more than once; pass it/,
+      });
+      await t.throwsAsync(run(program, '--config', 'unmounted/config1.yaml'), {
+        message: /unmounted.config1\.yaml: can't be read/,
+      });
+    }
+    for (const [program = '', ...args] of [['kv-manager'], ['kv', 'backups', 'prune', '--from', 'missing']])
+      await t.throwsAsync(run(program, ...args, '--keep', '3m'), { message: /minutes or months/ });
+  },
+);

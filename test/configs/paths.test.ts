@@ -153,14 +153,10 @@ longTest('paths: options are read like settings', async (t) => {
   t.false(existsSync(path.join(cwd, '~')));
 });
 
-test('a backups.keep that is probably in the wrong unit gets a warning', (t) => {
+test('a backups.keep that may mean months is refused, and a very short one gets a warning', (t) => {
   const warn = (settings: string): string =>
     findWarnings(load(t, `${ID}backups: { to: b, ${settings} }`)).join();
-  t.regex(
-    warn('keep: 3m, every: 1h'),
-    /^backups\.keep: 3m means 3 minutes, less than backups\.every, which is 1h/,
-  );
-  t.regex(warn('keep: 6m, every: 1m'), /^backups\.keep: 6m means 6 minutes; write 6min .*or use days/);
+  t.regex(refused(t, `${ID}backups: { keep: 3m }`).join(), /could mean minutes or months; write 3min or 90d/);
   t.regex(warn('keep: 7s'), /only the two newest full backups are kept/);
   for (const settings of ['keep: 7 days', 'keep: 3', 'keep: 90m', 'keep: 6min, every: 1m', 'every: 1w'])
     t.is(warn(settings), '', settings);

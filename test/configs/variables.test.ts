@@ -77,12 +77,26 @@ test('a variable that the file refers to is left to the file', (t) => {
   t.deepEqual(findWarnings(config), []);
 });
 
-test('an unknown KV_ variable gets a warning with the nearest name', (t) => {
-  const env = { KV_BACKUP_TO: '/b', KV_VALUE_BYTES: '1', KV_PEERSECRET: SECRET, KV_REST_API_URL: 'x' };
+test('a variable within two edits of a setting is refused, unless it is empty or the file uses it', (t) => {
+  t.deepEqual(
+    problemsOf(t, undefined, { ...NODE, KV_BACKUP_TO: '/b', KV_PEERSECRET: SECRET, KV_PEER: 'x' }),
+    [
+      'environment KV_BACKUP_TO: is not a known variable; did you mean KV_BACKUPS_TO? Rename it, or unset it',
+      'environment KV_PEERSECRET: is not a known variable; did you mean KV_PEER_SECRET? Rename it, or unset it',
+      'environment KV_PEER: is not a known variable; did you mean KV_PEERS? Rename it, or unset it',
+    ],
+  );
+  const file = 'raft: { nodeID: n1 }\nbackups: { to: "${KV_BACKUP_TO}" }';
+  t.is(load(t, file, { KV_BACKUP_TO: '/b' }).backups.to, '/b');
+  const others = { KV_BACKUP_TO: '', KV_MODE: 'x', KV_URL: 'x', KV_TOKENS: 'x', KV_BACKUP_DIR: '/b' };
+  t.is(loadConfig(undefined, { ...NODE, ...others }).warnings.length, 5);
+  t.notThrows(() => loadConfig(undefined, { KV_BACKUP_TO: '/b' }, {}, { withoutId: true }));
+});
+
+test('any other unknown KV_ variable gets a warning with the nearest name', (t) => {
+  const env = { KV_VALUE_BYTES: '1', KV_REST_API_URL: 'x' };
   t.deepEqual(findWarnings(loadConfig(undefined, { ...NODE, ...env })), [
-    'environment KV_BACKUP_TO: is not a known variable and is ignored; did you mean KV_BACKUPS_TO?',
     'environment KV_VALUE_BYTES: is not a known variable and is ignored; did you mean KV_LIMITS_VALUE_BYTES?',
-    'environment KV_PEERSECRET: is not a known variable and is ignored; did you mean KV_PEER_SECRET?',
     'environment KV_REST_API_URL: is not a known variable and is ignored',
   ]);
   t.regex(

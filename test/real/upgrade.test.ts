@@ -359,7 +359,8 @@ for (const [version, build] of firstOrAll(Object.entries(RELEASE_BUILDS)))
       return {
         node,
         kv,
-        cli: (verb: string) => run(folder, [process.execPath, cli, '-e', node.http, verb, 'all.jsonl']),
+        cli: (...args: string[]) =>
+          run(folder, [process.execPath, cli, '-e', node.http, ...args, 'all.jsonl']),
       };
     };
     const source = await start(quorumkv([previous.server]), previous.cli, previous.KVClient);
@@ -369,7 +370,7 @@ for (const [version, build] of firstOrAll(Object.entries(RELEASE_BUILDS)))
     await waitForFormat(target.node);
     // The second import stands for one that is repeated after an interruption.
     await target.cli('import');
-    await target.cli('import');
+    await target.cli('import', '--queues', 'restore');
     await checkBacklog(t, target.kv);
   });
 

@@ -4,6 +4,7 @@ import { applyRetention, findExpired, type Retention } from '../../../backup/ret
 import { readDurationMs } from '../../../api/units.js';
 import { readBackups } from '../../../backup/restore/archive-access.js';
 import { readRunTimes } from '../../../backup/run-times.js';
+import { explainMonths } from '../../../configs/checks/explain-months.js';
 import { EXIT, type Context } from '../context.js';
 import { printLine, warn } from '../output.js';
 import { withTarget, type ArchiveFlags } from './archive.js';
@@ -48,6 +49,8 @@ export function pruneBackups({ format, signal }: Context, flags: PruneFlags): Pr
 }
 
 function parseKeep(keep: string): Retention {
+  const doubt = explainMonths(keep);
+  if (doubt !== undefined) throw new Error(`--keep ${keep} ${doubt}`);
   const isCount = /^\d+$/.test(keep);
   if (isCount && Number(keep) > 0) return { count: Number(keep) };
   const duration = readDurationMs(keep, 'ms', { min: 1000, max: Infinity });

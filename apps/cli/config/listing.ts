@@ -14,6 +14,8 @@ export interface KeyState {
   readonly revision?: string;
   /** Whether the key has an expiry or a lease. */
   readonly isExpiring?: boolean;
+  /** Known only for a key from a listing. */
+  readonly isLeased?: boolean;
 }
 
 /** By full key. The state of a missing key is undefined. */
@@ -42,8 +44,15 @@ export async function readPrefix(
   let first = at;
   for await (const page of client.listPages({ prefix, revision: at, verbose: true, consistency, signal })) {
     first ??= page.revision;
+    if (at === undefined && page.revision !== first)
+      throw new Error(`revision ${first} was compacted while ${prefix} was being read; try again`);
     for (const { key, value, revision, ttlMs, lease } of page.entries)
-      keys.set(key, { value, revision, isExpiring: (ttlMs ?? lease) !== undefined });
+      keys.set(key, {
+        value,
+        revision,
+        isExpiring: (ttlMs ?? lease) !== undefined,
+        isLeased: lease !== undefined,
+      });
   }
   return { prefix, revision: first ?? '0', keys };
 }

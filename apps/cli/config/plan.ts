@@ -64,6 +64,11 @@ function checkChanges(changes: readonly PlannedChange[]): void {
     'use a prefix without them, or change the keys one by one',
   );
   refuseKeys(
+    changes.filter(({ from }) => from?.isLeased === true).map(({ key }) => key),
+    'these keys are on a lease, as registered services are, and would become permanent',
+    'leave them out, or delete them first',
+  );
+  refuseKeys(
     changes.filter(({ to }) => to !== undefined && to.value === undefined).map(({ key }) => key),
     'the old values of these keys were erased',
     'revert the other keys one by one',

@@ -18,7 +18,7 @@ export async function runPlan(context: Context, plan: Plan, flags: PlanFlags): P
   const expiring = plan.changes.filter(({ from }) => from?.isExpiring === true).map(({ key }) => key);
   if (expiring.length > 0)
     warn(
-      "these keys will lose their expiry or lease, so kv revert --prefix can't undo this change: " +
+      "these keys will lose their expiry, so kv revert --prefix can't undo this change: " +
         nameKeys(expiring),
     );
   if (flags.dryRun === true) return;

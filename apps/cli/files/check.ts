@@ -3,7 +3,7 @@
  * condition that never holds, and a node checks sizes and rights before conditions.
  */
 
-import { ConflictError, ForbiddenError } from 'quorumkv-client';
+import { ConflictError, ForbiddenError, TooLargeError } from 'quorumkv-client';
 import { TXN_OPS_MAX } from '../../../api/limits.js';
 import { messageOf } from '../../../configs/problem.js';
 import type { Context } from '../context.js';
@@ -51,7 +51,7 @@ export async function checkEntries(
   }
 }
 
-/** Halves a refused list until it has found the keys that are refused. */
+/** Halves a refused list until it fits a proxy's limit on bodies, or shows the refused keys. */
 async function checkRights(
   context: Context,
   keys: readonly KeyWithLine[],
@@ -66,11 +66,12 @@ async function checkRights(
   } catch (error) {
     context.signal.throwIfAborted();
     const refusal = new LineError(first[1], messageOf(error), error);
-    if (!(error instanceof ForbiddenError)) throw refusal;
-    if (keys.length === 1) onForbidden(refusal);
-    else
+    const isForbidden = error instanceof ForbiddenError;
+    if (keys.length > 1 && (isForbidden || error instanceof TooLargeError))
       for (const half of [keys.slice(0, keys.length >> 1), keys.slice(keys.length >> 1)])
         await checkRights(context, half, onForbidden);
+    else if (isForbidden) onForbidden(refusal);
+    else throw refusal;
   }
 }
 

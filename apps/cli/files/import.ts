@@ -3,15 +3,16 @@
 import { createReadStream } from 'node:fs';
 import { stat, type FileHandle } from 'node:fs/promises';
 import { addAbortSignal } from 'node:stream';
-import { SessionExpiredError, TooLargeError } from 'quorumkv-client';
+import { ConflictError, SessionExpiredError } from 'quorumkv-client';
 import { isTimedJobKey } from '../../../api/queues.js';
-import { isForeignOutage } from '../../../client/transport/foreign-response.js';
+import { decodeLockHolder } from '../../../api/types/locks.js';
 import { messageOf } from '../../../configs/problem.js';
 import { openStdin, type Context } from '../context.js';
 import { checkEntries } from './check.js';
 import { LineError, type Entry, type EntryWithLine, type OnIgnored } from './entry.js';
 import { readEntries, type ReadOptions } from './formats.js';
 import { openTemporaryFile } from './input.js';
+import { LiveQueues, type QueuesAction } from './live-queues.js';
 import { printable, printLine, warn } from '../output.js';
 import { EncodedValues } from './other-stores.js';
 import { createProgress } from './progress.js';
@@ -37,6 +38,13 @@ export interface ImportFlags extends ReadOptions {
   readonly check: boolean;
   /** Default: see `WriteWindow`. */
   readonly concurrency?: number;
+  readonly queues?: QueuesAction;
+}
+
+interface LoadOptions {
+  readonly concurrency?: number;
+  readonly isRereadable: boolean;
+  readonly parse: (chunks: AsyncIterable<Buffer>) => AsyncIterable<EntryWithLine>;
 }
 
 export async function importFile(
@@ -54,6 +62,8 @@ export async function importFile(
   const encodedValues = new EncodedValues();
   const progress = createProgress(stats?.size ?? 0);
   const options = { ...flags, onIgnored: createIgnoredWarning(name) };
+  const liveQueues = new LiveQueues(context, flags.queues);
+  const parse: LoadOptions['parse'] = (chunks) => liveQueues.filter(readEntries(chunks, options));
   let source: Source = (signal) =>
     file === '-' ? openStdin({ ...context, signal }) : addAbortSignal(signal, createReadStream(file));
   let copy: FileHandle | undefined;
@@ -65,15 +75,21 @@ export async function importFile(
         for await (const chunk of source(context.signal)) await handle.appendFile(chunk);
         source = (signal) => readFromStart(handle, signal);
       }
-      await checkEntries(context, readEntries(source(context.signal), options));
+      await checkEntries(context, parse(source(context.signal)));
     }
     const isRereadable = flags.check || stats?.isFile() === true;
-    await load(context, source, { ...options, isRereadable }, ({ entry, line }, bytesRead) => {
-      tally.add(entry);
-      repeatedKeys.add(entry.key, line);
-      encodedValues.add(entry.value, line);
-      progress.update(bytesRead, tally.entries);
-    });
+    await load(
+      context,
+      source,
+      { ...flags, isRereadable, parse },
+      ({ entry, line }, isWritten, bytesRead) => {
+        if (isWritten) tally.add(entry);
+        else tally.held += 1;
+        repeatedKeys.add(entry.key, line);
+        encodedValues.add(entry.value, line);
+        progress.update(bytesRead, tally.entries);
+      },
+    );
   } catch (error) {
     if (tally.entries > 0)
       warn(`stopped after ${tally.entries} entries; fix the cause and run the import again`);
@@ -86,13 +102,24 @@ export async function importFile(
   }
   for (const warning of [repeatedKeys.describe(name), encodedValues.describe(name)])
     if (warning !== undefined) warn(warning);
-  const { entries, bytes, expired } = tally;
+  await printTally(context, tally, Math.round(performance.now() - started));
+}
+
+async function printTally(context: Context, tally: Tally, elapsedMs: number): Promise<void> {
+  const { entries, bytes, expired, held } = tally;
+  if (held > 0) warn(`${held} keys are left unchanged, because they are held locks or on a lease`);
   if (expired > 0) warn(`${expired} entries had already expired, so their keys don't exist`);
-  const elapsedMs = Math.round(performance.now() - started);
   const perSecond = Math.round((entries * 1000) / Math.max(elapsedMs, 1));
   await printLine(
     context.format,
-    { imported: entries, bytes, elapsedMs, perSecond, ...(expired > 0 && { expired }) },
+    {
+      imported: entries,
+      bytes,
+      elapsedMs,
+      perSecond,
+      ...(expired > 0 && { expired }),
+      ...(held > 0 && { held }),
+    },
     `imported ${entries} entries (${bytes} bytes) in ${(elapsedMs / 1000).toFixed(1)} s, ${perSecond} per second`,
   );
 }
@@ -103,6 +130,8 @@ class Tally {
   bytes = 0;
   /** They are written like the others, so that a wrong clock on this machine loses none. */
   expired = 0;
+  /** These are not written; see `setUnlessHeld`. */
+  held = 0;
   #hasNamedZone = false;
 
   add({ key, value, expiresAt = Infinity, assumedZone }: Entry): void {
@@ -151,8 +180,8 @@ async function* readFromStart(file: FileHandle, signal: AbortSignal): AsyncGener
 async function load(
   context: Context,
   source: Source,
-  { concurrency, isRereadable, ...reading }: ImportFlags & { readonly isRereadable: boolean },
-  onWritten: (written: EntryWithLine, bytesRead: number) => void,
+  { concurrency, isRereadable, parse }: LoadOptions,
+  onSettled: (read: EntryWithLine, isWritten: boolean, bytesRead: number) => void,
 ): Promise<void> {
   const halt = new AbortController();
   const signal = AbortSignal.any([halt.signal, context.signal]);
@@ -171,7 +200,7 @@ async function load(
   async function* entries(): ReturnType<typeof readEntries> {
     let hasTimedJobs = false;
     const kept: EntryWithLine[] = [];
-    for await (const read of readEntries(chunks(), reading)) {
+    for await (const read of parse(chunks())) {
       const { key, ttlMs, expiresAt } = read.entry;
       if (!isTimedJobKey(key)) yield read;
       else if (isRereadable) hasTimedJobs = true;
@@ -182,15 +211,14 @@ async function load(
     await Promise.all(pending.values());
     yield* kept;
     if (!hasTimedJobs) return;
-    for await (const read of readEntries(source(signal), reading))
-      if (isTimedJobKey(read.entry.key)) yield read;
+    for await (const read of parse(source(signal))) if (isTimedJobKey(read.entry.key)) yield read;
   }
 
   const start = (entry: Entry, line: number, bytes: number) => {
     const writing = setWithRetry(context, entry, signal)
-      .then(() => onWritten({ entry, line }, bytesRead))
+      .then((isWritten) => onSettled({ entry, line }, isWritten, bytesRead))
       .catch((error: unknown) => {
-        failures.push(new LineError(line, describeFailedWrite(error, pending.size), error));
+        failures.push(new LineError(line, messageOf(error), error));
         // The first failure shows the cause; the other writes would only repeat it.
         halt.abort();
       })
@@ -218,31 +246,43 @@ async function load(
   if (failures.length > 0) throw failures[0];
 }
 
-/** A node refuses one entry, whereas a proxy refuses the whole request. */
-function describeFailedWrite(error: unknown, writesInFlight: number): string {
-  const mayBeShared = error instanceof TooLargeError && isForeignOutage(error) && writesInFlight > 1;
-  const remedy = '; several entries share a request, so if a proxy limits its size, lower --concurrency';
-  return messageOf(error) + (mayBeShared ? remedy : '');
-}
-
 /**
  * Sets the entry again if the session has expired, even if the first attempt may have been applied.
  * That is safe: it can't be applied any more, and no other client writes these keys during an
  * import.
  */
-async function setWithRetry(
-  { client }: Context,
-  { key, value, ttlMs, expiresAt }: Entry,
-  signal: AbortSignal,
-): Promise<void> {
-  const date = expiresAt === undefined ? undefined : new Date(expiresAt);
+async function setWithRetry(context: Context, entry: Entry, signal: AbortSignal): Promise<boolean> {
   for (let sessions = 1; ; sessions += 1) {
     try {
-      await client.set(key, value, { ttlMs, expiresAt: date, signal });
-      return;
+      return await setUnlessHeld(context, entry, signal);
     } catch (error) {
       const expired = error instanceof SessionExpiredError && error.code === 'session-expired';
       if (!expired || sessions === SESSIONS_MAX) throw error;
     }
   }
+}
+
+/**
+ * An export has a lock or a registration as an entry that expires. Written over the live key, that
+ * entry would take the key from its holder, so this resolves with false instead.
+ */
+async function setUnlessHeld(
+  { client }: Context,
+  { key, value, ttlMs, expiresAt }: Entry,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const options = { ttlMs, expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt), signal };
+  if ((ttlMs ?? expiresAt) !== undefined && !isTimedJobKey(key)) {
+    try {
+      await client.set(key, value, { ifAbsent: true, ...options });
+      return true;
+    } catch (error) {
+      if (!(error instanceof ConflictError)) throw error;
+    }
+    const live = await client.getEntry(key, { verbose: true, signal });
+    const isLock = typeof live?.value === 'string' && decodeLockHolder(live.value) !== undefined;
+    if (isLock || live?.lease !== undefined) return false;
+  }
+  await client.set(key, value, options);
+  return true;
 }

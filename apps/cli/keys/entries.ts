@@ -1,7 +1,7 @@
 /** `kv get`, `kv set`, `kv incr`, `kv expire`, `kv delete` and `kv watch`. */
 
 import { isUtf8 } from 'node:buffer';
-import { CompactedError } from 'quorumkv-client';
+import { CompactedError, ForbiddenError } from 'quorumkv-client';
 import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
 import { formatDuration } from '../../../api/format-duration.js';
 import { EXIT, readStdin, type Context } from '../context.js';
@@ -58,6 +58,8 @@ export async function set(
 ): Promise<void> {
   const { client, format, signal } = context;
   const value = argument === '-' && !context.isPrompt ? await readStdin(context) : argument;
+  const { lease, keepTtl, expiresAt, ifAbsent } = conditions;
+  if ((ttlMs ?? lease ?? keepTtl ?? expiresAt ?? ifAbsent) === undefined) await refuseLeasedKey(context, key);
   const { revision } = await client.set(key, value, { ...conditions, ttlMs, signal });
   if (typeof value !== 'string' && isOneTerminatedLine(value))
     warn(
@@ -65,6 +67,19 @@ export async function set(
     );
   const text = `set ${printable(key)}, revision ${revision}`;
   await printLine(format, { success: true, key, revision }, revision, text);
+}
+
+/** A plain write would make a registration permanent, and so keep a dead service listed. */
+async function refuseLeasedKey({ client, signal }: Context, key: string): Promise<void> {
+  const entry = await client.getEntry(key, { verbose: true, signal }).catch((error: unknown) => {
+    // The write will fail too, and name the right that is missing.
+    if (!(error instanceof ForbiddenError)) throw error;
+  });
+  if (entry?.lease === undefined) return;
+  throw new Error(
+    `nothing was changed, because ${key} is on a lease, as a registered service is, and would ` +
+      'become permanent; add --keep-ttl to keep the lease, or delete the key first',
+  );
 }
 
 /** Such as a password from `echo` or `openssl rand`, whose line break is seldom meant. */

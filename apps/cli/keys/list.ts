@@ -3,7 +3,7 @@
 import type { KeysOnlyOptions, KVEntry, KVFolder, KVKey, ListPage, PageOptions } from 'quorumkv-client';
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { Context } from '../context.js';
-import { cellOf, print, printLine, printable, warn, write } from '../output.js';
+import { cellOf, print, printLine, printable, write } from '../output.js';
 import { wireValue, type Value } from '../value.js';
 
 /** Rows per table, since a listing may be larger than memory. */
@@ -76,7 +76,9 @@ async function listKeys(entries: AsyncIterable<Entry>, isNulTerminated: boolean)
     await write(process.stdout, `${isMultiline ? printable(key) : key}${isNulTerminated ? '\0' : '\n'}`);
   }
   if (escaped > 0)
-    warn(`${escaped} keys contain line breaks, which are escaped as \\u{a}: use -0 to print them unchanged`);
+    throw new Error(
+      `${escaped} keys contain line breaks, which are escaped as \\u{a}: use -0 to print them unchanged`,
+    );
 }
 
 function rowOf(entry: Entry): string[] {

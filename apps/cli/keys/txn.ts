@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { queueKey, queueKeyError } from '../../../api/queues.js';
 import { decodeStdin, EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, print, printLine, warn } from '../output.js';
-import { warnIfPattern } from '../prefix-warning.js';
+import { refusePatterns } from '../refuse-patterns.js';
 import { parseJson, wireValue, type Value } from '../value.js';
 
 const withValue = <Name extends string>(op: Name) =>
@@ -66,6 +66,10 @@ export async function txn(context: Context, argument: string): Promise<number> {
   const document = parseJson(text, 'the transaction is ');
   if (hasBranches(document)) return compareTxn(context, validate(compareTransaction, document));
   const { checks, ops } = validate(transaction, document);
+  await refusePatterns(
+    context,
+    ops.map((op) => op.op === 'delete' && op.prefix),
+  );
   const atomic = client.atomic();
   for (const { key, revision } of checks) atomic.check(key, revision);
   for (const op of ops) addWrite(client, atomic, op);
@@ -95,7 +99,6 @@ function addWrite(client: Context['client'], atomic: Atomic<Value>, fields: z.ou
     atomic.increment(key, by, options);
   } else if (fields.op === 'delete') {
     const { op, key = '', prefix, ...options } = fields;
-    warnIfPattern(prefix);
     if (prefix === undefined) atomic.delete(key, options);
     else atomic.deletePrefix(prefix);
   } else {
@@ -119,10 +122,14 @@ function hasBranches(document: unknown): boolean {
 }
 
 async function compareTxn(
-  { client, format, signal }: Context,
+  context: Context,
   { compares, then, else: otherwise }: z.infer<typeof compareTransaction>,
 ): Promise<number> {
-  for (const part of [...compares, ...then, ...otherwise]) warnIfPattern(part['prefix']);
+  const { client, format, signal } = context;
+  await refusePatterns(
+    context,
+    [...compares, ...then, ...otherwise].map((part) => part['prefix']),
+  );
   const decode = (list: z.infer<typeof parts>): unknown =>
     list.map(({ valueBase64, key, ...part }) => ({
       ...part,

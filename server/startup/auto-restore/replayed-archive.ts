@@ -79,7 +79,7 @@ export class ReplayedArchive {
       await replay({ target, keys, directory, signal, progress }, goal, ({ state, warnings }) => {
         for (const warning of warnings) logger.warn(warning);
         const content = state.encodeBackup(keys?.current, () => undefined);
-        return writeFile(path.join(directory, RESTORE_FILE), content, { signal });
+        return writeFile(path.join(directory, RESTORE_FILE), content, { signal, mode: 0o600 });
       });
     } catch (error) {
       if (signal.aborted || (error instanceof ArchiveError && error.fault === 'unavailable')) throw error;

@@ -69,7 +69,14 @@ longTest.serial('a backup to a pipe, and a restore from one', async (t) => {
   const folders = ['n1', 'n2'].map((name) => join(folder, name));
   const restored = await kv(t, 'localhost:1', ['restore', '-', '--data-dir', ...folders], stdout);
   t.is(restored.code, 0, restored.stderr);
-  for (const dataDir of folders) t.deepEqual(readFileSync(join(dataDir, 'restore.snap')), SNAPSHOT);
+  for (const dataDir of folders) {
+    const file = join(dataDir, 'restore.snap');
+    t.deepEqual(readFileSync(file), SNAPSHOT);
+    t.deepEqual(
+      [dataDir, file].map((one) => statSync(one).mode & 0o777),
+      [0o700, 0o600],
+    );
+  }
 });
 
 longTest.serial('a backup through a proxy that sends no Content-Length', async (t) => {

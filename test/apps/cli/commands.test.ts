@@ -98,7 +98,7 @@ test.serial('no node answers: exit code 1, and one line with the reason', async 
 
 test.serial('a write with an unknown outcome is reported as such', async (t) => {
   const { address } = await scripted(t, problem('timeout'));
-  const { stderr } = await kv(t, address, ['set', 'k', 'v', '--timeout', '1s']);
+  const { stderr } = await kv(t, address, ['set', 'k', 'v', '--keep-ttl', '--timeout', '1s']);
   t.regex(stderr, /it is unknown whether the write was applied\n$/);
 });
 

@@ -47,7 +47,20 @@ test('an import remembers only its first keys, and finds their repeats anywhere'
   }
 });
 
-longTest('an import passes a proxy that takes 128 KiB, or names the option that helps', async (t) => {
+test('an import of many tiny entries passes a proxy that takes 10 kB', async (t) => {
+  const node = await startProxiedNode(t);
+  const { address } = await node.serve((response, seen, socket) => {
+    if (seen.bytes.length > 10_000) response.writeHead(413).end('Request Entity Too Large');
+    else node.step(response, seen, socket);
+  });
+  const lines = Array.from({ length: 500 }, (_, at) =>
+    JSON.stringify({ key: `users/${at}`, value: 'v', ...(at % 2 === 0 && { ttlMs: 600_000 }) }),
+  );
+  t.like(await kv(t, address, ['import', '-'], lines.join('\n')), { code: 0, stderr: '' });
+  t.is(await node.writes(), lines.length);
+});
+
+longTest('an import passes a proxy that takes 128 KiB, or reports the limit that it meets', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve((response, seen, socket) => {
     if (seen.bytes.length > 128 << 10) response.writeHead(413).end('Request Entity Too Large');
@@ -62,11 +75,10 @@ longTest('an import passes a proxy that takes 128 KiB, or names the option that 
 
   const strict = await node.serve((response) => void response.writeHead(413).end());
   const { stderr } = await kv(t, strict.address, ['import', '-', '--no-check'], lines.join('\n'));
-  t.regex(stderr, /several entries share a request.*--concurrency/);
+  t.regex(stderr, /standard input:\d+: .*413/);
 
   const direct = await node.serve();
   const large = JSON.stringify({ key: 'k', value: 'v'.repeat(2 << 20) });
   const refused = await kv(t, direct.address, ['import', '-', '--no-check'], large);
   t.regex(refused.stderr, /limits\.valueBytes/);
-  t.notRegex(refused.stderr, /--concurrency/);
 });

@@ -1,6 +1,6 @@
 /** What `kv` says about one mistyped argument. */
 
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
 import { problem, scripted } from '../../client/scripted-server.js';
 import { longTest } from '../../support/size.js';
@@ -48,10 +48,16 @@ longTest('a mistyped name is reported, and a bad option is called as it was type
   for (const [at, message] of expected.entries()) t.regex(lines[at] ?? '', message);
 });
 
-test('a prefix with a * and a repeated option get warnings, and a key with a * gets none', async (t) => {
+/** Runs the lines as a script, and resolves with the error of each line that has one. */
+async function listErrors(t: ExecutionContext, address: string, lines: readonly string[]) {
+  const { stderr } = await kv(t, address, [], lines.join('\n'));
+  return lines.map((_, at) => new RegExp(`^kv: line ${at + 1}: (.*)`, 'm').exec(stderr)?.[1] ?? '');
+}
+
+test('a prefix with a * is refused, unless keys have it or it is called literal', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
-  const lines = [
-    'auth allow shop deny a/*',
+  const refused = [
+    'auth allow shop write a/*',
     'auth quota b/** --keys 5',
     'list --prefix c/*',
     'delete --prefix d/*',
@@ -60,25 +66,52 @@ test('a prefix with a * and a repeated option get warnings, and a key with a * g
     `txn '{"ops": [{"op": "delete", "prefix": "g/*"}]}'`,
     `txn '{"then": [{"op": "get", "prefix": "h/*"}]}'`,
     'list *',
-    'set key* value*',
-    'delete key*',
-    'auth allow shop deny config/*/secrets/',
-    'set k v --ttl 1h --ttl=2h --ttl 3h -o json --output plain',
-    'set k v --ttl 1h --ttl 60m --json --json',
-    'version --token secret1 --token secret2',
+    'keep config/*/secrets/',
   ];
-  const { code, stderr } = await kv(t, address, [], lines.join('\n'));
-  t.is(code, 0, stderr);
-  t.is(stderr.match(/(?<=wildcards.* did you mean ).*(?=\?)/g)?.join(' '), "a/ b/ c/ d/ e/ f/ g/ h/ ''");
-  t.regex(stderr, /'config\/\*\/secrets\/' matches only keys with a literal \*; pass each prefix/);
-  t.deepEqual(stderr.match(/\S+(?= was passed more than once)/g), ['--output', '--ttl', '--token']);
-  t.notRegex(stderr, /secret\d/);
+  const errors = (await listErrors(t, address, refused)).join('\n');
+  t.is(errors.match(/(?<=wildcards.*; pass )\S+(?= instead)/g)?.join(' '), "a/ b/ c/ d/ e/ f/ g/ h/ ''");
+  t.regex(errors, /'config\/\*\/secrets\/'; pass each prefix in full, or add --literal/);
+  const accepted = [
+    'set certs/*.example.com value*',
+    'export - --prefix certs/*.',
+    'delete --prefix certs/*',
+    'delete --prefix certs/* --literal',
+    'keep k/* --literal',
+    'keep k/* --off',
+    'auth allow shop read r/* --literal',
+    'auth forget shop r/*',
+    'auth quota q/* --delete',
+  ];
+  t.is((await listErrors(t, address, accepted)).join(''), '');
 });
 
-test('JSON that loses its quotes at the prompt gets a warning with the line to type', async (t) => {
-  const { address } = await (await startProxiedNode(t)).serve();
+test('a repeated option or an extra argument is refused instead of dropped', async (t) => {
+  const node = await startProxiedNode(t);
+  const { address } = await node.serve();
+  const cases = {
+    'export --prefix a/ --prefix b/': /^--prefix was passed more than once; pass it once;/,
+    'set k v --ttl 1h --ttl=2h': /^--ttl was passed more than once/,
+    'auth users set ann --roles a --roles b': /with commas between the items/,
+    'queue configure q --concurrency 2 --no-concurrency': /more than once/,
+    'version --token secret1 --token secret2': /^--token was passed more than once(?!.*secret)/,
+    'members remove n2 n3': /^too many arguments/,
+    'auth allow shop deny a/ b/': /^too many arguments/,
+    'auth users delete ann bob': /^too many arguments/,
+    'import --from-etcd etcd.db --encoding utf-8': /cannot be used with/,
+    'set same v --ttl 1h --ttl 60m --json --json': /^$/,
+    'get same -o json --output plain --timeout 1m --timeout 2m': /^$/,
+  };
+  const errors = await listErrors(t, address, Object.keys(cases));
+  for (const [at, message] of Object.values(cases).entries()) t.regex(errors[at]!, message);
+  t.deepEqual([...(await node.entries()).keys()], ['same']);
+});
+
+test('JSON that would lose its quotes at the prompt is refused, with the line to type', async (t) => {
+  const node = await startProxiedNode(t);
+  const { address } = await node.serve();
   const bare = ['set f {"on":true}', `set {g} ["it's", 1] --ttl 1h`];
   const { stderr } = await kv(t, address, [], [...bare, 'set n [1]', `set t 'a {"b":1}'`].join('\n'));
+  t.deepEqual([...(await node.entries()).keys()], ['n', 't']);
   const lines = stderr.match(/(?<=to keep the JSON, type: ).*/g) ?? [];
   t.is(lines.length, 2);
   const again = await kv(t, address, [], [...lines, 'get f', 'get {g}'].join('\n'));

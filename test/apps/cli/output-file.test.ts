@@ -3,6 +3,7 @@
  */
 
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import {
   chmodSync,
   lstatSync,
@@ -31,13 +32,25 @@ test('a regular file is replaced once the new one is complete, and keeps its per
   const folder = await directory(t);
   const file = join(folder, 'file');
   writeFileSync(file, 'before');
-  chmodSync(file, 0o600);
+  chmodSync(file, 0o640);
   await t.throwsAsync(failure(file), { message: 'broken off' });
   t.is(readFileSync(file, 'utf8'), 'before');
   await output(file);
   t.is(readFileSync(file, 'utf8'), 'all of it');
-  t.is(statSync(file).mode & 0o777, 0o600);
+  t.is(statSync(file).mode & 0o777, 0o640);
   t.deepEqual(readdirSync(folder), ['file']);
+});
+
+test('a new file is private, and so is a file that is not complete yet', async (t) => {
+  const folder = await directory(t);
+  const file = join(folder, 'file');
+  const listModes = () => readdirSync(folder).map((name) => statSync(join(folder, name)).mode & 0o777);
+  await output(file);
+  t.deepEqual(listModes(), [0o600]);
+  await writeOutput(file, async (out) => {
+    await once(out, 'open');
+    t.deepEqual(listModes(), [0o600, 0o600]);
+  });
 });
 
 test('a failure before the file is open leaves no partial one', async (t) => {

@@ -58,38 +58,54 @@ test('the first line tells the format of settings from a pipe', async (t) => {
     t.deepEqual(await read('/dev/fd/63', text), { A: 'x: y' });
 });
 
-test('a setting that may not be what its author meant is warned of, without its text', async (t) => {
-  for (const [file, text, value, warning] of [
-    ['a.env', 'A=1\nPW=hunter#2', 'hunter', /^line 2: the value is cut off at #/],
-    ['a.env', 'PW=#hunter', '', /^line 1: the value is cut off at #/],
-    ['a.env', 'PW="a\nb"\nPW=hunter', 'hunter', /^line 3: this name is also on line 1/],
-    ['a.env', 'PW=${hunter}', '${hunter}', /^line 1: variables in values are not expanded/],
-    ['a.yaml', 'A: 1\nPW: #hunter', '', /^line 2: this name has no value/],
+test('a setting that would not be what its author meant is refused, without its text', async (t) => {
+  for (const [file, text, message] of [
+    ['a.env', 'A=1\nPW=hunter#2', /^line 2: a # would cut this value off/],
+    ['a.env', 'PW=#hunter', /^line 1: a # would cut this value off/],
+    ['a.env', 'PW=${hunter}/x', /^line 1: variables in values are not expanded/],
+    ['a.yaml', 'A: 1\nPW: #hunter', /^line 2: a value that begins with # or &/],
+    ['a.yaml', 'PW: &hunter\nA: 1', /^line 1: a value that begins with # or &/],
+    ['a.yaml', 'db:\n  PW: #hunter\n  A: 1', /^line 2: a value that begins with # or &/],
   ] as const) {
-    const { values, warnings } = await parseSettings(file, text);
-    t.is(values.get('PW'), value);
-    t.regex(warnings.join('\n'), warning);
-    t.notRegex(warnings.join('\n'), /hunter/);
+    const error = await t.throwsAsync(parseSettings(file, text), { instanceOf: LineError }, text);
+    t.regex(`line ${error.line}: ${error.message}`, message);
+    t.notRegex(error.message, /hunter/);
   }
 });
 
-test('a .env value that other loaders expand or unescape is kept, with a warning', async (t) => {
-  for (const [text, value, warning] of [
-    ['http://$HOST/x', 'http://$HOST/x', 'variables'],
-    ['$USER$HOST/a/path/as/long/as/a/hash', '$USER$HOST/a/path/as/long/as/a/hash', 'variables'],
-    ['"it\'s ${H}"', "it's ${H}", 'variables'],
-    ['"#1\n$host"', '#1\n$host', 'variables'],
-    ['$(hostname)', '$(hostname)', 'variables'],
-    ['"{\\"a\\":1}"', '{\\"a\\":1}', 'backslash'],
-    ['"pa\\$s"', 'pa\\$s', 'backslash'],
-    ['pa\\$s', 'pa\\$s', 'backslash'],
-    ['"a\\\\b"', 'a\\\\b', 'backslash'],
-    ["'it\\'s'", "it\\'s", 'backslash'],
-  ]) {
-    const { values, warnings } = await parseSettings('.env', `A=1\nV=${text}`);
-    t.is(values.get('V'), value);
-    t.regex(warnings.join('\n'), new RegExp(`^line 2: .*${warning}.*$`), text);
+test('comments, empty values and overrides are accepted', async (t) => {
+  const yaml = 'A:\n#B: 1\nC: # none yet\nD: #pool\n  size: 1\nE: 1 #one';
+  t.deepEqual(await read('a.yaml', yaml), { A: '', C: '', D: '{"size":1}', E: '1' });
+  const { values, warnings } = await parseSettings('a.env', 'PW="a\nb"\nPW=hunter');
+  t.is(values.get('PW'), 'hunter');
+  t.regex(warnings.join(), /^line 3: this name is also on line 1; the last value wins$/);
+});
+
+test('a .env value that other loaders expand or unescape is refused', async (t) => {
+  for (const [text, reason] of [
+    ['http://$HOST/x', /variables/],
+    ['$USER$HOST/a/path/as/long/as/a/hash', /variables/],
+    ['"it\'s ${H}"', /variables/],
+    ['"#1\n$host"', /variables/],
+    ['$(hostname)', /variables/],
+    ['"{\\"a\\":1}"', /backslash/],
+    ['"pa\\$s"', /backslash/],
+    ['pa\\$s', /backslash/],
+    ['"a\\\\b"', /backslash/],
+    ["'it\\'s'", /backslash/],
+  ] as const) {
+    const error = await t.throwsAsync(
+      parseSettings('.env', `A=1\nV=${text}`),
+      { instanceOf: LineError },
+      text,
+    );
+    t.is(error.line, 2);
+    t.regex(error.message, reason);
   }
+});
+
+test('a backslash that an export writes in double quotes is kept', async (t) => {
+  t.deepEqual(await read('.env', String.raw`V="it's C:\temp\'"`), { V: String.raw`it's C:\temp\'` });
 });
 
 test('hashes, PEM keys and values in single quotes get no warning', async (t) => {

@@ -50,6 +50,24 @@ test('habits from Redis and etcdctl get the matching command, with the line of t
     t.regex(stderr, hint);
 });
 
+test("completion offers each command's own values for an option", async (t) => {
+  const { stdout } = await kv(t, await refusing(), ['completion', 'bash']);
+  const cases = {
+    'export --format j': 'jsonl',
+    'export --format e': 'env',
+    'import --format e': '',
+    'apply c/ --format j': 'json',
+    'queue schedule q s --missed o': 'once',
+    'get k -o j': 'json',
+    'completion z': 'zsh',
+  };
+  const calls = Object.keys(cases).map(
+    (line) => `COMP_WORDS=(kv ${line}); COMP_CWORD=${line.split(' ').length}; _kv; echo "\${COMPREPLY[*]}"`,
+  );
+  const offered = spawnSync('bash', ['-c', [String(stdout), ...calls].join('\n')], { encoding: 'utf8' });
+  t.deepEqual(offered.stdout.split('\n'), [...Object.values(cases), '']);
+});
+
 test('kv says why it could not write its output', (t) => {
   // Like a full disk, a file that is open for reading refuses every write.
   const output = openSync('package.json', 'r');

@@ -31,9 +31,9 @@ export function parseEnv(text: string, warn: WarnOfLine): Setting {
     if (broken !== undefined)
       throw new LineError(line, 'expected NAME=value; start comments with #, and quote multi-line values');
     if (name !== undefined) {
-      if (unquoted !== undefined) checkUnquoted(unquoted, line, warn);
+      if (unquoted !== undefined) checkUnquoted(unquoted, line);
       if (!values.has(name)) throw new LineError(line, 'dotenv ignores this name; rename it');
-      warnOfOtherLoaders(quoted ?? unquoted?.split('#', 1)[0]?.trim() ?? '', line, warn);
+      checkOtherLoaders(quoted ?? unquoted?.split('#', 1)[0]?.trim() ?? '', line, warn);
       const earlier = lineByName.get(name);
       if (earlier !== undefined) warn(line, `this name is also on line ${earlier}; the last value wins`);
       lineByName.set(name, line);
@@ -43,12 +43,15 @@ export function parseEnv(text: string, warn: WarnOfLine): Setting {
   return values;
 }
 
-function checkUnquoted(value: string, line: number, warn: WarnOfLine): void {
+function checkUnquoted(value: string, line: number): void {
   const quote = /^\s*(['"`])/.exec(value)?.[1];
   if (quote !== undefined && value.indexOf(quote) === value.lastIndexOf(quote))
     throw new LineError(line, 'this value has no closing quote at the end of a line; add one');
   if (/^([^#]*[^\s#])?#/.test(value))
-    warn(line, 'the value is cut off at #, which starts a comment; quote the value to keep all of it');
+    throw new LineError(
+      line,
+      'a # would cut this value off; put the value in single quotes, or a space before a comment',
+    );
 }
 
 /**
@@ -56,15 +59,21 @@ function checkUnquoted(value: string, line: number, warn: WarnOfLine): void {
  *
  * @param text a value as it is written, with its quotes
  */
-function warnOfOtherLoaders(text: string, line: number, warn: WarnOfLine): void {
+function checkOtherLoaders(text: string, line: number, warn: WarnOfLine): void {
   if (hasVariable(text))
-    warn(line, 'variables in values are not expanded; if that is intended, put the value in single quotes');
-  if (hasEscape(text))
-    warn(
+    throw new LineError(
       line,
-      'the backslash is kept, though other loaders treat it as an escape; use a different kind ' +
-        'of quotes instead of escapes',
+      'variables in values are not expanded; write the full value, or put it in single quotes to keep the $',
     );
+  if (hasEscape(text))
+    throw new LineError(
+      line,
+      'dotenv keeps this backslash, but other loaders treat it as an escape; write the value ' +
+        'without escapes, in another kind of quotes, or use a JSON or YAML file',
+    );
+  // Shells keep these backslashes too, so `kv export` writes them.
+  if (text.startsWith('"') && /\\['t]/.test(text))
+    warn(line, 'the backslash is kept, though some loaders treat it as an escape');
 }
 
 function hasVariable(text: string): boolean {
@@ -74,5 +83,5 @@ function hasVariable(text: string): boolean {
 
 function hasEscape(text: string): boolean {
   if (text.startsWith("'")) return text.slice(0, -1).includes(String.raw`\'`);
-  return (text.startsWith('"') ? /\\["'`$\\t\n]/ : /\\["'`$ ]/).test(text);
+  return (text.startsWith('"') ? /\\["`$\\\n]/ : /\\["'`$ ]/).test(text);
 }

@@ -11,7 +11,7 @@ import {
   type Node,
 } from 'yaml';
 import { LineError } from '../../files/entry.js';
-import { Digits, type Setting, type WarnOfLine } from './settings.js';
+import { Digits, type Setting } from './settings.js';
 
 /** The messages of the library quote the file, so only its codes are used. */
 const REASONS: Partial<Record<ErrorCode, string>> = {
@@ -24,7 +24,7 @@ const OTHER_REASON = 'invalid YAML; check the indentation, and quote values that
 
 const OPTIONS = { schema: 'core', merge: true, stringKeys: true, resolveKnownTags: false } as const;
 
-export function parseYaml(text: string, warn: WarnOfLine): Setting {
+export function parseYaml(text: string): Setting {
   const lineCounter = new LineCounter();
   const findLine = ({ range }: Pick<Node, 'range'>): number => lineCounter.linePos(range?.[0] ?? 0).line;
   const documents = parseAllDocuments(text, { lineCounter, ...OPTIONS });
@@ -42,14 +42,18 @@ export function parseYaml(text: string, warn: WarnOfLine): Setting {
       findLine(second),
       'a second YAML document starts here; put each document in its own file',
     );
+  visit(document, {
+    Scalar(_, node) {
+      // `PW: #abc` is a comment, and `PW: &abc` an anchor.
+      if (isOmitted(node) && (node.anchor !== undefined || /^[ \t]*#\S/.test(text.slice(node.range?.[0]))))
+        throw new LineError(
+          findLine(node),
+          "a value that begins with # or & is empty in YAML; put the value in quotes, or write '' for an empty one",
+        );
+    },
+  });
   for (const { value } of isMap(document.contents) ? document.contents.items : [])
-    if (isScalar(value) && isOmitted(value)) {
-      warn(
-        findLine(value),
-        'this name has no value, so an empty string is stored; quote values that start with # or &',
-      );
-      value.value = '';
-    }
+    if (isScalar(value) && isOmitted(value)) value.value = '';
   return convertDocument(document, findLine);
 }
 

@@ -25,6 +25,7 @@ const EXPORT_CONCURRENCY = 8;
 export interface MoveFlags {
   readonly follow?: boolean;
   readonly replace?: boolean;
+  readonly dropTtls?: boolean;
   /** PEM files. */
   readonly etcdCa?: string;
   readonly etcdCert?: string;
@@ -33,6 +34,7 @@ export interface MoveFlags {
 
 export interface FromEtcdFlags extends MoveFlags {
   readonly check: boolean;
+  readonly keysOnly?: boolean;
   readonly concurrency: number;
   readonly bumpRevision?: number;
 }
@@ -64,18 +66,18 @@ async function importSource(
 ): Promise<Outcome | Tally> {
   const target = new ClusterTarget(context);
   const isLive = source instanceof EtcdSource;
-  const obstacle = await target.findObstacle();
-  if (obstacle !== undefined && (flags.follow === true || flags.replace === true))
-    throw new Error(`can't use --follow or --replace: ${obstacle}`);
-  if (obstacle === undefined && isLive && (await target.isSameAs(source)))
+  const isAdmin = flags.keysOnly !== true;
+  const obstacle = isAdmin ? await target.findObstacle() : undefined;
+  if (obstacle !== undefined)
+    throw new Error(
+      `${obstacle} to copy users, leases and revisions; to copy only the keys that have no ` +
+        'lease, add --keys-only',
+    );
+  if (isAdmin && isLive && (await target.isSameAs(source)))
     throw new Error('--from-etcd points to this quorumkv cluster; pass the client URL of an etcd member');
   if (flags.follow === true) await checkEmpty(target, flags);
-  const isAdmin = obstacle === undefined;
   if (flags.check) await checkSource(context, source, { isAdmin, replace: flags.replace === true });
-  if (!isAdmin) {
-    warn(`users, leases and keys on leases are not copied, and revisions start over: ${obstacle}`);
-    return copyKeys(source, target, flags.concurrency);
-  }
+  if (!isAdmin) return copyKeys(source, target, flags.concurrency);
   const copier = new UserCopier(context);
   const copyUsers = () => copyAccess(context, source, copier, flags);
   // Early too, so that the operator can finish the users while etcd still serves.
@@ -121,7 +123,7 @@ export function exportToEtcd(given: Context, to: string, flags: MoveFlags): Prom
     try {
       const target = new EtcdTarget(connection);
       await checkEmpty(target, flags);
-      await warnOfExpiringKeys(context);
+      if (flags.dropTtls !== true) await refuseExpiringKeys(context);
       const options = { ...flags, concurrency: EXPORT_CONCURRENCY, bumpRevision: LIVE_BUMP };
       const isClosed = flags.etcdCert !== undefined || (await connection.requiresLogin());
       const todo =
@@ -236,11 +238,13 @@ async function connectToCluster(context: Context): Promise<Connection> {
   }
 }
 
-async function warnOfExpiringKeys({ client, signal }: Context): Promise<void> {
+async function refuseExpiringKeys({ client, signal }: Context): Promise<void> {
   for await (const { key, ttlMs } of client.list({ keysOnly: true, signal })) {
     if (ttlMs === undefined) continue;
-    warn(`keys with their own TTL instead of a lease, such as ${key}, will never expire in etcd`);
-    return;
+    throw new Error(
+      `nothing was copied, because keys with their own TTL instead of a lease, such as ${key}, ` +
+        'would never expire in etcd; delete them, or add --drop-ttls to copy them anyway',
+    );
   }
 }
 

@@ -103,6 +103,19 @@ test('exec gives a command its variables and signals, and exits with its code', 
   t.regex(stderr, /^kv: skipped keys.*: c\/sub\/D\nkv: .* keep their current values: OWN\n$/);
 });
 
+test("exec doesn't start a command with an earlier prefix's value instead of a denied key", async (t) => {
+  const { write, deny, run } = await start(t);
+  await write({ 'all/DB': 'test', 'all/A': '1', 'prod/DB': 'live', 'prod/B': '1', 'own/DB': 'own' });
+  const exec = (token: string, ...prefixes: string[]) =>
+    run(token, ['exec', ...prefixes, '--', 'printenv', 'DB']);
+  const token = await deny('prod/DB');
+  const refused = await exec(token, 'all/', 'prod/');
+  t.like(refused, { code: 1, stdout: '' });
+  t.regex(refused.stderr, /permission to read prod\/DB/);
+  t.like(await exec(token, 'all/', 'prod/', 'own/'), { code: 0, stdout: 'own\n' });
+  t.like(await exec(await deny('prod/secret/'), 'all/', 'prod/'), { code: 0, stdout: 'live\n' });
+});
+
 longTest(
   'the cache of exec is private, serves only its source in an outage, and ends at a refusal',
   async (t) => {
@@ -110,7 +123,10 @@ longTest(
     await write({ 'c/A': '1' });
     const exec = (token: string, ...args: string[]) =>
       run(token, ['exec', '--cache', cache, 'c/', ...args, '--', 'printenv', 'A']);
-    t.regex((await exec(TOKEN, '--cache', file)).stderr, /is not a kv exec cache/);
+    t.regex(
+      (await run(TOKEN, ['exec', '--cache', file, 'c/', '--', 'true'])).stderr,
+      /is not a kv exec cache/,
+    );
     t.like(await exec(TOKEN), { code: 0, stdout: '1\n', stderr: '' });
     t.is(statSync(cache).mode & 0o777, 0o600);
     const saved = readFileSync(cache);

@@ -63,15 +63,13 @@ test('a prefix is exported to a private .env file, against which --exit-code fin
   const { node, client, write } = await startScene(t);
   const folder = await directory(t);
   const file = path.join(folder, 'api.env');
-  writeFileSync(file, '', { mode: 0o644 });
   const settings = { 'c/A': 'db:5432', 'c/B': "it's", 'c/C': '$(>ran)\n"#', 'c/D': '${A}' };
   await write(settings, { 'd/A': "it's $(>ran)", 'd/B': new Uint8Array([255]), 'd/C': '1' });
   await client.set('c/lock', 'holder', { ttlMs: 600_000 });
   const script = [
-    ...['--prefix c/', '--prefix d/', '--prefix typo/', ''].map(
-      (flag) => `export '${file}' --format env ${flag}`,
-    ),
+    ...['--prefix c/', '--prefix d/', '--prefix typo/', ''].map((flag) => `export '${file}' ${flag}`),
     `apply d/ '${file}' --exit-code --yes`,
+    `export '${folder}/api.yaml' --prefix c/`,
   ];
   const { stderr } = await kv(t, node.url, ['--token', TOKEN], script.join('\n'));
   const messages = [
@@ -81,6 +79,7 @@ test('a prefix is exported to a private .env file, against which --exit-code fin
     /typo\/ has no key/,
     /needs --prefix/,
     /--exit-code needs --dry-run/,
+    /can't write YAML/,
   ];
   for (const [at, message] of messages.entries()) t.regex(stderr.split('\n')[at]!, message);
   t.is(statSync(file).mode & 0o777, 0o600);

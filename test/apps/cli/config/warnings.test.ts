@@ -52,7 +52,7 @@ test('a plan that overwrites an expiring key warns, and prints no undo', async (
   await client.set('c/A', 'old', { ttlMs: 600_000 });
   await write({ 'd/A': 'new', 'd/B': 'new' });
   const stderr = await run('apply c/ --from d/ --dry-run', 'apply c/ --from d/ --yes');
-  t.regex(stderr, /^(kv: these keys will lose their expiry or lease.*: c\/A\n){2}$/);
+  t.regex(stderr, /^(kv: these keys will lose their expiry.*: c\/A\n){2}$/);
   t.deepEqual(await read('c/'), { 'c/A': 'new', 'c/B': 'new' });
 });
 

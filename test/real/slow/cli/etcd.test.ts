@@ -56,7 +56,7 @@ test.serial('a move that cannot work says why, and changes no key', async (t) =>
   await source.client.set('too-long', 'x'.repeat(5000));
   const refusals: readonly (readonly [url: string, args: string[], message: RegExp])[] = [
     [target.url, [...command, ADMIN], /^kv: the key "too-long" .*4096/],
-    [target.url, [...command, WRITER, '--replace'], /admin rights are required/],
+    [target.url, [...command, WRITER], /admin rights are required.*--keys-only/],
     [
       target.url,
       ['import', '--from-etcd', 'me:secret@host'],
@@ -96,12 +96,11 @@ test.serial('an etcd that requires a certificate is reported in plain words', as
 });
 
 test.serial(
-  'without the rights of an administrator, --from-etcd copies the keys that have no lease',
+  'without the rights of an administrator, --keys-only copies the keys that have no lease',
   async (t) => {
     const { target, command } = await nodes();
-    const { stdout, stderr } = await kv(t, target.url, [...command, WRITER]);
+    const { stdout } = await kv(t, target.url, [...command, WRITER, '--keys-only']);
     t.regex(stdout.toString(), /^imported 1 entries [^\n]*\n$/);
-    t.regex(stderr, /leases and keys on leases are not copied, and revisions start over/);
     t.is(await target.client.get('plain'), '2');
   },
 );

@@ -294,9 +294,8 @@ test.serial(
     t.is((await store.entries()).size, 601);
 
     const file = join(await directory(t), 'x.env');
-    const { code, stderr } = await kv(t, address, ['export', file, '--prefix', 'a']);
+    const { code } = await kv(t, address, ['export', file, '--prefix', 'a', '--format', 'jsonl']);
     t.is(code, 0);
-    t.regex(stderr, /x\.env contains JSON lines/);
     t.is(await readFile(file, 'utf8'), `${repeat('last')}\n`);
   },
 );

@@ -52,6 +52,7 @@ test.serial('keys in a pipe can be passed to `kv get`', async (t) => {
   for (const key of keys) await store.put(key, 'x');
   const lines = await kv(t, address, ['list', '--keys-only']);
   t.is(lines.stdout.toString(), '\u001b[1mbold\ntab\tbed\ntwo\\u{a}lines\n\u{1f468}\u200d\u{1f469}\n');
+  t.is(lines.code, 1);
   t.regex(lines.stderr, /1 keys contain line breaks, .*: use -0 to print them unchanged\n$/);
   const { stdout } = await kv(t, address, ['list', '--keys-only', '-0', '-o', 'table']);
   t.deepEqual(stdout.toString().split('\0').toSorted(), ['', ...keys].toSorted());

@@ -1,0 +1,85 @@
+/** Commands that meet keys which are in use: registrations, locks, jobs and keys that expire. */
+
+import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { startProxiedNode } from '../../client/proxied-node.js';
+import { TOKEN, startScene } from './config/scene.js';
+import { directory, kv } from './kv.js';
+
+const HOUR_MS = 3_600_000;
+
+async function start(t: ExecutionContext) {
+  const scene = await startScene(t);
+  const run = (...lines: string[]) => kv(t, scene.node.url, ['--token', TOKEN], lines.join('\n'));
+  const inspect = (key: string) => scene.client.getEntry(key, { verbose: true });
+  return { ...scene, run, inspect, file: path.join(await directory(t), 'all.jsonl') };
+}
+
+test("set and apply don't make a key on a lease permanent", async (t) => {
+  const { client, write, run, inspect } = await start(t);
+  const lease = await client.leases.grant(HOUR_MS);
+  await client.set('services/a', 'up', { lease });
+  await write({ 'other/a': 'copied' });
+  const { stderr } = await run('set services/a down', 'apply services/ --from other/ --yes');
+  t.regex(stderr, /line 1: .*add --keep-ttl.*\n.*line 2: .*on a lease.*: services\/a;/);
+  t.like(await inspect('services/a'), { value: 'up', lease });
+  t.like(await run('set services/a down --keep-ttl'), { code: 0 });
+  t.like(await inspect('services/a'), { value: 'down', lease });
+});
+
+test('an export that is imported into its cluster leaves leases and locks to their holders', async (t) => {
+  const { client, run, inspect, file } = await start(t);
+  const lease = await client.leases.grant(HOUR_MS);
+  await client.set('services/a', 'up', { lease });
+  await client.set('session', 'then', { ttlMs: HOUR_MS });
+  await client.lock('lock', { ttlMs: HOUR_MS });
+  const { revision } = (await inspect('lock'))!;
+  const { code, stderr } = await run(`export '${file}'`, 'set session now --ttl 1h', `import '${file}'`);
+  t.is(code, 0, stderr);
+  t.like(await inspect('services/a'), { lease, ttlMs: undefined });
+  t.like(await inspect('lock'), { revision });
+  t.like(await inspect('session'), { value: 'then' });
+  t.regex(stderr, /2 keys are left unchanged/);
+});
+
+test('an import brings jobs back into an existing queue only on request', async (t) => {
+  const { client, run, file } = await start(t);
+  const queue = client.queue('mail');
+  const countWaiting = async () => (await queue.stats()).waiting;
+  await run('set a 1', 'queue add mail hello', `export '${file}'`, 'queue drain mail', 'delete a');
+  t.regex((await run(`import '${file}'`)).stderr, /already has the queue queues\/mail\/.*--queues skip/);
+  t.deepEqual([await client.get('a'), await countWaiting()], [undefined, 0]);
+  await run(`import '${file}' --queues skip`);
+  t.deepEqual([await client.get('a'), await countWaiting()], ['1', 0]);
+  await run(`import '${file}' --queues restore`);
+  t.is(await countWaiting(), 1);
+  t.like(await run('queue delete mail', `import '${file}'`), { code: 0 });
+  t.is(await countWaiting(), 1);
+});
+
+test('an export fails if its revision is compacted, and keeps the old file', async (t) => {
+  const node = await startProxiedNode(t);
+  for (let at = 0; at < 10; at += 1) await node.put(`k/${at}`, 'old');
+  const { address } = await node.serve((response, seen, socket) => {
+    const change = async () => {
+      await node.put('k/9', 'new');
+      await node.put('z', 'new');
+      await node.compact();
+    };
+    if (seen.query.has('cursor')) void change().then(() => node.step(response, seen, socket));
+    else node.step(response, seen, socket);
+  });
+  const folder = await directory(t);
+  const file = path.join(folder, 'all.jsonl');
+  writeFileSync(file, 'before');
+  const { code, stderr } = await kv(t, address, ['export', file]);
+  t.is(code, 1);
+  t.regex(stderr, /was compacted.*--latest/);
+  t.regex((await kv(t, address, ['export', `${folder}/a.env`, '--prefix', 'k/'])).stderr, /was compacted/);
+  t.deepEqual([readdirSync(folder), readFileSync(file, 'utf8')], [['all.jsonl'], 'before']);
+  const latest = path.join(folder, 'latest.jsonl');
+  t.like(await kv(t, address, ['export', latest, '--latest']), { code: 0 });
+  t.regex(readFileSync(latest, 'utf8'), /"k\/9","value":"new"/);
+  t.is(statSync(latest).mode & 0o777, 0o600);
+});
