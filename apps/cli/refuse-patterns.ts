@@ -29,6 +29,8 @@ export function listPrefixes(command: Command): Set<unknown> {
   const removesRule = ['off', 'delete'].some((name) => command.getOptionValue(name) === true);
   if (removesRule || ['forget', 'quotas'].includes(command.name())) return new Set();
   const values: readonly unknown[] = command.processedArgs;
+  // A node refuses a deny with a `*` itself, even with `--literal`.
+  if (command.name() === 'allow' && values[1] === 'deny') return new Set();
   const ofOptions = command.options
     .filter(({ long, flags }) => long === '--prefix' || flags.endsWith('<prefix>'))
     .map((option): unknown => command.getOptionValue(option.attributeName()))

@@ -84,10 +84,10 @@ test('keep changes only the given limit, removes a rule, and explains mistakes',
     t.regex(stderr.split('\n').filter((line) => !line.includes('exited with code'))[at] ?? '', message);
 });
 
-test('revert warns of a lost expiry, and a dry run refuses the empty prefix as a delete does', async (t) => {
+test('revert refuses to lose an expiry, and a dry run refuses the empty prefix as a delete does', async (t) => {
   const { run } = await startPrompt(t);
   const { stderr } = await run('set a 1 --ttl 1h', 'delete a', 'revert a', 'delete --prefix "" --dry-run');
-  t.regex(stderr, /^kv: .*now permanent.*\nkv: line 4: --prefix must not be empty\n$/);
+  t.regex(stderr, /^kv: line 3: nothing was changed.*--ttl 1h\nkv: line 4: --prefix must not be empty\n$/);
 });
 
 test('a revert says when it has not brought an earlier value back, and names the command that does', async (t) => {

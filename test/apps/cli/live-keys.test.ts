@@ -28,6 +28,18 @@ test("set and apply don't make a key on a lease permanent", async (t) => {
   t.like(await inspect('services/a'), { value: 'down', lease });
 });
 
+test('revert brings a deleted key that had an expiry back only with a new expiry', async (t) => {
+  const { client, run, inspect } = await start(t);
+  const { revision } = await client.set('session', 'ann', { ttlMs: HOUR_MS });
+  const { stderr } = await run('delete session', 'revert session', `revert session --to ${revision}`);
+  t.is(stderr.match(/would come back permanent.*--ttl/g)?.length, 2);
+  t.is(await inspect('session'), undefined);
+  t.like(await run('revert session --ttl 2h'), { code: 0, stderr: '' });
+  const { value, ttlMs } = (await inspect('session'))!;
+  t.is(value, 'ann');
+  t.true(ttlMs! > HOUR_MS);
+});
+
 test('an export that is imported into its cluster leaves leases and locks to their holders', async (t) => {
   const { client, run, inspect, file } = await start(t);
   const lease = await client.leases.grant(HOUR_MS);

@@ -95,6 +95,16 @@ test.serial('an etcd that requires a certificate is reported in plain words', as
   t.is(code, 1);
 });
 
+test.serial('--to-etcd makes keys with their own TTL permanent only on request', async (t) => {
+  const { source } = await nodes();
+  await source.client.set('expiring', '1', { ttlMs: 3_600_000 });
+  const command = ['export', '--to-etcd', source.etcdUrl, '--replace'];
+  t.regex((await kv(t, source.url, command)).stderr, /nothing was copied.*such as expiring.*--drop-ttls/);
+  // The next check refuses this target, which is the source itself.
+  t.regex((await kv(t, source.url, [...command, '--drop-ttls'])).stderr, /would see revisions go back/);
+  await source.client.delete('expiring');
+});
+
 test.serial(
   'without the rights of an administrator, --keys-only copies the keys that have no lease',
   async (t) => {
