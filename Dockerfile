@@ -1,6 +1,6 @@
 # One image for kv-server, kv-gateway and kv.
 #   docker build -t quorumkv .
-#   docker run -p 127.0.0.1:8080:8080 -v quorumkv:/var/lib/quorumkv quorumkv
+#   docker run -p 127.0.0.1:8080:8080 -e KV_AUTH_OPEN=true -v quorumkv:/var/lib/quorumkv quorumkv
 
 FROM node:24-slim AS build
 WORKDIR /src

@@ -1,5 +1,4 @@
 # Three nodes, and a gateway on port 8080 of this machine:
-#   printf '\nPUBLISH_IP=127.0.0.1\n' >> .env
 #   docker compose up --build --wait
 #   curl localhost:8080/set -d '{"key": "colour", "value": "blue"}'
 name: quorumkv
@@ -16,6 +15,8 @@ x-node: &node
 
 x-cluster: &cluster
   CLUSTER_NODES: node1:8080,node2:8080,node3:8080
+  # The containers call each other without credentials.
+  KV_AUTH_OPEN: 'true'
 
 services:
   node1:
@@ -38,9 +39,8 @@ services:
     <<: *node
     command: ['kv-gateway']
     environment: { <<: *cluster, GATEWAY_ADDR: ':8080' }
-    # The store has no credentials. Without PUBLISH_IP, it is open on every interface.
-    # Podman needs the variable. A default of 0.0.0.0 would cut off Docker's IPv6 clients.
-    ports: ['${PUBLISH_IP:-}:8080:8080']
+    # Everybody who can reach PUBLISH_IP has full access, so add credentials before you change it.
+    ports: ['${PUBLISH_IP:-127.0.0.1}:8080:8080']
     depends_on: [node1, node2, node3]
 
 volumes:

@@ -34,6 +34,7 @@ export const ERRORS = Object.freeze({
   unauthenticated: refused(401, 'Credentials are missing or wrong'),
   forbidden: refused(403, 'These credentials do not allow this'),
   'cross-site': refused(403, 'Requests from other web sites are refused'),
+  'protected-mode': refused(403, 'Without credentials, only this machine is served'),
   'key-not-found': refused(404, 'There is no such key'),
   'no-such-route': refused(404, 'There is no such route'),
   'lease-not-found': refused(404, 'There is no such lease'),

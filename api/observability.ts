@@ -138,6 +138,7 @@ export interface Alarm {
     | 'certificate-expires'
     | 'clock-differs'
     | 'schedules-blocked'
+    | 'clients-unset'
     | 'peer-secret-missing'
     | 'peer-secret-differs'
     | 'versions-differ'

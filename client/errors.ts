@@ -201,7 +201,7 @@ const CLASSES: Readonly<Record<KVErrorCode, ErrorClass>> = {
     'disk-full',
   ]),
   ...all(UnauthorizedError, ['unauthenticated']),
-  ...all(ForbiddenError, ['forbidden', 'cross-site']),
+  ...all(ForbiddenError, ['forbidden', 'cross-site', 'protected-mode']),
   ...all(RateLimitedError, ['rate-limited', 'overloaded']),
   ...all(TooLargeError, ['too-large', 'headers-too-large']),
   ...all(CompactedError, ['revision-compacted']),

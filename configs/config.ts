@@ -87,7 +87,7 @@ const defaults = {
     operationsPerSecond: 0,
     bytesPerSecond: 0,
   },
-  auth: { clients: [] as ClientCredential[], peerSecret: '' },
+  auth: { clients: [] as ClientCredential[], peerSecret: '', open: false },
   tls: { certFile: '', keyFile: '', caFile: '', clientCaFile: '' },
   sessions: { ttlMs: 600_000, max: 10_000 },
   snapshots: { bytesPerSecond: 64 * MIB, chunkBytes: MIB / 4 },

@@ -134,7 +134,9 @@ export function loadConfig(
     document,
     env,
     overrides: [
-      ...environment.overrides.filter(({ path: [section] }) => !withoutId || section === 'manager'),
+      ...environment.overrides.filter(
+        ({ path }) => !withoutId || path[0] === 'manager' || formatPath(path) === 'auth.open',
+      ),
       ...commandLine.overrides,
       ...(peerList === undefined ? [] : [peerList]),
     ],

@@ -128,6 +128,7 @@ export const FILE_SCHEMA = strict('', {
       { error: 'expects a list with one { name, sha256, rights } for each client' },
     ),
     peerSecret: field.emptyOr(field.readSecret),
+    open: field.boolean(),
   }),
   tls: section('tls', {
     certFile: field.filePath(),

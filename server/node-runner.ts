@@ -20,7 +20,10 @@ import { startServer } from './startup/start.js';
 import type { Stopped } from './assembly/stop-node.js';
 
 /** The process or thread that runs a node. */
-export interface NodeHost extends Pick<StartOptions, 'fatal' | 'onOpened' | 'embedding'> {
+export interface NodeHost extends Pick<
+  StartOptions,
+  'fatal' | 'onOpened' | 'embedding' | 'hasRemoteClients'
+> {
   readonly output: LogOutput;
   /** The running node begins to stop; a disk that does not respond keeps it from finishing. */
   readonly onStopping?: () => void;
@@ -61,7 +64,7 @@ export class NodeRunner {
   async start(rejoin: boolean | readonly string[], skipFailedEntry = false): Promise<void> {
     const { signal } = this.#abort;
     const { httpAddr, rpcAddr, raft } = this.#config;
-    const { fatal, onOpened, embedding } = this.#host;
+    const { fatal, onOpened, embedding, hasRemoteClients } = this.#host;
     const { logger } = this;
     try {
       this.#running = await startServer({
@@ -73,6 +76,7 @@ export class NodeRunner {
         signal,
         fatal,
         embedding,
+        hasRemoteClients,
         events: this.#events,
         consoleDirectory: fileURLToPath(new URL('../ui/', import.meta.url)),
         onOpened,

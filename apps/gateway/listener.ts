@@ -9,6 +9,8 @@ import { ERRORS, PROBLEM_TYPE, problemOf } from '../../api/errors.js';
 import { findOperation } from '../../api/operations/match.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
+import { OBJECTION_HEADER, type Objection } from '../../configs/protected-mode.js';
+import { throttledWarn } from '../../configs/system/throttled-warn.js';
 import { Flows } from './flows.js';
 import { type Forward, type Reply, problem } from './forward.js';
 import type { GatewayMetrics } from './metrics.js';
@@ -17,10 +19,14 @@ import type { GatewaySettings } from './settings.js';
 import { endToEnd } from '../../api/end-to-end.js';
 
 /** Serves a request without forwarding it; resolves with undefined for other routes. */
-export type LocalRoutes = (target: Target, request: IncomingMessage) => Promise<Reply | undefined>;
+export type LocalRoutes = (
+  target: Target,
+  request: IncomingMessage,
+  objection: Objection | undefined,
+) => Promise<Reply | undefined>;
 
 interface ListenerOptions {
-  readonly settings: Pick<GatewaySettings, 'timeoutMs' | 'bodyBytes'>;
+  readonly settings: Pick<GatewaySettings, 'timeoutMs' | 'bodyBytes' | 'checkProtection'>;
   readonly forward: Forward;
   readonly metrics: GatewayMetrics;
   readonly logger: Logger;
@@ -55,7 +61,7 @@ const OVERLOADED = problem('overloaded', `this gateway has ${REQUESTS_MAX} pendi
 const BAD_TIMEOUT = problem('bad-request', `${HEADERS.timeout} must be a whole number of milliseconds`);
 
 export function createListener({
-  settings: { timeoutMs, bodyBytes },
+  settings: { timeoutMs, bodyBytes, checkProtection },
   forward,
   metrics,
   logger,
@@ -63,6 +69,7 @@ export function createListener({
 }: ListenerOptions): RequestListener {
   const pending = { requests: 0, bytes: 0 };
   const flows = new Flows();
+  const warn = throttledWarn(logger);
 
   /** @param reserve accounts for bytes of the body; returns false if there is no space for them */
   async function replyTo(
@@ -73,7 +80,8 @@ export function createListener({
     const { method = 'GET', url = '/', headers } = request;
     const target = parseTarget(url);
     if (target === undefined) return problem('bad-request', 'the request target is not a valid URL');
-    const ownReply = await answerOwnRoute(target, request, { metrics, localRoutes });
+    const objection = checkProtection(request);
+    const ownReply = await answerOwnRoute(target, request, objection, { metrics, localRoutes });
     if (ownReply !== undefined) return ownReply;
     if (pending.requests > 2 * REQUESTS_MAX) return OVERLOADED;
     const body = await readBody(request, bodyBytes, reserve);
@@ -87,7 +95,11 @@ export function createListener({
       return forward({
         method,
         path: target.path,
-        headers: { ...endToEnd(headers), ...forwardedHeaders(request), 'content-length': body.length },
+        headers: {
+          ...endToEnd(headers),
+          ...forwardedHeaders(request, objection),
+          'content-length': body.length,
+        },
         body,
         kind: kindOf(operation, { method, target, headers, body }),
         slot,
@@ -109,6 +121,7 @@ export function createListener({
         pending.bytes += bytes;
         return pending.bytes <= Math.max(BUFFERED_BYTES_MAX, bodyBytes);
       });
+      logRefusal(request, reply, warn);
       if (!disconnected.signal.aborted) await send(request, response, reply);
     } finally {
       pending.requests -= 1;
@@ -116,6 +129,13 @@ export function createListener({
     }
   }
 
+  return observeRequests(handle, { metrics, logger });
+}
+
+function observeRequests(
+  handle: (request: IncomingMessage, response: ServerResponse) => Promise<void>,
+  { metrics, logger }: Pick<ListenerOptions, 'metrics' | 'logger'>,
+): RequestListener {
   return (request, response) => {
     const end = metrics.begin(request.method ?? '');
     response.once('close', () => end(response.statusCode));
@@ -127,16 +147,31 @@ export function createListener({
   };
 }
 
+/** The node decides on a refusal by protected mode, but the operator may look for it here. */
+function logRefusal({ socket }: IncomingMessage, reply: Reply, warn: ReturnType<typeof throttledWarn>): void {
+  const detail = findRefusalDetail(reply);
+  if (detail !== undefined) warn({ remote: socket.remoteAddress }, `a request was refused: ${detail}`);
+}
+
+function findRefusalDetail(reply: Reply): string | undefined {
+  if (reply.kind === 'problem') return reply.code === 'protected-mode' ? reply.detail : undefined;
+  if (reply.kind !== 'response' || reply.status !== ERRORS['protected-mode'].status) return undefined;
+  // A proxy in front of the nodes may refuse with a body that is not JSON.
+  const text = new TextDecoder().decode(reply.body);
+  return text.includes('"code":"protected-mode"') ? /"detail":"([^"]*)"/.exec(text)?.[1] : undefined;
+}
+
 /** Resolves with undefined for a request that is to be forwarded. */
 async function answerOwnRoute(
   target: Target,
   request: IncomingMessage,
+  objection: Objection | undefined,
   { metrics, localRoutes }: Pick<ListenerOptions, 'metrics' | 'localRoutes'>,
 ): Promise<Reply | undefined> {
   const { pathname } = target;
   if (pathname === PATHS.livez) return textReply(200, 'application/json', '{"status":"alive"}', ANY_ORIGIN);
   if (pathname === PATHS.metrics) return textReply(200, metrics.contentType, await metrics.text());
-  const localReply = await localRoutes?.(target, request);
+  const localReply = await localRoutes?.(target, request, objection);
   if (localReply !== undefined || pathname !== PATHS.rpc) return localReply;
   return problem('no-such-route', "/rpc is only for calls between nodes, which don't go through the gateway");
 }
@@ -174,12 +209,16 @@ async function readBody(
 }
 
 /** Passes the client's address, protocol and host on to the node, as other proxies do. */
-function forwardedHeaders({ headers, socket }: IncomingMessage): Record<string, string> {
+function forwardedHeaders(
+  { headers, socket }: IncomingMessage,
+  objection?: Objection,
+): Record<string, string> {
   const before = headers['x-forwarded-for'];
   const address = socket.remoteAddress ?? 'unknown';
   const protocol = 'encrypted' in socket ? 'https' : 'http';
   return {
     'x-forwarded-for': before === undefined ? address : `${String(before)}, ${address}`,
+    ...(objection !== undefined && { [OBJECTION_HEADER]: objection }),
     'x-forwarded-proto': String(headers['x-forwarded-proto'] ?? protocol),
     ...(headers.host !== undefined && {
       'x-forwarded-host': String(headers['x-forwarded-host'] ?? headers.host),

@@ -13,6 +13,11 @@ import { batchBodyBytesMax } from '../../api/limits.js';
 import type { KVClientOptions } from '../../client/options.js';
 import { DEFAULTS, settingsOf, type Settings } from '../../client/settings.js';
 import { originOf } from '../../client/transport/origin.js';
+import {
+  type ProtectionCheck,
+  createProtectionCheck,
+  listAcceptedHosts,
+} from '../../configs/protected-mode.js';
 
 export interface GatewayOptions {
   readonly listen?: string | undefined;
@@ -32,6 +37,7 @@ export interface GatewaySettings {
   readonly token: string | undefined;
   readonly ca: Buffer | undefined;
   readonly tls: { readonly cert: Buffer; readonly key: Buffer } | undefined;
+  readonly checkProtection: ProtectionCheck;
   readonly timeoutMs: number;
   readonly bodyBytes: number;
   readonly notes: readonly string[];
@@ -119,6 +125,10 @@ export function gatewaySettings(
     token,
     ca,
     tls: cert === undefined || key === undefined ? undefined : { cert, key },
+    checkProtection: createProtectionCheck({
+      isOpen: config.auth.open,
+      hosts: [formatAddress(listen), ...listAcceptedHosts(config), ...client.endpoints],
+    }),
     timeoutMs: options.timeout ?? DEFAULTS.timeoutMs,
     bodyBytes: batchBodyBytesMax(config.limits.valueBytes),
     notes,

@@ -12,6 +12,7 @@ import type { Exchange } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
 import type { ClusterStatusResponse, MemberStatus } from '../../api/types.js';
 import { messageOf } from '../../configs/problem.js';
+import { OBJECTION_HEADER, type Objection } from '../../configs/protected-mode.js';
 import type { GatewaySettings } from '../gateway/settings.js';
 import type { EventStore } from './event-store.js';
 import { originOf } from '../../client/transport/origin.js';
@@ -243,18 +244,27 @@ export class EventCollector {
    * Whether the nodes accept these credentials for reading events; undefined if none can tell. The
    * manager's own token has fetched the events, so it stays valid here until a node refuses it.
    */
-  async isAuthorized(authorization: string | undefined): Promise<boolean | undefined> {
-    const isOwn = this.#isOwnToken(authorization);
+  async isAuthorized(
+    authorization: string | undefined,
+    objection?: Objection,
+  ): Promise<boolean | 'protected' | undefined> {
+    // Sending no token matches a manager without one, which proves nothing about a stranger.
+    const isOwn =
+      this.#isOwnToken(authorization) &&
+      (objection === undefined || this.#settings.gateway.token !== undefined);
+    const given = { authorization, [OBJECTION_HEADER]: objection };
     const answer = await this.#firstResponse(async (host) => {
       const ask = async (path: string, query: Query): Promise<number> =>
-        (await this.#request(host, path, query, { authorization })).status;
+        (await this.#request(host, path, query, given)).status;
       // A node that is cut off may have missed a revocation, but it fails a linearizable read.
       const isCurrent = isOwn || [200, 404].includes(await ask(PATHS.get, { key: ANY_KEY }));
-      const status = await ask(PATHS.events, { limit: 1 });
+      const { status, body } = await this.#request(host, PATHS.events, { limit: 1 }, given);
+      if (status === 403 && new TextDecoder().decode(body).includes('"code":"protected-mode"'))
+        return 'protected';
       if (REFUSALS.includes(status)) return false;
       return status === 200 && isCurrent ? true : undefined;
     });
-    if (isOwn && answer !== undefined) this.#isOwnRefused = !answer;
+    if (isOwn && answer !== undefined) this.#isOwnRefused = answer !== true;
     return answer ?? (isOwn && !this.#isOwnRefused ? true : undefined);
   }
 

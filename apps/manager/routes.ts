@@ -3,7 +3,8 @@
 import { EVENTS_LIMIT, EVENTS_LIMIT_MAX } from '../../api/limits.js';
 import { PATHS } from '../../api/paths.js';
 import type { MemberStatus } from '../../api/types.js';
-import type { Reply } from '../gateway/forward.js';
+import { explainRefusal } from '../../configs/protected-mode.js';
+import { type Reply, problem } from '../gateway/forward.js';
 import { type LocalRoutes, textReply } from '../gateway/listener.js';
 import { EventDatabaseError } from './event-database.js';
 import { type EventQuery, type EventStore, recordOf } from './event-store.js';
@@ -18,11 +19,13 @@ interface Sources {
 
 export function managerRoutes(sources: Sources): LocalRoutes {
   const { collector } = sources;
-  return async ({ pathname, searchParams }, request) => {
+  return async ({ pathname, searchParams }, request, objection) => {
     const handler = request.method === 'GET' ? findHandler(pathname, searchParams, sources) : undefined;
     if (handler === undefined) return undefined;
-    const isAllowed = await collector.isAuthorized(request.headers.authorization);
+    const isAllowed = await collector.isAuthorized(request.headers.authorization, objection);
     if (isAllowed === true) return answer(handler);
+    if (isAllowed === 'protected' && objection !== undefined)
+      return problem('protected-mode', explainRefusal({ objection, by: 'gateway' }));
     if (isAllowed === undefined)
       return json(503, {
         code: 'unavailable',

@@ -72,6 +72,8 @@ export const LONG = [
   ...['disk', 'jobs', 'overload', 'sweeps'],
   // An operator's mistakes with files and addresses.
   'mistakes',
+  // Callers on other machines.
+  'protected-mode',
   // What people see.
   ...['manual', 'console', 'terminal', 'kept-changes', 'configuration'],
   // The answers of etcd, and of BullMQ on Valkey.

@@ -6,9 +6,17 @@
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { Config } from '../../configs/config.js';
+import type { Connection } from '../../configs/system/own-machine.js';
 import { digestOf, isSame, tokenOfBearer } from '../common/bearer.js';
+import { hasVerifiedCertificate } from '../common/credentials.js';
 import { LoginTokens, verifyPassword, type HashedPassword } from './password.js';
 import { type Principal, configuredPrincipal } from './principal.js';
+import {
+  type ProtectionCheck,
+  type Refusal,
+  createProtectionCheck,
+  readGatewayRefusal,
+} from '../../configs/protected-mode.js';
 import type { Users } from './users.js';
 
 type AuthConfig = Pick<Config, 'auth'> & {
@@ -22,7 +30,7 @@ interface Client {
 
 /** The parts of a request that carry credentials. They are checked again during a stream. */
 export type AuthRequest = Pick<IncomingMessage, 'headers'> & {
-  readonly socket: { readonly remoteAddress?: string | undefined };
+  readonly socket: Connection;
 };
 
 /** No user or token can have this name. */
@@ -37,9 +45,13 @@ export class Authenticator {
   /** By connection, which may carry many calls, and forgets its certificate when it closes. */
   readonly #certifiedNames = new WeakMap<object, string | undefined>();
   readonly #trusted = new WeakSet();
+  readonly #ofHandler = new WeakSet();
+  #checkProtection: ProtectionCheck;
   #generation = 0;
 
-  constructor(config: AuthConfig, users: Users) {
+  /** @param hosts the names that a request may have in `Host` in protected mode */
+  constructor(config: AuthConfig, users: Users, hosts: readonly string[] = []) {
+    this.#checkProtection = createProtectionCheck({ isOpen: config.auth.open, hosts });
     this.#users = users;
     this.#config = config;
     this.#logins = new LoginTokens(config.auth.peerSecret);
@@ -48,7 +60,8 @@ export class Authenticator {
   }
 
   /** Applies a new configuration. */
-  reload(config: AuthConfig): void {
+  reload(config: AuthConfig, hosts: readonly string[] = []): void {
+    this.#checkProtection = createProtectionCheck({ isOpen: config.auth.open, hosts });
     const { peerSecret } = config.auth;
     if (peerSecret !== this.#config.auth.peerSecret) this.#logins = new LoginTokens(peerSecret);
     this.#config = config;
@@ -56,7 +69,7 @@ export class Authenticator {
     this.#changed();
   }
 
-  /** Whether clients must authenticate; otherwise they may do everything. */
+  /** Whether clients must authenticate; otherwise those that are served may do everything. */
   get isRequired(): boolean {
     return this.hasClients || this.#users.isRequired;
   }
@@ -82,6 +95,23 @@ export class Authenticator {
   /** Gives all rights to a connection of the application that embeds this node. */
   trust(connection: object): void {
     this.#trusted.add(connection);
+  }
+
+  /** Marks a connection of `node.handler`, whose refusals have another remedy. */
+  markAsHandler(connection: object): void {
+    this.#ofHandler.add(connection);
+  }
+
+  /** Why protected mode refuses a request that has no known token; undefined if it doesn't. */
+  findRefusal(request: AuthRequest): Refusal | undefined {
+    const { socket, headers } = request;
+    const ofGateway = readGatewayRefusal(headers);
+    if (ofGateway !== undefined) return ofGateway;
+    const objection = this.#checkProtection(request);
+    if (objection === undefined || this.#trusted.has(socket)) return undefined;
+    const isCertified = (this.#config.tls?.clientCaFile ?? '') !== '' && hasVerifiedCertificate(socket);
+    if (isCertified) return undefined;
+    return { objection, by: this.#ofHandler.has(socket) ? 'handler' : 'node' };
   }
 
   /** Undefined if the credentials are missing or unknown. */

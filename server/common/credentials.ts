@@ -1,6 +1,7 @@
 /** Certificates and secrets that nodes use among each other, which can change while they run. */
 
 import { createHmac, type X509Certificate } from 'node:crypto';
+import { TLSSocket } from 'node:tls';
 import type { Config } from '../../configs/config.js';
 import {
   certificatesIn,
@@ -31,8 +32,10 @@ export interface Credentials {
   readonly tls: NodeTls | undefined;
   /** Undefined: nodes do not authenticate each other. */
   readonly peerSecret: string | undefined;
-  /** The previous `peerSecret`, valid for a while, so that nodes can be changed one by one. */
-  readonly previous?: Pick<Credentials, 'peerSecret'> | undefined;
+  /** `auth.open`: without a secret or a CA, nodes on other machines are accepted too. */
+  readonly isOpen?: boolean | undefined;
+  /** The previous `peerSecret`, valid for members for a while, so that they can change in turn. */
+  readonly previous?: Pick<Credentials, 'peerSecret' | 'isOpen'> | undefined;
   /** Clients must authenticate, and only the secret tells nodes from strangers. */
   readonly isSecretRequired?: boolean;
 }
@@ -44,13 +47,15 @@ export const PREVIOUS_SECRET_MS = 60 * 60 * 1000;
 export class CurrentCredentials implements Credentials {
   tls: NodeTls | undefined;
   peerSecret: string | undefined;
-  #previous: Pick<Credentials, 'peerSecret'> | undefined;
+  isOpen: boolean | undefined;
+  #previous: Credentials['previous'];
   #previousUntilMs = 0;
   #hasNodeAuthority: boolean;
   /** Whether the replicated state requires credentials of clients (`kv auth enable`). */
   isAuthEnabled: () => boolean = () => false;
 
-  constructor({ tls, peerSecret }: Credentials) {
+  constructor({ tls, peerSecret, isOpen }: Credentials) {
+    this.isOpen = isOpen;
     this.tls = tls;
     this.peerSecret = peerSecret;
     this.#hasNodeAuthority = hasNodeAuthority(tls);
@@ -69,11 +74,12 @@ export class CurrentCredentials implements Credentials {
     return Math.max(0, this.#previousUntilMs - performance.now());
   }
 
-  replace({ tls, peerSecret }: Credentials): void {
+  replace({ tls, peerSecret, isOpen }: Credentials): void {
     if (peerSecret !== this.peerSecret) {
-      this.#previous = { peerSecret: this.peerSecret };
+      this.#previous = { peerSecret: this.peerSecret, isOpen: this.isOpen };
       this.#previousUntilMs = performance.now() + PREVIOUS_SECRET_MS;
     }
+    this.isOpen = isOpen;
     this.tls = tls;
     this.peerSecret = peerSecret;
     this.#hasNodeAuthority = hasNodeAuthority(tls);
@@ -91,6 +97,18 @@ function hasNodeAuthority(tls: NodeTls | undefined): boolean {
     ofClients.some((other) => other.publicKey.equals(publicKey)),
   );
 }
+
+/**
+ * Node.js marks resumed TLS 1.3 sessions as `authorized` even if the client never sent a
+ * certificate, so this checks the certificate itself.
+ */
+export function hasVerifiedCertificate(socket: object): boolean {
+  return socket instanceof TLSSocket && socket.authorized && socket.getPeerX509Certificate() !== undefined;
+}
+
+/** Both nodes report these remedies when protected mode refuses a call. */
+export const PEER_REMEDIES =
+  'set the same auth.peerSecret on every node, or set auth.open: true (KV_AUTH_OPEN=true) to accept every machine';
 
 export const SECRET_MISSING =
   "authentication is enabled, but this node has no auth.peerSecret, so it can't make or accept calls between nodes";
@@ -123,7 +141,7 @@ export const NO_CREDENTIALS: Credentials = Object.freeze({ tls: undefined, peerS
 /** @throws ConfigError if a file can't be read, is not a certificate, or does not match the key */
 export function readCredentials({ auth, tls, source }: Pick<Config, 'auth' | 'tls' | 'source'>): Credentials {
   const peerSecret = auth.peerSecret === '' ? undefined : auth.peerSecret;
-  if (tls.certFile === '') return { tls: undefined, peerSecret };
+  if (tls.certFile === '') return { tls: undefined, peerSecret, isOpen: auth.open };
   const read = (key: 'certFile' | 'keyFile' | 'caFile' | 'clientCaFile'): Buffer => {
     try {
       return key === 'certFile' || key === 'keyFile' ? readPem(tls[key]) : readCaCertificates(tls[key]);
@@ -141,7 +159,7 @@ export function readCredentials({ auth, tls, source }: Pick<Config, 'auth' | 'tl
   const clientCa = tls.clientCaFile === '' ? undefined : read('clientCaFile');
   const problem = findKeyPairProblem({ cert, key }, { cert: tls.certFile, key: tls.keyFile });
   if (problem !== undefined) throw refusal(source, `${problem.part}File`, problem.text);
-  return { tls: { cert, key, ca, clientCa }, peerSecret };
+  return { tls: { cert, key, ca, clientCa }, peerSecret, isOpen: auth.open };
 }
 
 const DAY_MS = 24 * 60 * 60 * 1000;

@@ -120,7 +120,7 @@ function forward(
   const caller = {
     isTrusted: fullAccess,
     isRemoteWriter: method !== 'GET' && method !== 'HEAD',
-    remoteAddress: request.socket.remoteAddress,
+    remoteAddress: findRemoteAddress(request),
   };
   const createConnection = (): Duplex => connect(caller);
   // HTTP mocks ignore the `createConnection` of a request, and global-agent patches `http.request`.
@@ -131,6 +131,12 @@ function forward(
   upstream.on('error', () => answer(response, 502, 'the embedded node is not running'));
   response.once('close', () => upstream.destroy());
   request.pipe(upstream);
+}
+
+/** A Unix socket has no address, whereas a TCP connection that was reset keeps its local one. */
+function findRemoteAddress({ socket }: Request): string | undefined {
+  const isUnixSocket = socket.localAddress === undefined && !socket.destroyed;
+  return socket.remoteAddress ?? (isUnixSocket ? '127.0.0.1' : undefined);
 }
 
 /** Node.js would send the body of a GET or a DELETE bare, and it would be read as a request. */

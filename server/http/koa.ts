@@ -2,10 +2,11 @@
 
 import Koa from 'koa';
 import type { Config } from '../../configs/config.js';
+import { listOwnHosts } from '../../configs/protected-mode.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
 import { drainBeforeClose } from './body.js';
 import type { Middleware, RequestState } from './context.js';
-import { crossSiteCheck, listOwnHosts } from './cross-site.js';
+import { crossSiteCheck } from './cross-site.js';
 import { answerErrors } from './middleware/answer-errors.js';
 import type { AuthorizeOptions } from './middleware/authorize.js';
 import { checkSyntax } from './middleware/check-syntax.js';

@@ -19,7 +19,7 @@ import { readCaCertificates } from '../../configs/system/certificates.js';
 import { voters, type Configuration, type NodeId } from '../../membership/configuration.js';
 import { isInactive } from '../../raft/reads.js';
 import { bearer } from '../common/bearer.js';
-import { throttledWarn } from '../common/throttled-warn.js';
+import { throttledWarn } from '../../configs/system/throttled-warn.js';
 import type { Node } from '../node/node.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../node/scheduler.js';
 import type { AddressBook } from './address-book.js';

@@ -9,7 +9,7 @@ import { resolveHost } from './connection/resolve-host.js';
 
 /**
  * The status of the node at an HTTP address (`host:port`) or, at another path, of its cluster;
- * unchecked. Rejects without an answer in time.
+ * unchecked. Rejects without an answer in time, or with the HTTP status of a refusal as the cause.
  */
 export async function askStatus(
   address: string,
@@ -33,7 +33,7 @@ export async function askStatus(
       if (response.statusCode === 200) json(response).then(resolve, reject);
       else {
         response.resume();
-        reject(new Error(`${address} answered ${response.statusCode ?? 0}`));
+        reject(new Error(`${address} answered ${response.statusCode ?? 0}`, { cause: response.statusCode }));
       }
     });
     request.on('error', reject);

@@ -27,6 +27,8 @@ export interface StartOptions {
    * ones.
    */
   readonly rejoin: boolean | readonly string[];
+  /** See `REMOTE_CLIENTS_VARIABLE`. */
+  readonly hasRemoteClients?: boolean | undefined;
   /** `--skip-failed-entry`. */
   readonly skipFailedEntry?: boolean;
   /** Called once the storage is open, with a function that reads the engine's properties. */

@@ -59,7 +59,7 @@ export class Settings {
     if (credentials.peerSecret !== previousSecret && secretsOf(this.credentials).length > 1)
       this.#logger.info(
         { until: new Date(Date.now() + PREVIOUS_SECRET_MS) },
-        `${previousSecret === undefined ? 'nodes without auth.peerSecret are accepted' : 'the previous auth.peerSecret is still accepted'} for a limited time (see "until"): send SIGHUP to the other nodes too`,
+        `${previousSecret === undefined ? 'members without auth.peerSecret are accepted' : 'the previous auth.peerSecret is still accepted'} for a limited time (see "until"): send SIGHUP to the other nodes too`,
       );
     if (needsRestart.length > 0)
       this.#logger.warn(

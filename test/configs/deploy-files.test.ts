@@ -30,7 +30,9 @@ test('compose.yaml: three nodes that know each other by name, and a gateway to t
   );
   for (const node of nodes)
     t.deepEqual(peerAddresses(node), ['node1 node1:8080', 'node2 node2:8080', 'node3 node3:8080']);
-  const { client, listen } = gatewaySettings({}, gateway!.environment, '/nowhere');
+  t.true(nodes.every(({ auth }) => auth.open));
+  const { client, listen, checkProtection } = gatewaySettings({}, gateway!.environment, '/nowhere');
+  t.is(checkProtection({ headers: {}, socket: { remoteAddress: '198.18.0.1' } }), undefined);
   t.deepEqual(client.endpoints, ['http://node1:8080', 'http://node2:8080', 'http://node3:8080']);
   t.is(listen.port, 8080);
 });
@@ -44,13 +46,13 @@ test('compose.yaml builds its image once, outlasts a reboot, and publishes on PU
   t.is(services.filter((service) => 'build' in service).length, 1);
   t.deepEqual(
     services.flatMap((service) => ('ports' in service ? service.ports : [])),
-    ['${PUBLISH_IP:-}:8080:8080'],
+    ['${PUBLISH_IP:-127.0.0.1}:8080:8080'],
   );
 });
 
-test('the instructions for Compose set a loopback address before the first start', (t) => {
-  for (const file of ['compose.yaml', 'docs/operations/deploy.md'])
-    t.regex(readFileSync(file, 'utf8'), /PUBLISH_IP=127\.0\.0\.1\\n' >> \.env\n[# ]*docker compose up /);
+test('the instructions for docker run open the node, and publish it on a loopback address', (t) => {
+  for (const file of ['Dockerfile', 'docs/operations/deploy.md'])
+    t.regex(readFileSync(file, 'utf8'), /docker run -p 127\.0\.0\.1:8080:8080 -e KV_AUTH_OPEN=true /);
 });
 
 test('the units name their program in the journal, and outlast a reload during the start', (t) => {

@@ -9,7 +9,7 @@ import { type Certificates, certificates } from '../support/certificates.js';
 
 const NO_TLS = { certFile: '', keyFile: '', caFile: '', clientCaFile: '' };
 const DAY_MS = 24 * 60 * 60 * 1000;
-const NO_AUTH = { clients: [], peerSecret: '' };
+const NO_AUTH = { clients: [], peerSecret: '', open: false };
 
 test('invalid or missing certificates and keys are reported with their setting', async (t) => {
   const { certFile, keyFile, caFile } = await certificates(t);
@@ -148,5 +148,5 @@ test('a replaced secret stays valid beside the new one', (t) => {
 
 test('without settings there are no credentials', (t) => {
   const none = readCredentials({ source: 'F', auth: NO_AUTH, tls: NO_TLS });
-  t.deepEqual(none, { tls: undefined, peerSecret: undefined });
+  t.deepEqual(none, { tls: undefined, peerSecret: undefined, isOpen: false });
 });

@@ -29,6 +29,8 @@ export async function startMachines(product: Product, size: number, signal?: Abo
     setSyncMs(node, HEALTHY_SYNC_MS);
   }
   const command: Product['command'] = (self, peers) =>
-    ['ip', 'netns', 'exec', self.id].concat(product.command(self, peers, path.join(FOLDER, self.id)));
+    ['ip', 'netns', 'exec', self.id, 'env', 'KV_AUTH_OPEN=true'].concat(
+      product.command(self, peers, path.join(FOLDER, self.id)),
+    );
   return { cluster: await startProduct({ ...product, command }, nodes, FOLDER, signal), setSyncMs };
 }

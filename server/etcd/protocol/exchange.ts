@@ -16,6 +16,8 @@ import { parseTimeout } from './grpc/metadata.js';
 /** The header fields of a request that concern a call, whatever its transport. */
 export interface Metadata {
   readonly token: string | undefined;
+  /** Absent in gRPC, which browsers can't speak. */
+  readonly host?: string | undefined;
   /** See `LeaderMonitor`. */
   readonly requiresLeader: boolean;
   /** The time until the deadline of the call, if it has one. */
@@ -27,14 +29,19 @@ export function parseMetadata(headers: IncomingHttpHeaders): Metadata {
   const { token = headers['grpc-metadata-token'], authorization } = headers;
   return {
     token: typeof token === 'string' ? token : authorization?.replace(/^Bearer +/i, '').trim(),
+    host: headers.host,
     requiresLeader: (headers['hasleader'] ?? headers['grpc-metadata-hasleader']) === 'true',
     timeoutMs: parseTimeout(String(headers['grpc-timeout'] ?? '')),
   };
 }
 
 /** The credentials of a call, in the form that those of an HTTP request have. */
-export function toAuthRequest(token: string | undefined, socket: AuthRequest['socket']): AuthRequest {
-  return { headers: token === undefined ? {} : { authorization: `Bearer ${token}` }, socket };
+export function toAuthRequest(
+  token: string | undefined,
+  socket: AuthRequest['socket'],
+  host?: string,
+): AuthRequest {
+  return { headers: { host, authorization: token === undefined ? undefined : `Bearer ${token}` }, socket };
 }
 
 /** The transport's side of a call. */

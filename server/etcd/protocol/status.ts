@@ -41,6 +41,7 @@ export class EtcdError extends ExpectedError {
 const KNOWN: Partial<Record<ErrorCode, readonly [CodeName, string?]>> = {
   unauthenticated: ['UNAUTHENTICATED', 'etcdserver: invalid auth token'],
   forbidden: ['PERMISSION_DENIED', 'etcdserver: permission denied'],
+  'protected-mode': ['PERMISSION_DENIED'],
   'too-large': ['INVALID_ARGUMENT', 'etcdserver: request is too large'],
   'rate-limited': ['RESOURCE_EXHAUSTED', 'etcdserver: too many requests'],
   overloaded: ['RESOURCE_EXHAUSTED', 'etcdserver: too many requests'],

@@ -34,8 +34,8 @@ type Json = Record<string, unknown>;
 /** Errors of any request. */
 const COMMON_ERRORS: readonly ErrorCode[] = ['bad-request', 'cross-site', 'wrong-cluster'];
 
-/** Errors where `auth.clients` or `limits.requestsPerSecond` is set. */
-const ACCESS_ERRORS: readonly ErrorCode[] = ['unauthenticated', 'rate-limited'];
+/** Errors that depend on `auth` and `limits.requestsPerSecond`. */
+const ACCESS_ERRORS: readonly ErrorCode[] = ['unauthenticated', 'protected-mode', 'rate-limited'];
 
 /** Errors of a request before it reaches its route. */
 export function admissionErrors({ rights, path }: DescribedRoute): readonly ErrorCode[] {

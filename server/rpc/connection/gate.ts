@@ -1,15 +1,32 @@
 /** Authenticates calls of other nodes, before any of their content is read. */
 
 import type { IncomingMessage } from 'node:http';
-import { TLSSocket } from 'node:tls';
+import { isFromOwnMachine } from '../../../configs/system/own-machine.js';
 import { digestOf, digestOfBearer, isSame } from '../../common/bearer.js';
 import { lacksClientAuth } from '../../common/certificate-faults.js';
-import { deriveAddressToken, secretsOf, type Credentials } from '../../common/credentials.js';
-import { throttledWarn } from '../../common/throttled-warn.js';
+import {
+  PEER_REMEDIES,
+  deriveAddressToken,
+  hasVerifiedCertificate,
+  secretsOf,
+  type Credentials,
+} from '../../common/credentials.js';
+import { throttledWarn } from '../../../configs/system/throttled-warn.js';
 import type { Logger } from './rpc-server.js';
 
-/** Names the credential that a call lacks; undefined if the call is accepted. */
-export type PeerGate = (request: Pick<IncomingMessage, 'headers' | 'socket'>) => string | undefined;
+type PeerRequest = Pick<IncomingMessage, 'headers' | 'socket'>;
+
+/**
+ * Names the credential that a call lacks; undefined if the call is accepted.
+ *
+ * @param mayBeMember decides on a caller that has only the previous secret. Default: refused
+ */
+export type PeerGate = (request: PeerRequest, mayBeMember?: () => boolean) => string | undefined;
+
+const LACKS_SECRET = 'valid auth.peerSecret for this cluster';
+
+/** What a call from another machine lacks in protected mode. */
+export const LACKS_LOCAL_ADDRESS = `address of this machine, the only one that is served without credentials; ${PEER_REMEDIES}`;
 
 /**
  * Uses the current credentials for each call. Refusals are logged. A persistent connection passes
@@ -20,11 +37,13 @@ export type PeerGate = (request: Pick<IncomingMessage, 'headers' | 'socket'>) =>
 export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>, raftAddress = ''): PeerGate {
   const warn = throttledWarn(logger);
   const admittedWith = new WeakMap<object, string | undefined>();
-  const missingCredential: PeerGate = (request) => {
+  const checkCredentials = (request: PeerRequest): string | undefined => {
     const taken = secretsOf(credentials);
-    if (admittedWith.has(request) && taken.includes(admittedWith.get(request))) return undefined;
-    const { tls } = credentials;
-    if (tls?.ca !== undefined && !hasCertificate(request.socket))
+    // A connection from before this node had a secret may have shown that secret all along.
+    const known = admittedWith.get(request);
+    const isCurrent = known !== undefined || credentials.peerSecret === undefined;
+    if (admittedWith.has(request) && isCurrent && taken.includes(known)) return undefined;
+    if (credentials.tls?.ca !== undefined && !hasVerifiedCertificate(request.socket))
       return lacksClientAuth(request.socket)
         ? 'certificate with the extended key usage clientAuth'
         : 'certificate trusted by tls.caFile';
@@ -36,22 +55,23 @@ export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>,
         isShown(secret) ||
         (raftAddress !== '' && isShown(deriveAddressToken(secret, raftAddress))),
     );
-    if (at < 0) return 'valid auth.peerSecret for this cluster';
+    if (at < 0) return LACKS_SECRET;
     admittedWith.set(request, taken[at]);
     return undefined;
   };
-  return (request) => {
-    const lacking = missingCredential(request);
+  const checkCaller: PeerGate = (request, mayBeMember) => {
+    const secret = admittedWith.get(request);
+    const isPrevious = secret !== credentials.peerSecret;
+    const isOpen = credentials.isOpen === true || (isPrevious && credentials.previous?.isOpen === true);
+    const isAnonymous = secret === undefined && credentials.tls?.ca === undefined;
+    const isStranger = isAnonymous && !isOpen && !isFromOwnMachine(request.socket);
+    if (isPrevious) return isStranger || mayBeMember?.() !== true ? LACKS_SECRET : undefined;
+    return isStranger ? LACKS_LOCAL_ADDRESS : undefined;
+  };
+  return (request, mayBeMember) => {
+    const lacking = checkCredentials(request) ?? checkCaller(request, mayBeMember);
     if (lacking !== undefined)
       warn({ remote: request.socket.remoteAddress, lacking }, 'a call between nodes was refused');
     return lacking;
   };
-}
-
-/**
- * Node.js marks resumed TLS 1.3 sessions as `authorized` even if the client never sent a
- * certificate, so this checks the certificate itself.
- */
-function hasCertificate(socket: IncomingMessage['socket']): boolean {
-  return socket instanceof TLSSocket && socket.authorized && socket.getPeerX509Certificate() !== undefined;
 }

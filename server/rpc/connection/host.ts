@@ -4,12 +4,14 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { PATHS } from '../../../api/paths.js';
+import { getAt } from '../../../configs/tree.js';
 import type { Account } from '../../common/memory-budget.js';
+import type { Identity } from '../../members/address-book.js';
 import { Channel, type ChannelOptions } from './channel.js';
 import { createRpcServer, errorAnswer, idOf, type Methods, type RpcServer } from './rpc-server.js';
 import { endpointOf, type Endpoint } from './endpoint.js';
 import { RPC_CODES, RpcError } from './errors.js';
-import type { PeerGate } from './gate.js';
+import { LACKS_LOCAL_ADDRESS, type PeerGate } from './gate.js';
 import { isOurProtocol, RPC_PROTOCOL } from './upgrade.js';
 
 export interface RpcHostOptions extends Omit<ChannelOptions, 'server'> {
@@ -18,6 +20,8 @@ export interface RpcHostOptions extends Omit<ChannelOptions, 'server'> {
   readonly channelsMax?: number;
   /** Absent: no authentication. */
   readonly gate?: PeerGate;
+  /** Who may still call with the previous peer secret. Default: nobody. */
+  readonly isMember?: (who: Identity) => boolean;
 }
 
 export interface RpcHost {
@@ -48,7 +52,10 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
   /** The status for a request that is refused, with further header lines. */
   function refusal(request: IncomingMessage): string | undefined {
     if (closing || channels.size >= channelsMax) return '503 Service Unavailable';
-    if (gate?.(request) !== undefined) return '401 Unauthorized\r\nWWW-Authenticate: Bearer';
+    // Only the calls on a connection say who makes them.
+    const lacking = gate?.(request, () => true);
+    if (lacking === LACKS_LOCAL_ADDRESS) return '403 Forbidden';
+    if (lacking !== undefined) return '401 Unauthorized\r\nWWW-Authenticate: Bearer';
     if (request.url?.split('?', 1)[0] !== PATHS.rpc) return '404 Not Found';
     const isOurs = request.headers.upgrade?.toLowerCase() === RPC_PROTOCOL;
     return isOurs ? undefined : `426 Upgrade Required\r\nUpgrade: ${RPC_PROTOCOL}`;
@@ -58,7 +65,7 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
   function serverFor(request: IncomingMessage): RpcServer {
     let closeTimer: NodeJS.Timeout | undefined;
     return (call, context) => {
-      const lacking = gate?.(request);
+      const lacking = gate?.(request, () => mayBeFromMember(call, options.isMember));
       if (lacking === undefined) return server(call, context);
       const why = `the connection has no ${lacking}`;
       closeTimer ??= setTimeout(() => context.channel?.close(why), REFUSING_MS).unref();
@@ -97,4 +104,14 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
       for (const channel of channels) channel.close('this node is shutting down');
     },
   };
+}
+
+/** A call without a sender either follows an accepted `raft.hello`, or reads no keys. */
+function mayBeFromMember(call: unknown, isMember: RpcHostOptions['isMember']): boolean {
+  if (getAt(call, ['params', 'from']) === undefined) return true;
+  const id = getAt(call, ['params', 'from', 'id']);
+  const incarnation = getAt(call, ['params', 'from', 'incarnation']);
+  return (
+    typeof id === 'string' && typeof incarnation === 'string' && isMember?.({ id, incarnation }) === true
+  );
 }

@@ -8,7 +8,7 @@ import { readAddress } from '../../../configs/address.js';
 import { messageOf } from '../../../configs/problem.js';
 import { bearer } from '../../common/bearer.js';
 import { findCallerFaults } from '../../common/certificate-faults.js';
-import { type Credentials, SECRET_MISSING, secretsOf } from '../../common/credentials.js';
+import { type Credentials, PEER_REMEDIES, SECRET_MISSING, secretsOf } from '../../common/credentials.js';
 import { Channel, type ChannelOptions } from './channel.js';
 import { ChannelError } from './errors.js';
 import { resolveHost } from './resolve-host.js';
@@ -110,5 +110,7 @@ function refusalIn({ statusCode = 0, headers }: IncomingMessage, { tls }: Creden
     return `speaks ${headers.upgrade ?? ''}, not ${RPC_PROTOCOL}: run the same release on both`;
   if ([HEADERS.cluster, HEADERS.revision].some((name) => name.toLowerCase() in headers))
     return "is a node's HTTP address (httpAddr), which serves only clients; nodes join and forward requests at its rpcAddr";
+  if (statusCode === 403)
+    return `has no credentials, so it accepts only nodes on its own machine: ${PEER_REMEDIES}`;
   return `did not upgrade the connection to ${RPC_PROTOCOL} (it returned ${statusCode}), as the rpcAddr or raft.bindAddr of a running node would`;
 }

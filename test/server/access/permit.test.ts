@@ -14,7 +14,7 @@ import { CONFIG } from '../http/harness.js';
 
 const LAG_MS = 40;
 const logger = pino({ level: 'silent' });
-const config = { ...CONFIG, auth: { clients: [], peerSecret: 'peers-0123456789' } };
+const config = { ...CONFIG, auth: { clients: [], peerSecret: 'peers-0123456789', open: true } };
 
 const set = (key: string, value = 'v') => ({ op: 'set', key, value: Buffer.from(value) }) as const;
 const codeOf = (outcome: Promise<unknown>): Promise<string> =>
@@ -204,7 +204,8 @@ test('a single node without a peer secret lets nobody in while it applies its lo
   const node = await cluster.start(id);
   t.false(node.users.isRequired);
   const admit = accessCheck(node.service, CONFIG, logger, new Authenticator(CONFIG, node.users));
-  const anybody = async (rights: 'read' | 'read-all' | 'admin') => admit({ headers: {}, socket: {} }, rights);
+  const anybody = async (rights: 'read' | 'read-all' | 'admin') =>
+    admit({ headers: {}, socket: { remoteAddress: '127.0.0.1' } }, rights);
   const staleRead = anybody('read').then((permit) => permit.service.read(['a/k'], 'stale'));
   const codes = await run(Promise.all([staleRead, anybody('read-all'), anybody('admin')].map(codeOf)));
   t.deepEqual([...new Set(codes)], ['unauthenticated not-applied']);

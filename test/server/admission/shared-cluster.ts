@@ -63,7 +63,7 @@ export async function startSharedCluster(names: readonly string[], options: Shar
   // The first write of a leader waits for a recount.
   await run(leader.service.update(set('first')));
   const config = {
-    auth: { clients: [], peerSecret: 'peers-0123456789' },
+    auth: { clients: [], peerSecret: 'peers-0123456789', open: true },
     limits: { ...CONFIG.limits, ...options.limits },
   };
   const checks = new Map(

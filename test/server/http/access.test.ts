@@ -248,7 +248,7 @@ test('without settings, nothing is checked', async (t) => {
   const service = await startMemoryNode();
   const authenticator = new Authenticator(CONFIG, service.users);
   const admit = accessCheck(service, CONFIG, pino({ level: 'silent' }), authenticator);
-  const permit = await admit({ headers: {}, socket: {} }, 'admin');
+  const permit = await admit({ headers: {}, socket: { remoteAddress: '127.0.0.1' } }, 'admin');
   t.is(permit.principal, undefined);
   t.is(permit.current(), undefined);
 });

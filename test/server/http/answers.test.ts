@@ -98,7 +98,7 @@ const fromPage = (headers: string, method = 'POST', path = '/set'): string =>
   `${method} ${path} HTTP/1.1\r\nConnection: close\r\nContent-Length: ${SET_BODY.length}\r\n${headers}\r\n${SET_BODY}`;
 
 test('a request from another site is refused', async (t) => {
-  const { port, service } = await startNode(t);
+  const { port, service } = await startNode(t, { auth: { open: true } });
   const foreign = [
     'Host: 127.0.0.1:1\r\nOrigin: http://evil.example\r\n',
     'Host: 127.0.0.1:1\r\nOrigin: http://127.0.0.1:2\r\n',

@@ -204,6 +204,9 @@ async function provoke(node: Node, operation: Route, sent: Example, code: ErrorC
     case 'cross-site':
       sent.headers['Sec-Fetch-Site'] = 'cross-site';
       return;
+    case 'protected-mode':
+      sent.headers['KV-Protected'] = 'address';
+      return;
     case 'key-not-found':
       await node.service.update({ op: 'delete', key: KEY });
       return;

@@ -76,7 +76,7 @@ test('HTTP/1.1 without a Host is refused, HTTP/1.0 is not', async (t) => {
 });
 
 test('a duplicate or invalid Host is refused (RFC 9112 §3.2)', async (t) => {
-  const { port } = await startNode(t);
+  const { port } = await startNode(t, { auth: { open: true } });
   const status = async (lines: string, version = '1.1'): Promise<string | undefined> => {
     const head = `GET /get?key=k HTTP/${version}\r\n${lines}Connection: close\r\n\r\n`;
     return /^HTTP\/1\.1 (\d+)/.exec(await exchange(t, port, head))?.[1];

@@ -82,7 +82,7 @@ test('the peer secret is required if the CA of the nodes may have signed that of
   const [intermediate, unrelated] = [await certificates(t, { parent: root }), await certificates(t)];
   const isSecretRequired = (nodes: Certificates, clients: Certificates): boolean => {
     const tls = { ...filesOf(nodes), clientCaFile: clients.caFile };
-    const auth = { clients: [], peerSecret: '' };
+    const auth = { clients: [], peerSecret: '', open: false };
     const credentials = new CurrentCredentials(readCredentials({ source: 'F', auth, tls }));
     credentials.isAuthEnabled = () => true;
     return credentials.isSecretRequired;

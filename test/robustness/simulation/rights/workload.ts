@@ -22,7 +22,7 @@ import { Administrator, type Caller, type Revocation } from './administrator.js'
 const CLIENTS = 6;
 const THINK_MS = 20;
 const PACE = { requestTimeoutMs: 1500 };
-const CONFIG = { auth: { clients: [], peerSecret: 'secret' }, limits: { requestsPerSecond: 0 } };
+const CONFIG = { auth: { clients: [], peerSecret: 'secret', open: true }, limits: { requestsPerSecond: 0 } };
 const SILENT = { warn: () => undefined };
 
 /** What the runs must reach, or they would prove nothing. */

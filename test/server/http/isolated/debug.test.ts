@@ -40,6 +40,7 @@ longTest.serial("a snapshot of the heap has Chrome's format", async (t) => {
 
 test.serial('they require the right admin', async (t) => {
   const auth = {
+    open: false,
     clients: [
       // Digests of "reader" and "boss".
       {

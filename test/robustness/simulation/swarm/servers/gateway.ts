@@ -26,7 +26,11 @@ export function createGateway(options: KVClientOptions, platform: Platform): Ser
   new MemberDiscovery(channel);
   const upstream = createUpstream(channel, platform.createTransport({}, platform.clock));
   const listener = createListener({
-    settings: { timeoutMs: DEFAULTS.timeoutMs, bodyBytes: batchBodyBytesMax(CONFIG.limits.valueBytes) },
+    settings: {
+      timeoutMs: DEFAULTS.timeoutMs,
+      bodyBytes: batchBodyBytesMax(CONFIG.limits.valueBytes),
+      checkProtection: () => undefined,
+    },
     forward: createForwarder(channel, upstream, ignore),
     metrics: { begin: () => ignore } as Partial<GatewayMetrics> as GatewayMetrics,
     logger: pino({ level: 'silent' }, { write: ignore }),

@@ -42,7 +42,7 @@ export function createPorts(
   const defaults = configOf(id);
   const auth = hasUsers
     ? { ...defaults.auth, peerSecret: 'secret-of-the-nodes', clients: [admin] }
-    : defaults.auth;
+    : { ...defaults.auth, open: true };
   const authenticator = new Authenticator({ auth }, users);
   const userAdmin = new UserAdmin({ users, logger, hasPeerAuth: () => hasUsers });
   const load = () => {

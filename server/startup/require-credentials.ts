@@ -1,0 +1,232 @@
+/**
+ * Stops a node that other machines need, but that protected mode would hide from them. Such a node
+ * would split its cluster or lock out its clients, and a rolling upgrade must end at its first
+ * node.
+ */
+
+import { existsSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { hostname } from 'node:os';
+import path from 'node:path';
+import { z } from 'zod';
+import { PATHS } from '../../api/paths.js';
+import { isWildcardHost, parseAddress } from '../../configs/address.js';
+import type { Config } from '../../configs/config.js';
+import { ConfigError } from '../../configs/problem.js';
+import { isLoopbackIp, isOwnIp } from '../../configs/system/own-machine.js';
+import { IDENTITY_FILE, findIdentity } from '../../persistence/directory/identity.js';
+import type { Recovered } from '../../persistence/recovery.js';
+import type { Credentials } from '../common/credentials.js';
+import { askStatus } from '../rpc/ask-status.js';
+import { findAddresses } from '../rpc/connection/resolve-host.js';
+import { discover } from './cluster/discovery.js';
+import { RESTORE_FILE } from './data/restore-backup.js';
+
+/** The image sets this variable, since even a port that is published locally has remote callers. */
+export const REMOTE_CLIENTS_VARIABLE = 'QUORUMKV_REMOTE_CLIENTS';
+
+const ASK_TIMEOUT_MS = 3000;
+
+interface Member {
+  readonly id: string;
+  readonly rpc: string;
+}
+
+/** What is known besides the configuration. */
+export interface Surroundings {
+  /** See `REMOTE_CLIENTS_VARIABLE`. */
+  readonly hasRemoteClients?: boolean | undefined;
+  /** Whether the cluster may require credentials by itself (`kv auth enable`). */
+  readonly mayHaveAuth: boolean;
+  /** The members according to the data directory. */
+  readonly members?: readonly Member[] | undefined;
+}
+
+/** A setting and its address. */
+type Port = readonly [key: string, address: string];
+
+function listPeerPorts({ auth, tls, rpcAddr, raft }: Config): Port[] {
+  if (auth.open || auth.peerSecret !== '' || tls.caFile !== '') return [];
+  return Object.entries({ rpcAddr, 'raft.bindAddr': raft.bindAddr }).filter(([, address]) => address !== '');
+}
+
+function listClientPorts({ auth, tls, httpAddr, etcd, pprofAddr }: Config, mayHaveAuth: boolean): Port[] {
+  if (auth.open || auth.clients.length > 0 || tls.clientCaFile !== '' || mayHaveAuth) return [];
+  return Object.entries({ httpAddr, 'etcd.addr': etcd.addr, pprofAddr }).filter(
+    ([, address]) => address !== '',
+  );
+}
+
+/** The RPC addresses of the other nodes. The configuration has newer ones than the disk. */
+function listPeerAddresses({ cluster, raft }: Config, members: readonly Member[] = []): string[] {
+  const byId = new Map([...members, ...cluster.peers].map(({ id, rpc }) => [id, rpc]));
+  byId.delete(raft.nodeID);
+  const urls = cluster.peerUrls.map((url) => url.replace(/^\w+:\/\//, ''));
+  return [...byId.values(), ...urls, ...cluster.join].filter((address) => address !== '');
+}
+
+function parseHost(address: string): string {
+  return parseAddress(address).host ?? '0.0.0.0';
+}
+
+/** Empty if the name can't be resolved. */
+async function resolveIps(address: string): Promise<string[]> {
+  const found = await findAddresses(parseHost(address)).catch(() => []);
+  return found.map((one) => one.address);
+}
+
+async function isReachableFromOutside([, address]: Port): Promise<boolean> {
+  const ips = await resolveIps(address);
+  return ips.length === 0 || !ips.every(isLoopbackIp);
+}
+
+/** For a system that doesn't list its interfaces, the addresses that the node binds count too. */
+function isKnownAsOwn({ httpAddr, rpcAddr, raft }: Config, host: string): boolean {
+  const bound = [httpAddr, rpcAddr, raft.bindAddr].filter((address) => address !== '').map(parseHost);
+  const names = ['localhost', hostname(), ...bound.filter((one) => !isWildcardHost(one))];
+  return names.includes(host) || (isIP(host) !== 0 && isOwnIp(host));
+}
+
+/** A name that doesn't resolve counts as another machine, such as a container that starts later. */
+async function findRemotePeer(config: Config, members: Surroundings['members']): Promise<string | undefined> {
+  const { dns } = config.cluster.discovery;
+  const discovered = dns === '' ? [] : await discover(dns).catch(() => [dns]);
+  for (const address of [...listPeerAddresses(config, members), ...discovered]) {
+    if (isKnownAsOwn(config, parseHost(address))) continue;
+    if (!(await resolveIps(address)).some((ip) => isKnownAsOwn(config, ip))) return address;
+  }
+  return undefined;
+}
+
+function describeRefusal({ source }: Config, reason: string, ports: readonly Port[]): ConfigError {
+  const keys = ports.map(([key]) => key).join(', ');
+  return new ConfigError([
+    `${source}: ${reason}, but without credentials it would serve only its own machine on ${keys}. ` +
+      'To serve everybody who can reach it, set KV_AUTH_OPEN=true (auth.open). Otherwise set auth.clients ' +
+      'and auth.peerSecret. A member of a running cluster without a peer secret must start with ' +
+      'KV_AUTH_OPEN=true, and get the secret by a reload, since a restart with a new secret cuts it off',
+  ]);
+}
+
+async function filterPorts(ports: readonly Port[]): Promise<Port[]> {
+  const areReachable = await Promise.all(ports.map(isReachableFromOutside));
+  return ports.filter((_, at) => areReachable[at]);
+}
+
+async function findRefusal(config: Config, surroundings: Surroundings): Promise<ConfigError | undefined> {
+  const clientPorts = await filterPorts(listClientPorts(config, surroundings.mayHaveAuth));
+  const ports = [...clientPorts, ...(await filterPorts(listPeerPorts(config)))];
+  if (ports.length === 0) return undefined;
+  if (surroundings.hasRemoteClients === true && clientPorts.length > 0)
+    return describeRefusal(config, 'this node runs in a container', clientPorts);
+  const peer = await findRemotePeer(config, surroundings.members);
+  return peer === undefined
+    ? undefined
+    : describeRefusal(config, `this node has a peer on another machine (${peer})`, ports);
+}
+
+/** @throws ConfigError if other machines need a port that has no credentials */
+export async function requireCredentials(config: Config, surroundings: Surroundings): Promise<void> {
+  const refusal = await findRefusal(config, surroundings);
+  if (refusal !== undefined) throw refusal;
+}
+
+/** Whether the node may find `kv auth enable` in its own data, in a backup, or at its peers. */
+export function mayFindAuthEnabled({ auth, tls, backups, raft }: Config): boolean {
+  const hasData = [IDENTITY_FILE, RESTORE_FILE].some((file) => existsSync(path.join(raft.dataDir, file)));
+  return hasData || backups.to !== '' || auth.peerSecret !== '' || tls.caFile !== '';
+}
+
+/**
+ * The last check of a start, for a node whose state doesn't require credentials. If that state is
+ * incomplete, as on a new member or after a crash, the other members decide. If none of them
+ * answers, the node starts in protected mode.
+ */
+export async function requireCredentialsOfCluster(
+  config: Config,
+  { credentials, hasRemoteClients }: { credentials: Credentials; hasRemoteClients?: boolean | undefined },
+  { seed, applied, log }: Recovered,
+): Promise<void> {
+  const { members = [] } = seed.configurations.at(-1)?.configuration ?? {};
+  const refusal = await findRefusal(config, { hasRemoteClients, members, mayHaveAuth: false });
+  if (refusal === undefined) return;
+  // Authentication can't be enabled unless the nodes authenticate each other.
+  if (config.auth.peerSecret === '' && config.tls.caFile === '') throw refusal;
+  // The first entry of a log is the configuration of a new cluster.
+  if (log.last > 0 && log.last <= Math.max(applied.index, 1)) throw refusal;
+  const others = members.filter(({ id }) => id !== config.raft.nodeID);
+  const answers = await Promise.all(others.map(({ http }) => askAnonymously(http, credentials)));
+  if (answers.some(({ kind }) => kind === 'served' || kind === 'protected')) throw refusal;
+}
+
+const statusSchema = z.object({
+  clusterId: z.string().nullable(),
+  members: z.array(z.object({ id: z.string(), rpc: z.string() })),
+});
+
+type AnonymousAnswer =
+  | { readonly kind: 'served'; readonly status: z.infer<typeof statusSchema> }
+  | { readonly kind: 'protected' | 'requires-credentials' | 'unknown' };
+
+async function askAnonymously(address: string, { tls }: Credentials): Promise<AnonymousAnswer> {
+  try {
+    const anonymous = { tls, peerSecret: undefined };
+    const status = await askStatus(address, anonymous, ASK_TIMEOUT_MS, PATHS.clusterStatus);
+    return { kind: 'served', status: statusSchema.parse(status) };
+  } catch (error) {
+    const httpStatus = error instanceof Error ? error.cause : undefined;
+    if (httpStatus === 401) return { kind: 'requires-credentials' };
+    return { kind: httpStatus === 403 ? 'protected' : 'unknown' };
+  }
+}
+
+/**
+ * For `--check`, which must not open the data, and so asks the running node for what it stores.
+ * Resolves with a warning if only the start can tell.
+ *
+ * @throws ConfigError as `requireCredentials`
+ */
+export async function checkCredentials(
+  config: Config,
+  credentials: Credentials,
+  hasRemoteClients: boolean,
+): Promise<string | undefined> {
+  await requireCredentials(config, { hasRemoteClients, mayHaveAuth: mayFindAuthEnabled(config) });
+  const ports = await filterPorts([...listClientPorts(config, false), ...listPeerPorts(config)]);
+  if (ports.length === 0) return undefined;
+  const identity = await findIdentity(config.raft.dataDir);
+  const answer = identity && (await askAnonymously(config.advertisedHttpAddr, credentials));
+  if (answer?.kind === 'requires-credentials') return undefined;
+  if (answer?.kind === 'served' && answer.status.clusterId === identity?.clusterId)
+    await requireCredentials(config, {
+      hasRemoteClients,
+      mayHaveAuth: false,
+      members: answer.status.members,
+    });
+  if ((await findRefusal(config, { hasRemoteClients, mayHaveAuth: false })) === undefined) return undefined;
+  return 'auth.clients: is empty, so this node starts only if its cluster requires credentials (kv auth enable); otherwise set auth.clients, or auth.open to serve everybody';
+}
+
+/**
+ * A reload can't wait for DNS, so a name that the node doesn't use itself counts as another
+ * machine.
+ *
+ * @throws ConfigError if `next` closes a port that other machines have been using
+ */
+export function requireCredentialsAfterReload(
+  current: Config,
+  next: Config,
+  { hasRemoteClients = false, mayHaveAuth, members }: Surroundings,
+): void {
+  const isExposed = ([, address]: Port): boolean =>
+    parseHost(address) !== 'localhost' && !isLoopbackIp(parseHost(address));
+  const peer = listPeerAddresses(next, members).find((address) => !isKnownAsOwn(next, parseHost(address)));
+  const listPorts = (config: Config): Port[] =>
+    [
+      ...(peer !== undefined || hasRemoteClients ? listClientPorts(config, mayHaveAuth) : []),
+      ...(peer === undefined ? [] : listPeerPorts(config)),
+    ].filter(isExposed);
+  const ports = listPorts(next);
+  if (ports.length > listPorts(current).length)
+    throw describeRefusal(next, 'other machines use this node', ports);
+}
