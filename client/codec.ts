@@ -1,11 +1,10 @@
 /** The built-in codecs, which convert values to bytes and back. */
 
 import { invalidArgument } from './errors.js';
-import { type Findings, type OnLoss, stringifyChecked } from './json.js';
+import { type FoundObjects, refuseLoss, stringifyChecked } from './json.js';
 import { createSchemaCodec, type SchemaInput, type StandardSchema } from './schema/codec.js';
 import { keepExactNumbers } from './schema/exact-numbers.js';
 import type { Codec } from './codec-types.js';
-import { createWarnOnce } from './warn-once.js';
 
 export type { Codec };
 
@@ -58,16 +57,16 @@ interface Codecs {
   /** Raw bytes. Also accepts a `Buffer`, but always returns a plain `Uint8Array`. */
   readonly bytes: Codec<Uint8Array>;
   /**
-   * Any JSON value, stored as JSON text. A `Set` or `Map` is rejected, and other values that JSON
-   * can't represent, such as promises, cause a warning. Decoded values are not checked against `V`.
+   * Any JSON value, stored as JSON text. A write rejects what JSON can't represent, such as `NaN`,
+   * a promise, an `Error` or a `Set`. Decoded values are not checked against `V`.
    * `update` and `transact` preserve stored numbers that JavaScript would round.
    */
   readonly json: <V = unknown>() => Codec<V>;
   /**
    * JSON validated by a Standard Schema (zod, valibot, …) on every write and read. Writes accept
-   * the schema's input or output type, and store only validated data. Reads return the output type.
-   * The schema must be synchronous. `update` and `transact` preserve stored fields that aren't in
-   * the schema.
+   * the schema's input or output type, and store its output, which must read back the same. The
+   * schema must be synchronous. `update` and `transact` preserve stored fields that aren't in the
+   * schema.
    */
   readonly schema: <V, I = never>(schema: StandardSchema<V> & SchemaInput<I>) => Codec<V, I>;
 }
@@ -77,35 +76,28 @@ export const codecs: Codecs = Object.freeze({
   string: Object.freeze(string),
   bytes: Object.freeze(bytes),
   json: <V = unknown>(): Codec<V> => ({
-    encode: (value) => stringify(value),
-    decode: (value) => parse(value) as V,
+    encode: encodeJson,
+    decode: decodeJson as Codec<V>['decode'],
     forUpdate() {
       // It wraps `this`, since a copy of the codec may have methods of its own.
       return keepExactNumbers(this);
     },
   }),
-  schema: <V, I>(schema: StandardSchema<V>): Codec<V, I> =>
-    createSchemaCodec(schema, { stringify, stringifyQuietly, parse }),
+  schema: <V, I>(schema: StandardSchema<V>): Codec<V, I> => createSchemaCodec(schema, { stringify, parse }),
 });
 
-const warnOnce = createWarnOnce();
+/** A global symbol, since the client of an embedded node comes from another copy of the SDK. */
+const IS_JSON = Symbol.for('quorumkv.json');
+const encodeJson = Object.assign((value: unknown) => stringify(value), { [IS_JSON]: true });
+const decodeJson = Object.assign((value: Uint8Array) => parse(value), { [IS_JSON]: true });
 
-const refuseCollection: OnLoss = (message, isCollection) => {
-  if (isCollection) throw new TypeError(message);
-};
-
-/** Refuses a `Set` and a `Map`. Of other losses it only warns, since programs may not mind them. */
-export const reportLoss: OnLoss = (message, isCollection) => {
-  refuseCollection(message, isCollection);
-  warnOnce(`part of a value will be lost: ${message}`);
-};
-
-function stringifyQuietly(value: unknown): string {
-  return stringify(value, undefined, refuseCollection);
+/** True for `codecs.json()`, but not for a copy with methods of its own. */
+export function isJsonCodec(codec: Readonly<Record<'encode' | 'decode', object>>): boolean {
+  return IS_JSON in codec.encode && IS_JSON in codec.decode;
 }
 
-function stringify(value: unknown, findings?: Findings, onLoss = reportLoss): string {
-  const text = stringifyChecked(value, onLoss, findings);
+function stringify(value: unknown, found?: FoundObjects): string {
+  const text = stringifyChecked(value, refuseLoss, found);
   if (text !== undefined) return text;
   throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
 }

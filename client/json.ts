@@ -1,10 +1,10 @@
 /** JSON for the values of users. */
 
 /**
- * Called for each part of a value that JSON can't hold.
- * `isCollection` is true for a `Set` or a `Map` of which nothing would be stored.
+ * Called for each part of a value that JSON can't represent. It throws, or returns what to store
+ * instead.
  */
-export type OnLoss = (message: string, isCollection: boolean) => void;
+export type OnLoss = (message: string, part: unknown) => unknown;
 
 const REMEDIES: Readonly<Record<string, string>> = {
   Set: 'convert it with [...set]',
@@ -22,50 +22,65 @@ const PLAIN_DEPTH_MAX = 32;
 /** The objects that `stringifyChecked` has found in the fields of each object, by their names. */
 export type FoundObjects = Map<unknown, Map<string, object>>;
 
-/** The names and indexes that lead to a part of a value. */
-export type Path = readonly (string | number)[];
-
-/** What `stringifyChecked` notes for a caller, who must not run the getters of the value again. */
-export interface Findings {
-  /** It may stay empty for a value without getters. */
-  readonly objects?: FoundObjects | undefined;
-  /** The numbers and objects that have become null, such as an invalid `Date`. */
-  readonly nulls: { readonly path: Path; readonly value: unknown }[];
-}
+export const refuseLoss: OnLoss = (message) => {
+  throw new TypeError(message);
+};
 
 /**
- * Like `JSON.stringify`, but calls `onLoss` for each part that becomes `{}` or null. Getters and
- * `toJSON` may have effects, so the one pass that writes the text also checks the parts.
+ * Like `JSON.stringify`, but calls `onLoss` for each part that it would lose. Getters and `toJSON`
+ * may have effects, so the one pass that writes the text also checks the parts.
+ *
+ * @param found for callers that must not run getters again; it may stay empty if there are none
  */
-export function stringifyChecked(value: unknown, onLoss: OnLoss, findings?: Findings): string | undefined {
+export function stringifyChecked(
+  value: unknown,
+  onLoss = refuseLoss,
+  found?: FoundObjects,
+): string | undefined {
   // A replacer doubles the time, and has nothing to report about plain data.
   if (isPlainData(value, 0)) return JSON.stringify(value);
-  const found = findings?.objects;
-  const paths = findings && new Map<object, Path>();
-  const findPath = (parent: object, name: string): Path => paths?.get(parent)?.concat(name) ?? [];
   return JSON.stringify(value, function (this: object, name, part: unknown) {
-    if (part === null || (typeof part === 'number' && !Number.isFinite(part))) {
-      // The `toJSON` of a Date has already run.
-      const given = part ?? peekField(this, name) ?? null;
-      if (given !== null) findings?.nulls.push({ path: findPath(this, name), value: given });
-      if (part !== null)
-        onLoss(`JSON would store ${part}${describePlace(name)} as null; store a finite number`, false);
-      else if (given instanceof Date)
-        onLoss(`JSON would store an invalid Date${describePlace(name)} as null; store a valid one`, false);
-    } else if (typeof part === 'object') {
-      paths?.set(part, findPath(this, name));
-      found?.set(this, (found.get(this) ?? new Map<string, object>()).set(name, part));
-      if (!Array.isArray(part) && Object.getPrototypeOf(part) !== Object.prototype)
-        checkInstance(part, name, onLoss);
+    // The `toJSON` of an invalid Date has already returned null.
+    const given = part === null ? peekField(this, name) : undefined;
+    const loss = findLoss(getTag(given) === 'Date' ? given : part);
+    if (loss !== undefined) {
+      const place = name === '' ? '' : ` in ${Array.isArray(this) ? `item ${name}` : JSON.stringify(name)}`;
+      return onLoss(`JSON can't represent ${loss.what}${place}; ${loss.remedy}`, part);
     }
+    if (typeof part === 'object' && part !== null)
+      found?.set(this, (found.get(this) ?? new Map<string, object>()).set(name, part));
     return part;
   });
+}
+
+function findLoss(part: unknown): { readonly what: string; readonly remedy: string } | undefined {
+  if (typeof part === 'bigint') return { what: 'a bigint', remedy: 'convert it to a string' };
+  if (typeof part === 'number' && !Number.isFinite(part))
+    return { what: String(part), remedy: 'store a finite number, or null' };
+  if (typeof part !== 'object' || part === null || Array.isArray(part)) return undefined;
+  if (Object.getPrototypeOf(part) === Object.prototype) return undefined;
+  const type = typeof Reflect.get(part, 'then') === 'function' ? 'Promise' : getTag(part);
+  if (type === 'Date' && Number.isNaN(Number(part)))
+    return { what: 'an invalid Date', remedy: 'store a valid one, or null' };
+  if (PLAIN_TYPES.has(type)) return undefined;
+  const fields = Object.keys(part).filter((field) => !isLeftOut(part, field));
+  // The types with a remedy keep their content outside their fields, but an error may list it.
+  const isWhole = type === 'Error' ? fields.includes('message') : fields.length > 0 && !(type in REMEDIES);
+  if (isWhole) return undefined;
+  const what = `${/^[AEIO]/.test(type) ? 'an' : 'a'} ${type}`;
+  return { what, remedy: REMEDIES[type] ?? 'convert it to plain data' };
+}
+
+/** The name of a built-in type. `instanceof` won't do, since Jest has several of each class. */
+export function getTag(value: unknown): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
 /** True if JSON holds all of the value, and no field has a getter or a `toJSON` of the caller. */
 function isPlainData(value: unknown, depth: number): boolean {
   if (typeof value === 'number') return Number.isFinite(value);
-  if (typeof value !== 'object' || value === null) return typeof value !== 'function';
+  if (typeof value !== 'object' || value === null)
+    return typeof value !== 'function' && typeof value !== 'bigint';
   if (depth > PLAIN_DEPTH_MAX) return false;
   const { toJSON } = value as { toJSON?: unknown };
   if (toJSON !== undefined)
@@ -91,25 +106,6 @@ function isPlainData(value: unknown, depth: number): boolean {
 function isLeftOut(part: object, name: string): boolean {
   const field = Object.getOwnPropertyDescriptor(part, name);
   return field?.get === undefined && ['undefined', 'function', 'symbol'].includes(typeof field?.value);
-}
-
-function checkInstance(part: object, name: string, onLoss: OnLoss): void {
-  // Not by `instanceof`, since Jest has several of each class.
-  const tag = Object.prototype.toString.call(part).slice('[object '.length, -1);
-  const isCollection = tag === 'Set' || tag === 'Map';
-  const isEmpty = Object.keys(part).every((field) => isLeftOut(part, field));
-  if (!isCollection && !isEmpty) return;
-  const type = typeof Reflect.get(part, 'then') === 'function' ? 'Promise' : tag;
-  if (PLAIN_TYPES.has(type)) return;
-  const what =
-    name === '' ? `${/^[AEIO]/.test(type) ? 'an' : 'a'} ${type}` : `the ${type}${describePlace(name)}`;
-  const remedy = REMEDIES[type] ?? 'convert it to plain data';
-  const how = isEmpty ? 'as {}' : 'without its items';
-  onLoss(`JSON would store ${what} ${how}; ${remedy}`, isCollection && isEmpty);
-}
-
-function describePlace(name: string): string {
-  return name === '' ? '' : ` in ${JSON.stringify(name)}`;
 }
 
 /** A JSON object, as opposed to an array, a plain value or null. */

@@ -75,7 +75,7 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
       if (value === 1 && ttlMs === 0)
         return toHits(await counters.incrementEntry(HITS + key, 1, { ttlMs: windowMs }));
       if (ttlMs <= windowMs + SKEW_MS_MAX) return toHits(entry);
-      await counters.expire(HITS + key, windowMs);
+      await counters.expire(HITS + key, `${windowMs}ms`);
       return toHits({ value, ttlMs: windowMs });
     },
     async decrement(key) {

@@ -48,9 +48,13 @@ export function resolvePrefixToDelete(namespace: Namespace<unknown>, prefix: unk
 /** The argument of `expire` as fields of a request. Throws an `InvalidArgumentError`. */
 export function encodeExpiry(given: unknown) {
   if (given instanceof Date) return { expiresAt: checkDate('expiresAt', given) };
-  const ttlMs = given === null ? null : checkTtl('ttlMs', given);
-  if (ttlMs === undefined) throw invalidArgument('ttlMs', 'ttlMs is missing; use null to remove the expiry');
-  return { ttlMs };
+  if (given === null) return { ttlMs: null };
+  if (typeof given === 'string') return { ttlMs: checkTtl('ttl', given) ?? null };
+  // A bare number means seconds in Redis, and milliseconds in the options of this client.
+  throw invalidArgument(
+    'ttl',
+    "ttl must be a duration with a unit, such as '60s' or '500ms', a Date, or null to remove the expiry",
+  );
 }
 
 /** Throws an `InvalidArgumentError` unless it is a non-empty string. */
@@ -123,6 +127,7 @@ export function encodeOptions<Name extends WriteName>(
     const value = given === undefined ? undefined : OPTION_KINDS[kind](name, given);
     if (value !== undefined) (fields ??= {})[name] = value;
   }
+  if (write === 'set' || write === 'delete') checkConditionDefined(options, fields);
   if (fields === undefined) return undefined;
   const [name = '', other] = CONDITIONS.filter((one) => one in fields).sort();
   if (other !== undefined) throw invalidArgument(name, `${name} can't be combined with ${other}`);
@@ -131,6 +136,14 @@ export function encodeOptions<Name extends WriteName>(
   // The nodes refuse null, which some languages send for an option that is not set.
   if (fields['ifRevision'] === null) Object.assign(fields, { ifRevision: undefined, ifAbsent: true });
   return fields as WireOptions<Name>;
+}
+
+/** `ifRevision: entry?.revision` must not make the write unconditional when the key is missing. */
+export function checkConditionDefined(options: object, fields: object | undefined): void {
+  const name = CONDITIONS.find((one) => one in options && Reflect.get(options, one) === undefined);
+  if (name === undefined || CONDITIONS.some((one) => fields !== undefined && one in fields)) return;
+  const remedy = name === 'ifRevision' ? 'pass null to require a missing key' : 'pass true or false';
+  throw invalidArgument(name, `${name} is undefined; ${remedy}, or omit it to write unconditionally`);
 }
 
 /** The key without the namespace; throws if it is missing or not in the namespace. */

@@ -1,17 +1,19 @@
 /**
  * `getAndDelete`: reads a key, and deletes it on condition that it is unchanged. Unlike a
  * transaction that returns the value, both calls share requests, and take a value of any size. The
- * client also has the value before it is deleted.
+ * client also decodes the value before it is deleted, so a value that the codec rejects stays.
  */
 
 import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
-import { ConflictError, createError, KVError, messageOf } from '../errors.js';
+import { ConflictError, createError, KVError } from '../errors.js';
+import { codecs } from '../codec.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
 import { checkOptions } from '../settings.js';
-import { type ResponseBody, stringField } from '../transport/response.js';
-import { bytesOf, decodeValue, fullKey } from './encoding.js';
-import { deleteOperation, getOperation, isFound } from './keys.js';
+import type { ResponseBody } from '../transport/response.js';
+import type { KVEntry } from '../types.js';
+import { decodeValue, entryOf, fullKey } from './encoding.js';
+import { deleteOperation, entryIfFound, getOperation, setOperation } from './keys.js';
 import { readRecords } from './queues/encoding.js';
 
 export async function getAndDelete<V>(
@@ -25,50 +27,56 @@ export async function getAndDelete<V>(
     fullKey(namespace.prefix, key),
     namespace.limitsFor(options, key),
   );
-  let bytes: Uint8Array | undefined;
   try {
     await slot.begin();
-    bytes = await takeInSlot(namespace.pinned(), slot, key, options);
+    const value = await takeInSlot(namespace.pinned(), slot, key, options);
     slot.recordAnswer();
+    return value;
   } finally {
     slot.end();
   }
-  try {
-    return bytes && decodeValue(namespace.codec, key, bytes);
-  } catch (error) {
-    const message = `${messageOf(error)}; the key has been deleted`;
-    const { cause } = error as Error;
-    throw createError({ code: 'bad-response', message, key, outcome: 'unknown', cause });
-  }
 }
 
-async function takeInSlot(
-  namespace: Namespace<unknown>,
+async function takeInSlot<V>(
+  namespace: Namespace<V>,
   slot: KeyOrderSlot,
   key: string,
   { signal }: CallOptions,
-): Promise<Uint8Array | undefined> {
-  const { settings } = namespace;
-  const sending = settings.autoPipeline ? 'in-slot' : 'at-once';
+): Promise<V | undefined> {
+  const sending = namespace.settings.autoPipeline ? 'in-slot' : 'at-once';
+  const raw = namespace.withCodec(codecs.bytes);
   const limit = slot.startTimeLimit();
   const limits = () => limit.takeCallOptions(signal);
-  const read = (body: ResponseBody) =>
-    isFound(body) ? { bytes: bytesOf(body), ifRevision: stringField(body, 'revision') } : undefined;
+  const read = (body: ResponseBody) => entryIfFound(raw, body);
+  const decodeOrPutBack = async ({ value, ttlMs, lease }: KVEntry<Uint8Array>): Promise<V> => {
+    try {
+      return decodeValue(namespace.codec, key, value);
+    } catch (error) {
+      const options = { ifAbsent: true, lease, ttlMs: ttlMs === undefined ? undefined : `${ttlMs + 1}ms` };
+      // After a conflict, the value would have been overwritten, or deleted with its lease.
+      await raw.call(setOperation(raw, key, value, options, sending), {}).catch((refusal: unknown) => {
+        if (!(refusal instanceof ConflictError)) throw refusal;
+      });
+      throw error;
+    }
+  };
   for (;;) {
     const get = getOperation(namespace, key, { consistency: 'linearizable' }, read, sending);
     const found = await namespace.call(get, limits());
     slot.recordAnswer();
     if (found === undefined) return undefined;
+    const value = decodeValue(namespace.codec, key, found.value);
     try {
-      const remove = deleteOperation(namespace, key, { ifRevision: found.ifRevision }, sending);
-      return (await namespace.call(remove, limits())) ? found.bytes : undefined;
+      const remove = deleteOperation(namespace, key, { ifRevision: found.revision }, sending);
+      return (await namespace.call(remove, limits())) ? value : undefined;
     } catch (error) {
       if (!(error instanceof ConflictError) || error.code !== 'revision-mismatch') throw error;
       // Another caller has got the value, or it has expired.
       if (error.currentRevision === null) return undefined;
     }
     try {
-      return await takeAtOnce(namespace, key, limits());
+      const taken = await takeAtOnce(raw, key, limits());
+      return taken && (await decodeOrPutBack(taken));
     } catch (error) {
       if (!(error instanceof KVError) || error.code !== 'too-large') throw error;
     }
@@ -80,15 +88,15 @@ async function takeInSlot(
 
 /** For a key that others keep writing, such as a counter, where a condition might never hold. */
 function takeAtOnce(
-  namespace: Namespace<unknown>,
+  namespace: Namespace<Uint8Array>,
   key: string,
   limits: CallOptions,
-): Promise<Uint8Array | undefined> {
+): Promise<KVEntry<Uint8Array> | undefined> {
   const body = { compares: [], then: [{ op: 'delete', key: namespace.prefix + key, previous: true }] };
   const read = (response: ResponseBody) => {
     const [result = {}] = readRecords<ResponseBody>(response, 'results');
     const [entry] = readRecords<ResponseBody>(result, 'entries');
-    return entry && bytesOf(entry);
+    return entry && entryOf(namespace, entry);
   };
   return namespace.request('txn', { body }, read, limits);
 }

@@ -28,6 +28,7 @@ import type { Route } from '../transport/nodes.js';
 import { bodyWith, stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
 import {
+  checkConditionDefined,
   checkInteger,
   checkRevision,
   encodeOptions,
@@ -139,6 +140,7 @@ export function deleteOperation(
   const ifRevision = options.ifRevision === null ? UNUSED_REVISION : options.ifRevision;
   checkRevision(ifRevision);
   const fields = ifRevision === undefined ? undefined : { ifRevision };
+  checkConditionDefined(options, fields);
   return new KeyOperation('delete', full, (body) => stringField(body, 'status') === 'deleted', sending, {
     fields,
   });

@@ -3,7 +3,7 @@
 import { backoffMs } from '../calls/retry-state.js';
 import type { Operation } from '../calls/operation.js';
 import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
-import { ConflictError, createError } from '../errors.js';
+import { ConflictError, createError, invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { UpdateOptions } from '../options.js';
 import { checkFunction, checkOptions } from '../settings.js';
@@ -11,12 +11,17 @@ import { linkedController, sleep } from '../transport/signals.js';
 import { bytesOf, fullKey } from './encoding.js';
 import { deleteOperation, entryIfFound, getOperation, setOperation } from './keys.js';
 
-export async function update<V, R extends V | undefined>(
+type Change<V> = (value: V | undefined) => unknown;
+
+/** Return this from the callback of `update` to delete the key. */
+export const DELETE = Symbol.for('quorumkv.delete') as symbol & { readonly marker: 'DELETE' };
+
+export async function update<V>(
   namespace: Namespace<V>,
   key: string,
-  change: (value: V | undefined) => R | Promise<R>,
+  change: Change<V>,
   options: UpdateOptions,
-): Promise<R> {
+): Promise<V | undefined> {
   checkOptions('update', options);
   checkFunction('change', change);
   const slot = new KeyOrderSlot(
@@ -32,13 +37,13 @@ export async function update<V, R extends V | undefined>(
   }
 }
 
-async function updateInSlot<V, R extends V | undefined>(
+async function updateInSlot<V>(
   namespace: Namespace<V>,
   slot: KeyOrderSlot,
   key: string,
-  change: (value: V | undefined) => R | Promise<R>,
+  change: Change<V>,
   options: UpdateOptions,
-): Promise<R> {
+): Promise<V | undefined> {
   const { clock, context, settings } = namespace;
   const sending = settings.autoPipeline ? 'in-slot' : 'at-once';
   const { signal, ttlMs, expiresAt, keepTtl = (ttlMs ?? expiresAt) === undefined } = options;
@@ -58,7 +63,13 @@ async function updateInSlot<V, R extends V | undefined>(
     const codec = entry && namespace.codec.replacing?.(bytesOf(body));
     const writer = codec === undefined ? namespace : namespace.withCodec(codec);
     slot.recordAnswer();
-    const value = await slot.run(() => change(entry?.value));
+    const returned = await slot.run(() => change(entry?.value));
+    if (returned === undefined && entry !== undefined)
+      throw invalidArgument(
+        'change',
+        `the callback of update returned undefined for ${JSON.stringify(key)}; return the value to keep it, or DELETE to delete the key`,
+      );
+    const value = returned === DELETE ? undefined : (returned as V | undefined);
     const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision };
     try {
       if (value !== undefined)

@@ -1,20 +1,14 @@
 /**
- * `codecs.schema`. Reads pass the stored JSON through the schema, so a write must store JSON from
- * which the schema makes the validated value again. Usually that is this value itself. After a
- * transform such as `euros * 100` it is not, and the input is stored instead.
+ * `codecs.schema`. A write stores the schema's output as JSON. Reads pass that JSON through the
+ * schema again, so a write is refused unless they get the same output.
  */
 
 import type { Codec } from '../codec-types.js';
-import { invalidArgument } from '../errors.js';
-import { createWarnOnce } from '../warn-once.js';
-import { Defaults } from './defaults/defaults.js';
+import { invalidArgument, messageOf } from '../errors.js';
+import type { FoundObjects } from '../json.js';
+import { describeAt, fingerprint, listDifferences, toComparable } from './compare.js';
 import { keepExactNumbers } from './exact-numbers.js';
-import { fingerprint } from './fingerprint.js';
-import { keepKnownFields } from './known-fields.js';
 import { Origins } from './origins.js';
-import { describeAt } from './paths.js';
-import { refuseCoercedNulls } from './refuse-coerced-nulls.js';
-import type { Findings, FoundObjects } from '../json.js';
 
 /** The part of Standard Schema 1 that the client uses. zod and valibot implement it. */
 export interface StandardSchema<V> {
@@ -41,82 +35,66 @@ interface SchemaIssue {
 /** An error names no more of a schema's issues. */
 const ISSUES_SHOWN_MAX = 3;
 
-const NOT_REVERSIBLE =
-  "the schema rejects or changes its own output, so a value that was read can't be written back; " +
-  "write the schema's input form, or use a codec whose encode undoes the transform";
-const NOT_MERGEABLE =
-  'an update dropped stored fields that are not in the schema, because the schema would reject ' +
-  'or change the new value if they were kept; add them to the schema to keep them';
-
-const warnOnce = createWarnOnce();
+const ROUND_TRIP_REMEDY =
+  'make the schema accept its own output as JSON, as z.coerce.date() does, or use a codec whose encode undoes the transform';
 
 interface Json {
-  /** Encodes a value that the caller has given, and warns of what JSON can't hold. */
-  readonly stringify: (value: unknown, findings: Findings) => string;
-  readonly stringifyQuietly: (value: unknown) => string;
+  readonly stringify: (value: unknown, found?: FoundObjects) => string;
   readonly parse: (bytes: Uint8Array) => unknown;
 }
 
 export function createSchemaCodec<V>(
   schema: StandardSchema<V>,
-  { stringify: stringifyGiven, stringifyQuietly: stringify, parse }: Json,
+  { stringify, parse }: Json,
 ): Codec<V, unknown> {
   if ((schema as Partial<typeof schema> | undefined)?.['~standard']?.version !== 1)
     throw invalidArgument('schema', 'schema must be a Standard Schema, such as a zod or valibot schema');
   // The schema sees what readers will get: a `Date`, for example, has become a string.
   const read = (text: string): V => validate(schema, JSON.parse(text));
   const decode = (bytes: Uint8Array): V => validate(schema, parse(bytes));
-  /** The text that `create` returns, provided that readers would get `output` from it. */
-  const ifReadAs = (output: V, create: () => string): string | undefined => {
+  /** Returns the text that `create` returns. Throws unless readers would get `output` from it. */
+  const checkRoundTrip = (output: V, create: () => string, remedy: string): string => {
     try {
       const text = create();
-      return fingerprint(read(text)) === fingerprint(output) ? text : undefined;
-    } catch {
-      return undefined;
+      const again = read(text);
+      if (fingerprint(again) === fingerprint(output)) return text;
+      const [path = []] = listDifferences(toComparable(again), toComparable(output));
+      throw new Error(describeAt(path, 'the schema changes it again'));
+    } catch (cause) {
+      throw new Error(`the value wouldn't read back the same (${messageOf(cause)}); ${remedy}`, { cause });
     }
   };
-  const encodeOutput = (output: V) => ifReadAs(output, () => stringify(output));
-  const run = (value: unknown): V => validate(schema, value);
-  const defaults = new Defaults(run);
-  const accept = (value: unknown, objects?: FoundObjects) => {
-    const findings: Findings = { objects, nulls: [] };
-    const text = stringifyGiven(value, findings);
-    const output = read(text);
-    refuseCoercedNulls(findings.nulls, text, output, run);
-    return { text, input: JSON.parse(text) as unknown, output };
-  };
+  const encodeOutput = (output: V) => checkRoundTrip(output, () => stringify(output), ROUND_TRIP_REMEDY);
   const encode = (value: unknown): string => {
-    const { text, input, output } = accept(value);
-    // In the caller's order of fields, on which a compare of values depends.
-    if (fingerprint(output) === fingerprint(input)) return text;
-    return defaults.encode(input, output, encodeOutput(output));
+    const text = stringify(value);
+    const output = read(text);
+    // The caller's order of fields is kept, because a compare of values depends on it.
+    return fingerprint(output) === fingerprint(JSON.parse(text)) ? text : encodeOutput(output);
   };
   const forUpdate = (): Codec<V, unknown> => {
-    const origins = new Origins((stored) => keepKnownFields(stored, run));
-    let canWriteBack = true;
+    const origins = new Origins(read);
+    /** Why a value that was read can't be written back. Any write may be derived from it. */
+    let refusal: Error | undefined;
     const encodeOver = (value: unknown, before: Uint8Array | undefined): string => {
-      if (!canWriteBack) throw new Error(NOT_REVERSIBLE);
+      if (refusal !== undefined) throw refusal;
       const found: FoundObjects = new Map();
-      const { input, output } = accept(value, found);
-      const text = encodeOutput(output);
-      if (defaults.encode(input, output, text) !== text) throw new Error(NOT_REVERSIBLE);
-      const given = { value, json: input, found };
-      const replaced = before && stringify(parse(before));
-      for (const { merged, losses } of origins.merge(given, JSON.parse(text), replaced)) {
-        const stored = ifReadAs(output, () => stringify(merged));
-        if (stored === undefined) continue;
-        for (const loss of losses) warnOnce(loss);
-        return stored;
-      }
-      warnOnce(NOT_MERGEABLE);
-      return text;
+      const text = stringify(value, found);
+      const output = read(text);
+      const next: unknown = JSON.parse(encodeOutput(output));
+      const given = { value, json: JSON.parse(text) as unknown, found };
+      const merged = origins.merge(given, next, before && JSON.stringify(parse(before)));
+      const remedy =
+        "the stored fields that aren't in the schema conflict with it, so add them to the schema";
+      return checkRoundTrip(output, () => JSON.stringify(merged), remedy);
     };
     return {
       decode(bytes) {
         const value = decode(bytes);
-        const text = encodeOutput(value);
-        if (text === undefined) canWriteBack = false;
-        else origins.add(value, stringify(parse(bytes)), JSON.parse(text));
+        try {
+          origins.add(value, JSON.stringify(parse(bytes)), JSON.parse(encodeOutput(value)));
+        } catch (error) {
+          refusal = error as Error;
+        }
         return value;
       },
       encode: (value) => encodeOver(value, undefined),

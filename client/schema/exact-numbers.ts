@@ -5,14 +5,14 @@
 
 import type { Codec } from '../codec-types.js';
 import { isRecord, peekField, readField } from '../json.js';
-import { createWarnOnce } from '../warn-once.js';
-import { fingerprint } from './fingerprint.js';
-import { matchItems } from './match-items.js';
+import { matchItems } from './compare.js';
 
 /** A part of a JSON text: as it is parsed, and in the same shape with the text of each number. */
 interface Part {
   readonly parsed: unknown;
   readonly digits: unknown;
+  /** Only its position in a list connects this part with the one being written. */
+  readonly isUncertain?: boolean | undefined;
 }
 
 /** A double holds 15 digits, and exponents up to 308. This may also match inside a string. */
@@ -20,11 +20,7 @@ const LONG_NUMBER = /(?:^|[:,[\s])(-?\d(?:[\d.]{15,}(?:[eE][+-]?\d+)?|[\d.]*[eE]
 /** An escape, a quote or a number. Matching whole strings would exhaust the stack for long ones. */
 const TOKEN = /\\.|"|-?\d[\d.eE+-]*/g;
 
-const TWINS_WARNING =
-  "an update read two long numbers that JavaScript can't tell apart, so it may store one instead of the other; store numbers with more than 15 digits as strings";
-
 const utf8 = new TextDecoder();
-const warnOnce = createWarnOnce();
 
 /** Wraps a codec for one `update`, or for one run of `transact`. */
 export function keepExactNumbers<V, I>(inner: Codec<V, I>): Codec<V, I> {
@@ -73,8 +69,8 @@ function parsePart(text: string): Part | undefined {
   }
 }
 
-function descend({ parsed, digits }: Part, name: string | number): Part {
-  return { parsed: readField(parsed, name), digits: readField(digits, name) };
+function descend({ parsed, digits, isUncertain }: Part, name: string | number): Part {
+  return { parsed: readField(parsed, name), digits: readField(digits, name), isUncertain };
 }
 
 function listItems(list: Part | undefined): Part[] {
@@ -106,20 +102,14 @@ class ReadNumbers {
 
   #track(value: unknown, part: Part): void {
     const { parsed, digits } = part;
-    if (typeof parsed === 'number' && isDistinctive(parsed)) this.#trackNumber(parsed, String(digits));
+    if (typeof parsed === 'number' && isDistinctive(parsed))
+      this.#byNumber.set(parsed, (this.#byNumber.get(parsed) ?? new Set<string>()).add(String(digits)));
     if (typeof parsed !== 'object' || parsed === null) return;
     if (typeof value === 'object' && value !== null) this.#byObject.set(value, part);
     const names = Object.keys(parsed);
     // A schema may have filtered a list.
     const shown = Array.isArray(value) && value.length !== names.length ? undefined : value;
     for (const name of names) this.#track(readField(shown, name), descend(part, name));
-  }
-
-  /** If code assigns one of two such neighbours to the other, nothing shows that it has. */
-  #trackNumber(number: number, text: string): void {
-    const texts = this.#byNumber.get(number) ?? new Set<string>();
-    this.#byNumber.set(number, texts.add(text));
-    if (texts.size > 1) warnOnce(TWINS_WARNING);
   }
 
   /** Puts the digits that were read into `text`, which encodes `value` and replaces `stored`. */
@@ -139,20 +129,20 @@ class ReadNumbers {
         .map((name) => `${JSON.stringify(name)}:${write(name)}`)
         .join(',')}}`;
     }
-    // 1e400 was parsed as infinity, which is written as null.
+    // In a field that a schema hides, 1e400 was parsed as infinity, which is written as null.
     const wasInfinite = origin?.parsed === Infinity || origin?.parsed === -Infinity;
-    if (parsed === null && wasInfinite && (value === undefined || value === origin.parsed))
-      return String(origin.digits);
+    if (parsed === null && wasInfinite && value === undefined) return String(origin.digits);
     if (typeof parsed !== 'number') return JSON.stringify(parsed);
     // The code has given its own digits, by `JSON.rawJSON`.
     if (digits !== String(parsed)) return String(digits);
-    return origin?.parsed === parsed ? String(origin.digits) : this.#findDigits(parsed);
-  }
-
-  /** Finds the stored digits of a number that is not at its old place. */
-  #findDigits(number: number): string {
-    const [first = String(number), second] = this.#byNumber.get(number) ?? [];
-    return second === undefined ? first : String(number);
+    const [first = String(parsed), second] = this.#byNumber.get(parsed) ?? [];
+    const isAtPlace = origin?.parsed === parsed;
+    if (second === undefined) return isAtPlace ? String(origin.digits) : first;
+    if (isAtPlace && origin.isUncertain !== true) return String(origin.digits);
+    throw new Error(
+      `JavaScript can't tell the stored numbers ${first} and ${second} apart, and one of them has moved; ` +
+        'change their objects in place, or store such numbers as strings',
+    );
   }
 
   #writeItems(value: unknown, list: Part, origin: Part | undefined): string[] {
@@ -168,27 +158,14 @@ class ReadNumbers {
   }
 }
 
-/**
- * The old item for each new one, which is a number or a copy: an equal one at its place, or one
- * that `matchItems` finds. If as many old ones as new ones are left, they are paired in order.
- */
+/** The old item for each new one. If as many old as new ones match nothing, they pair in order. */
 function pairItems(before: readonly Part[], after: readonly Part[]): (Part | undefined)[] {
-  const view = (item: Part | undefined) => fingerprint(item?.parsed);
-  const pairs = after.map((item, index) =>
-    before.length === after.length && view(item) === view(before[index]) ? before[index] : undefined,
-  );
-  const listFree = () => {
-    const taken = new Set(pairs);
-    return before.filter((item) => !taken.has(item));
-  };
-  const listOpen = () => [...after.keys()].filter((index) => pairs[index] === undefined);
-  const [free, open] = [listFree(), listOpen()];
   const matches = matchItems(
-    free.map(({ parsed }) => parsed),
-    open.map((index) => after[index]?.parsed),
+    before.map(({ parsed }) => parsed),
+    after.map(({ parsed }) => parsed),
   );
-  for (const [at, index] of open.entries()) pairs[index] = free[matches[at] ?? -1];
-  const [gone, added] = [listFree(), listOpen()];
-  if (gone.length === added.length) for (const [at, index] of added.entries()) pairs[index] = gone[at];
-  return pairs;
+  const matched = new Set(matches);
+  const gone = before.filter((_, index) => before.length === after.length && !matched.has(index));
+  const rest = gone.map((item) => ({ ...item, isUncertain: true })).values();
+  return matches.map((index) => (index === undefined ? rest.next().value : before[index]));
 }

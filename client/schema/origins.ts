@@ -4,16 +4,17 @@
  * `{ visits: 2 }` is stored as `{ visits: 2, banned: true }`.
  */
 
-import { fingerprint } from './fingerprint.js';
 import { type FoundObjects, isRecord, peekField, readField } from '../json.js';
-import { matchItems } from './match-items.js';
+import { differsOnlyInFields, listDifferences, listNames, matchItems, readPath } from './compare.js';
+import { isStrippedOnly } from './hidden-fields.js';
 
-/** Where a value that was read, or a part of it, has come from. All three are JSON. */
+/** Where a value that was read, or a part of it, has come from. */
 interface Origin {
   readonly stored: unknown;
+  /** The schema's output, as JSON. */
   readonly shown: unknown;
-  /** The part of `stored` that makes a difference to the schema. */
-  readonly known: () => unknown;
+  /** False if the schema has migrated the value. Throws if writing it back would lose data. */
+  readonly keepsHidden: () => boolean;
 }
 
 /** The caller's value, or a part of it. It has been encoded, so its getters must not run again. */
@@ -23,127 +24,121 @@ interface Given {
   readonly found: FoundObjects;
 }
 
-/** One way to merge, and the warnings about what it loses. */
-interface Choice {
-  readonly keepsAll: boolean;
-  readonly losses: string[];
+/** What one merge has found. */
+interface Trace {
+  /** The stored objects that have a successor. */
+  readonly kept: Set<unknown>;
+  /** The written objects that have no origin. */
+  readonly added: object[];
 }
 
-const LOST_ITEMS =
-  'an update dropped stored list items that the schema filters out; to keep them, make the schema accept them';
-
 export class Origins {
-  readonly #keepKnown: (stored: unknown) => unknown;
+  readonly #read: (text: string) => unknown;
   readonly #byText = new Map<string | undefined, Origin>();
-  /** So an object keeps its fields when it moves, within a list or to another key. */
+  /** Lets an object keep its fields when it moves, within a list or to another key. */
   readonly #byObject = new Map<unknown, Origin>();
 
-  constructor(keepKnown: (stored: unknown) => unknown) {
-    this.#keepKnown = keepKnown;
+  constructor(read: (text: string) => unknown) {
+    this.#read = read;
   }
 
   /** Notes that the schema has made `value`, whose JSON is `shown`, of the stored `text`. */
   add(value: unknown, text: string, shown: unknown): void {
-    const stored: unknown = JSON.parse(text);
-    let known: unknown;
-    const origin = { stored, shown, known: () => (known ??= this.#keepKnown(stored)) };
+    let verdict: boolean | undefined;
+    const keepsHidden = () => (verdict ??= isStrippedOnly(text, shown, this.#read));
+    const origin = { stored: JSON.parse(text) as unknown, shown, keepsHidden };
     this.#byText.set(text, origin);
     this.#track(value, origin);
   }
 
-  #track(value: unknown, origin: Origin | undefined): void {
-    if (typeof value !== 'object' || value === null || origin === undefined) return;
+  #track(value: unknown, origin: Origin): void {
+    if (typeof value !== 'object' || value === null) return;
     this.#byObject.set(value, origin);
-    if (Array.isArray(value))
-      splitList(origin).items.forEach((item, index) => this.#track(value[index], item));
-    else for (const [name, field] of Object.entries(value)) this.#track(field, descend(origin, name));
+    for (const name of listNames(origin.shown)) this.#track(peekField(value, name), descend(origin, name));
   }
 
-  /**
-   * What to store in place of `text` for the caller's value, whose validated JSON is `next`. The
-   * first choice keeps all that was not shown. The second is for a schema that converts old fields:
-   * it keeps only those that the schema ignores.
-   */
-  *merge(given: Given, next: unknown, text: string | undefined) {
-    for (const keepsAll of [true, false]) {
-      const choice: Choice = { keepsAll, losses: [] };
-      yield { merged: this.#merge(given, next, this.#byText.get(text), choice), losses: choice.losses };
-    }
+  /** What to store instead of `text` for the caller's value, whose validated JSON is `next`. */
+  merge(given: Given, next: unknown, text: string | undefined): unknown {
+    const trace: Trace = { kept: new Set(), added: [] };
+    const replaced = this.#byText.get(text);
+    const keepsHidden = replaced?.keepsHidden() === true;
+    const merged = this.#merge(given, next, replaced, trace);
+    if (keepsHidden && trace.added.length > 0) refuseCopies(replaced, trace);
+    return merged;
   }
 
-  #merge(given: Given | undefined, next: unknown, atPlace: Origin | undefined, choice: Choice): unknown {
-    const { keepsAll } = choice;
-    const origin = this.#byObject.get(given?.value) ?? atPlace;
-    if (
-      keepsAll &&
-      origin !== undefined &&
-      isOpaque(origin) &&
-      fingerprint(origin.shown) === fingerprint(next)
-    )
-      return origin.stored;
-    if (Array.isArray(next)) return this.#mergeList(given, next, origin, choice);
+  #merge(given: Given | undefined, next: unknown, atPlace: Origin | undefined, trace: Trace): unknown {
+    const found = this.#byObject.get(given?.value) ?? atPlace;
+    const origin = found?.keepsHidden() === true ? found : undefined;
+    if (Array.isArray(next)) return this.#mergeList(given, next, origin, trace);
     if (!isRecord(next)) return next;
+    if (isRecord(origin?.stored)) trace.kept.add(origin.stored);
+    else trace.added.push(next);
     const fields = Object.entries(next).map(([name, field]) => [
       name,
-      this.#merge(given && enter(given, name), field, origin && descend(origin, name), choice),
+      this.#merge(given && enter(given, name), field, origin && descend(origin, name), trace),
     ]);
     const hidden = Object.entries(isRecord(origin?.stored) ? origin.stored : {}).filter(([name]) =>
-      [next, origin?.shown, keepsAll || origin?.known()].every((one) => readField(one, name) === undefined),
+      [next, origin?.shown].every((one) => readField(one, name) === undefined),
     );
     return Object.fromEntries([...fields, ...hidden]);
   }
 
-  /** An item is the object that was read, or a copy of it. Items that were not shown come last. */
-  #mergeList(
-    given: Given | undefined,
-    next: readonly unknown[],
-    list: Origin | undefined,
-    choice: Choice,
-  ): unknown[] {
-    const aligned = isAligned({ stored: given?.json, shown: next }) ? given : undefined;
+  /** An item is the object that was read, or a copy with the same content or `id`. */
+  #mergeList(given: Given | undefined, next: unknown[], list: Origin | undefined, trace: Trace): unknown[] {
+    // The schema may have sorted or filtered the caller's list.
+    const aligned = isAligned(given?.json, next) ? given : undefined;
     const givenItems = next.map((_, index) => aligned && enter(aligned, index));
-    const { items, unshown } = splitList(list);
     const same = givenItems.map((item) => this.#byObject.get(item?.value));
     const taken = new Set(same.map((item) => item?.shown));
+    const items = list && Array.isArray(list.shown) ? list.shown.map((_, at) => descend(list, at)) : [];
+    const old = items.filter(({ shown }) => !taken.has(shown));
+    const copies = next.filter((_, index) => same[index] === undefined);
     const matches = matchItems(
-      items.map((item) => (item === undefined || taken.has(item.shown) ? undefined : item.shown)),
-      next.map((item, index) => (same[index] === undefined ? item : undefined)),
-      (index) => {
-        const [name] = listUnknown(items[index]);
-        if (name !== undefined) choice.losses.push(describeGuess(name));
-      },
+      old.map(({ shown }) => shown),
+      copies,
     );
-    const origins = same.map((item, index) => item ?? items[matches[index] ?? -1]);
-    const merged = next.map((item, index) => this.#merge(givenItems[index], item, origins[index], choice));
-    // An item that is gone while another is new may have been copied beyond recognition.
-    const kept = new Set(origins.map((item) => item?.stored));
-    const gone = origins.includes(undefined) ? items.filter((item) => !kept.has(item?.stored)) : [];
-    const keepsUnshown = choice.keepsAll && list !== undefined && hidesItems(list);
-    const [name] = [...gone, ...(keepsUnshown ? [] : unshown)].flatMap(listUnknown);
-    if (name !== undefined) choice.losses.push(describeLostField(name));
-    if (keepsUnshown) return [...merged, ...unshown.map(({ stored }) => stored)];
-    if (list !== undefined && hidesItems(list)) choice.losses.push(LOST_ITEMS);
-    return merged;
+    // Without ids, a changed copy can't be told from a new item, and may equal another old one.
+    const matchCount = matches.filter((index) => index !== undefined).length;
+    const isUncertain = matchCount < Math.min(old.length, copies.length);
+    if (isUncertain && !(hasIds(old.map(({ shown }) => shown)) && hasIds(copies))) old.forEach(refuseHidden);
+    const origins = matches.map((index) => old[index ?? -1]).values();
+    return next.map((item, at) => this.#merge(givenItems[at], item, same[at] ?? origins.next().value, trace));
   }
 }
 
-/** The names of the stored fields of an item that the schema does not know. */
-function listUnknown(item: Origin | undefined): string[] {
-  return typeof item?.stored === 'object' ? listMissing(item.stored, item.known()) : [];
+/** Throws if a removed object has hidden fields, and an object elsewhere may be its copy. */
+function refuseCopies(origin: Origin, trace: Trace): void {
+  const { stored, shown } = origin;
+  const names = listNames(shown);
+  const mayBeCopy = (added: object) =>
+    readField(added, 'id') === readField(shown, 'id') && names.every((name) => Object.hasOwn(added, name));
+  const hasHidden = listNames(stored).some((name) => readField(shown, name) === undefined);
+  if (hasHidden && !trace.kept.has(stored) && trace.added.some(mayBeCopy)) refuseHidden(origin);
+  for (const name of names) refuseCopies(descend(origin, name), trace);
 }
 
-function describeGuess(name: string): string {
-  return (
-    `an update had to guess which list item owns the stored field ${JSON.stringify(name)}, which is not in the schema; ` +
-    'add it to the schema, give the items an id, or change them in place'
+function refuseHidden({ stored, shown }: Origin): void {
+  const path = listDifferences(stored, shown).find((one) => readPath(shown, one) === undefined);
+  if (path === undefined) return;
+  throw new Error(
+    `the stored field ${JSON.stringify(path.join('.'))} is not in the schema, and its object was replaced by what may be a copy; ` +
+      'change the object in place, give list items an id, or add the field to the schema',
   );
 }
 
-function describeLostField(name: string): string {
-  return (
-    `an update replaced a list item and dropped its stored field ${JSON.stringify(name)}, which is not in the schema; ` +
-    'to keep the field, add it to the schema, give the items an id, or change them in place'
-  );
+function hasIds(items: readonly unknown[]): boolean {
+  const ids = items.map((item) => readField(item, 'id')).filter((id) => typeof id !== 'object');
+  return new Set(ids.filter((id) => id !== undefined)).size === items.length;
+}
+
+/** Whether each validated item stands for the given one at its position. */
+function isAligned(given: unknown, next: readonly unknown[]): boolean {
+  if (!Array.isArray(given) || given.length !== next.length) return false;
+  const matches = (item: unknown, at: number) =>
+    differsOnlyInFields(item, next[at]) ||
+    (hasIds([item]) && readField(item, 'id') === readField(next[at], 'id'));
+  return given.every(matches);
 }
 
 function enter({ value, json, found }: Given, name: string | number): Given {
@@ -151,70 +146,8 @@ function enter({ value, json, found }: Given, name: string | number): Given {
   return { value: field, json: readField(json, name), found };
 }
 
-function descend(origin: Origin, name: string | number): Origin | undefined {
-  const [stored, shown] = [readField(origin.stored, name), readField(origin.shown, name)];
-  if (stored === undefined || shown === undefined) return undefined;
-  return { stored, shown, known: () => readField(origin.known(), name) };
-}
-
-/** The origin of each item that was shown, and the stored items that none of them stands for. */
-function splitList(list: Origin | undefined): { items: (Origin | undefined)[]; unshown: Origin[] } {
-  const { stored, shown } = list ?? {};
-  if (list === undefined || !Array.isArray(stored) || !Array.isArray(shown))
-    return { items: [], unshown: [] };
-  if (isAligned(list)) return { items: shown.map((_, index) => descend(list, index)), unshown: [] };
-  const originAt = (index: number, item?: unknown): Origin => ({
-    stored: stored[index],
-    shown: item,
-    known: () => readField(list.known(), index),
-  });
-  const matches = matchItems(stored, shown);
-  const matched = new Set(matches);
-  return {
-    items: matches.map((index, at) => (index === undefined ? undefined : originAt(index, shown[at]))),
-    unshown: [...stored.keys()].filter((index) => !matched.has(index)).map((index) => originAt(index)),
-  };
-}
-
-/**
- * What was shown has no parts that stand for the stored ones, so it can only be kept as a whole. It
- * may be a fallback, as for a member of an enum that the schema does not know.
- */
-function isOpaque(origin: Origin): boolean {
-  const { stored, shown } = origin;
-  if (Array.isArray(shown)) return !Array.isArray(stored) || hidesItems(origin);
-  return !isRecord(shown) || !isRecord(stored);
-}
-
-/** Duplicates are no loss. */
-function hidesItems({ stored, shown }: Origin): boolean {
-  if (!Array.isArray(stored) || !Array.isArray(shown) || stored.length <= shown.length) return false;
-  return new Set(stored.map((item) => fingerprint(item))).size > shown.length;
-}
-
-/** False if the schema has filtered or sorted the list. */
-function isAligned({ stored, shown }: Omit<Origin, 'known'>): boolean {
-  if (!Array.isArray(stored) || !Array.isArray(shown) || stored.length !== shown.length) return false;
-  const contents = shown.map((item) => fingerprint(item));
-  const all = new Set(contents);
-  return stored.every((item, index) => {
-    const content = fingerprint(overlay(item, shown[index]));
-    return content === contents[index] || !all.has(content);
-  });
-}
-
-/** `shown`, with the stored value in each of its fields that has one. */
-function overlay(stored: unknown, shown: unknown): unknown {
-  if (!isRecord(stored) || !isRecord(shown)) return stored === undefined ? shown : stored;
-  return Object.fromEntries(
-    Object.entries(shown).map(([name, field]) => [name, overlay(readField(stored, name), field)]),
-  );
-}
-
-/** The names of the fields, at any depth, that `part` lacks. */
-function listMissing(whole: unknown, part: unknown): string[] {
-  if (typeof whole !== 'object' || whole === null) return [];
-  return Object.entries(whole).flatMap(([name, field]) =>
-    readField(part, name) === undefined ? name : listMissing(field, readField(part, name)),
-  );
+function descend({ stored, shown, keepsHidden }: Origin, name: string | number): Origin {
+  const part = readField(shown, name);
+  // A hidden field that the caller sets is replaced whole.
+  return { stored: part === undefined ? undefined : readField(stored, name), shown: part, keepsHidden };
 }

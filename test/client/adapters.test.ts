@@ -80,6 +80,16 @@ test('express-session: a session lasts while it is used, and expires with its co
   t.is((await request('/user')).text, 'nobody');
 });
 
+test('express-session: a session is stored as by JSON.stringify, even with an error in it', async (t) => {
+  const { store, readActive } = await startSessions(t);
+  const data = { cookie: { expires: null, originalMaxAge: Infinity }, flash: { error: [new Error('no')] } };
+  t.falsy(await new Promise((resolve) => store.set('id', data, resolve)));
+  t.deepEqual(
+    (await readActive()).map(([, { value }]) => String(value)),
+    [JSON.stringify(data)],
+  );
+});
+
 for (const [what, path] of [
   ['touches', '/slow'],
   ['saves', '/slow?change'],

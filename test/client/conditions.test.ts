@@ -20,12 +20,41 @@ test('the compiler infers the types of a loop that carries a revision', async (t
   const { kv } = await setUp(t);
   let revision;
   for (const value of ['1', '2']) {
-    const written = await kv.set('a', value, { ifRevision: revision });
+    const written = await kv.set('a', value, { ifRevision: revision ?? null });
     const atomic = kv.atomic().check('a', written.revision);
     const result = await atomic.set('a', `${value}!`).commit();
     if (result.ok) revision = result.revision;
   }
   t.is(await kv.get('a'), '2!');
+});
+
+test('a condition that is undefined is refused in every call, unless another applies', async (t) => {
+  const { kv } = await setUp(t);
+  await using lease = await kv.lease(LONG);
+  const entry = await kv.getEntry('k');
+  await kv.set('k', 'theirs');
+  const ifRevision = entry?.revision;
+  const writes: (() => unknown)[] = [
+    () => kv.set('k', 'mine', { ifRevision }),
+    () => kv.set('k', 'mine', { ifRevision, ifAbsent: false, ttlMs: '1h' }),
+    () => kv.set('k', 'mine', { ifAbsent: undefined }),
+    () => kv.set('k', 'mine', { ifExists: undefined }),
+    () => lease.set('k', 'mine', { ifRevision }),
+    () => kv.delete('k', { ifRevision }),
+    () => kv.atomic().set('k', 'mine', { ifRevision }).commit(),
+    () => kv.atomic().delete('k', { ifRevision }).commit(),
+    () => kv.transaction({ then: [{ op: 'set', key: 'k', value: 'mine', ifRevision }] }),
+    () => kv.transaction({ then: [{ op: 'delete', key: 'k', ifRevision: ifRevision! }] }),
+    () =>
+      kv.transaction({ compares: [{ key: 'k', revision: ifRevision! }], then: [{ op: 'delete', key: 'k' }] }),
+    // @ts-expect-error Only JavaScript can pass options.
+    () => kv.transact((tx) => tx.delete('k', { ifRevision })),
+  ];
+  for (const write of writes)
+    await t.throwsAsync(Promise.resolve().then(write), { name: 'InvalidArgumentError' }, String(write));
+  await t.throwsAsync(kv.set('k', 'mine', { ifAbsent: !entry, ifRevision }), { name: 'ConflictError' });
+  t.is(await kv.get('k'), 'theirs');
+  await kv.set('new', 'mine', { ifAbsent: !entry, ifRevision });
 });
 
 for (const autoPipeline of [true, false])

@@ -27,3 +27,26 @@ test('every duration and size may be a string with a unit', async (t) => {
     message: /^ttlMs: "3M" could mean minutes or months/,
   });
 });
+
+test('no duration accepts a timestamp, but any length may be given with a unit', async (t) => {
+  const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
+  const ms = Date.now() + 60_000;
+  const queue = kv.queue('q');
+  const calls: (() => unknown)[] = [
+    () => kv.set('a', '1', { ttlMs: ms }),
+    () => kv.update('a', () => '1', { ttlMs: ms }),
+    () => kv.increment('a', 1, { ttlMs: ms }),
+    () => kv.atomic().set('a', '1', { ttlMs: ms }).commit(),
+    () => kv.transaction({ then: [{ op: 'expire', key: 'a', ttlMs: ms }] }),
+    () => kv.leases.grant(ms),
+    () => queue.enqueue('1', { delayMs: ms }),
+    () => queue.enqueue('1', { keepResultMs: ms }),
+    () => kv.queue('q', { keepIdMs: ms }),
+  ];
+  for (const call of calls)
+    await t.throwsAsync(Promise.resolve().then(call), { message: /looks like a timestamp/ }, String(call));
+  t.is(await kv.count(), 0);
+  await kv.set('a', '1', { ttlMs: `${ms}ms` });
+  await kv.set('a', '1', { ttlMs: 100 * 365 * 86_400_000 });
+  await kv.queue('q', { keepIdMs: `${ms}ms` }).enqueue('1');
+});

@@ -12,8 +12,8 @@ test('expire moves or removes the end of a key, and never creates one', async (t
   await kv.set('shorter', 'a', { ttlMs: '1h' });
   await kv.set('longer', 'b', { ttlMs: 1000 });
   await kv.set('kept', 'c', { ttlMs: 1000 });
-  const calls = [kv.expire('shorter', 1000), kv.expire('longer', '1h'), kv.expire('kept', null)];
-  t.deepEqual(await Promise.all([...calls, kv.expire('none', 1000)]), [true, true, true, false]);
+  const calls = [kv.expire('shorter', '1s'), kv.expire('longer', '1h'), kv.expire('kept', null)];
+  t.deepEqual(await Promise.all([...calls, kv.expire('none', '1s')]), [true, true, true, false]);
   await node.pass(5000);
   t.false(await kv.expire('shorter', '1h'));
   const left = [...(await node.entries()).values()];
@@ -24,11 +24,13 @@ test('expire moves or removes the end of a key, and never creates one', async (t
       ['app/longer', 'b', true],
     ],
   );
-  for (const ttlMs of [undefined, 0, -1, 1.5, 'soon'])
-    await t.throwsAsync(kv.expire('longer', ttlMs as number), {
-      code: 'invalid-argument',
-      message: /^ttlMs/,
-    });
+  for (const ttl of [undefined, 60, '60', '0s', '-1s', 'soon']) {
+    const refusal = { code: 'invalid-argument', message: /^ttl/ };
+    await t.throwsAsync(kv.expire('longer', ttl as string), refusal);
+    t.throws(() => kv.atomic().expire('longer', ttl as string), refusal);
+  }
+  // @ts-expect-error A number has no unit.
+  await t.throwsAsync(kv.expire('longer', 60), { message: /with a unit, such as '60s'/ });
 });
 
 test('POST /expire takes only a time to live or null, so that no mistake removes an expiry', async (t) => {

@@ -42,12 +42,12 @@ test('it keeps its place among the calls on its key, and finds no expired value'
   t.is(await kv.getAndDelete('a'), undefined);
 });
 
-test('the error for a value that the codec refuses says that the key is gone', async (t) => {
+test('a value that the codec refuses stays', async (t) => {
   const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
-  await kv.set('n/a', '{');
+  const { revision } = await kv.set('n/a', '{');
   const error = await errorOf(t, kv.namespace('n/', { codec: codecs.json() }).getAndDelete('a'));
-  t.like(error, { code: 'bad-response', key: 'a', outcome: 'unknown' });
-  t.regex(error.message, /can't be decoded.*has been deleted/);
+  t.like(error, { code: 'bad-response', key: 'a' });
+  t.like(await kv.getEntry('n/a'), { value: '{', revision });
   t.like(await errorOf(t, kv.getAndDelete('')), { field: 'key' });
 });
 
@@ -65,4 +65,21 @@ test('it gets the latest value of a key that is written before each of its reque
   });
   t.is(await kv.getAndDelete('n'), String(count));
   t.false(await other.has('n'));
+});
+
+test('a refused value also stays, with its expiry, if it was written after the read', async (t) => {
+  const store = await startProxiedNode(t);
+  const node = await store.serve();
+  const [kv, other] = [clientOf(t, node.address), clientOf(t, (await store.serve()).address)];
+  await kv.set('n/a', '1');
+  node.script(
+    store.step,
+    (...request) => void other.set('n/a', '{', { ttlMs: '1h' }).then(() => store.step(...request)),
+    store.step,
+  );
+  await t.throwsAsync(kv.namespace('n/', { codec: codecs.json() }).getAndDelete('a'), {
+    code: 'bad-response',
+  });
+  const entry = await other.getEntry('n/a');
+  t.deepEqual([entry?.value, Math.round(entry!.ttlMs! / 60_000)], ['{', 60]);
 });

@@ -6,7 +6,6 @@ import { type Codec, codecs } from 'quorumkv-client';
 import { z } from 'zod';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
-import { collectWarnings } from './warnings.js';
 
 const SEEDED = { seed: 1, numRuns: 300 };
 /** JavaScript rounds all three to one number. */
@@ -23,16 +22,20 @@ async function connect(t: ExecutionContext) {
   return clientOf(t, (await (await startProxiedNode(t)).serve()).address);
 }
 
-// It comes first, since a process gets this warning only once.
-test.serial('an update warns of numbers that are rounded alike', async (t) => {
-  const warnings = collectWarnings(t, /can't tell/);
-  update<number[]>(`[${A},${A}]`, (old) => [...old, 1]);
-  t.deepEqual(await warnings(), []);
-  update<{ next: number }>(`{"current":${A},"next":${B}}`, (old) => ({ ...old, current: old.next }));
-  t.is((await warnings()).length, 1);
+test('an update is refused if it moves one of two numbers that are rounded alike', (t) => {
+  const changes: ((ids: number[]) => unknown)[] = [([id]) => ({ id }), (ids) => ids.slice(1)];
+  for (const change of changes)
+    t.throws(() => update(`[${A},${B}]`, change), { message: new RegExp(`can't tell .*${A} and ${B}`) });
+  const copy = (items: { n: number }[]) => items.map((item) => ({ ...item, n: 2 })).reverse();
+  t.throws(() => update(`[{"id":${A},"n":1},{"id":${B},"n":1}]`, copy), { message: /can't tell/ });
+});
+
+test('a number beyond the range of JavaScript is refused, unless a schema hides it', (t) => {
+  t.throws(() => update('{"a":1e400}', (old) => old), { message: /Infinity in "a"/ });
+  const codec = codecs.schema(z.object({ n: z.number() }));
   t.is(
-    update<number[]>(`[${A},${B}]`, ([id]) => ({ id })),
-    `{"id":${Number(A)}}`,
+    update('{"n":1,"a":1e400}', () => ({ n: 2 }), codec),
+    '{"n":2,"a":1e400}',
   );
 });
 
@@ -62,7 +65,7 @@ test('update and transact keep a long number, also one that a schema hides', asy
 const digits = (min: number, max: number) => fc.stringMatching(new RegExp(`^[0-9]{${min},${max}}$`));
 const numberText = fc.oneof(
   fc.integer().map(String),
-  fc.constantFrom(A, B, C, '1e400', '-1E+400', '1e-400', '1.00000000000000000001', '9007199254740993'),
+  fc.constantFrom(A, B, C, '1e-400', '1.00000000000000000001', '9007199254740993'),
   fc
     .tuple(fc.constantFrom('1', '-9', '0.', '-12.'), digits(15, 30), fc.constantFrom('', 'e5', 'E-7'))
     .map((parts) => parts.join('')),
@@ -86,7 +89,6 @@ const { json } = fc.letrec<{ json: string }>((tie) => ({
 const document = json.filter((text) => !/"\d+":/.test(text));
 
 test('any stored JSON keeps its text where an update does not touch it', (t) => {
-  collectWarnings(t, /JSON would store -?Infinity/);
   const copies = [(value: unknown) => value, structuredClone];
   const spaces = fc.constantFrom('', ' ', '\n\t');
   const property = fc.property(document, spaces, fc.constantFrom(...copies), (text, space, copy) => {
@@ -141,11 +143,11 @@ test('a number keeps its digits when it moves, and one that the code has set doe
     `[1,${A},${B}]`,
   );
   t.is(
-    update<Fields[]>(`[{"id":${A},"n":1},{"id":${B},"n":1}]`, ([first, second]) => [
+    update<Fields[]>(`[{"id":${A},"n":1},{"id":7,"n":1}]`, ([first, second]) => [
       { ...first, n: 2 },
       { ...second },
     ]),
-    `[{"id":${A},"n":2},{"id":${B},"n":1}]`,
+    `[{"id":${A},"n":2},{"id":7,"n":1}]`,
   );
 });
 
@@ -161,8 +163,7 @@ test('a copy of the JSON codec keeps its own methods in an update', (t) => {
   );
 });
 
-test.serial("what JSON can't hold is stored with a warning that names its field", async (t) => {
-  const warnings = collectWarnings(t, /part of a value will be lost/);
+test("a value, payload or message that JSON can't represent is refused, naming its field", async (t) => {
   const kv = await connect(t);
   const fine = {
     empty: {},
@@ -171,25 +172,31 @@ test.serial("what JSON can't hold is stored with a warning that names its field"
     url: new URL('http://a/'),
     list: [[], Object.create(null)],
   };
-  await kv.namespace('v/', { codec: codecs.json() }).set('a', fine);
-  const patterns = codecs.schema(z.object({ text: z.string().transform((text) => new RegExp(text)) }));
-  await kv.namespace('v/', { codec: patterns }).set('a', { text: 'a' });
-  t.deepEqual(await warnings(), []);
-  await kv.namespace('v/', { codec: codecs.json() }).update('b', () => ({ user: Promise.resolve(1) }));
-  t.is(await kv.get('v/b'), '{"user":{}}');
-  codecs.json().encode({ error: new Error('no'), keys: new Map().keys(), sum: NaN, due: new Date(NaN) });
-  codecs.schema(z.unknown()).encode(Promise.resolve());
-  t.deepEqual(
-    (await warnings()).map((message) => message.replace(/.*would store /, '')),
-    [
-      'the Promise in "user" as {}; await it',
-      'the Error in "error" as {}; store its message',
-      'the Map Iterator in "keys" as {}; convert it to plain data',
-      'NaN in "sum" as null; store a finite number',
-      'an invalid Date in "due" as null; store a valid one',
-      'a Promise as {}; await it',
-    ],
-  );
+  const values = kv.namespace('v/', { codec: codecs.json() });
+  const queue = values.queue('q');
+  await values.set('a', fine);
+  const lossy: [unknown, string][] = [
+    [Promise.resolve(1), 'a Promise in "field"; await it'],
+    [new Error('no'), 'an Error in "field"; store its message'],
+    [Object.assign(new Error('no'), { code: 'E' }), 'an Error in "field"'],
+    [new Map().keys(), 'a Map Iterator in "field"; convert it to plain data'],
+    [Object.assign(new Map(), { max: 3 }), 'a Map in "field"'],
+    [NaN, 'NaN in "field"; store a finite number'],
+    [[1, -Infinity], '-Infinity in item 1'],
+    [1n, 'a bigint in "field"'],
+    [new Date(NaN), 'an invalid Date in "field"'],
+  ];
+  for (const [field, message] of lossy)
+    for (const write of [
+      () => values.set('b', { field }),
+      () => values.update('b', () => ({ field })),
+      () => values.publish('b', { field }),
+      () => kv.namespace('v/', { codec: codecs.schema(z.unknown()) }).set('b', { field }),
+      () => queue.enqueue({ field }),
+      () => queue.send('job', 'name', { field }),
+    ])
+      await t.throwsAsync(write, { code: 'invalid-argument', message: (text) => text.includes(message) });
+  t.is(await kv.count(), 1);
 });
 
 /** A value with a getter and a `toJSON` at each depth, which note their calls. */
@@ -237,13 +244,7 @@ for (const [name, codec] of Object.entries<Codec<unknown>>({
 test('a Set is refused also if a getter or a toJSON returns it', (t) => {
   const behindGetter = Object.defineProperty({}, 'tags', { get: () => new Set(), enumerable: true });
   for (const value of [behindGetter, { tags: { toJSON: () => new Set() } }])
-    t.throws(() => codecs.json().encode(value), { message: /the Set in "tags"/ });
-});
-
-test.serial('a Map with fields of its own is stored by those, with a warning', async (t) => {
-  const warnings = collectWarnings(t, /without its items/);
-  t.is(codecs.json().encode({ cache: Object.assign(new Map(), { max: 3 }) }), '{"cache":{"max":3}}');
-  t.is((await warnings()).length, 1);
+    t.throws(() => codecs.json().encode(value), { message: /a Set in "tags"/ });
 });
 
 test('an object that a getter has moved keeps its hidden fields and its digits', (t) => {
@@ -258,11 +259,12 @@ test('an object that a getter has moved keeps its hidden fields and its digits',
 test('a Map or a Set is refused if JSON leaves out all its fields', (t) => {
   for (const field of [() => 0, undefined, Symbol('field')])
     for (const collection of [new (class extends Map {})(), new Set([1])])
-      t.throws(() => codecs.json().encode(Object.assign(collection, { field })), { message: /as \{\}/ });
+      t.throws(() => codecs.json().encode(Object.assign(collection, { field })), {
+        message: /represent a (Map|Set)/,
+      });
 });
 
 test('the JSON codec writes the text of JSON.stringify, and leaves the value as it is', (t) => {
-  collectWarnings(t, /part of a value will be lost/);
   const shared = { at: new Date(0) };
   const special = fc.constantFrom<unknown>(
     [shared, shared, () => 1, Symbol('item')],

@@ -103,7 +103,7 @@ test('a revert says when it leaves the key as it was, and does not skip back', a
   t.like(await kv.revert('a'), { type: 'put', isUnchanged: true });
   t.is(await kv.get('a'), 'bad');
   t.like(await kv.revert('a', { to: revision }), { isUnchanged: undefined });
-  await kv.expire('a', 3_600_000);
+  await kv.expire('a', '1h');
   t.like(await kv.revert('a'), { isUnchanged: undefined, isExpiryKept: undefined });
   await kv.delete('a');
   const [deletion] = await collect(kv.history('a'));

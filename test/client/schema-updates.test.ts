@@ -9,7 +9,6 @@ import { z } from 'zod';
 import { bySize } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
-import { collectWarnings } from './warnings.js';
 
 interface User {
   visits: number;
@@ -17,23 +16,18 @@ interface User {
   items: { id: number; count?: number | undefined }[];
 }
 
-const toCents = (euros: number) => euros * 100;
-const rename = ({ n }: { n: number }) => ({ renamed: n });
+const toHash = ({ secret }: { secret: string }) => ({ hash: `#${secret.length}` });
 const zodPrefs = z.object({ theme: z.string().optional() });
 const valibotPrefs = v.object({ theme: v.optional(v.string()) });
 const arkPrefs = type({ '+': 'delete', 'theme?': 'string' });
-const LIBRARIES: Record<
-  string,
-  Record<'price' | 'renaming', StandardSchema<unknown>> & { user: StandardSchema<User> }
-> = {
+const LIBRARIES: Record<string, { user: StandardSchema<User>; migrating: StandardSchema<unknown> }> = {
   zod: {
     user: z.object({
       visits: z.number(),
       prefs: zodPrefs,
       items: z.array(z.object({ id: z.number(), count: z.number().optional() })),
     }),
-    price: z.object({ n: z.number().transform(toCents), prefs: zodPrefs }),
-    renaming: z.object({ n: z.number() }).transform(rename),
+    migrating: z.union([z.object({ hash: z.string() }), z.object({ secret: z.string() }).transform(toHash)]),
   },
   valibot: {
     user: v.object({
@@ -41,8 +35,10 @@ const LIBRARIES: Record<
       prefs: valibotPrefs,
       items: v.array(v.object({ id: v.number(), count: v.optional(v.number()) })),
     }),
-    price: v.object({ n: v.pipe(v.number(), v.transform(toCents)), prefs: valibotPrefs }),
-    renaming: v.pipe(v.object({ n: v.number() }), v.transform(rename)),
+    migrating: v.union([
+      v.object({ hash: v.string() }),
+      v.pipe(v.object({ secret: v.string() }), v.transform(toHash)),
+    ]),
   },
   arktype: {
     user: type({
@@ -51,8 +47,9 @@ const LIBRARIES: Record<
       prefs: arkPrefs,
       items: type({ '+': 'delete', id: 'number', 'count?': 'number' }).array(),
     }),
-    price: type({ '+': 'delete', n: type('number').pipe(toCents), prefs: arkPrefs }),
-    renaming: type({ '+': 'delete', n: 'number' }).pipe(rename),
+    migrating: type({ '+': 'delete', 'hash?': 'string', 'secret?': 'string' }).pipe(({ hash, secret = '' }) =>
+      hash === undefined ? toHash({ secret }) : { hash },
+    ),
   },
 };
 
@@ -62,6 +59,8 @@ function update<V>(schema: StandardSchema<V>, stored: unknown, change: (value: V
   const bytes = Buffer.from(JSON.stringify(stored));
   return JSON.parse(String(codec.replacing!(bytes).encode(change(codec.decode(bytes)))));
 }
+
+const same = <V>(value: V): V => value;
 
 const EDITS: readonly ((user: User) => User)[] = [
   (user) => ({ ...user, visits: user.visits + 1 }),
@@ -75,7 +74,7 @@ const EDITS: readonly ((user: User) => User)[] = [
   (user) => ({ ...user, items: user.items.map((item) => ({ ...item, count: (item.count ?? 0) + 1 })) }),
 ];
 
-for (const [name, { user, price, renaming }] of Object.entries(LIBRARIES)) {
+for (const [name, { user, migrating }] of Object.entries(LIBRARIES)) {
   test(`${name}: update and transact keep unknown stored fields, and take none from the caller`, async (t) => {
     const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
     const users = kv.namespace('u/', { codec: codecs.schema(user) });
@@ -121,144 +120,133 @@ for (const [name, { user, price, renaming }] of Object.entries(LIBRARIES)) {
     );
   });
 
-  test(`${name}: a transform lets no unknown field through`, (t) => {
-    const given = { n: 5, admin: true, prefs: { admin: true } };
-    t.is(codecs.schema(price).encode(given), '{"n":5,"prefs":{}}');
-    t.is(codecs.schema(renaming).encode(given), '{"n":5}');
+  test(`${name}: a migration drops the fields that it has converted, and is refused if it hides others`, (t) => {
+    t.deepEqual(update(migrating, { secret: 'abc' }, same), { hash: '#3' });
+    t.deepEqual(update(migrating, { hash: '#3', banned: true }, same), { hash: '#3', banned: true });
+    t.throws(() => update(migrating, { secret: 'abc', banned: true }, same), { message: /lose .* "banned"/ });
   });
 }
 
-test('an update keeps a value for which the schema has shown a fallback', (t) => {
-  const schema = z.object({ n: z.number(), role: z.enum(['user']).catch('user') });
-  t.deepEqual(
-    update(schema, { n: 1, role: 'banned' }, (value) => ({ ...value, n: 2 })),
-    { n: 2, role: 'banned' },
-  );
+test('update and transact store a migrated value as the callback returned it', async (t) => {
+  const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
+  const V1 = z.object({ v: z.literal(1), secret: z.string() });
+  const V2 = z.object({ v: z.literal(2), hash: z.string() });
+  const toV2 = (old: z.output<typeof V1>) => ({ v: 2 as const, ...toHash(old) });
+  const users = kv.namespace('u/', { codec: codecs.schema(z.union([V2, V1.transform(toV2)])) });
+  for (const key of ['u/a', 'u/b', 'u/c']) await kv.set(key, '{"v":1,"secret":"abc"}');
+  await users.update('a', (user) => user!);
+  await users.update('b', () => ({ v: 2, hash: '#3' }));
+  await users.transact(async (tx) => void tx.set('c', (await tx.get('c'))!));
+  t.deepEqual(new Set(await kv.getMany(['u/a', 'u/b', 'u/c'])), new Set(['{"v":2,"hash":"#3"}']));
+
+  await kv.set('u/d', '{"v":1,"secret":"abc","banned":true}');
+  const move = users.transact(async (tx) => void tx.set('e', (await tx.get('d'))!).delete('d'));
+  await t.throwsAsync(move, { code: 'invalid-argument', message: /"banned"/ });
 });
 
-const isKnownRole = (role: string): boolean => role !== 'banned';
-const addEditor = (roles: string[]) => [...roles, 'editor'];
-
-test('an update keeps the items of a list that the schema filters out', (t) => {
-  const schema = z.array(z.string()).transform((all) => all.filter(isKnownRole));
-  t.deepEqual(
-    update(schema, ['banned', 'user'], (roles) => roles),
-    ['banned', 'user'],
-  );
-  t.deepEqual(update(schema, ['banned', 'user'], addEditor), ['user', 'editor', 'banned']);
+test('a migration drops old fields that it reads, even if they make no difference in this value', (t) => {
+  const V1 = z.object({ remember: z.boolean().optional(), home: z.object({ city: z.string() }) });
+  const schema = z.union([
+    z.object({ city: z.string(), persistent: z.boolean() }),
+    V1.transform(({ remember = false, home }) => ({ ...home, persistent: remember })),
+  ]);
+  t.deepEqual(update(schema, { remember: false, home: { city: 'a' } }, same), {
+    city: 'a',
+    persistent: false,
+  });
+  t.throws(() => update(schema, { home: { city: 'a', floor: 3 } }, same), { message: /"home.floor"/ });
 });
 
-test('an update keeps a list that was shown as a fallback, or warns if it changes that', async (t) => {
-  const warnings = collectWarnings(t, /list items that the schema filters out/);
-  const schema = z.array(z.string().refine(isKnownRole)).catch(() => []);
+test('a migration that copies its input tells converted fields from unknown ones', (t) => {
+  const convert = (old: { name?: string }) => ('name' in old ? { ...old, title: old.name } : old);
+  const schema = z.preprocess(convert, z.object({ title: z.string() }));
   t.deepEqual(
-    [update(schema, ['user', 'banned'], (roles) => roles), await warnings()],
-    [['user', 'banned'], []],
+    update(schema, { name: 'a' }, () => ({ title: 'b' })),
+    { title: 'b' },
   );
-  t.deepEqual([update(schema, ['user', 'banned'], addEditor), (await warnings()).length], [['editor'], 1]);
+  t.throws(() => update(schema, { name: 'a', banned: true }, same), { message: /"banned"/ });
 });
 
-test('a copy of an item keeps a field that was dropped from the schema, and a new item gets none', (t) => {
-  collectWarnings(t, /stored field "gift"/);
-  const schema = z.array(z.object({ count: z.number(), sku: z.string(), note: z.string() }));
-  const [tea, milk] = [
-    { count: 1, sku: 'tea', note: '', gift: true },
-    { count: 1, sku: 'milk', note: '', cold: true },
-  ];
-  t.deepEqual(
-    update(schema, [tea, milk], (items) =>
-      items.map((item) => ({ ...item, count: 2, note: 'new' })).reverse(),
-    ),
-    [milk, tea].map((item) => ({ ...item, count: 2, note: 'new' })),
-  );
-  const rice = { count: 1, sku: 'rice', note: '' };
-  t.deepEqual(
-    update(schema, [tea], () => [rice]),
-    [rice],
-  );
-  t.deepEqual(
-    update(schema, [tea, milk], (items) => [rice, ...items.slice(1)]),
-    [rice, milk],
-  );
+test('a default that varies is no migration', (t) => {
+  let drawn = 0;
+  for (const draw of [() => (drawn += 1), () => Math.round(Math.random())])
+    for (let round = 0; round < 50; round += 1) {
+      const schema = z.object({ bucket: z.number().default(draw) });
+      t.like(update(schema, { banned: true }, same), { banned: true });
+    }
 });
 
-test('a text that passes from one item to another takes no stored field along', (t) => {
-  const schema = z.array(z.object({ status: z.string(), sku: z.string() }));
-  const advance = <T extends { status: string }>(items: T[]) =>
-    items.map((item) => ({ ...item, status: item.status === 'new' ? 'paid' : 'sent' }));
-  const stored = [
-    { status: 'new', sku: 'tea', to: 'Anna' },
-    { status: 'paid', sku: 'milk', to: 'Ben' },
-  ];
-  t.deepEqual(update(schema, stored, advance), advance(stored));
+test('an update stores the fallback that it was shown, and a list without its duplicates', (t) => {
+  t.deepEqual(update(z.object({ role: z.enum(['user']).catch('user') }), { role: 7 }, same), {
+    role: 'user',
+  });
+  const distinct = z.array(z.string()).transform((all) => [...new Set(all)]);
   t.deepEqual(
-    update(schema, stored, (items) => advance(items).reverse()),
-    advance(stored).reverse(),
-  );
-});
-
-test('if two keys pair the items differently and equally well, the first decides, with a warning', async (t) => {
-  const warnings = collectWarnings(t, /guess which list item owns the stored field "phone"/);
-  const schema = z.array(z.object({ name: z.string(), shift: z.string() }));
-  const swap = <T extends { shift: string }>(items: T[]) =>
-    items.map((item) => ({ ...item, shift: item.shift === 'day' ? 'night' : 'day' }));
-  const stored = [
-    { name: 'Anna', shift: 'day', phone: 1 },
-    { name: 'Ben', shift: 'night', phone: 2 },
-  ];
-  t.deepEqual([update(schema, stored, swap), (await warnings()).length], [swap(stored), 1]);
-});
-
-test('an item without a key keeps its fields if it is changed in place, and a copy warns', async (t) => {
-  const warnings = collectWarnings(t, /stored field "label"/);
-  const [schema, stored] = [z.array(z.object({ x: z.number() })), [{ x: 1, label: 'a' }]];
-  t.deepEqual(
-    update(schema, stored, (points) => points.map((point) => Object.assign(point, { x: 2 }))),
-    [{ x: 2, label: 'a' }],
-  );
-  t.deepEqual(await warnings(), []);
-  t.deepEqual(
-    update(schema, stored, (points) => points.map((point) => ({ ...point, x: 2 }))),
-    [{ x: 2 }],
-  );
-  t.is((await warnings()).length, 1);
-});
-
-test('an update keeps a value of another type, for which the schema has shown an object', (t) => {
-  const schema = z.object({ n: z.number(), plan: z.object({ seats: z.number() }).catch({ seats: 1 }) });
-  t.deepEqual(
-    update(schema, { n: 1, plan: 'unlimited' }, (value) => ({ ...value, n: 2 })),
-    { n: 2, plan: 'unlimited' },
-  );
-});
-
-test('an update changes a list from which the schema removes duplicates', (t) => {
-  const schema = z.array(z.string()).transform((all) => [...new Set(all)]);
-  t.deepEqual(
-    update(schema, ['a', 'a'], (all) => [...all, 'b']),
+    update(distinct, ['a', 'a'], (all) => [...all, 'b']),
     ['a', 'b'],
   );
 });
 
-test('an update drops an old field that the schema converts', (t) => {
-  const convert = (old: { name?: string }) => ('name' in old ? { ...old, title: old.name } : old);
-  const schema = z.preprocess(convert, z.object({ title: z.string() }));
+test('an update is refused if the schema hides items of a list', (t) => {
+  const isKnown = (role: string): boolean => role !== 'banned';
+  for (const roles of [
+    z.array(z.string()).transform((all) => all.filter(isKnown)),
+    z.array(z.string().refine(isKnown)).catch(() => []),
+  ])
+    t.throws(() => update(z.object({ roles }), { roles: ['banned', 'user'] }, same), {
+      message: /hides items of the stored list "roles"/,
+    });
+});
+
+test('an item without an id keeps its fields if it is changed in place, and a changed copy is refused', (t) => {
+  const schema = z.array(z.object({ x: z.number() }));
+  const stored = [{ x: 1 }, { x: 2, label: 'a' }];
   t.deepEqual(
-    update(schema, { name: 'a', banned: true }, () => ({ title: 'b' })),
-    { title: 'b', banned: true },
+    update(schema, stored, (points) => points.map((point) => Object.assign(point, { x: 3 }))),
+    [{ x: 3 }, { x: 3, label: 'a' }],
   );
+  t.deepEqual(
+    update(schema, stored, (points) => structuredClone(points).reverse()),
+    stored.toReversed(),
+  );
+  t.deepEqual(
+    update(schema, stored, (points) => [...points, { x: 3 }]),
+    [...stored, { x: 3 }],
+  );
+  t.deepEqual(
+    update(schema, stored, (points) => points.slice(0, 1)),
+    [{ x: 1 }],
+  );
+  t.deepEqual(
+    update(schema, stored, (points) => points.with(0, { x: 0 })),
+    [{ x: 0 }, stored[1]],
+  );
+  t.throws(() => update(schema, stored, (points) => points.map(({ x }) => ({ x: x + 1 }))), {
+    message: /"label" is not in the schema/,
+  });
+});
+
+test('an object that moves keeps its fields, and a copy in another place is refused', (t) => {
+  const list = z.array(z.object({ id: z.number() }));
+  const schema = z.object({ todo: list, done: list });
+  const stored = { todo: [{ id: 1, label: 'a' }], done: [] };
+  t.deepEqual(
+    update(schema, stored, ({ todo }) => ({ todo: [], done: todo })),
+    { todo: [], done: stored.todo },
+  );
+  t.deepEqual(
+    update(schema, stored, () => ({ todo: [{ id: 2 }], done: [] })),
+    { todo: [{ id: 2 }], done: [] },
+  );
+  t.throws(() => update(schema, stored, ({ todo }) => ({ todo: [], done: structuredClone(todo) })), {
+    message: /"label" is not in the schema/,
+  });
 });
 
 test('a schema that sorts a list gives no item the fields of another', (t) => {
   const schema = z.array(z.object({ id: z.number() })).transform((all) => all.sort((a, b) => a.id - b.id));
-  t.deepEqual(
-    update(schema, [{ id: 2, gift: true }, { id: 1 }], (all) => all),
-    [{ id: 1 }, { id: 2, gift: true }],
-  );
-  t.deepEqual(
-    update(schema, [{ id: 2 }, { id: 1 }], (all) => all),
-    [{ id: 1 }, { id: 2 }],
-  );
+  t.throws(() => update(schema, [{ id: 2, gift: true }, { id: 1 }], same), { message: /"gift"/ });
+  t.deepEqual(update(schema, [{ id: 2 }, { id: 1 }], same), [{ id: 1 }, { id: 2 }]);
   const sorted = [{ id: 1, gift: true }, { id: 2 }];
   t.deepEqual(
     update(schema, sorted, (all) => all.reverse()),
@@ -266,10 +254,31 @@ test('a schema that sorts a list gives no item the fields of another', (t) => {
   );
 });
 
+test('an update is refused if a hidden field would change the new value', (t) => {
+  const schema = z.union([
+    z.object({ kind: z.literal('a') }),
+    z.object({ kind: z.literal('b'), n: z.number().optional() }),
+  ]);
+  t.throws(() => update(schema, { kind: 'a', n: 1 }, () => ({ kind: 'b' as const })), {
+    message: /wouldn't read back the same \(n: /,
+  });
+});
+
+test('the schema runs no more often for a long list than for a short one', (t) => {
+  const countRuns = (length: number) => {
+    let runs = 0;
+    const schema = z.preprocess((all) => ((runs += 1), all), z.array(z.object({ id: z.number() })));
+    const stored = Array.from({ length }, (_, id) => ({ id, gift: true }));
+    t.deepEqual(update(schema, stored, structuredClone), stored);
+    return runs;
+  };
+  t.is(countRuns(1000), countRuns(2));
+});
+
 test('JSON refuses a Set and a Map, at any depth', (t) => {
   for (const codec of [codecs.json(), codecs.schema(z.unknown())]) {
-    t.throws(() => codec.encode(new Map([[1, 2]])), { message: /a Map as \{\}.*Object.fromEntries/ });
-    t.throws(() => codec.encode([{ tags: new Set([1]) }]), { message: /the Set in "tags"/ });
+    t.throws(() => codec.encode(new Map([[1, 2]])), { message: /a Map; .*Object.fromEntries/ });
+    t.throws(() => codec.encode([{ tags: new Set([1]) }]), { message: /a Set in "tags"/ });
     t.is(codec.encode([{}, Object.assign(new Set([1]), { toJSON: () => [1] })]), '[{},[1]]');
   }
 });

@@ -14,7 +14,7 @@ const METHODS = {
   getMany: async (kv, key, value) => (await kv.getMany([key]))[0] === value,
   has: (kv, key) => kv.has(key),
   set: async (kv, key, value) => 'revision' in (await kv.set(key, value)),
-  update: async (kv, key, value) => (await kv.update(key, (old) => old)) === value,
+  update: async (kv, key, value) => (await kv.update(key, (old) => old!)) === value,
   expire: (kv, key) => kv.expire(key, '1h'),
   delete: (kv, key) => kv.delete(key),
   getAndDelete: async (kv, key, value) => (await kv.getAndDelete(key)) === value,

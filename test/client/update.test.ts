@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { codecs, ConflictError, KVClient, type KVClientOptions } from 'quorumkv-client';
+import { codecs, DELETE, ConflictError, KVClient, type KVClientOptions } from 'quorumkv-client';
 import { kv as run } from '../apps/cli/kv.js';
 import { assertProblem, postJson, startNode } from '../server/http/harness.js';
 import { longTest } from '../support/size.js';
@@ -94,9 +94,21 @@ test('concurrent updates lose nothing, and undefined stands for a missing key', 
     lists.update('a', () => Promise.reject(new RangeError())),
     { instanceOf: RangeError },
   );
-  await lists.update('a', () => undefined);
-  await lists.update('a', () => undefined);
+  t.is(await lists.update('a', () => DELETE), undefined);
+  await lists.update('a', (list) => list ?? DELETE);
   t.false(await lists.has('a'));
+});
+
+test('an update that returns undefined does not compile, and leaves an existing key as it is', async (t) => {
+  const { kv } = await start(t);
+  const orders = kv.namespace('orders/', { codec: codecs.json<{ paid: boolean }>() });
+  const pay = (key: string) =>
+    // @ts-expect-error The callback may return undefined.
+    orders.update(key, (order) => (order?.paid === false ? { paid: true } : undefined));
+  await orders.set('a', { paid: true });
+  await t.throwsAsync(pay('a'), { code: 'invalid-argument', message: /undefined for "a".*DELETE/ });
+  await pay('missing');
+  t.deepEqual(await orders.getMany(['a', 'missing']), [{ paid: true }, undefined]);
 });
 
 test('an update that conflicts until its time is over changes nothing, and names its key', async (t) => {

@@ -68,7 +68,7 @@ async function checkContents(
   await kv.delete(BLOB);
   await kv.compact((await kv.set('later', '')).revision);
   await kv.revert(BLOB);
-  await kv.expire(BLOB, DAY_MS);
+  await kv.expire(BLOB, `${DAY_MS}ms`);
   await kv.expire(EXPIRING, null);
   t.is(await kv.deletePrefix('n'), keyCount);
   t.deepEqual(

@@ -271,7 +271,13 @@ async function setUnlessHeld(
   { key, value, ttlMs, expiresAt }: Entry,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const options = { ttlMs, expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt), signal };
+  // With a unit, the SDK accepts even a stored TTL that looks like a timestamp.
+  const ttl = ttlMs === undefined ? undefined : `${ttlMs}ms`;
+  const options = {
+    ttlMs: ttl,
+    expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt),
+    signal,
+  };
   if ((ttlMs ?? expiresAt) !== undefined && !isTimedJobKey(key)) {
     try {
       await client.set(key, value, { ifAbsent: true, ...options });

@@ -102,7 +102,8 @@ export async function expire(
   ttl: number | Date | 'never',
 ): Promise<number> {
   const ttlMs = ttl === 'never' ? null : ttl;
-  if (!(await client.expire(key, ttlMs, { signal }))) return notFound(key);
+  if (!(await client.expire(key, typeof ttlMs === 'number' ? `${ttlMs}ms` : ttlMs, { signal })))
+    return notFound(key);
   if (ttlMs instanceof Date) {
     const date = ttlMs.toISOString();
     await printLine(
@@ -144,7 +145,7 @@ export async function remove(
     await printLine(format, { success: true, prefix: key, deleted }, deleted, `deleted ${deleted} keys`);
     return EXIT.done;
   }
-  const deleted = await client.delete(key, { ifRevision, signal });
+  const deleted = await client.delete(key, { ...(ifRevision !== undefined && { ifRevision }), signal });
   if (deleted || format === 'json')
     await printLine(format, { success: true, key, deleted }, 'deleted', `deleted ${printable(key)}`);
   return deleted ? EXIT.done : notFound(key);

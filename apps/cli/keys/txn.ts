@@ -93,7 +93,8 @@ export async function txn(context: Context, argument: string): Promise<number> {
 function addWrite(client: Context['client'], atomic: Atomic<Value>, fields: z.output<typeof write>): void {
   if (fields.op === 'expire') {
     const { key, ttlMs = null, expiresAt } = fields;
-    atomic.expire(key, expiresAt === undefined ? ttlMs : new Date(expiresAt));
+    const ttl = ttlMs === null ? null : `${ttlMs}ms`;
+    atomic.expire(key, expiresAt === undefined ? ttl : new Date(expiresAt));
   } else if (fields.op === 'increment') {
     const { op, key, by, ...options } = fields;
     atomic.increment(key, by, options);

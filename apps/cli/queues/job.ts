@@ -2,6 +2,7 @@
 
 import { type JobDetails, type JobFailure, type JobRef, type JobStep, KVError } from 'quorumkv-client';
 import { findStepOutcome } from '../../../api/step-outcome.js';
+import { findUnstoredReason } from '../../../client/operations/queues/results.js';
 import { EXIT, type Context } from '../context.js';
 import { cellOf, jsonLine, print, printable, printFields, write, type Cell } from '../output.js';
 import { wireValue, type Value } from '../value.js';
@@ -23,8 +24,10 @@ function jobNotFound(name: string, id: string): number {
 export async function get(context: Context, name: string, id: string, flags: Flags): Promise<number> {
   const { format, consistency, signal } = context;
   const queue = openQueue(context, name, flags);
-  const job = await queue.get(id, { consistency, signal });
-  if (job === undefined) return jobNotFound(name, id);
+  const found = await queue.get(id, { consistency, signal });
+  if (found === undefined) return jobNotFound(name, id);
+  const reason = findUnstoredReason(found.result);
+  const job = reason === undefined ? found : { ...found, result: reason };
   const steps = (job.steps ?? 0) === 0 ? [] : await queue.steps(id, { consistency, signal });
   const { value, result: returned, ...facts } = job;
   const document = { ...facts, ...(value !== undefined && wireValue(value)), ...wireResult(returned), steps };
@@ -109,6 +112,8 @@ export async function result(
     if (error instanceof KVError && error.code === 'job-not-found') return jobNotFound(name, id);
     throw error;
   }
+  const reason = findUnstoredReason(value);
+  if (reason !== undefined) throw new Error(reason);
   await printResult(format, id, value);
   return EXIT.done;
 }

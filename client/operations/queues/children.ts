@@ -3,8 +3,9 @@
 import type { ChildEnd, NewChild, StepInfo } from '../../../api/types/queues.js';
 import { createError, type KVError, type KVErrorCode } from '../../errors.js';
 import { checkOptions } from '../../settings.js';
-import { bytesOf, decodeValue } from '../encoding.js';
+import { bytesOf } from '../encoding.js';
 import { encodeJob, findQueueTarget } from './encoding.js';
+import { decodeResult } from './results.js';
 import type { JobOptions, QueueFor } from '../../job-types.js';
 
 type Report = Pick<StepInfo, 'value' | 'valueBase64'>;
@@ -24,7 +25,7 @@ export function prepareCall<J>(
   const decode = (report: Report): unknown =>
     (report.value ?? report.valueBase64) === undefined
       ? undefined
-      : decodeValue(target.resultCodec, name, bytesOf(report));
+      : decodeResult(target.resultCodec, name, bytesOf(report));
   return { child, decode };
 }
 

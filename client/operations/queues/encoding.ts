@@ -9,10 +9,9 @@ import {
 } from '../../../api/job-options.js';
 import { JOB_PRIORITY_MAX, JOB_RESULT_BYTES_MAX, jobIdError, jobLabelError } from '../../../api/queues.js';
 import type { ConfigureRequest, NewJob } from '../../../api/types/queues.js';
-import { type Codec, codecs, reportLoss } from '../../codec.js';
+import type { Codec } from '../../codec.js';
 import { createError, invalidArgument, messageOf } from '../../errors.js';
-import { isRecord, type OnLoss, stringifyChecked } from '../../json.js';
-import { createWarnOnce } from '../../warn-once.js';
+import { isRecord, stringifyChecked } from '../../json.js';
 import {
   checkCount,
   checkDuration,
@@ -159,26 +158,14 @@ export function checkLabel(field: string, label: string): string {
 }
 
 /** Undefined for what JSON leaves out. Throws a `KVError` that begins with `what`. */
-export function stringifyJson(what: string, value: unknown, onLoss: OnLoss = reportLoss): string | undefined {
+export function stringifyJson(what: string, value: unknown): string | undefined {
   let text: unknown;
   try {
-    text = stringifyChecked(value, onLoss);
+    text = stringifyChecked(value);
   } catch (cause) {
     throw invalidArgument('value', `${what} must be a JSON value: ${messageOf(cause)}`, cause);
   }
   return typeof text === 'string' ? checkResultSize(what, text) : undefined;
-}
-
-const warnOnce = createWarnOnce();
-
-/**
- * For what a step or a handler returns. An arrow function such as `() => seen.add(id)` returns a
- * `Set` that nobody uses, and its effect has happened, so a loss is only warned of.
- */
-export function stringifyResult(what: string, value: unknown): string | undefined {
-  return stringifyJson(what, value, (loss) =>
-    warnOnce(`part of ${what} will be lost: ${loss}, or return nothing`),
-  );
 }
 
 export function checkResultSize<T extends string | Uint8Array>(what: string, encoded: T): T {
@@ -197,18 +184,6 @@ export function parseJson(text: string | undefined): unknown {
     return text;
   }
 }
-
-/** JSON. What else a worker in another language has stored is read as text, or as bytes. */
-export const RESULT_CODEC: Codec<unknown> = {
-  encode: (value) => stringifyResult('the result of the job', value) ?? codecs.json().encode(value),
-  decode(bytes) {
-    try {
-      return parseJson(codecs.string.decode(bytes));
-    } catch {
-      return bytes;
-    }
-  },
-};
 
 /** What a listing and `get` tell about a job, besides its value and its result. */
 export function decodeFacts({ progress, ...facts }: ResponseBody): ResponseBody {

@@ -11,6 +11,7 @@ import { linkedController, onAbort } from '../../transport/signals.js';
 import { bytesOf, decodeValue } from '../encoding.js';
 import { checkJobId, decodeFacts, withDates } from './encoding.js';
 import { addResultWaiter, type ResultWaiter } from './result-waiters.js';
+import { decodeResult } from './results.js';
 import type { QueueContext } from './context.js';
 import type { JobDetails, QueueReadOptions } from './types.js';
 
@@ -50,17 +51,17 @@ export async function getJob<J, R>(
     ...((value ?? valueBase64) !== undefined && {
       value: decodeValue(queue.codec, id, bytesOf({ value, valueBase64 })),
     }),
-    ...((result ?? resultBase64) !== undefined && { result: decodeResult(queue, job) }),
+    ...((result ?? resultBase64) !== undefined && { result: readResult(queue, job) }),
     failures: failures.map(withDates),
   } as unknown as JobDetails<J, R>;
 }
 
-function decodeResult(
+function readResult(
   { resultCodec }: Context,
   { id, result: value, resultBase64: valueBase64 }: WireJob,
 ): unknown {
   if ((value ?? valueBase64) === undefined) return undefined;
-  return decodeValue(resultCodec, id, bytesOf({ value, valueBase64 }));
+  return decodeResult(resultCodec, id, bytesOf({ value, valueBase64 }));
 }
 
 export async function awaitResult(queue: Context, id: string, options: CallOptions): Promise<unknown> {
@@ -72,7 +73,7 @@ export async function awaitResult(queue: Context, id: string, options: CallOptio
   const cancelTimer = timeoutMs < Infinity ? clock.after(timeoutMs, () => stop.abort()) : undefined;
   try {
     const job = await awaitCompletion(queue, id, stop.signal);
-    if (job !== undefined) return decodeResult(queue, job);
+    if (job !== undefined) return readResult(queue, job);
   } finally {
     cancelTimer?.();
     stop.abort();

@@ -82,7 +82,12 @@ export class Run {
         const value = encodeBytes((stored && codec.replacing?.(stored)) ?? codec, given as V);
         return write(() => this.#atomic.set(full, value, options), full, { value });
       },
-      delete: (key) => {
+      delete: (key, options?: unknown) => {
+        if (options !== undefined)
+          throw invalidArgument(
+            'options',
+            'tx.delete takes no options; to make it conditional, read the key first',
+          );
         const full = fullKey(prefix, key);
         this.#lastRead.delete(full);
         return write(() => this.#atomic.delete(full), full, { value: null });

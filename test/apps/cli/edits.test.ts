@@ -19,6 +19,13 @@ const node = shared(async (scope) => {
   return { url, client };
 });
 
+longTest.serial('an import takes a stored TTL that looks like a timestamp', async (t) => {
+  const { url, client } = await node();
+  const ttlMs = Date.now();
+  await kv(t, url, ['import', '-'], JSON.stringify({ key: 'long/a', value: '', ttlMs }));
+  t.true((await client.getEntry('long/a'))!.ttlMs! > ttlMs - 60_000);
+});
+
 longTest.serial('an import with a row that the cluster refuses changes nothing', async (t) => {
   const { url, client } = await node();
   const file = join(await directory(t), 'rows.csv');

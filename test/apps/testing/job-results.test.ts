@@ -18,6 +18,67 @@ test('a result that is not JSON is read as it is, unless the queue names a codec
   });
 });
 
+const circular = { self: {} };
+circular.self = circular;
+const UNSTORABLE: [unknown, RegExp][] = [
+  [new Set([1]), /can't represent a Set/],
+  [NaN, /can't represent NaN/],
+  [1n, /can't represent a bigint/],
+  [circular, /circular/],
+  ['x'.repeat(300_000), /300002 bytes/],
+];
+
+test("a result that can't be stored fails no job, and throws when it is read", async (t) => {
+  const { cluster, queue, errors, work } = setUp(1);
+  const results: unknown[] = [];
+  let effects = 0;
+  work(async (job) => {
+    const [value] = UNSTORABLE[Number(job.value)]!;
+    results.push(await job.step('s', () => ((effects += 1), value)));
+    await job.sleep('until the next run', '1s');
+    return value;
+  });
+  await cluster.until(async () => {
+    for (const [at, [, message]] of UNSTORABLE.entries()) {
+      const { id } = await queue.enqueue(String(at), { keepResultMs: '1d' });
+      const ofJob = [await queue.result(id), (await queue.get(id))?.result];
+      t.is(results.length, 2);
+      for (const result of [...results.splice(0), ...ofJob])
+        t.throws(() => JSON.stringify(result), { message });
+    }
+  });
+  t.deepEqual([effects, errors], [UNSTORABLE.length, []]);
+});
+
+test("the rest of a result is readable beside a part that can't be stored", async (t) => {
+  const { cluster, kv, errors, work } = setUp(1);
+  const value = { id: 'ch_1', stats: { mean: NaN } };
+  const children = kv.queue('children', { resultCodec: codecs.json<typeof value>() });
+  children.work(() => value);
+  const results: (typeof value)[] = [];
+  work(async (job) => void results.push(await job.step('s', () => value), await job.call('c', children, '')));
+  await cluster.until(async () => {
+    for (const queue of [kv.queue('jobs'), children])
+      await queue.enqueue('', { id: 'a', keepResultMs: '1h' });
+    await kv.queue('jobs').result('a');
+    results.push(await children.result('a'));
+  });
+  t.deepEqual([results.map(({ id }) => id), errors], [['ch_1', 'ch_1', 'ch_1'], []]);
+  for (const { stats } of results) {
+    t.throws(() => stats.mean, { code: 'invalid-argument', message: /NaN in "mean"/ });
+    stats.mean = 0;
+    t.deepEqual(stats, { mean: 0 });
+  }
+});
+
+test('a result that its codec rejects fails no job', async (t) => {
+  const { cluster, kv } = setUp(1);
+  const queue = kv.queue('jobs', { resultCodec: codecs.bytes, keepResultMs: '1h' });
+  queue.work(() => 'text' as never);
+  const [result] = await cluster.until(async () => [await queue.result((await queue.enqueue('')).id)]);
+  t.throws(() => result.length, { message: /was not stored: value must be a Uint8Array/ });
+});
+
 /** So many callers await jobs that are due in a day. Each logs its result or its error. */
 async function setUpWaiters(count: number) {
   const parts = setUp(1);

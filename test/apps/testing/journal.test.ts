@@ -2,7 +2,6 @@
 
 import test from 'ava';
 import { type Job, UnrecoverableError } from 'quorumkv-client';
-import { collectWarnings } from '../../client/warnings.js';
 import { longTest } from '../../support/size.js';
 import { never, setUp, setUpJob } from './simulated-queue.js';
 
@@ -505,21 +504,6 @@ longTest('a conflict in the transact of a step or of a job uses no attempt', asy
   const run = async () => queue.result((await queue.enqueue('', { maxAttempts: 1, keepResultMs: '1h' })).id);
   t.deepEqual(new Set(await cluster.until(() => Promise.all(times(20).map(run)))).size, 20);
   t.deepEqual([await cluster.until(() => kv.get('steps')), errors], ['x'.repeat(20), []]);
-});
-
-test('a Set that a step or a handler returns is stored as {}, with one warning', async (t) => {
-  const { cluster, queue, errors, work } = setUp(1);
-  const warnings = collectWarnings(t, /"tags" .* Set/);
-  collectWarnings(t, /the result of the (step "note"|job) is incomplete/);
-  const [seen, results] = [new Set<string>(), [] as unknown[]];
-  work(async (job) => {
-    await job.step('note', () => seen.add(job.id));
-    results.push(await job.step('tags', () => ({ tags: seen })));
-    return seen.add('end');
-  });
-  const run = async () => queue.result((await queue.enqueue('', { keepResultMs: '1h' })).id);
-  t.deepEqual(await cluster.until(() => Promise.all([run(), run()])), [{}, {}]);
-  t.deepEqual([results, errors, (await warnings()).length], [[{ tags: {} }, { tags: {} }], [], 1]);
 });
 
 test('a progress that is too long is reported, and fails nothing', async (t) => {

@@ -321,8 +321,6 @@ test('a mistake with steps fails its job with a clear error', async (t) => {
   const { cluster, queue, work } = setUp(1);
   const mistakes: [RegExp, (job: Job) => unknown][] = [
     [/already has a step named "s"/, (job) => job.step('s', () => 1).then(() => job.sleep('s', 1))],
-    [/step "s" is 300002 bytes/, (job) => job.step('s', () => 'x'.repeat(300_000)).catch(() => 0)],
-    [/step "s" must be a JSON value/, (job) => job.step('s', () => 1n)],
     [/don't call commit/, (job) => job.step('s', ({ atomic }) => atomic.commit())],
     [/check on "k" failed in the step "s"/, (job) => job.step('s', ({ atomic }) => atomic.check('k', '1'))],
     [/not awaited/, (job) => void job.step('s', () => Promise.reject(new Error('not awaited')))],

@@ -43,7 +43,7 @@ for (const toucher of ['this release', '0.4.0'])
     await request('/login');
     const { key } = await readSession(world);
     await world.pass(2);
-    await (toucher === '0.4.0' ? world.run(() => world.kv.expire(key, MAX_AGE_MS)) : request('/'));
+    await (toucher === '0.4.0' ? world.run(() => world.kv.expire(key, `${MAX_AGE_MS}ms`)) : request('/'));
     await world.pass(2);
     await request('/save');
     await world.pass(2);

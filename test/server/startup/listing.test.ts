@@ -93,7 +93,7 @@ longTest('repeated listings of an encrypted node follow writes, an expiry and a 
   const many = Array.from({ length: 2500 }, (_, at) => `p/${at}`);
   await Promise.all(many.map((key) => set(key, key)));
   await check('at first');
-  await Promise.all([set('p/1', 'a blob'.repeat(1000)), set('b', 'new'), client.expire('p/2', 1)]);
+  await Promise.all([set('p/1', 'a blob'.repeat(1000)), set('b', 'new'), client.expire('p/2', '1ms')]);
   await node.waitForResponse('/kv?start=p/2&end=p/20', ({ text }) => text.includes('"entries":[]'));
   model.delete('p/2');
   await check('after writes and an expiry');

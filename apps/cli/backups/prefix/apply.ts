@@ -37,7 +37,7 @@ export async function applyBatch(
       if (change.action === 'delete') transaction.delete(change.key);
       else if (change.hasDate === true)
         transaction.set(change.key, change.value, { expiresAt: change.expiresAtMs });
-      else transaction.set(change.key, change.value, { ttlMs: timeLeftMs(change.expiresAtMs) });
+      else transaction.set(change.key, change.value, { ttlMs: formatTimeLeft(change.expiresAtMs) });
     }
     const result = await transaction.commit({ signal });
     if (result.ok) break;
@@ -46,6 +46,7 @@ export async function applyBatch(
   return conflicts;
 }
 
-function timeLeftMs(expiresAtMs: number | undefined): number | undefined {
-  return expiresAtMs === undefined ? undefined : Math.max(1, Math.floor(expiresAtMs - Date.now()));
+/** With a unit, the SDK accepts even a stored TTL that looks like a timestamp. */
+function formatTimeLeft(expiresAtMs: number | undefined): string | undefined {
+  return expiresAtMs === undefined ? undefined : `${Math.max(1, Math.floor(expiresAtMs - Date.now()))}ms`;
 }

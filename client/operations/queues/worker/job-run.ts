@@ -7,11 +7,12 @@ import type { CallOptions } from '../../../options.js';
 import { captureContext, rejectQuietly, toBase64 } from '../../../platform.js';
 import { checkFunction, checkOptions } from '../../../settings.js';
 import type { Atomic, CommitResult } from '../../../types.js';
-import { bytesOf, checkDate, decodeValue, encodeValue } from '../../encoding.js';
+import { bytesOf, checkDate, decodeValue } from '../../encoding.js';
 import { transact } from '../../transact/transact.js';
 import type { Tx } from '../../transact/types.js';
 import { createAtomic, type SendCommit } from '../../transaction.js';
-import { checkDelay, checkResultSize, encodeRunOptions, stringifyJson } from '../encoding.js';
+import { checkDelay, encodeRunOptions, stringifyJson } from '../encoding.js';
+import { encodeResult } from '../results.js';
 import { createOlderJobError, prepareCall } from '../children.js';
 import { readStats } from '../listings.js';
 import { fetchJob } from '../lookup.js';
@@ -173,12 +174,8 @@ export class JobRun {
   #encodeResult(result: unknown) {
     const { job, queue } = this.claim;
     if (result === undefined || (job.keepResultMs ?? 0) === 0) return undefined;
-    const encoded = this.claim.encodeResult(() =>
-      checkResultSize(
-        'the result of the job',
-        encodeValue(queue.resultCodec, result, 'the result of the job'),
-      ),
-    );
+    const encoded = encodeResult(queue.resultCodec, result);
+    if (encoded === undefined) return undefined;
     return typeof encoded === 'string' ? { result: encoded } : { resultBase64: toBase64(encoded) };
   }
 

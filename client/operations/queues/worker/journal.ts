@@ -11,6 +11,7 @@ import type { CommitResult } from '../../../types.js';
 import type { SendCommit } from '../../transaction.js';
 import { parseJson, readRecords } from '../encoding.js';
 import { fetchJournal } from '../listings.js';
+import { parseResult } from '../results.js';
 import type { Claim } from './claim.js';
 import { invariant } from './run-state.js';
 import { decodeError } from './step-error.js';
@@ -135,7 +136,7 @@ export class Journal {
   }
 
   decode({ value, isFailure }: Outcome): PromiseSettledResult<unknown> {
-    if (!isFailure) return { status: 'fulfilled', value: parseJson(value) };
+    if (!isFailure) return { status: 'fulfilled', value: parseResult(value) };
     return { status: 'rejected', reason: decodeError(parseJson(value), this.#classes) };
   }
 

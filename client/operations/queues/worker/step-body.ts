@@ -6,7 +6,7 @@ import { createError, invalidArgument } from '../../../errors.js';
 import { createAsyncContext } from '../../../platform.js';
 import type { CommitResult } from '../../../types.js';
 import { createAtomic, type SendCommit } from '../../transaction.js';
-import { stringifyResult } from '../encoding.js';
+import { stringifyResult } from '../results.js';
 import { isUnrecoverable } from '../unrecoverable-error.js';
 import type { Claim } from './claim.js';
 import type { StepContext } from './types.js';
@@ -45,9 +45,7 @@ export async function runStep(
   const startedAt = claim.now;
   const finish: Commit<unknown> = (send, result) => {
     claim.checkMayFinish();
-    const value = claim.encodeResult(() =>
-      stringifyResult(`the result of the step ${JSON.stringify(name)}`, result),
-    );
+    const value = stringifyResult(`the result of the step ${JSON.stringify(name)}`, result);
     return commit(send, { name, durationMs: claim.now - startedAt, ...(value !== undefined && { value }) });
   };
   const scope: Scope = (onStack = { claim, name });

@@ -110,7 +110,7 @@ export class ClusterTarget implements Target {
   }
 
   async grantLease({ id, ttlMs }: Lease): Promise<void> {
-    await this.#client.leases.grant(ttlMs, { id, ...this.#options }).catch(ignoreCode('lease-exists'));
+    await this.#client.leases.grant(`${ttlMs}ms`, { id, ...this.#options }).catch(ignoreCode('lease-exists'));
   }
 
   async holdLease(lease: Lease): Promise<number> {
@@ -119,7 +119,7 @@ export class ClusterTarget implements Target {
   }
 
   async releaseLease({ id, ttlLeftMs }: Lease): Promise<void> {
-    await this.#client.leases.keepAlive(id, { ttlLeftMs, ...this.#options });
+    await this.#client.leases.keepAlive(id, { ttlLeftMs: `${ttlLeftMs}ms`, ...this.#options });
   }
 
   async revokeLease(id: string): Promise<void> {

@@ -30,7 +30,7 @@ export const lister: Actor = {
         return context.call('deletePrefix', (options) => kv.deletePrefix(key.slice(0, 3), options));
       if (!random.chance(0.5)) return context.call('delete', (options) => kv.delete(key, options));
       if (!expiriesMs.has(key)) expiriesMs.set(key, performance.now() + TTL_MS);
-      return context.call('expire', (options) => kv.expire(key, TTL_MS, options));
+      return context.call('expire', (options) => kv.expire(key, `${TTL_MS}ms`, options));
     };
     const read = (): Promise<void> =>
       random.pick([listPages, listPages, listPage, count, getMany, listVersions])(

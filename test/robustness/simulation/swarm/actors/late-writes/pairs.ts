@@ -63,7 +63,7 @@ export const PAIRS: Record<NameWith<{ retry: 'session' | 'fenced' | 'idempotent'
   increment: { first: ({ kv }, options) => kv.increment('k', 1, options), second: setNewer },
   expire: {
     prepare: setOlder,
-    first: ({ kv }, options) => kv.expire('k', TTL_MS, options),
+    first: ({ kv }, options) => kv.expire('k', `${TTL_MS}ms`, options),
     second: setNewer,
   },
   deletePrefix: { first: ({ kv }, options) => kv.deletePrefix('k', options), second: setNewer },
