@@ -16,7 +16,8 @@ export interface QueueOptions<J, I = never, R = unknown> extends RunOptions {
   codec?: Codec<J, I> | undefined;
   /**
    * The codec for handler results. Default: JSON, typed as `unknown`. With the default, a non-JSON
-   * result is read as a string, or as bytes if it isn't UTF-8.
+   * result is read as a string, or as bytes if it isn't UTF-8. A result that can't be stored
+   * doesn't fail its job, but throws when it is read.
    */
   resultCodec?: Codec<R> | undefined;
   /** How long a completed job's `id` prevents duplicates. Can be 0. Default: one day. */
