@@ -1,7 +1,7 @@
 /** Prefixes don't support wildcards, but people who know Redis or a shell put a `*` into it. */
 
 import type { Command } from 'commander';
-import { quoteForShell } from './auth/apply-change.js';
+import { quote } from 'shlex';
 import type { Context } from './context.js';
 
 /** Throws for a prefix with a `*`, unless some key has that prefix, or `--literal` was passed. */
@@ -12,9 +12,9 @@ export async function refusePatterns(context: Context, prefixes: Iterable<unknow
     if (typeof prefix !== 'string' || !prefix.includes('*')) continue;
     if ((await client.count({ prefix, consistency, signal })) > 0) continue;
     const meant = prefix.replace(/(?<!\*)\*+$/, '');
-    const remedy = meant.includes('*') ? 'pass each prefix in full' : `pass ${quoteForShell(meant)} instead`;
+    const remedy = meant.includes('*') ? 'pass each prefix in full' : `pass ${quote(meant)} instead`;
     throw new Error(
-      `prefixes don't support wildcards, and no key starts with ${quoteForShell(prefix)}; ` +
+      `prefixes don't support wildcards, and no key starts with ${quote(prefix)}; ` +
         `${remedy}, or add --literal if the * is part of the keys`,
     );
   }

@@ -226,7 +226,7 @@ export class KeyvQuorum extends EventEmitter {
 
   /**
    * The key of an entry, and other keys under which it may be stored. With `useKeyPrefix: false`,
-   * Keyv 5 leaves the namespace to the store; quorumkv-client 0.1.0 ignored it.
+   * Keyv 5 leaves the namespace to the store; entries that 0.1.0 stored don't have it.
    */
   #storedKeysOf(key: string): readonly string[] {
     const { namespace } = this;

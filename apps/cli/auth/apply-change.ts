@@ -1,5 +1,6 @@
 /** No command of `kv auth` removes or creates something without saying so. */
 
+import { quote } from 'shlex';
 import { confirmOnTerminal, type Context, type YesFlag } from '../context.js';
 import { printable, warn } from '../output.js';
 
@@ -25,7 +26,7 @@ export async function applyChange(
   if (effect?.question !== undefined) await confirmOnTerminal(context, flags, printable(effect.question));
   await change();
   if (effect === undefined) return;
-  const commands = (effect.undo ?? []).map((words) => ['kv auth', ...words.map(quoteForShell)].join(' '));
+  const commands = (effect.undo ?? []).map((words) => ['kv auth', ...words.map(quote)].join(' '));
   warn(commands.length === 0 ? effect.report : `${effect.report}; to undo: ${commands.join(' && ')}`);
 }
 
@@ -33,8 +34,4 @@ export async function applyChange(
 export function commandWords(name: string, args: readonly string[], options: readonly string[] = []) {
   const needsDashes = args.some((word) => word.startsWith('-'));
   return [...name.split(' '), ...(needsDashes ? [...options, '--', ...args] : [...args, ...options])];
-}
-
-export function quoteForShell(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }

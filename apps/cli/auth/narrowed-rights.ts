@@ -3,9 +3,9 @@
  * user who has `write config/` may no longer write the flags.
  */
 
+import { quote } from 'shlex';
 import type { AccessRule, AuthResponse, RangeRule } from '../../../api/types.js';
 import { warn } from '../output.js';
-import { quoteForShell } from './apply-change.js';
 
 type Role = AuthResponse['roles'][number];
 type RoleRule = AccessRule & { readonly role: string };
@@ -65,7 +65,7 @@ function describeLoss(added: RoleRule, roles: readonly Role[]): string | undefin
   const lost = right === 'deny' && old.right === 'write' ? 'read or write' : old.right;
   const why = old.prefix === prefix ? 'deny wins for the same prefix' : 'the longest matching prefix wins';
   return (
-    `may not ${lost} ${quoteForShell(prefix)}, because the rule ${describeRule(added)} overrides ` +
+    `may not ${lost} ${quote(prefix)}, because the rule ${describeRule(added)} overrides ` +
     `${describeRule(old)}; ${why}`
   );
 }
@@ -86,5 +86,5 @@ function allowsWrites(range: RangeRule, prefix: string): boolean {
 }
 
 function describeRule({ right, prefix, role }: RoleRule): string {
-  return `${right} ${quoteForShell(prefix)} (role ${role})`;
+  return `${right} ${quote(prefix)} (role ${role})`;
 }

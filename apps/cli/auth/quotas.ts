@@ -1,10 +1,11 @@
 /** `kv auth quotas` and `kv auth quota`. */
 
+import { quote } from 'shlex';
 import type { QuotasResponse } from '../../../api/types/auth.js';
 import { formatSizeBytes } from '../../../api/units.js';
 import { EXIT, type Context, type YesFlag } from '../context.js';
 import { print, warn } from '../output.js';
-import { applyChange, commandWords, quoteForShell, type Effect } from './apply-change.js';
+import { applyChange, commandWords, type Effect } from './apply-change.js';
 
 type Quota = QuotasResponse['quotas'][number];
 
@@ -24,7 +25,7 @@ export async function listQuotas({ client, format, signal }: Context, only?: str
   const all = await client.auth.quotas({ signal });
   const quotas = all.filter(({ prefix }) => prefix === (only ?? prefix));
   if (only !== undefined && quotas.length === 0) {
-    warn(`${quoteForShell(only)} has no quota`);
+    warn(`${quote(only)} has no quota`);
     return EXIT.notFound;
   }
   const rows = quotas.map((quota) => [
@@ -58,7 +59,7 @@ export async function setQuota(context: Context, prefix: string, flags: QuotaFla
 }
 
 function findEffect(prefix: string, before: Limits | undefined, after: Limits): Effect | undefined {
-  const name = quoteForShell(prefix);
+  const name = quote(prefix);
   const isDeleted = after.keysMax === undefined && after.bytesMax === undefined;
   if (before === undefined)
     return {

@@ -1,10 +1,11 @@
 /** The commands of `kv auth` about roles. */
 
 import type { AccessRule } from 'quorumkv-client';
+import { quote } from 'shlex';
 import { describeKeys } from '../../../api/rules.js';
 import type { Context, YesFlag } from '../context.js';
 import { print } from '../output.js';
-import { applyChange, commandWords, quoteForShell, type Effect } from './apply-change.js';
+import { applyChange, commandWords, type Effect } from './apply-change.js';
 import { warnIfRuleNarrows } from './narrowed-rights.js';
 
 export async function listRoles({ client, format, signal }: Context): Promise<void> {
@@ -23,7 +24,7 @@ async function findRole({ client, signal }: Context, name: string) {
 const allowWords = (role: string, { right, prefix }: AccessRule): string[] =>
   commandWords('allow', [role, right, prefix]);
 
-const describeRule = ({ right, prefix }: AccessRule): string => `${right} ${quoteForShell(prefix)}`;
+const describeRule = ({ right, prefix }: AccessRule): string => `${right} ${quote(prefix)}`;
 
 const describeCreation = (name: string): Effect => ({
   report: `created the role ${name}`,
@@ -58,7 +59,7 @@ export async function forget(context: Context, name: string, prefix: string, fla
       undo: [allowWords(name, old)],
     };
   // Otherwise the command may remove a permission of the etcd API.
-  else if (role.ranges === undefined) effect = { report: `${name} has no rule for ${quoteForShell(prefix)}` };
+  else if (role.ranges === undefined) effect = { report: `${name} has no rule for ${quote(prefix)}` };
   await applyChange(context, flags, effect, () =>
     client.auth.setRole(name, { revoke: [prefix] }, { signal }),
   );

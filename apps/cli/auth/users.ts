@@ -1,6 +1,7 @@
 /** The commands of `kv auth` about users. */
 
 import { closest, distance } from 'fastest-levenshtein';
+import { quote } from 'shlex';
 import { TENANTS_LIMIT_MAX, listLimitUses } from '../../../api/inspection/tenants.js';
 import type { AuthResponse, UserChange } from '../../../api/types.js';
 import { formatSizeBytes } from '../../../api/units.js';
@@ -8,7 +9,7 @@ import { messageOf } from '../../../configs/problem.js';
 import { LIMITS_HEAD, describeLimitUses, fetchTenants } from '../cluster/tenants.js';
 import { decodeStdin, openStdin, type Context, type YesFlag } from '../context.js';
 import { print, warn } from '../output.js';
-import { applyChange, commandWords, quoteForShell, type Effect } from './apply-change.js';
+import { applyChange, commandWords, type Effect } from './apply-change.js';
 import { warnIfRolesNarrow } from './narrowed-rights.js';
 import { toTokenId } from './revoke-token.js';
 
@@ -86,7 +87,7 @@ function refuseTokens(words: readonly string[], users: readonly User[]): void {
   for (const { name, tokens } of users) {
     const token = tokens.find(({ id }) => ids.includes(id));
     if (token === undefined) continue;
-    const command = commandWords('tokens revoke', [name, token.id]).map(quoteForShell).join(' ');
+    const command = commandWords('tokens revoke', [name, token.id]).map(quote).join(' ');
     throw new Error(
       `no role was removed, because you passed a token; to revoke the token: kv auth ${command}`,
     );

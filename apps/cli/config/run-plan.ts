@@ -1,6 +1,7 @@
 /** Shows a plan, asks, commits it, and prints its undo. */
 
-import { commandWords, quoteForShell } from '../auth/apply-change.js';
+import { quote } from 'shlex';
+import { commandWords } from '../auth/apply-change.js';
 import { confirm, type Context, type YesFlag } from '../context.js';
 import { cellOf, print, printLine, warn } from '../output.js';
 import type { KeyState } from './listing.js';
@@ -30,7 +31,7 @@ export async function runPlan(context: Context, plan: Plan, flags: PlanFlags): P
 }
 
 export function formatRevertCommand(prefix: string, option: '--revision' | '--to', revision: string): string {
-  return commandWords('kv revert --prefix', [prefix], [option, revision]).map(quoteForShell).join(' ');
+  return commandWords('kv revert --prefix', [prefix], [option, revision]).map(quote).join(' ');
 }
 
 function showPlan({ format }: Context, { changes }: Plan, { yes, showValues }: PlanFlags): Promise<void> {

@@ -4,9 +4,9 @@
  */
 
 import type { HistoryPage } from 'quorumkv-client';
+import { quote } from 'shlex';
 import type { KeptChangesResponse } from '../../../api/types/history.js';
 import { messageOf } from '../../../configs/problem.js';
-import { quoteForShell } from '../auth/apply-change.js';
 import type { Context } from '../context.js';
 import { getFromAny } from '../http.js';
 import { warn } from '../output.js';
@@ -50,7 +50,7 @@ async function findVersion(
 
 function formatCommand(name: string, key: string, ...options: string[]): string {
   const words = key.startsWith('-') ? [...options, '--', key] : [key, ...options];
-  return ['kv', name, ...words.map(quoteForShell)].join(' ');
+  return ['kv', name, ...words.map(quote)].join(' ');
 }
 
 function warnOfEarlierValue(key: string, { found, older }: Search): void {

@@ -1,6 +1,6 @@
 /** Splits a line of the prompt into words, as a shell does. */
 
-import { quoteForShell } from '../auth/apply-change.js';
+import { quote as quoteForShell } from 'shlex';
 
 /** Throws an error for an unclosed quote. */
 export function splitWords(line: string): string[] {

@@ -1,7 +1,7 @@
 /** The commands of `kv queue` about whole queues. */
 
 import type { QueueLimits, QueueSettings, QueueSummary } from 'quorumkv-client';
-import { formatDurationMs } from '../../../api/units.js';
+import { formatDuration } from '../../../api/format-duration.js';
 import { findTroubles, sortTroubledFirst } from '../../../api/queue-trouble.js';
 import { confirmOnTerminal, type Context, type YesFlag } from '../context.js';
 import { print, printFields, printLine, printable, type Cell } from '../output.js';
@@ -62,7 +62,7 @@ function listFields(queue: QueueSummary) {
 function listLimits({ concurrency, rate }: QueueSettings): Record<string, Cell> {
   return {
     concurrency: concurrency ?? 'unlimited',
-    rate: rate === undefined ? 'unlimited' : `${rate.max}/${formatDurationMs(rate.perMs)}`,
+    rate: rate === undefined ? 'unlimited' : `${rate.max}/${formatDuration(rate.perMs)}`,
   };
 }
 

@@ -40,8 +40,8 @@ longTest.serial('a quota loses the limit that is not given, and kv says how to r
       'kv: removed the limit of 1MiB from shop/; to undo: kv auth quota shop/ --keys 20 --bytes 1MiB',
       'kv: deleted the quota for shop/ (20 keys); to undo: kv auth quota shop/ --keys 20',
       'kv: shop/ has no quota',
-      String.raw`kv: created a quota of 1025B for '-it'\''s $x'`,
-      String.raw`kv: deleted the quota for '-it'\''s $x' (1025B); to undo: kv auth quota --bytes 1025B -- '-it'\''s $x'`,
+      String.raw`kv: created a quota of 1025B for '-it'"'"'s $x'`,
+      String.raw`kv: deleted the quota for '-it'"'"'s $x' (1025B); to undo: kv auth quota --bytes 1025B -- '-it'"'"'s $x'`,
     ],
   });
   const { stdout } = await run(...listUndos(changed.said), 'auth quotas');

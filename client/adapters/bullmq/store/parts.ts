@@ -1,6 +1,6 @@
 /**
  * A text that is too long for one key is stored in parts, and a note takes its place. The note is
- * valid as a result, an error and a stack trace, since the adapter of 0.6 takes it for the text.
+ * stored data, so its wording can't change.
  */
 
 /** Even if JSON escapes each character, a part stays well below the default `limits.valueBytes`. */

@@ -26,7 +26,7 @@ function report(fault: string): void {
 }
 process.on('unhandledRejection', (error) => report(`seed ${seed}: unhandled ${String(error)}`));
 for (; seed < Number(from) + Number(handlers) / JOBS_PER_TRIAL; seed += 1) {
-  (await simulateTrial(simulateCluster, seed, release !== undefined)).forEach(report);
+  (await simulateTrial(simulateCluster, seed)).forEach(report);
   if (seed % 25 === 24) console.log(`seed ${seed} is done`);
 }
 console.log(`${handlers} handlers, ${count} faults`);

@@ -26,8 +26,7 @@ export interface Scene {
 /**
  * `plain`: look-ups run between the other parts, and keep what `defer` holds. `hidden`: they also
  * run beside them, where a worker can't see them. `declared`: the same with `idleMs`, by which they
- * keep that and their slot. Steps keep their slot in every mode. Only `declared` uses what version
- * 0.5.0 lacks.
+ * keep that and their slot. Steps keep their slot in every mode.
  */
 export type Mode = 'plain' | 'hidden' | 'declared';
 

@@ -5,22 +5,15 @@ import { Trial } from './trial.js';
 const MODES: readonly Mode[] = ['plain', 'hidden', 'declared'];
 
 /** Resolves with the faults of one trial on a simulated node. */
-export async function simulateTrial(
-  simulate: typeof simulateCluster,
-  seed: number,
-  isOlderRelease = false,
-): Promise<string[]> {
-  // Version 0.5.0 has no `idleMs`.
-  const modes = MODES.filter((mode) => !isOlderRelease || mode !== 'declared');
+export async function simulateTrial(simulate: typeof simulateCluster, seed: number): Promise<string[]> {
   const cluster = simulate({ seed, nodes: 1 });
   const around = {
     connect: () => cluster.client(),
     sleep: (ms: number) => cluster.sleep(ms),
     ttlMs: 120_000,
     idleMs: 200,
-    lacksResetSteps: isOlderRelease,
   };
-  const trial = new Trial(seed, modes[seed % modes.length] ?? 'plain', around);
+  const trial = new Trial(seed, MODES[seed % MODES.length] ?? 'plain', around);
   await cluster.until(() => trial.start());
   // A job whose workers vanish twice during the same hidden work returns only after an hour.
   for (let round = 0; round < 60 && !(await cluster.until(() => trial.isOver())); round += 1)

@@ -1,6 +1,6 @@
 /**
  * Runs a few generated handlers on one queue, while workers are killed or closed and jobs are
- * cancelled. It uses only the public API, so it runs on any cluster, and with earlier releases.
+ * cancelled. It uses only the public API, so it runs on any cluster.
  */
 
 import type { Job, KVClient, Worker, WorkerCloseOptions } from 'quorumkv';
@@ -19,8 +19,6 @@ export interface Surroundings {
   sleep(ms: number): Promise<unknown>;
   readonly ttlMs: number;
   readonly idleMs: number;
-  /** As version 0.5.0 does. */
-  readonly lacksResetSteps?: boolean;
 }
 
 interface Process {
@@ -89,10 +87,7 @@ export class Trial {
     for (const [id, { name, isQuoted }] of dead > 0 ? this.#undone : []) {
       if ((await this.#queue.get(id))?.state !== 'dead') continue;
       this.#undone.delete(id);
-      await this.#queue.retry(
-        id,
-        isQuoted && this.#around.lacksResetSteps !== true ? { resetSteps: [name] } : {},
-      );
+      await this.#queue.retry(id, isQuoted ? { resetSteps: [name] } : {});
       open += 1;
     }
     return open === 0;
