@@ -7,7 +7,9 @@
 import type { Index } from '../../raft/entry.js';
 import { FILE_HEADER_BYTES, keyIdOf } from '../../snapshot/encryption/encrypted-file.js';
 import type { Catalog } from '../catalog.js';
+import { ArchiveError } from '../errors.js';
 import type { SegmentObject } from '../names.js';
+import type { Target, TargetCall } from '../targets/target.js';
 import type { ArchiverParts } from './parts.js';
 import type { Attempt } from './stall-timeout.js';
 
@@ -78,17 +80,22 @@ export class KeyUsage {
   async #readKeyId(name: string, { signal, progress }: Attempt): Promise<string | undefined> {
     progress();
     try {
-      const chunks = await this.#parts.target.get(name, { signal });
-      if (chunks === undefined) return UNKNOWN_KEY;
-      let start = Buffer.alloc(0);
-      for await (const chunk of chunks) {
-        start = Buffer.concat([start, chunk]);
-        if (start.length >= FILE_HEADER_BYTES) break;
-      }
-      return keyIdOf(start.subarray(0, FILE_HEADER_BYTES));
+      return await readKeyId(this.#parts.target, name, { signal });
     } catch {
       signal.throwIfAborted();
       return UNKNOWN_KEY;
     }
   }
+}
+
+/** Resolves with undefined if the object is not encrypted. */
+export async function readKeyId(target: Target, name: string, call: TargetCall): Promise<string | undefined> {
+  const chunks = await target.get(name, call);
+  if (chunks === undefined) throw new ArchiveError('unavailable', `${name} is gone from ${target.location}`);
+  let start = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    start = Buffer.concat([start, chunk]);
+    if (start.length >= FILE_HEADER_BYTES) break;
+  }
+  return keyIdOf(start.subarray(0, FILE_HEADER_BYTES));
 }

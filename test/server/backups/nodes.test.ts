@@ -122,3 +122,40 @@ test('backups are encrypted, have the last write before a stop, and refuse a sec
   await second.stop();
   t.deepEqual(await listNames(target), names);
 });
+
+test('a leader without the key adds nothing to an encrypted archive, and raises an alarm', async (t) => {
+  const { location: folder } = temporaryTarget(t);
+  const [target, keyFile] = [new DirectoryTarget(path.join(folder, 'archive')), path.join(folder, 'key')];
+  const key = Buffer.alloc(32, 7).toString('hex');
+  writeFileSync(keyFile, key, { mode: 0o600 });
+  const [keyed, keyless] = (await testNodes(t, 2)) as [TestNode, TestNode];
+  const backups = { to: target.location };
+  keyed.settings = { backups, storage: { encryption: { keyFile } } };
+  keyless.settings = { backups };
+  keyed.start();
+  await whenArchived(keyed, await set(keyed, 'first'));
+  keyless.start({ join: [keyed.address] });
+  await keyed.waitForVoters(2);
+  const lead = (node: TestNode) =>
+    waitFor(`${node.id} leads`, async () => {
+      await node.request('/cluster/transfer', { to: node.id });
+      return (await get<{ leader: string }>(node, '/health')).leader === node.id;
+    });
+  await lead(keyless);
+  const revision = await set(keyless, 'secret');
+  const { state } = await whenBackups(
+    keyless,
+    (status) => status.state === 'failing' || (status.archivedRevision ?? 0) >= revision,
+  );
+  t.is(state, 'failing');
+  t.regex((await whenAlarm(keyless, 'backup-failing')).message, /is encrypted, but the leader has no key/);
+  for (const name of (await listNames(target)).filter((one) => /\.(seg|snap)$/.test(one)))
+    t.truthy(keyIdOf(readFileSync(path.join(target.location, name)).subarray(0, FILE_HEADER_BYTES)), name);
+
+  // `plain` is the way to stop encrypting.
+  writeFileSync(keyFile, `plain\n${key}\n`);
+  await keyed.restart();
+  await keyed.waitUntilReady();
+  await lead(keyed);
+  t.deepEqual((await whenArchived(keyed, revision)).archive?.gaps, []);
+});
