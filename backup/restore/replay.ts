@@ -37,6 +37,8 @@ export interface Replayed {
   readonly state: RestoredState;
   /** The last entry that it includes. */
   readonly moment: Moment;
+  /** The cluster that has written that entry. */
+  readonly clusterId: string;
   /** Whether the archive has no later entry. */
   readonly isNewest: boolean;
   /** The hash of the state at its full backup and at its end, and how it compares on the way. */
@@ -152,6 +154,7 @@ async function followPlan(
   return {
     state: await RestoredState.read(state, header),
     moment: plan.moment ?? moment,
+    clusterId: header.clusterId,
     isNewest: plan.isNewest,
     hashes: { ...result, baseIndex: base.index, baseHash, hash: await state.readHash() },
     warnings: [

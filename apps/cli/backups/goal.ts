@@ -20,8 +20,12 @@ export function readGoal({ at, revision, skipEntry }: GoalFlags): Goal {
   return { timeMs, ...skips };
 }
 
-export function warnAboutReplay({ timeMs }: Goal, { moment, isNewest, warnings }: Replayed): void {
-  for (const warning of warnings) warn(warning);
-  if (timeMs !== undefined && isNewest && moment.timeMs < timeMs)
-    warn(`the archive ends before that time, at ${formatMoment(moment)}`);
+export function isPastEnd({ timeMs }: Goal, { moment, isNewest }: Replayed): boolean {
+  return timeMs !== undefined && isNewest && moment.timeMs < timeMs;
+}
+
+export function warnAboutReplay(goal: Goal, replayed: Replayed): void {
+  for (const warning of replayed.warnings) warn(warning);
+  if (isPastEnd(goal, replayed))
+    warn(`the archive ends before that time, at ${formatMoment(replayed.moment)}`);
 }

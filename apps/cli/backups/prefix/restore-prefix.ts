@@ -9,8 +9,9 @@ import { Spool } from '../../../../backup/restore/spool.js';
 import { EXIT, confirm, type Context } from '../../context.js';
 import { jsonLine, print, printLine, warn, write } from '../../output.js';
 import { withArchive, type ArchiveFlags, type OpenArchive } from '../archive.js';
-import { readGoal, warnAboutReplay, type GoalFlags } from '../goal.js';
+import { isPastEnd, readGoal, warnAboutReplay, type GoalFlags } from '../goal.js';
 import { applyBatch, inBatches } from './apply.js';
+import { refuseOtherCluster, refuseUnarchivedWrites } from './past-end.js';
 import { planChanges, type Change, type Reason } from './plan.js';
 import { SkippedKeys } from './skipped-keys.js';
 
@@ -47,8 +48,17 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
   return withArchive(context, flags, async (archive) => {
     const { plan, moment } = await replay(archive, goal, async (replayed) => {
       archive.hideProgress();
-      warnAboutReplay(goal, replayed);
+      const endMs = isPastEnd(goal, replayed) ? goal.timeMs : undefined;
+      if (endMs !== undefined) await refuseOtherCluster(context, replayed);
       const compared = await compare(context, archive, replayed.state, prefix, flags);
+      if (endMs !== undefined && compared.total > 0)
+        await refuseUnarchivedWrites(
+          context,
+          flags.onlyKey === undefined ? { prefix } : { key: prefix },
+          replayed,
+          endMs,
+        );
+      warnAboutReplay(goal, replayed);
       return { plan: compared, moment: replayed.moment };
     });
     if (flags.onlyKey !== undefined && Object.values(plan.counts).every((count) => count === 0)) {
