@@ -4,12 +4,13 @@ import type { ClusterStatusResponse } from '../../../api/types.js';
 import { printable, warn, write } from '../output.js';
 import type { EndpointReport } from './endpoints.js';
 
-export async function warnOfSeparateClusters(reports: readonly EndpointReport[]): Promise<void> {
+/** Resolves with whether there are several. */
+export async function warnOfSeparateClusters(reports: readonly EndpointReport[]): Promise<boolean> {
   const nodes = reports.flatMap(({ status }) => status ?? []);
   const clusters = [...new Map(nodes.map((node) => [node.clusterId, node])).values()].filter(
     ({ members }) => members.length > 0,
   );
-  if (clusters.length < 2) return;
+  if (clusters.length < 2) return false;
   const names = clusters.map(({ members }) => `(${members.map(({ id }) => id).join(', ')})`);
   warn(
     `the endpoints are in ${clusters.length} different clusters, which share no data: ${names.join(', ')}`,
@@ -20,6 +21,7 @@ export async function warnOfSeparateClusters(reports: readonly EndpointReport[])
         'To move a node into the cluster that you keep, start it with --join and --rejoin',
     );
   else await explainMerge(nodes);
+  return true;
 }
 
 /** The block has the addresses that the nodes advertise, since a file must agree with its entry. */

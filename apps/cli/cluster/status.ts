@@ -22,8 +22,9 @@ export async function status(context: Context): Promise<number> {
   const ids = members.map((member) => member.id);
   if (context.format === 'table' && ids.length > 0) await printLogs({ ...context, clusterId }, ids);
   for (const warning of report.warnings ?? []) warn(warning);
-  if (context.endpoints.length > 1) await warnOfSeparateClusters(await surveyEndpoints(context));
-  return checkLeader(context, report);
+  const isSplit =
+    context.endpoints.length > 1 && (await warnOfSeparateClusters(await surveyEndpoints(context)));
+  return isSplit ? EXIT.error : checkLeader(context, report);
 }
 
 /** Only the leader knows the others' progress. After one response, the client knows the leader. */
