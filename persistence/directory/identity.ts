@@ -76,7 +76,12 @@ export async function openIdentity(dataDir: string, expected: ExpectedIdentity):
   const file = path.join(dataDir, IDENTITY_FILE);
   try {
     const text = (await ifExists(readFile(file, 'utf8'))) ?? (await create(dataDir, file, expected));
-    return check(file, parse(file, text), expected);
+    const stored = parse(file, text);
+    // A node that was refused for its cluster's name must be able to try again with another.
+    const clusterName = stored.clusterId === null ? expected.clusterName : stored.clusterName;
+    const identity = check(file, { ...stored, clusterName }, expected);
+    if (clusterName !== stored.clusterName) await writeIdentity(dataDir, identity);
+    return identity;
   } catch (error) {
     throw identityError(file, error);
   }

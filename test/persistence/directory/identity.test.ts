@@ -54,7 +54,7 @@ test('the id of the cluster is recorded once', (t) =>
 
 test('the directory of another node or cluster is refused', (t) =>
   inTemporaryDirectory(async (dataDir) => {
-    await openIdentity(dataDir, NODE1);
+    await recordClusterId(dataDir, await openIdentity(dataDir, NODE1), 'c1');
     const before = await readFile(path.join(dataDir, 'identity.json'), 'utf8');
     const node2 = openIdentity(dataDir, { ...NODE1, nodeId: 'node2' });
     await refused(t, node2, 'unusable', /node node1, not node2: correct raft\.nodeID.*you can safely delete/);
