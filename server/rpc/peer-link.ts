@@ -11,7 +11,13 @@ import type { CallLog } from '../observability/call-log.js';
 import type { Inbox } from '../common/ports.js';
 import type { Channel } from './connection/channel.js';
 import type { Logger } from './connection/rpc-server.js';
-import { ChannelError, isConnectionRejected, isRefusal, isIdentityMismatch } from './connection/errors.js';
+import {
+  ChannelError,
+  isConnectionRejected,
+  isRefusal,
+  isIdentityMismatch,
+  readSurvivor,
+} from './connection/errors.js';
 import { bytesIn } from './connection/frames.js';
 import { connectChannel } from './connection/upgrade.js';
 import { handshake, type ElectionTimeout } from './methods/hello.js';
@@ -162,6 +168,8 @@ export class PeerLink {
       return { channel, to, isEnvelopeImplied: () => roster.clusterId() === clusterId };
     } catch (error) {
       channel.close('the handshake failed');
+      const survivor = readSurvivor(error);
+      if (survivor !== undefined) roster.refusedBySurvivor?.(this.#id, survivor);
       throw error;
     }
   }

@@ -155,6 +155,17 @@ export function readDeparture(error: unknown): Departure | undefined {
   return data && (data.replaced === true ? 'replaced' : 'removed');
 }
 
+const survivorData = z.object({ survivor: z.object({ incarnation: z.string(), raft: z.string() }) });
+
+/** The disk and the Raft address of a node that has used `--force-new-cluster`. */
+export type Survivor = z.infer<typeof survivorData>['survivor'];
+
+/** Set if the other node answered that it has formed a new cluster without this one. */
+export function readSurvivor(error: unknown): Survivor | undefined {
+  if (!(error instanceof RpcError) || error.code !== RPC_CODES.wrongCluster) return undefined;
+  return survivorData.safeParse(error.data).data?.survivor;
+}
+
 /** True if the port serves other methods, as a Raft address does for the control plane's. */
 export function isMethodNotFound(error: unknown): boolean {
   return error instanceof RpcError && error.code === RPC_CODES.methodNotFound;

@@ -11,7 +11,7 @@ import { classifyDeparture, type NodeId } from '../../../membership/configuratio
 import type { ConfigurationAt } from '../../../raft/entry.js';
 import type { Identity, Introduction } from '../../members/address-book.js';
 import type { CallContext, Method } from '../connection/rpc-server.js';
-import { firstFault, parseParams, RPC_CODES, RpcError } from '../connection/errors.js';
+import { firstFault, parseParams, RPC_CODES, RpcError, type Survivor } from '../connection/errors.js';
 
 /** What this node knows about itself and the others; read for every call. */
 export interface Roster {
@@ -41,6 +41,8 @@ export interface Roster {
    * this one has none yet).
    */
   calledFrom?(clusterId: string, introduction: Introduction, caller: NodeId): void;
+  /** Called when the node `id` answers that it has formed a new cluster without this node. */
+  refusedBySurvivor?(id: NodeId, survivor: Survivor): void;
 }
 
 /** The length of a name, id or incarnation. */
@@ -73,9 +75,11 @@ export function checkSender(
   { cluster, clusterId, from }: Pick<Envelope, 'cluster' | 'clusterId' | 'from'>,
   roster: Roster,
 ): void {
+  const self = roster.self();
+  // The sender logs these messages too, so they name both nodes.
   if (cluster !== roster.clusterName) {
     throw new RpcError(
-      `cluster name mismatch: this node has "${roster.clusterName}", but the call has "${cluster}" (cluster.name)`,
+      `cluster name mismatch: ${self.id} has "${roster.clusterName}", but ${from.id} has "${cluster}"; set the same cluster.name on both`,
       RPC_CODES.wrongCluster,
       { field: 'cluster' },
     );
@@ -83,13 +87,16 @@ export function checkSender(
   const ownClusterId = roster.clusterId();
   // If one of the nodes has no cluster id yet, only incarnations are compared.
   if (clusterId !== null && ownClusterId !== undefined && clusterId !== ownClusterId) {
+    // Only `--force-new-cluster` carries departed members over into another cluster.
+    const survivor = roster.isReplaced(from.id, from.incarnation)
+      ? { incarnation: self.incarnation, raft: roster.introduction().addresses.raft }
+      : undefined;
     throw new RpcError(
-      `cluster id mismatch: this node has ${ownClusterId}, but the call has ${clusterId}; to move a node into another cluster, start it with --rejoin`,
+      `cluster id mismatch: ${self.id} has ${ownClusterId}, but ${from.id} has ${clusterId}; to move a node into another cluster, start it with --rejoin`,
       RPC_CODES.wrongCluster,
-      { field: 'clusterId' },
+      { field: 'clusterId', ...(survivor && { survivor }) },
     );
   }
-  const self = roster.self();
   if (from.id === self.id || roster.isReplaced(from.id, from.incarnation)) {
     const why =
       from.id === self.id

@@ -2,11 +2,11 @@
 
 import { JSONRPCErrorException } from 'json-rpc-2.0';
 import { z } from 'zod';
-import type { Peer } from '../../../configs/config.js';
+import type { Config, Peer } from '../../../configs/config.js';
 import type { Departure, Member, NodeId } from '../../../membership/configuration.js';
 import { addressesOf } from '../options.js';
 import type { HelloResponse } from './first-configuration.js';
-import { deriveAddressToken } from '../../common/credentials.js';
+import { deriveAddressToken, type Credentials } from '../../common/credentials.js';
 import { createControlClient } from '../../rpc/control-client.js';
 import { askStatus } from '../../rpc/ask-status.js';
 import { ATTEMPT_TIMEOUT_MS, retry, type Search } from './find-cluster.js';
@@ -31,7 +31,7 @@ export async function findPeers(search: PeerSearch): Promise<readonly Peer[]> {
     peerUrls.map((url) =>
       retry(
         search,
-        () => fetchPeer(search, url),
+        () => fetchPeer(config, search.settings.credentials, url),
         (why) => describePeerWait(url, why),
       ),
     ),
@@ -44,9 +44,9 @@ const statusSchema = z.object({
   addresses: z.object({ raft: z.string(), rpc: z.string(), http: z.string() }),
 });
 
-async function fetchPeer({ options, settings }: PeerSearch, url: string): Promise<Peer> {
-  const { raft } = options.config;
-  const status = await askStatus(url.replace(/^http:\/\//, ''), settings.credentials, ATTEMPT_TIMEOUT_MS);
+/** Asks the node at an address of `cluster.peerUrls` for its id and other addresses. */
+export async function fetchPeer({ raft }: Config, credentials: Credentials, url: string): Promise<Peer> {
+  const status = await askStatus(url.replace(/^http:\/\//, ''), credentials, ATTEMPT_TIMEOUT_MS);
   const { id, addresses } = statusSchema.parse(status);
   // The list may contain this node. Another node with the same id would be omitted, and start a
   // cluster of its own.

@@ -1,7 +1,7 @@
 /** `kv health check` on nodes that do not form one cluster, or not the one that was meant. */
 
 import { execFile } from 'node:child_process';
-import { rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { classifyEndpoints } from '../../../apps/cli/cluster/health.js';
@@ -59,11 +59,15 @@ longTest.serial('kv points to the recovery from a lost majority, and names a spl
     config,
     '--force-new-cluster',
   ]);
-  survivor!.start(peersOf(nodes));
-  await survivor!.waitUntilReady();
+  // At its old address, the survivor would stop the lost nodes.
+  const [moved] = await testNodes(t, 1);
+  await rename(survivor!.dataDir, moved!.dataDir);
+  moved!.start();
+  await moved!.waitUntilReady();
   for (const node of lost) node.start(peersOf(nodes));
   await Promise.all(lost.map((node) => node.waitUntilReady()));
-  const { code, stderr } = await checkUntil(t, endpoints, '2 different clusters');
+  const both = [moved!, ...lost].map(({ address }) => address).join();
+  const { code, stderr } = await checkUntil(t, both, '2 different clusters');
   t.is(code, 1);
   t.regex(stderr, /\(n1, n2, n3\), \(n1\)\n.*the cluster has split.*--rejoin/);
   t.notRegex(stderr, /cluster\.peers/);

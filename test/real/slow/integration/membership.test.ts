@@ -141,11 +141,8 @@ test.serial('one survivor becomes a cluster of its own, whose revisions start hi
   cluster.start('n1', ['--rejoin']);
   await waitForVoters(cluster, ['n1', 'n2']);
   cluster.start('n3');
-  const reason = /no leader is known: n[12] rejected this node: .*cluster id mismatch.* --rejoin/;
-  await cluster.waitFor('n3 says why it is not ready, and what to do', async () =>
-    reason.test(JSON.stringify((await cluster.http.call(cluster.url('n3'), 'GET', '/readyz')).body)),
-  );
-  t.is((await cluster.http.call(cluster.url('n3'), 'GET', '/readyz')).status, 503);
+  t.is(await cluster.exitCode('n3'), 2);
+  t.regex(cluster.logs('n3').join('\n'), /n2 has replaced this node's cluster.* --rejoin/);
   t.is(await client.get('k'), 'w');
 });
 
