@@ -1,13 +1,15 @@
 /** Listings, watches, transactions, prefixes, members, completion. */
 
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { chownSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import { problem, scripted } from '../../../client/scripted-server.js';
 import { directory, kv, startKv } from '../../../apps/cli/kv.js';
 import { startProxiedNode } from '../../../client/proxied-node.js';
+import { needs, permission } from '../../../support/needs.js';
 import { twoMembers } from '../../../apps/cli/two-members.js';
 
 test.serial('list: in every format, with its options', async (t) => {
@@ -286,3 +288,16 @@ test.serial('CSV: exported data is imported byte for byte', async (t) => {
     t.is((await store.entries()).get(key)!.ttlMs, ttlMs);
   }
 });
+
+needs(permission('give files away', 'touch file; chown 4321 file')).serial(
+  "a backup that root restores belongs to the data directory's owner",
+  async (t) => {
+    const dataDir = await directory(t);
+    chownSync(dataDir, 4321, 4321);
+    const content = Buffer.from('qkvsnap\nall that there is');
+    const backup = Buffer.concat([content, createHash('sha256').update(content).digest()]);
+    t.like(await kv(t, 'localhost:1', ['restore', '-', '--data-dir', dataDir], backup), { code: 0 });
+    const { uid, mode } = statSync(join(dataDir, 'restore.snap'));
+    t.deepEqual([uid, mode & 0o777], [4321, 0o600]);
+  },
+);
