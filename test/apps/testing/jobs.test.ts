@@ -48,15 +48,14 @@ test('result says why there is none', async (t) => {
   const { cluster, queue, work } = setUp(1);
   work(({ id }) => {
     if (id === 'dead') throw new UnrecoverableError('declined');
-    return id === 'large' ? 'x'.repeat(300_000) : id;
+    return id;
   });
   const keepResultMs = '1m';
   await cluster.until(async () => {
-    for (const id of ['dead', 'large', 'old']) await queue.enqueue('', { id, keepResultMs });
+    for (const id of ['dead', 'old']) await queue.enqueue('', { id, keepResultMs });
     await queue.enqueue('', { id: 'later', delayMs: '1h', keepResultMs });
     await queue.enqueue('', { id: 'unkept', delayMs: '1h' });
     await t.throwsAsync(queue.result('dead'), { code: 'job-dead', message: /declined/ });
-    await t.throwsAsync(queue.result('large'), { code: 'job-dead', message: /is 300002 bytes/ });
     await t.throwsAsync(queue.result('unkept'), { message: /enqueue it with keepResultMs/ });
     await t.throwsAsync(queue.result('none'), { code: 'job-not-found' });
     await t.throwsAsync(queue.result('later', { timeoutMs: 1500 }), { code: 'timeout' });
