@@ -95,8 +95,6 @@ export const RELEASE = [
   // Frameworks, and the programs that the guides use.
   ...['bullmq/nestjs', 'bullmq/releases', 'socket.io', 'adapters', 'keyv', 'keyv-6'],
   ...['postgresql', 'python-worker', 'neighbours', 'pm2', 'backups'],
-  // These build further earlier releases.
-  ...['written-records', 'recovery/stopped-release'],
   // Further cases and seeds of what the long list checks.
   ...within('slow/integration', ['cluster-identity', 'member-mistakes', 'membership-refusals']),
   ...within('slow/integration', ['damaged-state', 'disk-faults', 'mirror', 'network', 'backup']),

@@ -1,4 +1,4 @@
-/** The examples in the previous release's manual run against this build, after the upgrade steps. */
+/** The previous manual's examples run against this build, after the upgrade steps. */
 
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,80 +1,63 @@
-/**
- * Directories, snapshots and backups that earlier releases have written reach the newest format.
- */
+/** Directories, snapshots, backups, archives and exports of earlier releases open whole. */
 
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { bytesOfKey } from '../../api/byte-keys.js';
-import { ROOT, quorumkv, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import { KVClient } from '../../client/index.js';
-import { STATE_FORMAT, supports } from '../../state-machine/kv/state-format.js';
-import { shared } from '../support/shared-fixture.js';
+import { ROOT, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
+import { FIRST_FORMAT, supports } from '../../state-machine/kv/state-format.js';
 import { waitFor } from '../support/wait-for.js';
-import { readRecord } from '../state-machine/released/record.js';
-import { firstOrAll } from './matrix.js';
-import {
-  BLOB,
-  DAY_MS,
-  EXPIRING,
-  LEASED,
-  ORIGINS,
-  entriesOf,
-  prepareSettings,
-  startFilled,
-  type Contents,
-  type Origin,
-} from './old-data/origins.js';
-import { unpackSample } from './old-data/samples.js';
-import { run, temporaryFolder } from './programs.js';
-import { PREVIOUS_VERSION, RELEASES, buildRelease, stateFormatOf, waitForFormat } from './releases.js';
+import { checkJobs, checkKeptChanges, checkUsers, type Tokens } from './old-data/features.js';
+import { checkKeys, entriesOf, numbered, sortByBytes, type Keys } from './old-data/keys.js';
+import { isEncrypted, unpackSample, type Sample } from './old-data/samples.js';
+import { run } from './programs.js';
+import { stateFormatOf, waitForFormat } from './releases.js';
 
-type Filled = Awaited<ReturnType<typeof startFilled>>;
+const STOPPED: readonly Sample[] = [
+  ...['1', '4', '4-encrypted'].map((name) => ({ name: `format-${name}`, engine: 'classic-level' as const })),
+  ...['5', '5-encrypted', '6', '7', '9', '10'].map((name) => ({
+    name: `format-${name}`,
+    engine: 'auto' as const,
+  })),
+];
+const KILLED = ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.15.0', '0.15.0-encrypted'].map((name): Sample => ({
+  name: `killed-${name}`,
+  engine: 'auto',
+}));
+const PARTS = ['directory', 'snapshot', 'backup'] as const;
+const TEST_MS_MAX = 300_000;
 
-async function checkUpgraded(t: ExecutionContext, filled: Filled, hasHistory: boolean): Promise<void> {
-  await filled.cluster.restart(filled.node);
-  await checkContents(t, filled.node, filled.contents, hasHistory);
-}
+const runCli = (folder: string, ...args: string[]) =>
+  run(folder, [process.execPath, path.join(ROOT, 'bin/kv.js'), ...args]);
 
-/** Checks everything that was written, and that it can be changed. */
-async function checkContents(
-  t: ExecutionContext,
-  node: ClusterNode,
-  contents: Contents,
-  hasHistory: boolean,
-): Promise<void> {
-  const { format, entries, lease, keyCount, firstRevision } = contents;
+async function connect(t: ExecutionContext, node: ClusterNode): Promise<KVClient> {
   await waitForFormat(node);
   const kv = new KVClient({ endpoints: [node.http], timeoutMs: 60_000 });
   t.teardown(() => kv.close());
-  const inByteOrder = entries.toSorted((one, other) => bytesOfKey(one.key).compare(bytesOfKey(other.key)));
-  const wereInOrder = inByteOrder.every((entry, at) => entry === entries[at]);
-  t.is(wereInOrder, supports(format, 'byteOrder'));
-  t.is(JSON.stringify(await entriesOf(kv)), JSON.stringify(inByteOrder));
-  if (hasHistory) {
-    const values = [];
-    for await (const event of kv.watch({ key: BLOB }, { fromRevision: firstRevision }))
-      if (values.push(event.type === 'put' && event.value) === 2) break;
-    t.deepEqual(values, ['first'.repeat(2000), 'second'.repeat(2000)]);
-  }
-  if (lease !== undefined) {
-    await t.throwsAsync(kv.set('leased too', 'beyond the quota'), { message: /quota/ });
-    t.is(await kv.leases.revoke(lease), 1);
-    t.is(await kv.get(LEASED), undefined);
-    await kv.set('leased too', 'within the quota');
-  }
-  if (supports(format, 'increment')) t.is(await kv.increment('counter'), 42);
-  await kv.keepHistory(BLOB);
-  await kv.delete(BLOB);
-  await kv.compact((await kv.set('later', '')).revision);
-  await kv.revert(BLOB);
-  await kv.expire(BLOB, `${DAY_MS}ms`);
-  await kv.expire(EXPIRING, null);
-  t.is(await kv.deletePrefix('n'), keyCount);
-  t.deepEqual(
-    (await entriesOf(kv)).filter(({ expires }) => expires).map(({ key, value }) => [key, value]),
-    [[BLOB, 'second'.repeat(2000)]],
-  );
+  return kv;
+}
+
+/** Starts a node on one part of a sample. An export is imported into an empty node. */
+async function open(
+  t: ExecutionContext,
+  sample: Sample,
+  part: (typeof PARTS)[number] | 'archive' | 'export',
+) {
+  t.timeout(TEST_MS_MAX);
+  const unpacked = await unpackSample(t, sample);
+  const { folder, dataDir } = unpacked;
+  if (part === 'snapshot') rmSync(path.join(dataDir, 'state'), { recursive: true });
+  else if (part !== 'directory') rmSync(dataDir, { recursive: true });
+  if (part === 'backup') await runCli(folder, 'restore', 'backup.snap', '--data-dir', dataDir);
+  const key = isEncrypted(sample.name) ? ['--encryption-key-file', 'storage.key'] : [];
+  if (part === 'archive') await runCli(folder, 'restore', '--from', 'archive', '--data-dir', dataDir, ...key);
+  const node = await unpacked.start();
+  return {
+    folder,
+    node,
+    kv: await connect(t, node),
+    contents: unpacked.readContents() as Keys & { tokens: Tokens },
+  };
 }
 
 function bytesIn(folder: string): number {
@@ -85,68 +68,62 @@ function bytesIn(folder: string): number {
   );
 }
 
-async function restoreBackup({ dataDir, backup }: { dataDir: string; backup: string }): Promise<void> {
-  rmSync(dataDir, { recursive: true });
-  await run(ROOT, [process.execPath, 'bin/kv.js', 'restore', backup, '--data-dir', dataDir]);
-}
-
-const describe = ({ format, isEncrypted }: Origin): string =>
-  `of format ${format}${isEncrypted === true ? ', encrypted,' : ''}`;
-
-for (const origin of ORIGINS)
-  for (const part of ['directory', 'snapshot', 'backup'])
-    test.serial(`the ${part} in the sample ${describe(origin)} is upgraded whole`, async (t) => {
-      const folder = temporaryFolder(t);
-      const sample = await unpackSample(origin, folder);
-      if (part === 'snapshot') rmSync(path.join(sample.dataDir, 'state'), { recursive: true });
-      if (part === 'backup') await restoreBackup(sample);
-      const settings = { ...prepareSettings(origin, folder), raft: { dataDir: sample.dataDir } };
-      const cluster = await startProduct(quorumkv(undefined, settings), 1, folder);
-      t.teardown(() => cluster.stop());
-      await checkContents(t, cluster.nodes[0]!, sample.contents, part !== 'backup');
+for (const sample of STOPPED)
+  for (const part of PARTS)
+    test.serial(`the ${part} in the sample ${sample.name} is upgraded whole`, async (t) => {
+      const { kv, contents } = await open(t, sample, part);
+      await checkKeys(t, kv, contents, part !== 'backup');
     });
 
-/** These releases are built, and write more keys than a sample has. */
-const BUILT_ORIGINS: readonly Origin[] = [
-  { format: readRecord().stateFormat, version: PREVIOUS_VERSION, engine: 'auto' },
-  ...ORIGINS,
-  { format: 4, version: '0.2.0', isEncrypted: true },
-];
-
-for (const origin of firstOrAll(BUILT_ORIGINS)) {
-  const kind = describe(origin);
-  const release = shared((scope) => buildRelease(scope, RELEASES[origin.version]));
-
-  // Only an upgrade that moves keys takes long enough to be interrupted.
-  if (supports(origin.format, 'byteOrder'))
-    test.serial(`a directory ${kind} is upgraded whole`, async (t) => {
-      await checkUpgraded(t, await startFilled(t, origin, await release(), 2000), true);
-    });
-  else
-    test.serial(`a directory ${kind} is upgraded whole, although the node is killed meanwhile`, async (t) => {
-      const filled = await startFilled(t, origin, await release(), 60_000);
-      const { cluster, node, dataDir } = filled;
-      const identity = (): string => readFileSync(path.join(dataDir, 'identity.json'), 'utf8');
-      const before = identity();
-      const starting = cluster.restart(node).catch(() => undefined);
-      await waitFor('the upgrade begins', () => identity() !== before, 60_000);
-      const bytes = bytesIn(path.join(dataDir, 'state'));
-      await waitFor('keys have moved', () => bytesIn(path.join(dataDir, 'state')) > bytes + 500_000, 60_000);
-      t.true((await stateFormatOf(node)) < STATE_FORMAT, 'the upgrade is not finished');
-      await cluster.kill(node);
-      await starting;
-      await checkUpgraded(t, filled, true);
+for (const sample of KILLED)
+  for (const part of [...PARTS, 'archive'] as const)
+    test.serial(`the ${part} in the sample ${sample.name} is upgraded whole`, async (t) => {
+      const { node, kv, contents } = await open(t, sample, part);
+      const isOwnDisk = part === 'directory' || part === 'snapshot';
+      await checkKeys(t, kv, contents, isOwnDisk);
+      await checkJobs(t, kv, contents.format, ROOT, node.http);
+      if (supports(contents.format, 'keptChanges')) await checkKeptChanges(t, kv);
+      if (isOwnDisk) {
+        const runs: unknown[] = [];
+        const worker = kv.queue('interrupted').work(({ value, attempt }) => void runs.push([value, attempt]));
+        await waitFor('the interrupted job runs again', () => runs.length > 0);
+        await worker.close();
+        t.deepEqual(runs, [['last', 2]]);
+      }
+      await checkUsers(t, node.http, contents.tokens);
     });
 
-  test.serial(`a snapshot ${kind} replaces a lost state, and is upgraded whole`, async (t) => {
-    const filled = await startFilled(t, origin, await release(), 2000);
-    rmSync(path.join(filled.dataDir, 'state'), { recursive: true });
-    await checkUpgraded(t, filled, true);
+for (const sample of KILLED.filter(({ name }) => !isEncrypted(name)))
+  test.serial(`the export in the sample ${sample.name} is imported whole`, async (t) => {
+    const { folder, node, kv, contents } = await open(t, sample, 'export');
+    // The second import stands for one that is repeated after an interruption.
+    await runCli(folder, '-e', node.http, 'import', 'export.jsonl');
+    await runCli(folder, '-e', node.http, 'import', '--queues', 'restore', 'export.jsonl');
+    const toPairs = (entries: Keys['entries']) => entries.map(({ key, value }) => [key, value]);
+    t.deepEqual(toPairs(await entriesOf(kv)), toPairs(sortByBytes(contents.entries)));
+    await checkJobs(t, kv, contents.format, ROOT, node.http);
   });
 
-  test.serial(`a backup ${kind} is restored, and upgraded whole`, async (t) => {
-    const filled = await startFilled(t, origin, await release(), 2000);
-    await restoreBackup(filled);
-    await checkUpgraded(t, filled, false);
-  });
-}
+// Only an upgrade that moves keys takes long enough to be interrupted.
+test.serial('a large directory is upgraded whole, although the node is killed meanwhile', async (t) => {
+  t.timeout(TEST_MS_MAX);
+  const unpacked = await unpackSample(t, { name: 'large-0.2.0', engine: 'classic-level' });
+  const { folder, dataDir, product } = unpacked;
+  const readIdentity = (): string => readFileSync(path.join(dataDir, 'identity.json'), 'utf8');
+  const before = readIdentity();
+  const cluster = await startProduct({ ...product, notReady: () => Promise.resolve(undefined) }, 1, folder);
+  t.teardown(() => cluster.stop());
+  const node = cluster.nodes[0]!;
+  await waitFor('the upgrade begins', () => readIdentity() !== before, 60_000);
+  const bytes = bytesIn(path.join(dataDir, 'state'));
+  await waitFor('keys have moved', () => bytesIn(path.join(dataDir, 'state')) > bytes + 500_000, 60_000);
+  t.true((await stateFormatOf(node)) < FIRST_FORMAT.byteOrder, 'the upgrade is not finished');
+  await cluster.kill(node);
+
+  const kv = await connect(t, await unpacked.start());
+  const found = [];
+  for await (const { key, value } of kv.list({ prefix: 'n' })) found.push([key, value]);
+  const written = Array.from({ length: 60_000 }, (_, at) => [numbered(at), String(at).padEnd(100)]);
+  t.true(JSON.stringify(found) === JSON.stringify(written), `${found.length} keys were found`);
+  t.is(await kv.deletePrefix('n'), written.length);
+});

@@ -7,8 +7,7 @@ import { rmSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { keyFromBytes } from '../../api/byte-keys.js';
 import { PATHS } from '../../api/paths.js';
-import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
-import { ROOT, ask, quorumkv, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
+import { ROOT, quorumkv, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import { KVClient } from '../../client/index.js';
 import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { shared } from '../support/shared-fixture.js';
@@ -16,14 +15,12 @@ import { messageOf, waitFor } from '../support/wait-for.js';
 import { Reader } from '../docs/reader.js';
 import { checkBacklog, fillBacklog, startJobs } from './jobs/upgraded-queues.js';
 import { beginOrders } from './jobs/upgraded-steps.js';
-import { firstOrAll, releaseTest } from './matrix.js';
-import { run, temporaryFolder } from './programs.js';
+import { firstOrAll } from './matrix.js';
+import { temporaryFolder } from './programs.js';
 import {
   PREVIOUS_RELEASE,
   PREVIOUS_VERSION,
-  RELEASES,
-  buildRelease,
-  stateFormatOf,
+  buildPreviousRelease,
   waitForFormat,
   type Release,
 } from './releases.js';
@@ -40,23 +37,7 @@ const valueFor = (count: number): string => String(count).padEnd(count % 10 === 
 const keyFor = (client: number, writer: number): string =>
   keyFromBytes(Buffer.concat([Buffer.from(`counter/${client}/`), Buffer.of(0x78 + writer)]));
 
-const previousRelease = shared((scope) => buildRelease(scope, PREVIOUS_RELEASE));
-/** Its jobs have another layout, and are converted after the upgrade. */
-const firstWithQueues = shared((scope) => buildRelease(scope, RELEASES['0.4.0']));
-/** The last one that lacks state format 9. */
-const tooOldRelease = shared((scope) => buildRelease(scope, RELEASES['0.5.0']));
-/** The oldest one whose nodes are admitted as peers. */
-const oldestPeer = shared((scope) => buildRelease(scope, RELEASES['0.6.0']));
-const RELEASE_BUILDS = {
-  [PREVIOUS_VERSION]: previousRelease,
-  '0.4.0': firstWithQueues,
-  '0.5.0': tooOldRelease,
-  '0.6.0': oldestPeer,
-  '0.7.0': shared((scope) => buildRelease(scope, RELEASES['0.7.0'])),
-  '0.8.0': shared((scope) => buildRelease(scope, RELEASES['0.8.0'])),
-  '0.9.0': shared((scope) => buildRelease(scope, RELEASES['0.9.0'])),
-  '0.10.0': shared((scope) => buildRelease(scope, RELEASES['0.10.0'])),
-};
+const previousRelease = shared(buildPreviousRelease);
 
 /** Three nodes, each of which can change its release. Without one, it gets the current one. */
 async function startMixed(t: ExecutionContext, first?: Release) {
@@ -145,17 +126,9 @@ async function post({ http }: ClusterNode, path: string, body: object): Promise<
   return answer.json();
 }
 
-/** 0.10.0 is the last release with an older state format. */
-const ROLLING_UPGRADES = [
-  [PREVIOUS_VERSION, 'last'],
-  [PREVIOUS_VERSION, 'first'],
-  ['0.10.0', 'last'],
-  ['0.10.0', 'first'],
-] as const;
-
-for (const [version, order] of firstOrAll(ROLLING_UPGRADES))
-  test.serial(`no request fails during an upgrade from ${version}, leader ${order}`, async (t) => {
-    const previous = await RELEASE_BUILDS[version]();
+for (const order of firstOrAll(['last', 'first']))
+  test.serial(`no request fails during an upgrade from ${PREVIOUS_VERSION}, leader ${order}`, async (t) => {
+    const previous = await previousRelease();
     const { cluster, stop, start } = await startMixed(t, previous);
     const upgraded = new Set<string>();
     const endpoints = cluster.nodes.map(({ http }) => http);
@@ -166,7 +139,7 @@ for (const [version, order] of firstOrAll(ROLLING_UPGRADES))
     const watches = clients.map((client) => startWatch(client, revision));
     for (const watch of watches) t.teardown(watch.stop);
     await fillBacklog(clients[1]!);
-    const finishOrders = await beginOrders(t, clients, 'before');
+    const finishOrders = await beginOrders(t, clients);
     const finishJobs = await startJobs(t, clients);
     const writers = startWriters(clients);
     t.teardown(() => writers.stop());
@@ -192,8 +165,7 @@ for (const [version, order] of firstOrAll(ROLLING_UPGRADES))
           body: '{"prefix":"a"}',
         };
         const answer = await fetch(`http://${node.http}/history/rules`, rule);
-        if (version === '0.10.0') t.like(await answer.json(), { code: 'upgrade-pending' });
-        else t.true(answer.ok, await answer.text());
+        t.true(answer.ok, await answer.text());
       }
     }
 
@@ -279,100 +251,6 @@ test.serial(`nodes go back to ${PREVIOUS_VERSION} with their data, and no reques
   t.is(await kv.get('colour'), 'blue');
   await checkBacklog(t, kv);
 });
-
-for (const version of ['0.4.0', '0.5.0'] as const)
-  releaseTest.serial(
-    `two of three stopped nodes of ${version} serve again, and so does its SDK`,
-    async (t) => {
-      const earlier = await RELEASE_BUILDS[version]();
-      const { cluster, stop, start } = await startMixed(t, earlier);
-      const endpoints = cluster.nodes.map(({ http }) => http);
-      const [kv, old] = [new KVClient(endpoints), new earlier.KVClient(endpoints)];
-      for (const client of [kv, old]) t.teardown(() => client.close());
-      await waitForFormat(await cluster.leader(), version === '0.4.0' ? 6 : 7);
-      await fillBacklog(old);
-      const finishOrders = version === '0.4.0' ? undefined : await beginOrders(t, [old], 'before');
-      await t.throwsAsync(kv.set('early', '', { timeoutMs: 3000 }), {
-        message: /upgrade every node to 0\.6\.0/,
-      });
-
-      await Promise.all(cluster.nodes.map(stop));
-      await Promise.all(cluster.nodes.slice(1).map((node) => start(node)));
-      await finishOrders?.();
-      await checkBacklog(t, kv, old);
-      t.is(await kv.get('early'), undefined);
-    },
-  );
-
-releaseTest.serial(
-  'a member of 0.5.0 that was away is refused, and catches up after its upgrade',
-  async (t) => {
-    const [tooOld, oldest] = [await tooOldRelease(), await oldestPeer()];
-    const { cluster, stop, start } = await startMixed(t, tooOld);
-    const [away, second, third] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode];
-    const statusOf = async (node: ClusterNode, path: string) =>
-      (await ask(node, path).catch(() => undefined))?.text ?? '';
-    /** For a node that may not get ready. */
-    const launch = (node: ClusterNode, release?: Release) => void start(node, release).catch(() => undefined);
-    for (const node of cluster.nodes) await waitForFormat(node, 7);
-    await post(away, '/set', { key: 'a', value: '1' });
-    await Promise.all(cluster.nodes.map(stop));
-
-    // Two nodes of 0.6.0 wait for the third, and keep the format.
-    await Promise.all([second, third].map((node) => start(node, oldest)));
-    const isWritten = async () =>
-      'revision' in ((await post(second, '/set', { key: 'b', value: '2' })) as object);
-    await waitFor('a write', isWritten, STEP_MS_MAX);
-    t.is(await stateFormatOf(second), 7);
-    await stop(third);
-    launch(third);
-    // If the node of 0.6.0 leads, the upgraded one says what it waits for.
-    const isSettled = async () =>
-      (await statusOf(third, '/readyz')).includes('but serving requests requires format 9 or later') ||
-      (await stateFormatOf(second)) > 7;
-    await waitFor('a leader', isSettled, STEP_MS_MAX);
-    await stop(second);
-    await start(second);
-    for (const node of [second, third]) await waitForFormat(node, OLDEST_SERVED_FORMAT);
-
-    launch(away, tooOld);
-    const isAdvised = async () => (await statusOf(away, '/readyz')).includes('upgrade to 0.6.0');
-    await waitFor('the advice', isAdvised, STEP_MS_MAX);
-    t.is(await stateFormatOf(away), 7);
-    await stop(away);
-    await start(away);
-    await waitForFormat(away);
-    t.like(await (await fetch(`http://${away.http}/get?key=b`)).json(), { value: '2' });
-  },
-);
-
-for (const [version, build] of firstOrAll(Object.entries(RELEASE_BUILDS)))
-  test.serial(`the queues in an export of ${version} go on after an import`, async (t) => {
-    const previous = await build();
-    const folder = temporaryFolder(t);
-    const start = async (product: ReturnType<typeof quorumkv>, cli: string, Client = KVClient) => {
-      const cluster = await startProduct(product, 1, temporaryFolder(t));
-      t.teardown(() => cluster.stop());
-      const node = cluster.nodes[0]!;
-      const kv = new Client(node.http);
-      t.teardown(() => kv.close());
-      return {
-        node,
-        kv,
-        cli: (...args: string[]) =>
-          run(folder, [process.execPath, cli, '-e', node.http, ...args, 'all.jsonl']),
-      };
-    };
-    const source = await start(quorumkv([previous.server]), previous.cli, previous.KVClient);
-    await fillBacklog(source.kv);
-    await source.cli('export');
-    const target = await start(quorumkv(), `${ROOT}/bin/kv.js`);
-    await waitForFormat(target.node);
-    // The second import stands for one that is repeated after an interruption.
-    await target.cli('import');
-    await target.cli('import', '--queues', 'restore');
-    await checkBacklog(t, target.kv);
-  });
 
 test.serial(`the guide upgrades three machines from ${PREVIOUS_RELEASE}, and leads back`, async (t) => {
   const { clone } = await previousRelease();

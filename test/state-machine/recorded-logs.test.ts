@@ -1,13 +1,10 @@
 /**
- * Logs that release 0.4.0 has applied, with the commands and options of state formats 1 to 6. Every
- * later release must get the same from their bytes, so the recording never changes.
+ * Logs that earlier releases have applied, with the commands and options of every state format.
+ * Every later release must get the same from their bytes, so the recordings never change.
  */
 
 import { MACHINE } from '../../state-machine/machine.js';
-import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
-import { brotliDecompressSync } from 'node:zlib';
 import test from 'ava';
 import { takeBatch } from '../../state-machine/kv/apply.js';
 import type { CommandEntry } from '../../state-machine/command.js';
@@ -18,17 +15,9 @@ import { CHAIN_ROW } from '../../state-machine/kv/hash-chain.js';
 import type { Row } from '../../state-machine/kv/rows.js';
 import { applyToRows } from '../../apps/testing/invariants/apply-to-rows.js';
 import { bySize } from '../support/size.js';
+import { hashRows, readLogs, type RecordedLog } from './released/logs.js';
 
-interface RecordedLog {
-  readonly name: string;
-  /** In hex, from index 1 on. Spaces separate the results of an entry's commands. */
-  readonly entries: readonly (readonly [entry: string, results: string, chain: string])[];
-  /** Of the final state. It also covers the rows that the chain leaves out, such as the history. */
-  readonly rowsHash: string;
-}
-
-const FILE = new URL('../../../test/state-machine/logs-0.4.0.json.br', import.meta.url);
-const LOGS = JSON.parse(brotliDecompressSync(readFileSync(FILE)).toString()) as RecordedLog[];
+const LOGS = readLogs();
 
 function decodeEntries(log: RecordedLog): CommandEntry[] {
   return log.entries.map(([hex], at) => {
@@ -37,16 +26,15 @@ function decodeEntries(log: RecordedLog): CommandEntry[] {
   });
 }
 
-function hashRows(rows: ReadonlyMap<Row, Buffer>): string {
-  const hash = createHash('sha256');
-  for (const row of [...rows.keys()].toSorted())
-    hash.update(JSON.stringify([row, rows.get(row)!.toString('hex')]));
-  return hash.digest('hex');
-}
+test('there are logs of the state formats up to 6, and of 7, 9, 10 and 11', (t) => {
+  const versions = LOGS.map(({ version }) => version);
+  for (const version of ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.15.0'])
+    t.true(versions.includes(version), version);
+});
 
 for (const log of LOGS)
   for (const entriesMax of bySize({ short: [64], long: [1, 64] }))
-    test(`a log of 0.4.0 has the same effect: ${log.name}, in batches of ${entriesMax}`, (t) => {
+    test(`a log of ${log.version} has the same effect: ${log.name}, in batches of ${entriesMax}`, (t) => {
       const rows = new Map<Row, Buffer>();
       for (const left = decodeEntries(log); left.length > 0;) {
         const applied = applyToRows(rows, takeBatch(MACHINE, left.slice(0, entriesMax)));

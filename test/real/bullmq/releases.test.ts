@@ -13,12 +13,12 @@ import { shared } from '../../support/shared-fixture.js';
 import { needs, program } from '../../support/needs.js';
 import { STEP_MS_MAX } from '../daemon.js';
 import { installPackages, temporaryFolder } from '../programs.js';
-import { buildRelease, PREVIOUS_RELEASE } from '../releases.js';
+import { buildPreviousRelease, PREVIOUS_VERSION } from '../releases.js';
 import { compare, FIRST_SEED, openSystems } from './comparison.js';
 
 const test = needs(program('valkey-server'));
 
-const earlier = shared((scope) => buildRelease(scope, PREVIOUS_RELEASE));
+const earlier = shared(buildPreviousRelease);
 
 async function importAdapter(dist: string): Promise<typeof bullmqBackend> {
   const file = pathToFileURL(path.join(dist, 'bullmq.mjs')).href;
@@ -64,7 +64,7 @@ test.serial('BullMQ 5 is refused', async (t) => {
 
 for (const upgraded of ['workers', 'producers'])
   test.serial(
-    `${upgraded} of this release share queues with the others of the previous release`,
+    `${upgraded} of this release share queues with the others of ${PREVIOUS_VERSION}`,
     async (t) => {
       t.timeout(STEP_MS_MAX);
       const release = await earlier();

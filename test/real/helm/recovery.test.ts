@@ -12,14 +12,12 @@ import { shared, type Scope } from '../../support/shared-fixture.js';
 import { needs, program } from '../../support/needs.js';
 import { run } from '../programs.js';
 import { startKubernetes } from './cluster.js';
-import { buildRelease, PREVIOUS_RELEASE, PREVIOUS_VERSION } from '../releases.js';
+import { buildPreviousRelease, PREVIOUS_RELEASE, PREVIOUS_VERSION } from '../releases.js';
 import { NAMESPACES } from './network.js';
 import { findVolume, readSecret, type Pod } from './pod.js';
 
 const test = needs(program('helm'), program('kube-apiserver'), NAMESPACES);
 
-/** The commit of 0.4.0, whose chart names no cluster and keeps no Secret. */
-const FIRST_CHART = '58756db';
 const VALUES = { stopDelaySeconds: 0, backups: { existingClaim: 'archive' } };
 const ARCHIVE = '/var/backups/quorumkv';
 const SECRETS = ['quorumkv', 'quorumkv-tls'];
@@ -70,17 +68,12 @@ async function releaseIn(namespace: string) {
   };
 }
 
-async function checkOut(parent: string, commit: string): Promise<string> {
-  const folder = path.join(parent, commit);
-  await run(parent, ['git', 'clone', '--quiet', '--shared', '--no-checkout', ROOT, folder]);
-  await run(folder, ['git', 'checkout', '--quiet', commit]);
-  return folder;
-}
-
 /** Without `node_modules`, since a pod gets today's dependencies. */
 async function bundlePreviousRelease(t: Scope, parent: string): Promise<string> {
-  const { clone } = await buildRelease(t, PREVIOUS_RELEASE);
-  const folder = await checkOut(parent, PREVIOUS_RELEASE);
+  const { clone } = await buildPreviousRelease(t);
+  const folder = path.join(parent, PREVIOUS_RELEASE);
+  await run(parent, ['git', 'clone', '--quiet', '--shared', '--no-checkout', ROOT, folder]);
+  await run(folder, ['git', 'checkout', '--quiet', PREVIOUS_RELEASE]);
   for (const built of ['dist/bundle', 'dist/vendor'])
     cpSync(path.join(clone, built), path.join(folder, built), { recursive: true });
   return folder;
@@ -90,15 +83,15 @@ async function bundlePreviousRelease(t: Scope, parent: string): Promise<string> 
 const findOffer = ({ log }: Pod, setting: string): string | undefined =>
   new RegExp(`${setting}: ([\\w@-]+)`).exec(log.join('\n'))?.[1];
 
-test.serial('a release of the first chart runs with the nodes of the previous release', async (t) => {
+test.serial('the previous chart runs the nodes of its release', async (t) => {
   const { machine, createNamespace, deploy } = await kubernetes();
   const store = await releaseIn('store');
-  const chart = path.join(await checkOut(machine.folder, FIRST_CHART), 'deploy/helm/quorumkv');
-  // Under the tag that the chart names.
-  machine.images.set('quorumkv:0.4.0', await bundlePreviousRelease(t, machine.folder));
+  const previous = await bundlePreviousRelease(t, machine.folder);
+  const chart = path.join(previous, 'deploy/helm/quorumkv');
+  machine.images.set('quorumkv:previous', previous);
   await createNamespace('store');
   await store.createClaim('archive', 'shared');
-  await deploy('store', VALUES, [], chart);
+  await deploy('store', { ...VALUES, image: { tag: 'previous' } }, [], chart);
   await store.waitForPods(3);
   await store.kv('set', 'before', 'the upgrade');
   t.like(await store.ask('/status'), { version: PREVIOUS_VERSION });
@@ -111,7 +104,7 @@ test.serial(
     const [old, secrets] = [store.pods(), await store.readSecrets()];
     const { clusterId } = await store.ask<StatusResponse>('/status');
 
-    await store.upgrade(OWN_SECRETS);
+    await store.upgrade({ ...OWN_SECRETS, image: { tag: '' } });
     for (const replaced of old.toReversed()) await store.waitForPods(3, (pod) => pod !== replaced);
     await store.waitForPods(3);
     t.like(await store.ask('/status'), { clusterId, cluster: 'store.quorumkv' });

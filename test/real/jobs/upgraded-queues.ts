@@ -1,9 +1,11 @@
-/** Queues that an earlier release has filled, for `../upgrade.test.ts`. */
+/** Queues that an earlier release has filled, for `../upgrade.test.ts` and the samples. */
 
 import type { ExecutionContext } from 'ava';
 import type { KVClient } from '../../../client/index.js';
 import { messageOf, waitFor } from '../../support/wait-for.js';
 
+/** Nothing in a recorded sample may become due. */
+export const FAR_OFF = '9000d';
 const WAIT_MS_MAX = 120_000;
 /** More than one step of the conversion takes. Their ids don't sort in their order. */
 const WAITING = Array.from({ length: 1500 }, (_, at) => String(at));
@@ -11,7 +13,7 @@ const toValue = (id: string): string => id.padEnd(id.endsWith('00') ? 5000 : 10)
 
 /** Leaves jobs in every state but `active`, a kept id, and a schedule. */
 export async function fillBacklog(kv: KVClient): Promise<void> {
-  const queue = kv.queue('backlog', { maxAttempts: 1 });
+  const queue = kv.queue('backlog', { maxAttempts: 1, keepIdMs: FAR_OFF });
   for (const id of ['done', 'dead']) await queue.enqueue(id, { id });
   const handler = ({ id }: { readonly id: string }): void => {
     if (id === 'dead') throw new Error('broken');
@@ -19,8 +21,8 @@ export async function fillBacklog(kv: KVClient): Promise<void> {
   const worker = queue.work(handler, { onError: () => undefined });
   await waitFor('a dead job', async () => (await queue.stats()).dead === 1, WAIT_MS_MAX);
   await worker.close();
-  await queue.enqueue('later', { id: 'later', delayMs: '1d' });
-  await queue.schedule('leap', '0 0 29 2 *', 'day');
+  await queue.enqueue('later', { id: 'later', delayMs: FAR_OFF });
+  await kv.queue('calendar').schedule('leap', '0 0 29 2 *', 'day');
   await Promise.all(WAITING.map((id) => queue.enqueue(toValue(id), { id, timeoutMs: WAIT_MS_MAX })));
 }
 
@@ -36,13 +38,8 @@ export async function checkBacklog(t: ExecutionContext, kv: KVClient, working = 
   await waitFor('the backlog', () => values.includes('newest'), WAIT_MS_MAX);
   await worker.close();
   t.deepEqual(values, [...WAITING.map(toValue), 'newest']);
-  t.like(await working.queue('backlog').stats(), {
-    waiting: 0,
-    active: 0,
-    delayed: 1,
-    dead: 1,
-    schedules: 1,
-  });
+  t.like(await working.queue('backlog').stats(), { waiting: 0, active: 0, delayed: 1, dead: 1 });
+  t.like(await kv.queue('calendar').stats(), { schedules: 1 });
 }
 
 /**

@@ -1,42 +1,45 @@
-/** Committed data of earlier releases, which spares CI the builds of those releases. */
+/** Data that earlier releases have written. `../README.md` describes it. It never changes. */
 
-import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { ROOT } from '../../../scripts/launcher/cluster.js';
+import { ROOT, quorumkv, startProduct } from '../../../scripts/launcher/cluster.js';
 import type { Scope } from '../../support/shared-fixture.js';
 import { run, temporaryFolder } from '../programs.js';
-import { RELEASES, buildRelease } from '../releases.js';
-import { startFilled, type Contents, type Origin } from './origins.js';
 
-/** Enough for keys whose order as bytes is not their order as text. */
-const KEY_COUNT = 300;
-/** The engines write the paths of the machine into these files, and never read them. */
-const ENGINE_LOGS = ['--exclude=LOG', '--exclude=LOG.old*'];
-
-function locateSample({ format, isEncrypted }: Origin): string {
-  return path.join(
-    ROOT,
-    `test/real/old-data/format-${format}${isEncrypted === true ? '-encrypted' : ''}.tgz`,
-  );
+export interface Sample {
+  readonly name: string;
+  readonly engine: 'auto' | 'classic-level';
 }
 
-/** Builds the release, lets it write, and returns the path of the sample. */
-export async function writeSample(scope: Scope, origin: Origin): Promise<string> {
-  const release = await buildRelease(scope, RELEASES[origin.version]);
-  const { dataDir, backup, contents } = await startFilled(scope, origin, release, KEY_COUNT);
-  const [folder, file] = [temporaryFolder(scope), locateSample(origin)];
-  cpSync(dataDir, path.join(folder, 'data'), { recursive: true });
-  cpSync(backup, path.join(folder, 'backup.snap'));
-  writeFileSync(path.join(folder, 'contents.json'), JSON.stringify(contents));
-  await run(folder, ['tar', '-czf', file, ...ENGINE_LOGS, 'data', 'backup.snap', 'contents.json']);
-  return file;
+export const locateSample = (name: string): string => path.join(ROOT, `test/real/old-data/${name}.tgz`);
+export const isEncrypted = (name: string): boolean => name.endsWith('-encrypted');
+
+/** Writes the key of the encryption into `folder`, and returns the settings of the storage. */
+export function prepareStorage({ name, engine }: Sample, folder: string): object {
+  const keyFile = path.join(folder, 'storage.key');
+  writeFileSync(keyFile, '0123456789abcdef'.repeat(4), { mode: 0o600 });
+  return { engine, ...(isEncrypted(name) && { encryption: { keyFile } }) };
 }
 
-export async function unpackSample(origin: Origin, folder: string) {
-  await run(folder, ['tar', '-xzf', locateSample(origin)]);
+/** `start` runs a node of this build on `dataDir`, and resolves once the node is ready. */
+export async function unpackSample(t: Scope, sample: Sample) {
+  const folder = temporaryFolder(t);
+  await run(folder, ['tar', '-xzf', locateSample(sample.name)]);
+  const dataDir = path.join(folder, 'data');
+  const product = quorumkv(undefined, {
+    auth: { peerSecret: 'only-for-this-test' },
+    storage: prepareStorage(sample, folder),
+    raft: { dataDir },
+  });
   return {
-    dataDir: path.join(folder, 'data'),
-    backup: path.join(folder, 'backup.snap'),
-    contents: JSON.parse(readFileSync(path.join(folder, 'contents.json'), 'utf8')) as Contents,
+    folder,
+    dataDir,
+    product,
+    readContents: (): unknown => JSON.parse(readFileSync(path.join(folder, 'contents.json'), 'utf8')),
+    async start() {
+      const cluster = await startProduct(product, 1, folder);
+      t.teardown(() => cluster.stop());
+      return cluster.nodes[0]!;
+    },
   };
 }

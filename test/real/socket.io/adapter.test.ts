@@ -22,7 +22,7 @@ import { waitFor } from '../../support/wait-for.js';
 import { needs, program } from '../../support/needs.js';
 import { Daemon, STEP_MS_MAX } from '../daemon.js';
 import { installPackages } from '../programs.js';
-import { buildRelease, PREVIOUS_RELEASE } from '../releases.js';
+import { buildPreviousRelease } from '../releases.js';
 import { scaled } from '../store.js';
 import { byLabel, findDifference } from './calls.js';
 import { Instances, TIMEOUT_MS, type Setup } from './instances.js';
@@ -123,9 +123,9 @@ for (const [release, name] of [['4.6.0', 'oldest'], ['4.8.1', 'socket.io'], ['of
     await compare(t, await Promise.all([0, 1, 2].map(() => onQuorum(t, SocketServer))), 1_500_000);
   });
 
-test.serial('servers with the SDK of the previous release and with this one work together', async (t) => {
+test.serial('servers with the previous SDK and with this one work together', async (t) => {
   t.timeout(STEP_MS_MAX);
-  const earlier = await buildRelease(t, PREVIOUS_RELEASE);
+  const earlier = await buildPreviousRelease(t);
   const file = pathToFileURL(path.join(earlier.clone, 'client/dist/socket.io.mjs')).href;
   const sdk = { ...((await import(file)) as { createAdapter: typeof createAdapter }), ...earlier };
   const setups = [await onQuorum(t, Server), await onQuorum(t, Server, sdk), await onQuorum(t, Server)];

@@ -4,11 +4,11 @@
  */
 
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { applyToRows } from '../../../apps/testing/invariants/apply-to-rows.js';
 import type { commandsOf } from '../../../state-machine/codec/batch.js';
-import { findInBuild } from '../../support/moved-folders.js';
+import type { encodeResult } from '../../../state-machine/codec/results.js';
 import { checkDerivedRows } from './derived-rows.js';
 import { Replica } from './replica.js';
 import { compareRows, encodeResults, type Run } from './run.js';
@@ -17,18 +17,18 @@ export interface Release {
   readonly STATE_FORMAT: number;
   readonly applyToRows: typeof applyToRows;
   readonly commandsOf: typeof commandsOf;
+  readonly encodeResult: typeof encodeResult;
 }
 
 export async function loadRelease(clone: string): Promise<Release> {
   const release = {};
-  // Up to 0.6.0, the codec of commands was in `kv/`.
-  const codec = existsSync(findInBuild(clone, 'state-machine/codec')) ? 'codec' : 'kv/codec';
   for (const file of [
     'state-machine/kv/state-format.js',
-    `state-machine/${codec}/batch.js`,
+    'state-machine/codec/batch.js',
+    'state-machine/codec/results.js',
     'apps/testing/invariants/apply-to-rows.js',
   ])
-    Object.assign(release, await import(pathToFileURL(findInBuild(clone, file)).href));
+    Object.assign(release, await import(pathToFileURL(path.resolve(clone, 'dist', file)).href));
   return release as Release;
 }
 

@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { writeRecord } from './record.js';
 
 await new Command('release:record')
-  .description('Records which commands a release can read, for test/state-machine/upgrade-safety.test.ts.')
+  .description('Records which commands a release can read, and logs of its state format if that is new.')
   .argument('<clone>', 'a built clone of the release')
   .action(writeRecord)
   .parseAsync();

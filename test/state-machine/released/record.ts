@@ -3,7 +3,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { findInBuild } from '../../support/moved-folders.js';
+import { loadRelease } from '../generator/earlier-release.js';
+import { writeLogs } from './logs.js';
 import { listSamples, type Decoder } from './samples.js';
 
 export interface ReleaseRecord {
@@ -28,7 +29,7 @@ export async function writeRecord(clone: string): Promise<void> {
     'state-machine/commands.js',
     'state-machine/codec/commands.js',
   ])
-    Object.assign(release, await import(pathToFileURL(findInBuild(clone, file)).href));
+    Object.assign(release, await import(pathToFileURL(path.resolve(clone, 'dist', file)).href));
   const parts: Record<string, string> = {};
   for (const sample of listSamples(release))
     for (const part of sample.parts) parts[part] ??= sample.bytes.toString('hex');
@@ -39,5 +40,7 @@ export async function writeRecord(clone: string): Promise<void> {
     features: release.FIRST_FORMAT,
     parts: Object.fromEntries(Object.entries(parts).toSorted(([a], [b]) => (a < b ? -1 : 1))),
   };
+  // An entry has the same effect in all releases of a state format, so one recording is enough.
+  if (record.stateFormat > readRecord().stateFormat) writeLogs(await loadRelease(clone), version);
   writeFileSync(FILE, `${JSON.stringify(record, undefined, 2)}\n`);
 }
