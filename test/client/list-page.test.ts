@@ -57,3 +57,15 @@ test('a loop passes each cursor back, if it declares the type of the page', asyn
   } while (cursor !== null);
   t.deepEqual(pages, [[1, 2], [3]]);
 });
+
+test('a cursor alone continues within the range of its listing', async (t) => {
+  const { kv } = await setUp(t);
+  await kv.atomic().set('ann/1', 1).set('ann/2', 2).set('bob/secret', 3).commit();
+  const { cursor } = await kv.listPage({ prefix: 'ann/', pageSize: 1 });
+  const { entries } = await kv.listPage({ cursor });
+  t.deepEqual(
+    entries.map(({ key }) => key),
+    ['ann/2'],
+  );
+  t.like(await errorOf(t, kv.namespace('bob/').listPage({ cursor })), { field: 'cursor' });
+});

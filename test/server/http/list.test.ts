@@ -79,6 +79,7 @@ test('invalid parameters of a listing are named', async (t) => {
     ['limit=', 'limit'],
     ['reverse=yes', 'reverse'],
     ['keysOnly=1', 'keysOnly'],
+    ['latest=true&revision=5', 'latest'],
     ['cursor=!!!', 'cursor'],
     ['cursor=YQ', 'cursor'],
     ['cursor=Pg', 'cursor'],
@@ -100,3 +101,43 @@ test('a cursor carries its revision', async (t) => {
     Buffer.from((await list(`${url}/kv?limit=1`)).cursor ?? '', 'base64url').toString();
   t.is(await nextCursor(), '9>a');
 });
+
+test("a cursor never leaves its range, and doesn't widen the request's", async (t) => {
+  const { url } = await startFilled(t);
+  const next = async (first: string, second: string): Promise<string[]> => {
+    const { cursor } = await list(`${url}/kv?limit=1&${first}`);
+    const page = await list(`${url}/kv?limit=1&${second}&cursor=${cursor}`);
+    const rest = page.cursor === null ? [] : keysOf(await list(`${url}/kv?${second}&cursor=${page.cursor}`));
+    return [...keysOf(page), ...rest];
+  };
+  t.deepEqual(await next('prefix=a', 'end='), ['a/1', 'a/2']);
+  t.deepEqual(await next('prefix=a/', 'prefix=a'), ['a/2']);
+  t.deepEqual(await next('end=b', 'end=z'), ['a/1', 'a/2']);
+  t.deepEqual(await next('start=a/2&reverse=true', 'reverse=true'), ['é', 'b', 'a/2']);
+  t.deepEqual(await next('prefix=a/&reverse=true', 'reverse=true'), ['a/1']);
+  t.deepEqual(await next('end=z', 'end=a/2'), ['a/1']);
+  t.deepEqual(await next('prefix=a', 'prefix=a/2'), ['a/2']);
+  t.deepEqual(await next('', 'prefix=b'), ['b']);
+});
+
+for (const reverse of [false, true])
+  test(`a node of 0.15.0 can continue a ${reverse ? 'descending' : 'ascending'} listing, and back`, async (t) => {
+    const { url, service } = await startNode(t);
+    const ends = ['', '\0a', '\x01', 'a', 'a\0range', 'az', 'b', '\ud7ff', '\ue000', '\uffff', '😀'];
+    const keys = ends.map((end) => `k/${end}`);
+    for (const key of ['j', ...keys, 'l']) await service.put(key, '');
+    if (reverse) keys.reverse();
+    const base = `${url}/kv?prefix=k/&reverse=${reverse}`;
+    let cursor = '';
+    for (const [at, key] of keys.slice(0, -1).entries()) {
+      const page = await list(`${base}&start=j&end=m&limit=1&cursor=${cursor}`);
+      t.deepEqual(keysOf(page), [key]);
+      cursor = page.cursor!;
+      // That release reads and writes the rest of a cursor as the last key.
+      const [, head, after] = /^([1-9]\d*[<>])(.+)$/su.exec(Buffer.from(cursor, 'base64url').toString())!;
+      const bound = new URLSearchParams(reverse ? { end: after! } : { start: `${after}\0` });
+      t.deepEqual(keysOf(await list(`${base}&${bound.toString()}`)), keys.slice(at + 1));
+      const older = Buffer.from(head! + key).toString('base64url');
+      t.deepEqual(keysOf(await list(`${base}&cursor=${older}`)), keys.slice(at + 1));
+    }
+  });

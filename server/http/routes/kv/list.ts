@@ -1,7 +1,6 @@
 /** `GET /kv`: a page of a listing, with its folders, or a count. */
 
-import { isUtf8 } from 'node:buffer';
-import { LIST_LIMIT_MAX, keyError } from '../../../../api/limits.js';
+import { LIST_LIMIT_MAX } from '../../../../api/limits.js';
 import { HEADERS, type ListResponse } from '../../../../api/types.js';
 import type { ListQuery } from '../../../../store/queries.js';
 import { digestReadable } from '../../../access/principal.js';
@@ -12,13 +11,15 @@ import { timeSlicedIfLarge, isLarge } from '../../time-slices.js';
 import { previewEntries } from '../inspection/previews.js';
 import { disconnectSignal } from '../request.js';
 import { route } from '../route.js';
+import { decodeCursor, encodeCursor } from './list-cursor.js';
 
 /** A page ends early at this size, since it is held in memory several times until it is sent. */
 export const PAGE_BYTES_MAX = 1024 * 1024;
 
 export const listRoute = route('list', {
   details:
-    "A cursor continues at its page's revision or, if that was compacted, at the current revision. " +
+    "A cursor stays within its listing's range. It continues at its page's revision or, if that was " +
+    'compacted, at the current revision. ' +
     'With the revision parameter, every page is read at that revision or fails.',
   query: params.list,
   answers: 'ListAnswer',
@@ -35,14 +36,16 @@ export const listRoute = route('list', {
       throw badField('offset', "can't be combined with cursor or delimiter; leave it out");
     if (keysOnly && previewBytes !== undefined)
       throw badField('previewBytes', "can't be combined with keysOnly; use only one of them");
+    if (latest === true && at !== undefined)
+      throw badField('latest', "can't be combined with revision; use only one of them");
+    const range = { prefix: bounds.prefix, start: bounds.start, end: end === '' ? undefined : end, reverse };
     const query: ListQuery = {
       ...bounds,
-      ...(cursor !== '' && decodeCursor(cursor, reverse)),
+      ...range,
+      ...(cursor !== '' && decodeCursor(cursor, range)),
       ...(latest === true && { preferredRevision: undefined }),
-      end: end === '' ? undefined : end,
       limit: countOnly === true ? 0 : limit,
       count: countOnly === true,
-      reverse,
       keysOnly: keysOnly || previewBytes !== undefined,
       hasPreviews: previewBytes !== undefined,
       at: at === undefined ? undefined : { revision: at },
@@ -66,7 +69,7 @@ export const listRoute = route('list', {
         ),
       ...(folders !== undefined && { folders }),
       ...(count !== undefined && { count }),
-      cursor: more && lastKey !== undefined ? encodeCursor(revision, reverse, lastKey) : null,
+      cursor: more && lastKey !== undefined ? encodeCursor(revision, query, lastKey) : null,
       revision: String(revision),
     });
     const entryBytes = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
@@ -81,24 +84,3 @@ export const listRoute = route('list', {
     );
   },
 });
-
-/** A cursor as text: its revision if it has one, its direction, and the last key of its page. */
-const CURSOR = /^([1-9]\d{0,15})?([<>])(.+)$/su;
-
-function encodeCursor(revision: number | undefined, reverse: boolean, key: string): string {
-  return Buffer.from(`${revision ?? ''}${reverse ? '<' : '>'}${key}`).toString('base64url');
-}
-
-function decodeCursor(cursor: string, reverse: boolean): Pick<ListQuery, 'after' | 'preferredRevision'> {
-  const bytes = Buffer.from(cursor, 'base64url');
-  const isIntact = bytes.toString('base64url') === cursor && isUtf8(bytes);
-  const [, revision, direction, after] = (isIntact ? CURSOR.exec(bytes.toString()) : null) ?? [];
-  if (after === undefined || keyError(after) !== undefined)
-    throw badField('cursor', 'must be a cursor from a previous listing');
-  if ((direction === '<') !== reverse)
-    throw badField(
-      'cursor',
-      'belongs to a listing in the opposite direction; keep reverse the same on every page',
-    );
-  return { after, preferredRevision: revision === undefined ? undefined : Number(revision) };
-}
