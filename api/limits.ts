@@ -50,6 +50,9 @@ export const TXN_OPS_MAX = 1000;
 /** Operations of one pipeline. */
 export const PIPELINE_OPS_MAX = 1000;
 
+/** In a pipeline, a transaction of up to this many `get`s is one of the pipeline's reads. */
+export const PIPELINE_TXN_READS_MAX = 64;
+
 /** Bytes of the values that the reads of one pipeline return; only the last one may exceed it. */
 export const PIPELINE_READ_BYTES_MAX = 8 * 1024 * 1024;
 

@@ -2,6 +2,7 @@
 
 import { ServiceError } from '../../api/service-error.js';
 import type { Authorize, Refusals } from '../service/call-context.js';
+import { isKeyRead } from '../service/pipeline-order.js';
 import type { PipelineOp, PipelineOutcome, PipelineResult } from '../service/service.js';
 import type { ClientRights, RightsCheck } from './rights-check.js';
 
@@ -21,7 +22,7 @@ export async function guardPipeline(
     const error = refused?.get(op);
     if (error !== undefined) return failed(error);
     const outcome = executed.next().value as PipelineOutcome;
-    const lateError = op.op === 'get' ? lost?.get(op) : undefined;
+    const lateError = isKeyRead(op) ? lost?.get(op) : undefined;
     return lateError === undefined ? outcome : failed(lateError);
   });
   const [first] = outcomes;

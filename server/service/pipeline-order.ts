@@ -1,6 +1,7 @@
 /** Keeps the operations of a pipeline in order per key. */
 
 import type { OrderKeys } from '../../api/failed-keys.js';
+import { PIPELINE_TXN_READS_MAX } from '../../api/limits.js';
 import type { PipelineOp } from './service.js';
 
 export function orderKeysOf(op: PipelineOp): OrderKeys {
@@ -11,6 +12,13 @@ export function orderKeysOf(op: PipelineOp): OrderKeys {
     keys.push(part.key);
   }
   return keys;
+}
+
+/** Whether `op` only reads a few keys, and so needs no log entry. */
+export function isKeyRead(op: PipelineOp): boolean {
+  if (op.op !== 'txn') return op.op === 'get';
+  if (op.session !== undefined || op.checks.length > 0) return false;
+  return op.ops.length <= PIPELINE_TXN_READS_MAX && op.ops.every((one) => one.op === 'get' && 'key' in one);
 }
 
 /** Whether `op` is a transaction whose result may contain values. */
@@ -37,23 +45,23 @@ export interface PlacedOp {
 /**
  * Splits a pipeline into rounds that run one after another. In a round, each key is either only
  * read or only written. An operation on a range gets a round of its own. So does a transaction that
- * returns values, because their size is known only after it has run.
+ * writes and returns values, because their size is known only after it has run.
  */
 export function splitIntoRounds(ops: readonly PipelineOp[]): PlacedOp[][] {
   const isAlone = (op: PipelineOp): boolean =>
     !('key' in op) && (orderKeysOf(op) === 'all' || returnsValues(op));
-  if (ops.every(({ op }) => op === 'get') || ops.every((op) => op.op !== 'get' && !isAlone(op)))
+  if (ops.every(isKeyRead) || ops.every((op) => op.op !== 'get' && !isAlone(op)))
     return [ops.map((op, at) => ({ op, at }))];
   const rounds: PlacedOp[][] = [];
   const last = new Map<string, { readonly round: number; readonly isRead: boolean }>();
   let firstOpen = 0;
   ops.forEach((op, at) => {
     const keys = orderKeysOf(op);
-    if (keys === 'all' || returnsValues(op)) {
+    const isRead = isKeyRead(op);
+    if (keys === 'all' || (!isRead && returnsValues(op))) {
       firstOpen = rounds.push([{ op, at }]);
       return;
     }
-    const isRead = op.op === 'get';
     let round = firstOpen;
     for (const key of keys) {
       const before = last.get(key);

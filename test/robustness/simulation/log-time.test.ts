@@ -149,7 +149,9 @@ test('after a stall of a single node, a read-only transaction reports the time l
   const txn = { op: 'txn', checks: [], ops: [{ op: 'get', key: 'dated' }] } as const;
   for (const result of [
     await run.call((service) => service.readTxn(txn, 'linearizable')),
-    await run.call((service) => service.readTxnAt(txn, { revision: run.leader.node!.appliedIndex })),
+    await run.call((service) =>
+      service.readTxnAt(txn, { revision: run.leader.node!.appliedIndex }, 'linearizable'),
+    ),
   ]) {
     const [{ ttlMs }] = (result as unknown as { results: [{ ttlMs: number }] }).results;
     t.true(Math.abs(expiresAt - run.cluster.world.wallMs - ttlMs) < 100, `ttlMs is ${ttlMs}`);

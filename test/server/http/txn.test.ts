@@ -204,3 +204,15 @@ test('DELETE /kv requires a prefix, which must not be empty', async (t) => {
   const refused = await assertProblem(t, await remove('?prefix=q'), 413, 'too-large');
   t.is(refused.outcome, 'not-applied');
 });
+
+test('only a read-only transaction accepts a weaker consistency', async (t) => {
+  const { url, service } = await startNode(t);
+  const send = (op: object) =>
+    fetch(`${url}/txn?consistency=stale`, { method: 'POST', body: JSON.stringify({ ops: [op] }) });
+  t.like(await (await send({ op: 'get', key: 'a' })).json(), { results: [null] });
+  t.like(await (await send({ op: 'set', key: 'a', value: '1' })).json(), {
+    status: 400,
+    field: 'consistency',
+  });
+  t.is((await service.entries()).size, 0);
+});

@@ -2,6 +2,7 @@
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { ServiceError } from '../../../../api/service-error.js';
+import type { Consistency } from '../../../../api/types.js';
 import { isReadOnly, type AnyTxn } from '../../../../state-machine/any-txn.js';
 import { partsOf } from '../../../../state-machine/compare-txn.js';
 import type { ClientService } from '../../../service/service.js';
@@ -32,11 +33,11 @@ export const manyKeysRoutes = [
     details:
       'Send either checks and ops, or compares, then and else. Both forms accept the same operations. ' +
       "If a check or an operation's condition does not hold, the request fails with check-failed. A " +
-      'read-only transaction is a linearizable read; any other requires write access.',
+      'read-only transaction is a read; any other requires write access.',
     query: params.txn,
     body: anyTxnBody,
     answers: 'TxnAnswer',
-    async answer(ctx, { revision }, options) {
+    async answer(ctx, { revision, consistency }, options) {
       const { valueBytesMax } = options;
       refuseOctetStream(ctx);
       refuseConditions(ctx.req.headers);
@@ -44,7 +45,7 @@ export const manyKeysRoutes = [
       const body = await readJson(ctx, batchBodyBytesMax(valueBytesMax));
       const queue = ctx.state.timeSliced ?? timeSliced;
       const txn = await queue(() => parseTxn(body, { valueBytesMax }));
-      const result = await runTxn(ctx.state.service, { ...txn.command, ...session }, revision);
+      const result = await runTxn(ctx.state.service, { ...txn.command, ...session }, revision, consistency);
       if ('revision' in result) ctx.state.revision = result.revision;
       return answerValues(ctx, countReturnedBytes(txn.command, result), () => {
         const output = txn.render(result);
@@ -70,10 +71,12 @@ export const manyKeysRoutes = [
   }),
 ];
 
-function runTxn(service: ClientService, txn: AnyTxn, revision: number | undefined) {
+function runTxn(service: ClientService, txn: AnyTxn, revision: number | undefined, consistency: Consistency) {
+  if (consistency !== 'linearizable' && !isReadOnly(txn))
+    throw badField('consistency', 'is only allowed in a read-only transaction, without a session');
   if (revision === undefined)
-    return isReadOnly(txn) ? service.readTxn(txn, 'linearizable') : service.update(txn);
+    return isReadOnly(txn) ? service.readTxn(txn, consistency) : service.update(txn);
   if (isReadOnly(txn) && (txn.op === 'txn' ? txn.ops : partsOf(txn)).every((part) => 'key' in part))
-    return service.readTxnAt(txn, { revision });
+    return service.readTxnAt(txn, { revision }, consistency);
   throw badField('revision', 'is only allowed in a read-only transaction on single keys, without a session');
 }

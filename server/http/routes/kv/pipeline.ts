@@ -5,7 +5,7 @@ import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { BinaryWriter, RESULT_KINDS } from '../../../../api/pipeline-codec.js';
 import { HEADERS, type PipelineOpResponse } from '../../../../api/types.js';
 import { returnedBytes } from '../../../service/pipeline.js';
-import { orderKeysOf } from '../../../service/pipeline-order.js';
+import { isKeyRead, orderKeysOf } from '../../../service/pipeline-order.js';
 import { ServiceError } from '../../../../api/service-error.js';
 import type { PipelineOutcome } from '../../../service/service.js';
 import { ANSWERED, answerBody, answerValues } from '../../answer.js';
@@ -63,8 +63,7 @@ export const pipelineRoute = route('pipeline', {
     const valid = opsOrErrors
       .filter((op): op is CheckedOp => !(op instanceof ServiceError))
       .map(({ op }) => op);
-    if (mayBeLocal && valid.some(({ op }) => op !== 'get') && isRedirected(ctx, options, redirect))
-      return ANSWERED;
+    if (mayBeLocal && !valid.every(isKeyRead) && isRedirected(ctx, options, redirect)) return ANSWERED;
     const { outcomes, revision } =
       valid.length === 0
         ? { outcomes: [], revision: undefined }
