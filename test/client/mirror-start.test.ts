@@ -107,7 +107,6 @@ test('a cache has the bytes of the last valid values, which each start decodes a
   const invalid: string[] = [];
   const options = {
     cache,
-    keepLastValid: true,
     onDecodeError: (_: unknown, key: string) => invalid.push(key),
   };
   const decode = (bytes: Uint8Array) => (bytes.length === 1 ? bytes : codecs.json<never>().decode(bytes));
@@ -123,7 +122,7 @@ test('a cache has the bytes of the last valid values, which each start decodes a
   t.deepEqual([Object.fromEntries(numbers), invalid], [{ digit: 1, new: 2 }, ['digit', 'byte']]);
 });
 
-test('with keepLastValid, a start takes only the invalid keys from the cache', async (t) => {
+test('a start takes only the invalid keys from the cache', async (t) => {
   const { store, node, kv, cache } = await setUp(t);
   const [writer, numbers] = [kv.namespace('n/'), kv.namespace('n/', { codec: codecs.json() })];
   const start = async (options: MirrorOptions) => {
@@ -136,12 +135,23 @@ test('with keepLastValid, a start takes only the invalid keys from the cache', a
   await start({});
   await writer.atomic().set('a', 'typo').delete('b').set('c', '3').set('d', 'typo').commit();
   const kept = { a: 1, c: 3 };
-  t.deepEqual(await start({ keepLastValid: true, consistency: 'stale' }), [kept, ['a', 'd'], false]);
-  t.deepEqual(await start({ keepLastValid: true }), [kept, ['a', 'd'], true]);
+  t.deepEqual(await start({ consistency: 'stale' }), [kept, ['a', 'd'], false]);
+  t.deepEqual(await start({}), [kept, ['a', 'd'], true]);
   node.script(OUTAGE);
-  t.deepEqual(await start({ keepLastValid: true }), [kept, [], false]);
+  t.deepEqual(await start({}), [kept, [], false]);
   node.script(store.step);
-  t.deepEqual(await start({}), [{ c: 3 }, ['a', 'd'], true]);
+  t.deepEqual(await start({ cache: undefined }), [{ c: 3 }, ['a', 'd'], true]);
+});
+
+test("a key without a valid value doesn't look missing after a start from the cache", async (t) => {
+  const { node, kv, writer, cache } = await setUp(t);
+  collectWarnings(t, /"uncached" can't be decoded/);
+  await writer.set('n/uncached', 'typo');
+  const numbers = kv.namespace('n/', { codec: codecs.json() });
+  await (await numbers.mirror('', { cache })).close();
+  node.script(OUTAGE);
+  await using mirror = await numbers.mirror('', { cache });
+  t.throws(() => mirror.get('uncached'), { message: /can't be decoded/ });
 });
 
 for (const code of ['unauthenticated', 'forbidden'] as const)
@@ -184,7 +194,7 @@ test('a mirror does not start from a cache that is damaged, or that another has 
     ...[...damaged, null].map((one) => kv.mirror('', { cache: { ...cache, load: () => one } })),
     kv.mirror('', { cache: { ...cache, load: () => Promise.reject(new Error('no file')) } }),
     kv.mirror('a', { cache }),
-    kv.namespace('a').mirror('', { cache }),
+    kv.namespace('a/').mirror('', { cache }),
     other.mirror('', { cache }),
   ];
   await Promise.all(starts.map((start) => t.throwsAsync(start, { code: 'no-leader' })));

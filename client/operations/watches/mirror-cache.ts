@@ -24,7 +24,7 @@ export class MirrorCache {
   readonly #prefix: string;
   /** Keeps a program from starting with the copy of another cluster, or of other keys. */
   readonly #scope: string;
-  /** The entries that the mirror shows, so none that the codec has refused. */
+  /** The entries that the mirror shows, and those for which its `get` throws. */
   readonly #entries = new Map<string, SavedEntry>();
   #isRefused = false;
   #isSaveWaiting = false;

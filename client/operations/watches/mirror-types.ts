@@ -12,7 +12,11 @@ export type MirrorChange<V = string> =
 
 /**
  * A local copy of the keys with a prefix, in no particular order. It always shows them as they were
- * at one revision, slightly behind the cluster while it is connected.
+ * at one revision, slightly behind the cluster while it is connected. All readers share its values,
+ * so their plain objects and arrays are frozen.
+ *
+ * A key whose value the codec can't decode keeps its last valid value. If it has none, iteration
+ * skips the key, and `get` throws an `InternalError` unless `onDecodeError` is set.
  */
 export interface Mirror<V = string> extends ReadonlyMap<string, V>, AsyncDisposable {
   /** The revision of the store that it shows. It is `'0'` while the entries come from `cache`. */

@@ -63,8 +63,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'mirror-keeps-deleted-key',
     breaks: 'a mirror keeps the last valid value only of a key that exists',
-    original: '(entry === undefined || !keepLastValid)',
-    replacement: '!keepLastValid',
+    original: 'entry === undefined && super.has(key)',
+    replacement: 'false',
     features: ['mirror'],
   },
   {

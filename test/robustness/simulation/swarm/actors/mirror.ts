@@ -68,7 +68,7 @@ async function follow(context: ActorContext): Promise<void> {
   await copy.close();
 }
 
-/** With `keepLastValid`, only a key whose value is invalid may show an earlier one. */
+/** Only a key whose value is invalid may show an earlier one. */
 async function followValid(context: ActorContext): Promise<void> {
   const { client, prefix, random, swarm } = context;
   if (random.chance(0.5)) return;
@@ -79,7 +79,7 @@ async function followValid(context: ActorContext): Promise<void> {
     throw new Error('the value is invalid');
   };
   const strict = client.namespace(prefix, { codec: { ...codecs.string, decode } });
-  const open = () => strict.mirror('', { keepLastValid: true, onDecodeError: () => undefined });
+  const open = () => strict.mirror('', { onDecodeError: () => undefined });
   const { value: copy } = await context.call('mirror', open, { isPatient: true });
   if (copy === undefined) return;
   let before = new Map(copy);
