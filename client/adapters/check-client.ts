@@ -1,4 +1,6 @@
+import type { KVClient } from '../client.js';
 import { invalidArgument } from '../errors.js';
+import type { NamespaceOptions } from '../options.js';
 
 /** A `KVClient` with any codec, from either package. */
 export type AnyClient = Readonly<Record<'namespace' | 'atomic', unknown>>;
@@ -13,8 +15,9 @@ export function checkClient(kv: unknown): void {
     throw invalidArgument('kv', 'the first argument must be a KVClient, such as the kv of an embedded node');
 }
 
-/** Without a prefix, an adapter would overwrite or clear the other keys of its client. */
-export function checkPrefix(prefix: string): string {
+/** The namespace of an adapter, whose prefix may end in any character. */
+export function openNamespace<V>(kv: AnyClient, prefix: string, options: NamespaceOptions<V>): KVClient<V> {
+  // Without a prefix, an adapter would overwrite or clear the other keys of its client.
   if (prefix === '') throw invalidArgument('prefix', 'prefix must not be empty');
-  return prefix;
+  return (kv as KVClient).namespace(prefix, { allowOverlap: true, ...options });
 }

@@ -1,6 +1,6 @@
 /** A store for Keyv 5 and 6: `new Keyv({ store: new KeyvQuorum(kv) })`. */
 
-import { type AnyClient, isClient, checkPrefix } from './check-client.js';
+import { type AnyClient, isClient, openNamespace } from './check-client.js';
 import { toExpiryDate } from './to-expiry-date.js';
 import { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
@@ -73,15 +73,13 @@ export class KeyvQuorum extends EventEmitter {
     super();
     if (isClient(target)) {
       checkKnownOptions(options ?? {}, ['prefix'], '');
-      this.#entries = (target as KVClient).namespace(checkPrefix(options?.prefix ?? PREFIX_DEFAULT), {
-        codec: codecs.string,
-      });
+      this.#entries = openNamespace(target, options?.prefix ?? PREFIX_DEFAULT, { codec: codecs.string });
       this.opts = { dialect: 'etcd', url: '' };
       return;
     }
     const { prefix = PREFIX_DEFAULT, ...rest } = optionsOf(target, options);
     this.#ownClient = new KVClient(rest);
-    this.#entries = this.#ownClient.namespace(prefix);
+    this.#entries = openNamespace(this.#ownClient, prefix, { codec: codecs.string });
     this.opts = {
       dialect: 'etcd',
       url: [rest.endpoints]
@@ -124,10 +122,14 @@ export class KeyvQuorum extends EventEmitter {
   /** Reads several entries in one round trip. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
     const storedKeys = keys.map((key) => this.#storedKeysOf(key));
-    const values = await this.#entries.getMany(storedKeys.flat());
-    return storedKeys.map(
-      ({ length }) => values.splice(0, length).find((value) => value !== undefined) as Value | undefined,
-    );
+    // A cache needs no common revision, and separate reads are cheaper. Unlike `get`, they are
+    // batched even without `autoPipeline`.
+    const values = await Promise.all(storedKeys.flat().map((key) => this.#entries.getMany([key])));
+    let end = 0;
+    return storedKeys.map(({ length }) => {
+      end += length;
+      return values.slice(end - length, end).find(([value]) => value !== undefined)?.[0] as Value | undefined;
+    });
   }
 
   /**

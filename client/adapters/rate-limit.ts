@@ -4,20 +4,18 @@ import type { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { checkKnownOptions } from '../settings.js';
-import { checkClient, checkPrefix } from './check-client.js';
+import { checkClient, openNamespace } from './check-client.js';
 import { toExpiryDate } from './to-expiry-date.js';
 
 const PREFIX_DEFAULT = 'rate-limits/';
-/** Precedes the client's key, which may be empty. */
-const HITS = 'hits/';
-/**
- * A window that is too long by more than this is shortened. Either the application's clock is
- * ahead, or the counter was started with an earlier, longer `windowMs`.
- */
+/** If the application's clock is ahead by more than this, the store shortens the window. */
 const SKEW_MS_MAX = 1000;
 
 export interface RateLimitStoreOptions {
-  /** The prefix of all keys. Use a different prefix for each limiter. Default: `rate-limits/`. */
+  /**
+   * The prefix of all keys. Limiters share their counters if they have the same prefix, window and
+   * limit. Default: `rate-limits/`.
+   */
   prefix?: string | undefined;
 }
 
@@ -34,7 +32,11 @@ export interface RateLimitStore {
   /**
    * Receives the limiter's options. `passOnStoreError` enables `failFast` for the store's calls.
    */
-  init(options: { readonly windowMs: number; readonly passOnStoreError?: boolean }): void;
+  init(options: {
+    readonly windowMs: number;
+    readonly limit?: unknown;
+    readonly passOnStoreError?: boolean;
+  }): void;
   /** Counts a request. The first one starts the window. */
   increment(key: string): Promise<RateLimitHits>;
   /** Subtracts a request from the count. */
@@ -57,44 +59,52 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
   checkKnownOptions(options, ['prefix'], '');
   const { prefix = PREFIX_DEFAULT } = options;
   const codec = codecs.json<number>();
-  let counters = kv.namespace(checkPrefix(prefix), { codec });
-  let windowMs: number | undefined;
+  let counters = openNamespace(kv, prefix, { codec });
+  let windowMs = 0;
+  /** Precedes the client's key. It is empty until the limiter has called `init`. */
+  let scope = '';
+  const toKey = (key: string): string => {
+    if (scope !== '') return scope + key;
+    throw invalidArgument('windowMs', 'the store has no windowMs: pass it to rateLimit, or call init');
+  };
   return {
-    prefix,
+    // The limiter compares prefixes to detect that a request is counted twice.
+    get prefix() {
+      return prefix + scope;
+    },
     init(limiter) {
       windowMs = Math.ceil(limiter.windowMs);
-      if (limiter.passOnStoreError === true) counters = kv.namespace(prefix, { codec, failFast: true });
+      scope = `hits/${windowMs}/${typeof limiter.limit === 'number' ? limiter.limit : 'dynamic'}/`;
+      if (limiter.passOnStoreError === true) counters = openNamespace(kv, prefix, { codec, failFast: true });
     },
     async increment(key) {
-      if (windowMs === undefined)
-        throw invalidArgument('windowMs', 'the store has no windowMs: pass it to rateLimit, or call init');
       const expiresAt = toExpiryDate(Date.now() + windowMs);
-      const entry = await counters.incrementEntry(HITS + key, 1, { expiresAt });
+      const entry = await counters.incrementEntry(toKey(key), 1, { expiresAt });
       const { value, ttlMs = 0 } = entry;
       // A wrong clock of the application must neither lift the limit nor lock a client out.
       if (value === 1 && ttlMs === 0)
-        return toHits(await counters.incrementEntry(HITS + key, 1, { ttlMs: windowMs }));
+        return toHits(await counters.incrementEntry(toKey(key), 1, { ttlMs: windowMs }));
       if (ttlMs <= windowMs + SKEW_MS_MAX) return toHits(entry);
-      await counters.expire(HITS + key, `${windowMs}ms`);
+      await counters.expire(toKey(key), `${windowMs}ms`);
       return toHits({ value, ttlMs: windowMs });
     },
     async decrement(key) {
       try {
-        await counters.increment(HITS + key, -1, { min: 0 });
+        await counters.increment(toKey(key), -1, { min: 0 });
       } catch (error) {
         // The window has ended since the request was counted.
         if (!(error instanceof KVError && error.code === 'out-of-bounds')) throw error;
       }
     },
     async get(key) {
-      const entry = await counters.getEntry(HITS + key);
+      const entry = await counters.getEntry(toKey(key));
       return entry && toHits(entry);
     },
     async resetKey(key) {
-      await counters.delete(HITS + key);
+      await counters.delete(toKey(key));
     },
     async resetAll() {
-      await counters.deletePrefix(HITS);
+      await counters.deletePrefix(toKey(''));
     },
   };
 }

@@ -5,7 +5,7 @@ import { codecs } from '../codec.js';
 import { invalidArgument } from '../errors.js';
 import type { Duration } from '../options.js';
 import { checkKnownOptions, checkTtl } from '../settings.js';
-import { checkClient, checkPrefix } from './check-client.js';
+import { checkClient, openNamespace } from './check-client.js';
 import { type StoredSession, WebSessions } from './web-sessions.js';
 
 const PREFIX_DEFAULT = 'sessions/';
@@ -93,7 +93,7 @@ interface FastifySession extends StoredSession {
 function openSessions<V>(kv: KVClient<V>, options: SessionStoreOptions, isTouched: boolean): WebSessions {
   checkClient(kv);
   checkKnownOptions(options, ['prefix', 'ttlMs'], '');
-  const keys = kv.namespace(checkPrefix(options.prefix ?? PREFIX_DEFAULT), { codec: codecs.json() });
+  const keys = openNamespace(kv, options.prefix ?? PREFIX_DEFAULT, { codec: codecs.json() });
   return new WebSessions(keys, checkTtl('ttlMs', options.ttlMs) ?? TTL_MS_DEFAULT, isTouched);
 }
 

@@ -6,7 +6,7 @@ import { codecs } from '../codec.js';
 import { invalidArgument, messageOf } from '../errors.js';
 import type { Duration } from '../options.js';
 import { checkDuration, checkFunction, checkKnownOptions } from '../settings.js';
-import { checkClient, checkPrefix } from './check-client.js';
+import { checkClient, openNamespace } from './check-client.js';
 import { NamespaceAdapter, type SocketNamespace } from './socket.io/namespace-adapter.js';
 import { ServerLink } from './socket.io/server-link.js';
 
@@ -33,7 +33,7 @@ export function createAdapter<V>(kv: KVClient<V>, options: SocketIoAdapterOption
   checkFunction('onError', onError);
   const heartbeatMs =
     options.heartbeatMs === undefined ? undefined : checkDuration('heartbeatMs', options.heartbeatMs, 0);
-  const settings = { kv: kv.namespace(checkPrefix(prefix), { codec: codecs.bytes }), heartbeatMs, onError };
+  const settings = { kv: openNamespace(kv, prefix, { codec: codecs.bytes }), heartbeatMs, onError };
   const links = new WeakMap<object, ServerLink>();
   return class extends NamespaceAdapter {
     /** It starts here, since Socket.IO calls `init` only from 4.8.2 on. */

@@ -12,8 +12,12 @@ import { isRecord } from '../json.js';
  * Returns undefined for a transaction that should be sent alone. A transaction with a range or with
  * returned values may take long, and would hold up the rest of its pipeline.
  */
-export function pipelineTransaction({ body, retry }: Operation<unknown>): PipelineOperation | undefined {
-  if (retry !== 'session' || !isRecord(body)) return undefined;
+export function pipelineTransaction({
+  body,
+  retry,
+  pipelined,
+}: Operation<unknown>): PipelineOperation | undefined {
+  if (retry !== 'session' || !isRecord(body)) return pipelined;
   const keys: string[] = [];
   for (const parts of Object.values(body) as (readonly ResponseBody[])[])
     for (const { op, key, previous } of parts) {

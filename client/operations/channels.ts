@@ -9,9 +9,9 @@ import { stopError } from '../calls/stop-error.js';
 import type { WatchOptions } from '../options.js';
 import { checkDuration, checkKnownOptions, checkOptions, toMs } from '../settings.js';
 import { linkedController } from '../transport/signals.js';
-import { checkRevision, fullKey, nonEmptyString, tryDecode } from './encoding.js';
+import { fullKey, nonEmptyString, tryDecode } from './encoding.js';
 import { interruptible } from './watches/watch.js';
-import type { WatchSource, WatchTarget } from './watches/watch-source.js';
+import { parsePosition, type WatchSource, type WatchTarget } from './watches/watch-source.js';
 
 const PREFIX = 'pubsub/';
 
@@ -21,6 +21,8 @@ export interface ChannelMessage<V = string> {
   readonly value: V;
   /** The revision at which it was published. Messages from one transaction share a revision. */
   readonly revision: string;
+  /** Pass it as `after` to resume with the next message. */
+  readonly cursor: string;
 }
 
 /** The messages of a channel, in the order of the log. Breaking out of its loop closes it. */
@@ -43,9 +45,8 @@ export async function subscribe<V>(
   channels: string | { prefix: string },
   options: SubscribeOptions,
 ): Promise<ChannelSubscription<V>> {
-  checkKnownOptions(options, ['fromRevision', 'onDecodeError', 'signal', 'timeoutMs'], '');
+  checkKnownOptions(options, ['after', 'fromRevision', 'onDecodeError', 'signal', 'timeoutMs'], '');
   checkOptions('watch', options);
-  checkRevision(options.fromRevision, 'fromRevision');
   checkDuration('timeoutMs', options.timeoutMs, 0);
   const source = unpinned.pinned();
   const target = findTarget(source.prefix, channels);
@@ -71,7 +72,7 @@ function findTarget(namespace: string, channels: string | { prefix: string }): W
 async function* follow<V>(
   source: WatchSource<V>,
   target: WatchTarget,
-  { fromRevision: given, onDecodeError, signal, timeoutMs }: SubscribeOptions,
+  { onDecodeError, signal, timeoutMs, ...start }: SubscribeOptions,
   ended: AbortSignal,
 ): AsyncGenerator<ChannelMessage<V> | 'open', void> {
   const { codec, closed } = source;
@@ -79,15 +80,16 @@ async function* follow<V>(
   const limits = { signal: stop.signal, timeoutMs: toMs('timeoutMs', timeoutMs) };
   let connections = 0;
   try {
-    const fromRevision = BigInt(
-      given ?? (await source.holdWrites(source.nextRevision(target, limits), stop.signal)),
-    );
-    for await (const item of source.stream(target, { fromRevision, previous: false, ...limits })) {
+    const position = parsePosition(start) ?? {
+      fromRevision: await source.holdWrites(source.nextRevision(target, limits), stop.signal),
+    };
+    for await (const item of source.stream(target, { ...position, previous: false, ...limits })) {
       if (item.type === 'connected' && (connections += 1) === 1) yield 'open';
       if (item.type !== 'put') continue;
       const channel = item.key.slice(PREFIX.length);
       const decoded = tryDecode(codec, channel, item.value, onDecodeError);
-      if (decoded !== undefined) yield { channel, value: decoded.value, revision: item.revision };
+      if (decoded !== undefined)
+        yield { channel, value: decoded.value, revision: item.revision, cursor: item.cursor };
     }
   } catch (error) {
     if (!ended.aborted) throw stop.signal.aborted ? stopError({ closed, signal }) : error;

@@ -32,8 +32,13 @@ export function fullPrefix(namespace: string, prefix: unknown): string {
   return prefix === '' && namespace !== '' ? namespace : fullKey(namespace, prefix, 'prefix');
 }
 
+/** Whether the name of another namespace may begin with this one, as `tenant10` with `tenant1`. */
+export function mayOverlap(prefix: string): boolean {
+  return /[\p{L}\p{M}\p{N}]$/u.test(prefix);
+}
+
 /**
- * The stored prefix for `deletePrefix`. In `namespace(name, { codec })`, a name that is empty by
+ * The stored prefix for a deletion. In `namespace(name, { codec })`, a name that is empty by
  * accident must not turn "all keys of this tenant" into all keys of the parent.
  */
 export function resolvePrefixToDelete(namespace: Namespace<unknown>, prefix: unknown): string {
@@ -41,7 +46,7 @@ export function resolvePrefixToDelete(namespace: Namespace<unknown>, prefix: unk
   if (prefix !== '' || namespace.settings.hasOwnPrefix) return full;
   throw invalidArgument(
     'prefix',
-    "prefix must not be empty in a namespace with an empty prefix; to delete all keys of the parent, call the parent's deletePrefix('')",
+    'prefix must not be empty in a namespace with an empty prefix; to delete all keys of the parent, make this call on the parent',
   );
 }
 

@@ -7,7 +7,7 @@ import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
 import { checkCount, checkOptions, toBytes } from '../settings.js';
 import { fieldOf, type ResponseBody } from '../transport/response.js';
-import { fullKey, fullPrefix, innerKey } from './encoding.js';
+import { fullKey, fullPrefix, innerKey, resolvePrefixToDelete } from './encoding.js';
 
 export async function keepHistory<V>(
   namespace: Namespace<V>,
@@ -32,7 +32,7 @@ export async function removeHistoryRule<V>(
   prefix: string,
   options?: CallOptions,
 ): Promise<boolean> {
-  const query = { prefix: fullPrefix(namespace.prefix, prefix) };
+  const query = { prefix: resolvePrefixToDelete(namespace, prefix) };
   return namespace.request('removeHistoryRule', { query }, ({ removed }) => removed === true, options);
 }
 

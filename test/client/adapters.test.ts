@@ -172,9 +172,47 @@ test('the store for rate limits leaves no counter without an expiry, and resets 
   await store.decrement('ended');
   await store.increment('a');
   await kv.set('limits/other', '');
-  t.deepEqual([...(await node.entries()).keys()], ['limits/hits/a', 'limits/other']);
+  t.deepEqual([...(await node.entries()).keys()], ['limits/hits/1000/dynamic/a', 'limits/other']);
   await store.resetAll();
   t.deepEqual([...(await node.entries()).keys()], ['limits/other']);
+});
+
+test('express-rate-limit: limiters with another window or limit have their own counters', async (t) => {
+  const { kv } = await setUp(t);
+  const createLimiter = (windowMs: number, limit: number) => {
+    const store = rateLimitStore(kv);
+    return { store, limiter: rateLimit({ store, windowMs, limit }) };
+  };
+  const [login, api, other] = [
+    createLimiter(HOUR_MS, 3),
+    createLimiter(HOUR_MS, 9),
+    createLimiter(60_000, 3),
+  ];
+  const app = express().use(api.limiter).use('/login', login.limiter);
+  const request = await serve(
+    t,
+    app.use((_, response) => response.end()),
+  );
+  const statuses = [];
+  for (const path of ['/', '/login', '/', '/login', '/login', '/login'])
+    statuses.push((await request(path)).status);
+  t.deepEqual(statuses, [200, 200, 200, 200, 200, 429]);
+  t.not(login.store.prefix, api.store.prefix);
+  t.is(await other.store.get('127.0.0.1'), undefined);
+  await api.store.resetAll();
+  t.like(await createLimiter(HOUR_MS, 3).store.get('127.0.0.1'), { totalHits: 4 });
+});
+
+test('the stores accept a prefix that ends in a letter', async (t) => {
+  const { node, kv } = await setUp(t);
+  const limits = rateLimitStore(kv, { prefix: 'limit' });
+  limits.init({ windowMs: HOUR_MS, limit: 5, passOnStoreError: true });
+  await limits.increment('a');
+  await new KeyvQuorum(kv, { prefix: 'cache' }).set('a', '1');
+  const sessions = fastifySessionStore(kv, { prefix: 'sess' });
+  await promisify(sessions.set.bind(sessions))('a', {});
+  t.deepEqual([...(await node.entries()).keys()], ['cachea', 'limithits/3600000/5/a', 'sessactive/a']);
+  t.notThrows(() => createAdapter(kv, { prefix: 'io' }));
 });
 
 test('the stores name a wrong argument', (t) => {

@@ -44,7 +44,8 @@ test('values that do not fit into one response are requested again, without a re
     (seen.path === '/pipeline' ? first : ok(found(seen.query.get('key') ?? '')))(response, seen, socket),
   );
   const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
-  t.deepEqual(await clientOf(t, node.address, ONCE).getMany(keys), keys);
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...ONCE });
+  t.deepEqual(await Promise.all(keys.map((key) => kv.get(key))), keys);
 });
 
 test('a batch error about the cluster counts as an attempt of every call', async (t) => {

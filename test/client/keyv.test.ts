@@ -116,3 +116,18 @@ test('wrong options throw', (t) => {
   t.throws(() => new KeyvQuorum({ endpoints, prefix: '' }), { instanceOf: InvalidArgumentError });
   t.throws(() => new KeyvQuorum({ endpoints, ttl: 1 } as never), { code: 'invalid-argument' });
 });
+
+test("the store's getMany finds each key's value among the keys that it may be stored under", async (t) => {
+  const cluster = simulateCluster({ seed: 1, nodes: 1 });
+  const store = Object.assign(new KeyvQuorum(cluster.client()), { namespace: 'n' });
+  await cluster.until(async () => {
+    await store.setMany(['a', 'n:b', 'c'].map((key) => ({ key, value: key })));
+    t.deepEqual(await store.getMany(['c', 'n:none', 'n:b', 'none', 'a']), [
+      'c',
+      undefined,
+      'n:b',
+      undefined,
+      'a',
+    ]);
+  });
+});

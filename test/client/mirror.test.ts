@@ -8,6 +8,7 @@ import { progressComment } from '../../api/watch-stream.js';
 import { startProxiedNode } from './proxied-node.js';
 import { waitFor } from '../support/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
+import { collectWarnings } from './warnings.js';
 import { hung, ok, problem, scripted, type Step } from './scripted-server.js';
 
 async function setUp(t: ExecutionContext) {
@@ -41,7 +42,8 @@ test('an initial watch begins with entries that are older than the history', asy
   await store.compact();
   const all = app.watch({ prefix: '' }, { initial: true });
   const one = app.watch({ key: 'a' }, { initial: true });
-  const first = { type: 'put', key: 'a', value: '1', revision, n: 1, of: 1, initial: true };
+  const cursor = `${Number(revision) + 3}.0.a`;
+  const first = { type: 'put', key: 'a', value: '1', revision, cursor, n: 1, of: 1, initial: true };
   t.deepEqual([(await all.next()).value, (await one.next()).value], [first, first]);
   await app.delete('a');
   t.like((await all.next()).value, { key: 'ab', initial: true });
@@ -63,7 +65,15 @@ test('a watch with onDecodeError skips a bad value, and omits a bad previous one
   t.teardown(() => kv.close());
   const skipped: string[] = [];
   const watch = kv.watch({ prefix: '' }, { initial: true, onDecodeError: (_, key) => skipped.push(key) });
-  t.deepEqual((await watch.next()).value, { type: 'put', key: 'c', value: 1, revision: '7', n: 1, of: 1 });
+  t.deepEqual((await watch.next()).value, {
+    type: 'put',
+    key: 'c',
+    value: 1,
+    revision: '7',
+    cursor: '7.1',
+    n: 1,
+    of: 1,
+  });
   t.deepEqual(skipped, ['a', 'b', 'c']);
   const strict = kv.watch({ prefix: '' }, { fromRevision: '6' });
   t.regex((await errorOf(t, strict.next())).message, /"b" can't be decoded/);
@@ -164,44 +174,70 @@ test('a mirror outlasts refusals, and reports only what a reload has changed', a
   t.deepEqual(states, [false, true]);
 });
 
-test('a mirror lacks a key while its value is invalid, refuses writes, and ends with its client', async (t) => {
+test('a mirror refuses writes, and ends with its client', async (t) => {
   const { kv } = await setUp(t);
   await kv.set('n/a', '1');
-  const invalid: string[] = [];
   const numbers = kv.namespace('n/', { codec: codecs.json<number>() });
-  const mirror = await numbers.mirror('', { onDecodeError: (_, key) => invalid.push(key) });
+  const mirror = await numbers.mirror('');
   t.deepEqual(new Map(mirror), new Map([['a', 1]]));
-  t.deepEqual((await Promise.all([nextChanges(mirror), kv.set('n/a', '{')]))[0], [
-    { type: 'delete', key: 'a' },
-  ]);
   await Promise.all([nextChanges(mirror), numbers.set('a', 2)]);
-  t.deepEqual(invalid, ['a']);
   for (const method of ['set', 'delete', 'clear'] as const)
     t.throws(() => (mirror as unknown as Map<string, number>)[method]('a', 3), { message: /read-only/ });
   await kv.close();
   t.deepEqual([mirror.get('a'), mirror.isConnected, mirror.error?.code], [2, false, 'closed']);
 });
 
-test('with keepLastValid, a mirror keeps a value until its key is valid again or deleted', async (t) => {
+test('a mirror keeps a value until its key is valid again or deleted', async (t) => {
   const { kv } = await setUp(t);
   await kv.atomic().set('n/mended', '1').set('n/deleted', '1').set('n/never', '{').commit();
   const invalid: string[] = [];
   const numbers = kv.namespace('n/', { codec: codecs.json<number>() });
   const mirror = await numbers.mirror('', {
-    keepLastValid: true,
     onDecodeError: (_, key) => invalid.push(key),
   });
   const changes = nextChanges(mirror);
   await kv.atomic().set('n/mended', '{').set('n/deleted', '{').commit();
   await mirror.sync();
   t.deepEqual(Object.fromEntries(mirror), { mended: 1, deleted: 1 });
+  t.deepEqual([mirror.get('never'), mirror.has('never')], [undefined, false]);
   t.deepEqual(invalid.sort(), ['deleted', 'mended', 'never']);
   await numbers.atomic().delete('deleted').set('mended', 2).commit();
   t.deepEqual(await changes, [
     { type: 'delete', key: 'deleted' },
     { type: 'put', key: 'mended', value: 2 },
   ]);
-  t.like(await errorOf(t, kv.mirror('', { keepLastValid: 'yes' as never })), { field: 'keepLastValid' });
+});
+
+test("a mirror's get throws for a key that has had no valid value, until it is fixed or deleted", async (t) => {
+  const { kv } = await setUp(t);
+  const warnings = collectWarnings(t, /"typo\d" can't be decoded/);
+  await kv.atomic().set('n/typo1', '{').set('n/typo2', '{').set('n/typo3', '3').commit();
+  const mirror = await kv.namespace('n/', { codec: codecs.json<number>() }).mirror('');
+  t.throws(() => mirror.get('typo1'), { message: /"typo1" can't be decoded/ });
+  t.deepEqual([mirror.has('typo1'), mirror.get('missing'), [...mirror]], [true, undefined, [['typo3', 3]]]);
+  await kv.atomic().set('n/typo1', '1').delete('n/typo2').set('n/typo3', '{').commit();
+  await mirror.sync();
+  t.deepEqual([mirror.get('typo1'), mirror.get('typo2'), mirror.get('typo3')], [1, undefined, 3]);
+  t.is((await warnings()).length, 3);
+});
+
+test("a mirror's values are frozen, but not the objects that its codec uses elsewhere", async (t) => {
+  const { kv } = await setUp(t);
+  const shared = { tags: ['a'] };
+  const decode = (bytes: Uint8Array) => ({
+    ...codecs.json<{ limit: number }>().decode(bytes),
+    shared,
+    bytes,
+  });
+  const plans = kv.namespace('n/', { codec: { encode: JSON.stringify, decode } });
+  await kv.set('n/team', '{"limit":1,"__proto__":{"isAdmin":true}}');
+  const plan = (await plans.mirror('')).get('team')!;
+  t.throws(() => (plan.limit = 5), { instanceOf: TypeError });
+  t.throws(() => plan.shared.tags.push('b'), { instanceOf: TypeError });
+  t.false('isAdmin' in plan);
+  const read = (await plans.get('team'))!;
+  t.deepEqual(plan, read);
+  t.false([read, shared, shared.tags].some((one) => Object.isFrozen(one)));
 });
 
 const keysOf = async (events: AsyncIterable<{ key: string }>): Promise<string[]> => {

@@ -140,7 +140,8 @@ test('a read that did not fit into the response is requested again', async (t) =
     ),
     ok({ key: 'b', value: '2', revision: '2' }),
   );
-  t.deepEqual(await clientOf(t, node.address).getMany(['a', 'b']), ['1', '2']);
+  const kv = clientOf(t, node.address, { autoPipeline: true });
+  t.deepEqual(await Promise.all([kv.get('a'), kv.get('b')]), ['1', '2']);
 });
 
 test('a failed condition only affects its own call', async (t) => {
@@ -369,7 +370,7 @@ test('getMany takes one round trip, regardless of autoPipeline', async (t) => {
   t.deepEqual(await kv.getMany(['b', 'missing', 'a', 'b']), ['2', undefined, '1', '2']);
   t.is(node.seen.length, 3);
   t.deepEqual(await kv.getMany([]), []);
-  node.script(results(() => opError('internal', 500, { retryable: false })));
+  node.script(problem('internal'));
   t.is((await errorOf(t, kv.getMany(['a', 'b']))).code, 'internal');
 });
 

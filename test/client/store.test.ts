@@ -103,10 +103,21 @@ test('closing a namespace leaves its client open; closing the client closes its 
 test('keys and prefixes of a namespace', async (t) => {
   const kv = clientOf(t, 'localhost:1');
   t.throws(() => kv.namespace(''), { instanceOf: InvalidArgumentError });
-  t.throws(() => kv.namespace('x'.repeat(5_000)), { instanceOf: InvalidArgumentError });
-  const error = await errorOf(t, kv.namespace('x'.repeat(4_000)).get('y'.repeat(100)));
+  t.throws(() => kv.namespace('/'.repeat(5_000)), { instanceOf: InvalidArgumentError });
+  const error = await errorOf(t, kv.namespace('/'.repeat(4_000)).get('y'.repeat(100)));
   t.regex(error.message, /4096 bytes in UTF-8, including the namespace/);
-  t.is((await errorOf(t, kv.namespace('x').get(''))).code, 'invalid-argument');
+  t.is((await errorOf(t, kv.namespace('x/').get(''))).code, 'invalid-argument');
+});
+
+test('a namespace must not end in a letter or digit, unless it allows an overlap', async (t) => {
+  const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
+  t.throws(() => kv.namespace('tenant1'), { message: /"tenant10".*"tenant1\/".*allowOverlap/ });
+  for (const name of ['users/ann', 'é', 'e\u0301', '用户', '𝒜'])
+    t.throws(() => kv.namespace(name, { codec: codecs.bytes }), { instanceOf: InvalidArgumentError });
+  for (const name of ['a/', 'a:', 'a-', 'a_', 'a.']) t.notThrows(() => kv.namespace(name));
+  await kv.set('tenant1key', 'v');
+  const tenant = kv.namespace('tenant1', { allowOverlap: true });
+  t.is(await tenant.namespace('', { codec: codecs.string }).get('key'), 'v');
 });
 
 test("a namespace with an empty prefix can't delete all of its parent's keys", async (t) => {
@@ -118,6 +129,11 @@ test("a namespace with an empty prefix can't delete all of its parent's keys", a
   await t.throwsAsync(unnamed.deletePrefix(''), refusal);
   t.throws(() => unnamed.atomic().deletePrefix(''), refusal);
   t.throws(() => tenants.atomic().in(unnamed).deletePrefix(''), refusal);
+  for (const range of [{ prefix: '' }, { start: '' }, { prefix: '', end: '' }]) {
+    await t.throwsAsync(unnamed.transaction({ then: [{ op: 'delete', ...range }] }), refusal);
+    await t.throwsAsync(unnamed.transaction({ else: [{ op: 'delete', ...range }] }), refusal);
+  }
+  await t.throwsAsync(async () => unnamed.removeHistoryRule(''), refusal);
   t.is(await unnamed.deletePrefix('a/'), 1);
   t.is(await unnamed.namespace('b/').deletePrefix(''), 1);
   t.is(await tenants.deletePrefix(''), 1);

@@ -34,7 +34,7 @@ test.serial('a traceparent reaches the log: by both transports, the gateway and 
   for (const kv of [clientOf(t, url), clientOf(t, url, { fastPath: true }), clientOf(t, gateway)]) {
     await kv.set('traced', '');
     await kv.set('broken', '');
-    await kv.getMany(['other', 'traced']);
+    await Promise.all([kv.getMany(['other']), kv.getMany(['traced'])]);
   }
   const expected = ['/set', '/pipeline'].map((route) => ({ traceId, spanId, route, status: 200 }));
   t.like(tracedIn(logged), [...expected, ...expected, ...expected]);

@@ -128,13 +128,14 @@ test('a watch returns later changes', async (t) => {
   const later = (writes: number) => String(Number(revision) + writes);
   await kv.set('other', 'v');
   await kv.delete('k');
-  t.deepEqual((await first).value, { type: 'put', key: 'k', value: 'v', revision, n: 1, of: 1 });
+  const at = (writes: number) => ({ revision: later(writes), cursor: `${later(writes)}.1`, n: 1, of: 1 });
+  t.deepEqual((await first).value, { type: 'put', key: 'k', value: 'v', ...at(0) });
   await kv.set('k', 'w', { ttlMs: 100 });
   await store.pass(500);
   const [deleted, put, expired] = await take(events, 3);
-  t.deepEqual(deleted, { type: 'delete', key: 'k', revision: later(2), n: 1, of: 1 });
+  t.deepEqual(deleted, { type: 'delete', key: 'k', ...at(2) });
   t.is(put!.type, 'put');
-  t.deepEqual(expired, { type: 'delete', key: 'k', revision: later(4), n: 1, of: 1, reason: 'expired' });
+  t.deepEqual(expired, { type: 'delete', key: 'k', ...at(4), reason: 'expired' });
   await events.return?.();
 });
 

@@ -114,7 +114,7 @@ function openQueue(client: Context['client'], key: string) {
   if (fault !== undefined) throw new Error(`the transaction is not valid: the key of an enqueue ${fault}`);
   const name = key.split('/').at(-2) ?? '';
   const prefix = key.slice(0, -queueKey(name).length);
-  return (prefix === '' ? client : client.namespace(prefix)).queue(name);
+  return (prefix === '' ? client : client.namespace(prefix, { allowOverlap: true })).queue(name);
 }
 
 function hasBranches(document: unknown): boolean {

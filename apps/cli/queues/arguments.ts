@@ -39,7 +39,7 @@ export function toRunOptions({
 }
 
 export function openNamespace({ client }: Context, { namespace = '' }: Flags) {
-  return namespace === '' ? client : client.namespace(namespace);
+  return namespace === '' ? client : client.namespace(namespace, { allowOverlap: true });
 }
 
 export function openQueue(context: Context, name: string, flags: Flags) {

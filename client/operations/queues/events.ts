@@ -3,16 +3,13 @@
 import { endsKey, queueKey } from '../../../api/queues.js';
 import type { JobEnd } from '../../../api/types/queues.js';
 import { codecs } from '../../codec.js';
-import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import { checkOptions } from '../../settings.js';
 import type { Watch } from '../../types.js';
 import { createWatchSource } from '../watches/http-source.js';
 import { interruptible, watch } from '../watches/watch.js';
+import { parsePosition } from '../watches/watch-source.js';
 import type { JobEvent, JobEventOptions } from './types.js';
-
-/** A revision, and the number of its events up to this one. */
-const CURSOR = /^([1-9]\d*)\.(\d+)$/;
 
 export function watchEnds(
   namespace: Namespace<unknown>,
@@ -21,9 +18,8 @@ export function watchEnds(
 ): Watch<JobEvent> {
   checkOptions('jobEvents', options);
   const { after, ...limits } = options;
-  const [, fromRevision, seen] = CURSOR.exec(after ?? '') ?? [];
-  if (after !== undefined && seen === undefined)
-    throw invalidArgument('after', 'after must be the cursor of an event');
+  const position = parsePosition({ after });
+  const fromRevision = position?.fromRevision.toString();
   const source = createWatchSource(namespace.withCodec(codecs.json<JobEnd[]>()));
   const changes = watch(source, { key: endsKey(queueKey(name)) }, { ...limits, fromRevision });
 
@@ -32,7 +28,7 @@ export function watchEnds(
       if (change.type !== 'put') continue;
       const { revision, value } = change;
       const all = value.map((end, at) => ({ ...end, cursor: `${revision}.${at + 1}` }));
-      yield* all.slice(revision === fromRevision ? Number(seen) : 0);
+      yield* all.slice(revision === fromRevision ? position?.seen : 0);
     }
   }
   return Object.assign(

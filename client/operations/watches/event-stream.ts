@@ -46,14 +46,14 @@ export class EventStream {
   constructor(
     namespace: Namespace<Uint8Array>,
     target: WatchTarget,
-    { fromRevision, previous, signal, timeoutMs }: StreamOptions,
+    { fromRevision, seen = 0, previous, signal, timeoutMs }: StreamOptions,
     traits: StreamTraits,
   ) {
     this.#namespace = namespace;
     this.#watch = { ...target, ...(previous && { previous }), fromRevision: String(fromRevision) };
     this.#signal = signal;
     this.#traits = traits;
-    this.#last = { revision: fromRevision, n: 0 };
+    this.#last = { revision: fromRevision, n: seen };
     this.#deadlineMs = namespace.clock.nowMs() + (timeoutMs ?? namespace.settings.timeoutMs);
     this.#hasOwnLimit = timeoutMs !== undefined;
     this.#retryState = this.#newRetryState();
@@ -181,6 +181,7 @@ export class EventStream {
       const change = {
         key,
         revision,
+        cursor: id,
         n: position.n,
         of: Number(of),
         ...(previous !== undefined && { previous: entryOf(this.#namespace, previous) }),

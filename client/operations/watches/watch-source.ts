@@ -4,10 +4,10 @@ import type { TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
 import type { Codec } from '../../codec.js';
 import { invalidArgument, type KVError } from '../../errors.js';
-import type { CallOptions, ReadOptions } from '../../options.js';
+import type { CallOptions, ReadOptions, WatchOptions } from '../../options.js';
 import { checkKnownOptions } from '../../settings.js';
 import type { KVEntry, ListPage, WatchEvent } from '../../types.js';
-import { fullKey } from '../encoding.js';
+import { checkRevision, fullKey } from '../encoding.js';
 
 /** A key, or all keys with a prefix; an empty prefix means all keys. */
 export type WatchTarget = { readonly key: string } | { readonly prefix: string };
@@ -22,6 +22,8 @@ export type StreamItem =
 
 export interface StreamOptions {
   readonly fromRevision: bigint;
+  /** How many events of that revision to skip. Default: 0. */
+  readonly seen?: number;
   readonly previous: boolean;
   readonly signal: AbortSignal;
   /** The time limit of the first connection. */
@@ -30,6 +32,7 @@ export interface StreamOptions {
 
 export interface PageQuery {
   readonly prefix: string;
+  readonly start?: string | undefined;
   readonly limit?: number | undefined;
   readonly cursor?: string | undefined;
   /** Default: the latest one. */
@@ -98,16 +101,36 @@ export function fullTarget(namespace: string, target: WatchTarget): WatchTarget 
   return { prefix: prefix === '' ? namespace : fullKey(namespace, prefix, 'prefix') };
 }
 
+/** The cursor of an event: its revision, its number there and, for an initial event, its key. */
+const CURSOR = /^([1-9]\d{0,18})\.(\d{1,9})(?:\.(.*))?$/su;
+
+/** Where a stream resumes. */
+export interface Position extends Required<Pick<StreamOptions, 'fromRevision' | 'seen'>> {
+  /** The last initial entry that was seen. The entries are those just before `fromRevision`. */
+  readonly lastKey?: string | undefined;
+}
+
+/** Undefined if the options name no position. Throws an `InvalidArgumentError`. */
+export function parsePosition(options: Pick<WatchOptions, 'after' | 'fromRevision'>): Position | undefined {
+  const { after, fromRevision } = options;
+  checkRevision(fromRevision, 'fromRevision');
+  if (after === undefined)
+    return fromRevision === undefined ? undefined : { fromRevision: BigInt(fromRevision), seen: 0 };
+  const [, revision, seen, lastKey] = (typeof after === 'string' && CURSOR.exec(after)) || [];
+  if (revision === undefined) throw invalidArgument('after', 'after must be the cursor of an event');
+  return { fromRevision: BigInt(revision), seen: Number(seen), lastKey };
+}
+
 /** The first page of the current entries of a target, whose revision the others share. */
 export async function readFirstPage(
   source: WatchSource<unknown>,
   target: WatchTarget,
   limits: PageLimits,
-  order: Pick<PageQuery, 'isUnordered'> = {},
+  query: Pick<PageQuery, 'isUnordered' | 'start' | 'revision'> = {},
 ): Promise<RawPage> {
-  if ('prefix' in target) return source.readPage({ ...target, ...order }, limits);
+  if ('prefix' in target) return source.readPage({ ...target, ...query }, limits);
   // Unlike the read of a key, a listing tells the revision of the store.
-  const page = await source.readPage({ prefix: target.key, limit: 1, ...order }, limits);
+  const page = await source.readPage({ prefix: target.key, limit: 1, ...query }, limits);
   return { ...page, entries: page.entries.filter(({ key }) => key === target.key), cursor: null };
 }
 

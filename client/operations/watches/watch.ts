@@ -7,20 +7,20 @@ import type { WatchOptions } from '../../options.js';
 import { checkDuration, checkFlag, checkOptions, toMs } from '../../settings.js';
 import { linkedController } from '../../transport/signals.js';
 import type { KeyWatch, Put, WatchEvent } from '../../types.js';
-import { checkRevision, tryDecode } from '../encoding.js';
+import { tryDecode } from '../encoding.js';
 import {
   fullTarget,
+  parsePosition,
   readCurrent,
   readFirstPage,
+  type Position,
   type RawPage,
   type WatchSource,
   type WatchTarget,
 } from './watch-source.js';
 
-interface Start {
-  /** The first revision whose changes it yields. */
-  readonly next: bigint;
-  /** With `initial`, the first page of the entries, until it is taken. */
+interface Start extends Position {
+  /** The first page of the initial entries, if any are due, until it is taken. */
   readonly pages: RawPage[];
 }
 
@@ -32,9 +32,11 @@ export function watch<V>(
 ): AsyncGenerator<WatchEvent<V>, void> & KeyWatch<V> {
   checkWatchOptions(options);
   const source = unpinned.pinned();
-  const watcher = new Watcher(source, innerTarget(source.prefix, given), { ...options });
+  const position = parsePosition(options);
+  const watcher = new Watcher(source, innerTarget(source.prefix, given), { ...options }, position);
   const end = (): void => watcher.end();
-  const entries = options.initial === true ? interruptible(watcher.entries(), end) : undefined;
+  const hasEntries = options.initial === true || position?.lastKey !== undefined;
+  const entries = hasEntries ? interruptible(watcher.entries(), end) : undefined;
   return Object.assign(interruptible(watcher.events(entries), end), {
     async ready() {
       await watcher.start();
@@ -50,13 +52,20 @@ class Watcher<V> {
   readonly #source: WatchSource<V>;
   readonly #target: WatchTarget;
   readonly #options: WatchOptions;
+  readonly #position: Position | undefined;
   readonly #timeoutMs: number | undefined;
   readonly #ended = new AbortController();
   #start: Promise<Start> | undefined;
   /** Why the entries are incomplete. No change may follow a part of them. */
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(source: WatchSource<V>, target: WatchTarget, options: WatchOptions) {
+  constructor(
+    source: WatchSource<V>,
+    target: WatchTarget,
+    options: WatchOptions,
+    position: Position | undefined,
+  ) {
+    this.#position = position;
     this.#source = source;
     this.#target = target;
     this.#options = options;
@@ -77,13 +86,16 @@ class Watcher<V> {
   async *entries(): AsyncGenerator<Put<V>, void> {
     const { stop, limits } = this.#beginStep();
     try {
-      const { pages } = await this.start();
+      const { pages, fromRevision, lastKey } = await this.start();
+      if (pages.length === 0) return;
       // Taken out, since a watch may last for months, and must not keep its first page.
       for await (const page of readCurrent(this.#source, this.#target, limits, pages.pop()))
         for (const { key, value, revision } of page.entries) {
           stop.signal.throwIfAborted();
+          if (key === lastKey) continue;
           const decoded = tryDecode(this.#source.codec, key, value, this.#options.onDecodeError);
-          if (decoded) yield { type: 'put', key, value: decoded.value, revision, n: 1, of: 1, initial: true };
+          const cursor = `${fromRevision}.0.${key}`;
+          if (decoded) yield { type: 'put', key, ...decoded, revision, cursor, n: 1, of: 1, initial: true };
         }
     } catch (error) {
       if (this.#ended.signal.aborted) return;
@@ -101,9 +113,10 @@ class Watcher<V> {
     const { previous = false, onDecodeError } = this.#options;
     const { stop, limits } = this.#beginStep();
     try {
-      const { next } = await this.start();
+      const { fromRevision, seen } = await this.start();
       for await (const item of this.#source.stream(this.#target, {
-        fromRevision: next,
+        fromRevision,
+        seen,
         previous,
         ...limits,
       })) {
@@ -119,15 +132,20 @@ class Watcher<V> {
 
   /** Reads what fixes the first revision. It stops with the watch, since writes wait for it. */
   async #readStart(): Promise<Start> {
-    const [source, target] = [this.#source, this.#target];
-    const { fromRevision, initial = false } = this.#options;
-    if (fromRevision !== undefined) return { next: BigInt(fromRevision), pages: [] };
+    const [source, target, position] = [this.#source, this.#target, this.#position];
+    if (position !== undefined && position.lastKey === undefined) return { ...position, pages: [] };
     const { stop, limits } = this.#beginStep();
     try {
-      if (!initial)
-        return { next: await source.holdWrites(source.nextRevision(target, limits), stop.signal), pages: [] };
+      if (position !== undefined) {
+        const rest = { start: position.lastKey, revision: String(position.fromRevision - 1n) };
+        return { ...position, pages: [await readFirstPage(source, target, limits, rest)] };
+      }
+      if (this.#options.initial !== true) {
+        const fromRevision = await source.holdWrites(source.nextRevision(target, limits), stop.signal);
+        return { fromRevision, seen: 0, pages: [] };
+      }
       const page = await source.holdWrites(readFirstPage(source, target, limits, { isUnordered: true }));
-      return { next: BigInt(page.revision) + 1n, pages: [page] };
+      return { fromRevision: BigInt(page.revision) + 1n, seen: 0, pages: [page] };
     } catch (error) {
       throw this.#explain(error, stop);
     } finally {
@@ -150,7 +168,6 @@ class Watcher<V> {
 
 function checkWatchOptions(options: WatchOptions): void {
   checkOptions('watch', options);
-  checkRevision(options.fromRevision, 'fromRevision');
   checkFlag('previous', options.previous, false);
   checkDuration('timeoutMs', options.timeoutMs, 0);
   if (checkFlag('initial', options.initial, false) && options.fromRevision !== undefined)

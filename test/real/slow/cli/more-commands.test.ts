@@ -97,6 +97,9 @@ test.serial('watch: lines, JSON, and the end', async (t) => {
       .map((line) => (JSON.parse(line) as { revision: string }).revision),
     ['4', '5', '6'],
   );
+  const { cursor } = JSON.parse(json.split('\n')[0]!) as { cursor: string };
+  const resumed = await kv(t, address, ['watch', 'a', '--after', cursor, '--limit', '1']);
+  t.is(resumed.stdout.toString(), 'delete\ta\t6\t\n');
 });
 
 test.serial('watch: Ctrl-C ends it', async (t) => {

@@ -3,6 +3,7 @@
  * Each transfer writes a receipt, so it must take effect once, and no revision may lack money.
  */
 
+import { TXN_OPS_MAX } from '../../../../../api/limits.js';
 import type { KVClient } from '../../../../../client/client.js';
 import { codecs } from '../../../../../client/codec.js';
 import type { CallOptions } from '../../../../../client/options.js';
@@ -62,6 +63,7 @@ export const transfers: Actor = {
       tellers.flatMap((kv) => [
         context.repeat(10, () => transfer(context, kv)),
         context.repeat(5, () => count(context, kv)),
+        context.repeat(3, () => audit(context, kv)),
       ]),
     );
   },
@@ -79,6 +81,20 @@ async function transfer(context: ActorContext, kv: KVClient): Promise<void> {
     },
   );
   context.swarm.ledger.settle(write, value === false ? 'not-applied' : outcome);
+}
+
+/** Sometimes the accounts are so far apart that they take several requests. */
+async function audit(context: ActorContext, kv: KVClient): Promise<void> {
+  const { random } = context;
+  const consistency = random.pick(['linearizable', 'lease', 'stale'] as const);
+  const missing = Array.from({ length: random.chance(0.05) ? TXN_OPS_MAX - 1 : 0 }, () => 'none');
+  const { value: balances = [] } = await context.call(
+    'getMany',
+    (options) => kv.getMany([...missing, ...ACCOUNTS], { ...options, consistency }),
+    { readsHistory: missing.length > 0 },
+  );
+  const sum = balances.reduce((total, balance) => total + Number(balance ?? 0), 0);
+  invariant(sum === 0, `a transaction is not isolated: getMany finds ${sum} in the accounts`);
 }
 
 /** Appends a value to a list, which must then have it once. */

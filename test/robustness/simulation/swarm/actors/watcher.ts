@@ -22,7 +22,8 @@ async function follow(context: ActorContext): Promise<void> {
   const prefix = random.chance(0.3) ? `${tenant.name}/` : context.prefix;
   const earliest = changes.length;
   // The steps of jobs are no text.
-  const watch = client.namespace(prefix, { codec: codecs.bytes }).watch({ prefix: '' });
+  const kv = client.namespace(prefix, { codec: codecs.bytes });
+  let watch = kv.watch({ prefix: '' });
   if ('error' in (await context.call('watch', () => watch.ready(), { isPatient: true }))) return;
   // It begins somewhere between these two.
   const latest = changes.length;
@@ -32,7 +33,21 @@ async function follow(context: ActorContext): Promise<void> {
     return at;
   };
   let next: number | undefined;
-  const hasEnded = context.follow('watch', watch, (event) => {
+  let isDone = false;
+  // Like a consumer that restarts, it sometimes continues with a new watch.
+  async function* restart() {
+    for (let after: string | undefined; ; watch = kv.watch({ prefix: '' }, { after })) {
+      after = undefined;
+      for await (const event of watch) {
+        yield event;
+        if (!context.isActive || !random.chance(0.1)) continue;
+        after = event.cursor;
+        break;
+      }
+      if (after === undefined || isDone) return;
+    }
+  }
+  const hasEnded = context.follow('watch', restart(), (event) => {
     const first = () =>
       changes.findIndex(({ revision, key }) => revision === Number(event.revision) && key.startsWith(prefix));
     const at = findNext(next ?? Math.max(earliest, Math.min(first(), latest)));
@@ -49,5 +64,6 @@ async function follow(context: ActorContext): Promise<void> {
   await context.repeat(5, () => context.set('key'));
   const end = changes.length;
   await context.until('an event', () => hasEnded() || findNext(next ?? latest) >= end);
+  isDone = true;
   await watch.return?.();
 }

@@ -123,6 +123,7 @@ const CONDITION = 'The actor `keys` draws one condition at most, which holds or 
 
 const SubscribeOptions = {
   ...CallOptions,
+  after: 'The actor `watcher` resumes after its last event.',
   fromRevision: 'The actor `keys` watches from any revision since its start.',
   onDecodeError: UNDECODABLE,
 } satisfies Table<Sdk.SubscribeOptions>;
@@ -249,7 +250,6 @@ export const OPTIONS = {
   MirrorOptions: {
     ...CallOptions,
     onDecodeError: UNDECODABLE,
-    keepLastValid: 'The actor `mirror` sets it, with a codec that refuses some values.',
     consistency: sometimes(0.6, oneOf('stale', 'stale', 'lease', 'linearizable')),
     cache: 'The actor `mirror` starts one mirror after another with the same cache.',
   } satisfies Table<Sdk.MirrorOptions>,
@@ -276,6 +276,7 @@ export const OPTIONS = {
   } satisfies Table<Sdk.TlsOptions>,
   NamespaceOptions: {
     codec: NO_TIMING,
+    allowOverlap: NO_TIMING,
     failFast: 'The actor `partitioned` turns it off for its lock.',
   } satisfies Table<Sdk.NamespaceOptions<string>>,
   CloseOptions: {

@@ -1,0 +1,90 @@
+/** `getMany`: read-only transactions, of which the first sets the revision for the others. */
+
+import { PIPELINE_TXN_READS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
+import { OP_KINDS } from '../../api/pipeline-codec.js';
+import { createOperation, type Operation } from '../calls/operation.js';
+import { TimeLimit } from '../calls/time-limit.js';
+import type { Namespace } from '../namespace.js';
+import type { ReadOptions } from '../options.js';
+import { checkOptions } from '../settings.js';
+import { stringField, type ResponseBody } from '../transport/response.js';
+import type { KVEntry } from '../types.js';
+import { checkKeys, checkRevision, entryOf, fullKey } from './encoding.js';
+import { entryIfFound, getOperation, isFound } from './keys.js';
+
+/** The entries of the first keys that were asked for. */
+interface Part<V> {
+  readonly entries: (KVEntry<V> | undefined)[];
+  readonly revision: string;
+  readonly origin: string;
+}
+
+export async function getMany<V>(
+  namespace: Namespace<V>,
+  keys: readonly string[],
+  options: ReadOptions,
+): Promise<(V | undefined)[]> {
+  checkKeys(keys);
+  const [only] = keys;
+  if (only !== undefined && keys.length === 1) {
+    const read = (body: ResponseBody) => [entryIfFound(namespace, body)?.value];
+    return namespace.call(getOperation(namespace, only, options, read, 'batch'), options);
+  }
+  checkOptions('read', options);
+  checkRevision(options.revision, 'revision');
+  const all = Array.from(keys, (key) => fullKey(namespace.prefix, key));
+  if (all.length === 0) return [];
+  const { timeoutMs, isDefault } = namespace.limitsFor(options, undefined);
+  const limit = new TimeLimit(namespace.context, timeoutMs, isDefault);
+  // The first read takes the place of all keys in the order of calls.
+  const claims = all.map((key) => ({ access: 'read', key }) as const);
+  const first = createRead(namespace, all.slice(0, TXN_OPS_MAX), options, { claims });
+  const { entries, revision, origin } = await namespace.call(first, options);
+  const size = entries.length;
+  const pinned = size < all.length ? namespace.pinned({ cluster: namespace.cluster }) : namespace;
+  while (entries.length < all.length) {
+    const next = all.slice(entries.length, entries.length + size);
+    const read = createRead(pinned, next, { ...options, revision }, { preferred: origin });
+    const part = await pinned.call(read, limit.takeCallOptions(options.signal));
+    // A past revision still has the keys that have expired since, unless they were renewed.
+    const dropIfExpired = async (entry: KVEntry<V> | undefined) => {
+      if (entry?.ttlMs !== 0 || options.revision !== undefined) return entry;
+      const has = getOperation(pinned, entry.key, options, isFound, 'in-slot');
+      return (await pinned.call(has, limit.takeCallOptions(options.signal))) ? entry : undefined;
+    };
+    entries.push(...(await Promise.all(part.entries.map(dropIfExpired))));
+  }
+  return entries.map((entry) => entry?.value);
+}
+
+function createRead<V>(
+  namespace: Namespace<V>,
+  keys: readonly string[],
+  options: ReadOptions,
+  traits: Pick<Operation<unknown>, 'claims' | 'preferred'>,
+): Operation<Part<V>> {
+  const query = { consistency: namespace.consistencyFor(options), revision: options.revision };
+  const ops = keys.map((key) => ({ op: 'get', key }));
+  const operation = createOperation('txn', { body: { ops }, query, ...traits }, (body, origin) => {
+    const { results } = body;
+    if (!Array.isArray(results) || results.length !== ops.length) throw new Error('the results are missing');
+    const entries = results.map((result) => (result === null ? undefined : entryOf(namespace, result)));
+    return { entries, revision: stringField(body, 'revision'), origin };
+  });
+  operation.shrink = () => ops.length > 1 && ops.splice(ops.length >> 1).length > 0;
+  if (query.revision !== undefined || keys.length > PIPELINE_TXN_READS_MAX) return operation;
+  const { consistency } = query;
+  const json = () => JSON.stringify({ op: 'txn', ops });
+  const length = keys.reduce((sum, key) => sum + key.length, 0);
+  operation.pipelined = {
+    name: 'txn',
+    kind: OP_KINDS.json,
+    key: '',
+    value: '',
+    keys,
+    length,
+    consistency,
+    json,
+  };
+  return operation;
+}

@@ -1,0 +1,62 @@
+/** A consumer that saves the cursor of each event, and restarts after every one. */
+
+import test, { type ExecutionContext } from 'ava';
+import { clientOf, errorOf } from './helpers.js';
+import { startProxiedNode } from './proxied-node.js';
+
+async function setUp(t: ExecutionContext) {
+  const store = await startProxiedNode(t);
+  return { store, kv: clientOf(t, (await store.serve()).address).namespace('n/') };
+}
+
+async function takeFirst<T>(events: AsyncIterable<T>): Promise<T> {
+  for await (const event of events) return event;
+  throw new Error('there is no event');
+}
+
+test('after resumes a watch exactly, among its initial entries and within a revision', async (t) => {
+  const { kv } = await setUp(t);
+  await kv.atomic().set('a', '1').set('b.1\n', '1').set('c', '1').commit();
+  const seen: string[] = [];
+  let after: string | undefined;
+  while (seen.length < 7) {
+    const event = await takeFirst(kv.watch({ prefix: '' }, { initial: true, after }));
+    after = event.cursor;
+    seen.push(`${event.key} ${event.type === 'put' ? event.value : 'deleted'}`);
+    if (seen.length > 1) continue;
+    await kv.atomic().set('a', '2').set('b', '2').delete('c').commit();
+    await kv.set('d', '3');
+  }
+  t.deepEqual(seen, ['a 1', 'b.1\n 1', 'c 1', 'a 2', 'b 2', 'c deleted', 'd 3']);
+});
+
+test("after resumes a key's watch without initial, and fails if the rest is compacted", async (t) => {
+  const { store, kv } = await setUp(t);
+  await kv.atomic().set('a', '1').set('ab', '1').commit();
+  const { cursor: after } = await takeFirst(kv.watch({ key: 'a' }, { initial: true }));
+  await kv.set('a', '2');
+  t.like(await takeFirst(kv.watch({ key: 'a' }, { after })), { value: '2' });
+  await kv.set('a', '3');
+  await kv.set('a', '4');
+  await store.compact();
+  t.is((await errorOf(t, kv.watch({ key: 'a' }, { after }).next())).code, 'revision-compacted');
+});
+
+test('after resumes a subscription exactly, among the messages of one transaction', async (t) => {
+  const { kv } = await setUp(t);
+  const subscription = await kv.subscribe('news');
+  await kv.atomic().publish('news', '1').publish('news', '2').commit();
+  await kv.publish('news', '3');
+  let message = await takeFirst(subscription);
+  for (const value of ['2', '3']) {
+    message = await takeFirst(await kv.subscribe('news', { after: message.cursor }));
+    t.is(message.value, value);
+  }
+});
+
+test('after rejects a revision', async (t) => {
+  const { kv } = await setUp(t);
+  const refusal = { message: /after must be the cursor of an event/ };
+  t.throws(() => kv.watch({ key: 'a' }, { after: '17' }), refusal);
+  await t.throwsAsync(kv.subscribe('news', { after: '17' }), refusal);
+});
