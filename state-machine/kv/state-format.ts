@@ -173,6 +173,9 @@ export const FIRST_FORMAT = {
 
   /** Rules keep the changes of prefixes (`kept/`), and a command may name its author. */
   keptChanges: 11,
+
+  /** Any command may name a session in its header, with the fingerprint of the client's request. */
+  headerSession: 12,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;
