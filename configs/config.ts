@@ -17,7 +17,7 @@ export interface Peer {
 }
 
 /** Each right includes those before it; `admin` covers members, snapshots and backups. */
-export type Rights = 'read' | 'write' | 'admin';
+export type Rights = 'metrics' | 'read' | 'write' | 'admin';
 
 /** A client, identified by the SHA-256 of its token, in hex. */
 export interface ClientCredential {

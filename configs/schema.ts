@@ -123,7 +123,7 @@ export const FILE_SCHEMA = strict('', {
         name: field.plainName(),
         token: field.secret().exactOptional(),
         sha256: field.sha256Digest().exactOptional(),
-        rights: field.oneOf(['read', 'write', 'admin']),
+        rights: field.oneOf(['metrics', 'read', 'write', 'admin']),
       }),
       { error: 'expects a list with one { name, sha256, rights } for each client' },
     ),

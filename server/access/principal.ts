@@ -33,6 +33,7 @@ export function haveSameRights(one: Principal | undefined, other: Principal | un
 
 const READS_ALL = new KeyRights([{ prefix: '', right: 'read' }]);
 const WRITES_ALL = new KeyRights([{ prefix: '', right: 'write' }]);
+const KEYS_BY_LEVEL = { metrics: new KeyRights([]), read: READS_ALL, write: WRITES_ALL, admin: WRITES_ALL };
 
 /** The value of `KV-Readable`. Without a principal, the client needs no credentials. */
 export function digestReadable(principal: Principal | undefined): string {
@@ -41,7 +42,7 @@ export function digestReadable(principal: Principal | undefined): string {
 
 /** The principal for a token of the configuration file. */
 export function configuredPrincipal(name: string, level: Rights): Principal {
-  return { name, level, keys: level === 'read' ? READS_ALL : WRITES_ALL, isAdmin: level === 'admin' };
+  return { name, level, keys: KEYS_BY_LEVEL[level], isAdmin: level === 'admin' };
 }
 
 const LEVELS: readonly Rights[] = ['read', 'write', 'admin'];
@@ -54,6 +55,7 @@ export function levelFor(required: Exclude<RequiredRights, 'public'>): Rights {
 /** For `read` and `write`, the service goes on to check each key (`GuardedService`). */
 export function hasRights({ level, isAdmin, keys }: Principal, required: RequiredRights): boolean {
   if (required === 'public') return true;
+  if (level === 'metrics') return required === 'user';
   if (level !== undefined) return LEVELS.indexOf(level) >= LEVELS.indexOf(levelFor(required));
   if (required === 'admin') return isAdmin;
   return required !== 'read-all' || keys.allows('read', EVERY_KEY);

@@ -17,7 +17,7 @@ import { writeStages } from './write-stages.js';
 /** The response to `GET /metrics`. */
 export interface MetricsEndpoint {
   readonly contentType: string;
-  /** Names keys and users only if the client may read all keys, or need not authenticate. */
+  /** Names keys and users only to a client with `metrics` rights, or that may read all keys. */
   readonly text: (client: Principal | undefined) => Promise<string>;
 }
 
@@ -63,7 +63,7 @@ export function createMetrics(sources: Sources) {
     contentType: registry.contentType,
     text: async (client?: Principal) => {
       const shown = Registry.merge([await processMetrics(), registry]);
-      if (client !== undefined && !hasRights(client, 'read-all'))
+      if (client !== undefined && client.level !== 'metrics' && !hasRights(client, 'read-all'))
         for (const name of [...METRICS_WITH_KEYS, ...METRICS_WITH_TENANTS, QUOTA_USE_METRIC])
           shown.removeSingleMetric(name);
       return shown.metrics();

@@ -109,8 +109,8 @@ metrics:
     labels: {}
     # Prometheus's namespace, which the NetworkPolicy allows.
     prometheusNamespace: monitoring
-    # A Secret whose key "token" belongs to a user without roles. If it is empty, Prometheus gets
-    # metrics-token, which may also read every key.
+    # A Secret whose key "token" Prometheus sends. If it is empty, Prometheus gets metrics-token,
+    # which reads all metrics and no keys.
     tokenSecret: ''
   prometheusRule:
     enabled: false

@@ -29,7 +29,8 @@ auth:
   clients:
     - { name: admin, token: '${KV_TOKEN}', rights: admin }
     {{- if include "quorumkv.hasMetricsToken" . }}
-    - { name: metrics, token: '${METRICS_TOKEN}', rights: read }
+    {{- /* Pods with an image before 0.16.0 read this ConfigMap too, and lack the variable. */}}
+    - { name: metrics, token: '${METRICS_TOKEN}', rights: '${METRICS_RIGHTS:-read}' }
     {{- end }}
 {{- if .Values.tls.enabled }}
 tls:
