@@ -47,6 +47,8 @@ export interface Replayed {
     readonly baseHash: string;
     readonly hash: string;
   };
+  /** Set if the archive had later writes, which can't be restored any more. */
+  readonly loss: string | undefined;
   /** Such as the damage of a full backup in whose place an older one was used. */
   readonly warnings: readonly string[];
 }
@@ -156,6 +158,7 @@ async function followPlan(
     moment: plan.moment ?? moment,
     clusterId: header.clusterId,
     isNewest: plan.isNewest,
+    loss: lost?.message,
     hashes: { ...result, baseIndex: base.index, baseHash, hash: await state.readHash() },
     warnings: [
       ...(plan.warnings ?? []),

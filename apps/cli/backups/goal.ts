@@ -24,7 +24,11 @@ export function isPastEnd({ timeMs }: Goal, { moment, isNewest }: Replayed): boo
   return timeMs !== undefined && isNewest && moment.timeMs < timeMs;
 }
 
-export function warnAboutReplay(goal: Goal, replayed: Replayed): void {
+/** @throws Error if the writes that the goal includes are lost */
+export function checkReplay(goal: Goal, replayed: Replayed): void {
+  const { loss, moment } = replayed;
+  if (loss !== undefined && goal.index === undefined)
+    throw new Error(`${loss}, or restore ${formatMoment(moment)} with --revision ${moment.index}`);
   for (const warning of replayed.warnings) warn(warning);
   if (isPastEnd(goal, replayed))
     warn(`the archive ends before that time, at ${formatMoment(replayed.moment)}`);

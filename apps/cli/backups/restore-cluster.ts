@@ -11,7 +11,7 @@ import type { Context } from '../context.js';
 import { RESTORE_FILE, placeBackup, withDataDirectories } from '../files/backup.js';
 import { printLine, printable } from '../output.js';
 import { withArchive, type ArchiveFlags, type OpenArchive } from './archive.js';
-import { readGoal, warnAboutReplay, type GoalFlags } from './goal.js';
+import { readGoal, checkReplay, type GoalFlags } from './goal.js';
 import { formatTime } from '../time.js';
 
 /** The state is built in the first data directory, whose disk is meant to hold it. */
@@ -50,7 +50,7 @@ function writeBackup(archive: OpenArchive, goal: Goal, file: string) {
   return replay(archive, goal, async (replayed) => {
     const { state, moment } = replayed;
     archive.hideProgress();
-    warnAboutReplay(goal, replayed);
+    checkReplay(goal, replayed);
     const progress = (keys: number): void => archive.progress('writing', keys / (state.keyCount || 1));
     await writeFile(file, state.encodeBackup(archive.keys?.current, progress), { signal: archive.signal });
     return { moment, keys: state.keyCount };

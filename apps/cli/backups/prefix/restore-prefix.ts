@@ -9,7 +9,7 @@ import { Spool } from '../../../../backup/restore/spool.js';
 import { EXIT, confirm, type Context } from '../../context.js';
 import { jsonLine, print, printLine, warn, write } from '../../output.js';
 import { withArchive, type ArchiveFlags, type OpenArchive } from '../archive.js';
-import { isPastEnd, readGoal, warnAboutReplay, type GoalFlags } from '../goal.js';
+import { isPastEnd, readGoal, checkReplay, type GoalFlags } from '../goal.js';
 import { applyBatch, inBatches } from './apply.js';
 import { refuseOtherCluster, refuseUnarchivedWrites } from './past-end.js';
 import { planChanges, type Change, type Reason } from './plan.js';
@@ -58,7 +58,7 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
           replayed,
           endMs,
         );
-      warnAboutReplay(goal, replayed);
+      checkReplay(goal, replayed);
       return { plan: compared, moment: replayed.moment };
     });
     if (flags.onlyKey !== undefined && Object.values(plan.counts).every((count) => count === 0)) {

@@ -319,10 +319,11 @@ for (const release of RELEASES) {
     t.regex(await first.waitForLog(OUTCOME), loss);
     t.regex((await verifyArchive(openAccess(t, target))).problems.join(), loss);
     await wipe(nodes);
-    t.regex(
-      JSON.stringify(await runKv(t, ['restore', '--from', target.location, '--data-dir', first.dataDir])),
-      loss,
-    );
+    const restore = ['restore', '--from', target.location, '--data-dir', first.dataDir];
+    const { code, stderr } = await runKv(t, restore);
+    t.is(code, 1);
+    t.regex(stderr, loss);
+    t.is((await runKv(t, [...restore, '--revision', /--revision (\d+)/.exec(stderr)![1]!])).code, 0);
     start();
     t.true((await write(first, 'c')) > lost);
     t.deepEqual(await listKeys(first), ['a', 'c']);
