@@ -44,7 +44,7 @@ test.serial('an archive without its marker is not claimed by another cluster, an
   await target.delete(['archive.json']);
   const names = await listNames(target);
   const other = (await testNodes(t, 1))[0]!;
-  other.settings = node.settings;
+  other.settings = { backups: { to: target.location, restore: 'never' } };
   other.start();
   await whenBackups(other, ({ state }) => state === 'conflict');
   await other.stop();

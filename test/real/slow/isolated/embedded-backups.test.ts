@@ -13,7 +13,7 @@ const { startNode } = (await import(ENTRY)) as typeof Embedded;
 
 async function setUp(t: ExecutionContext) {
   const s3 = await startS3(t);
-  const startEmpty = async (more: { restore?: 'always' } = {}) => {
+  const startEmpty = async (more: { restore?: 'always' | 'never' } = {}) => {
     const node = await startNode({
       raft: { nodeID: 'a', dataDir: temporaryTarget(t).location },
       backups: { to: 's3://bucket', s3: { endpoint: s3.endpoint, ...KEY }, ...more },
@@ -39,7 +39,7 @@ test.serial('stop() archives the only write, and a node on a new disk starts wit
 test.serial('stop() warns the process of writes that it could not archive', async (t) => {
   const { s3, startEmpty } = await setUp(t);
   s3.intercept = () => s3Error(403, 'AccessDenied');
-  const node = await startEmpty();
+  const node = await startEmpty({ restore: 'never' });
   await node.kv.set('colour', 'blue');
   const warned = once(process, 'warning');
   await node.stop();

@@ -118,7 +118,7 @@ test.serial(
     const [address] = await freeAddresses(1);
     const configure = (accessKeyId: string): string => {
       const raft = { nodeID: 'n1', bindAddr: address, dataDir: path.join(home, 'data') };
-      const backups = { to: 's3://bucket', s3: { accessKeyId, secretAccessKey: 's' } };
+      const backups = { to: 's3://bucket', restore: 'never', s3: { accessKeyId, secretAccessKey: 's' } };
       return write('node.json', JSON.stringify({ rpcAddr: address, httpAddr: address, raft, backups }));
     };
     const env = { AWS_ACCESS_KEY_ID: 'temporary', AWS_SESSION_TOKEN: 'token' };
@@ -175,7 +175,11 @@ test('S3: a credential_process that hangs once is named, and the backups go on',
   const script = write('hang.sh', `[ -e "$0.ran" ] || { : > "$0.ran"; read line; }; echo '${key}'`);
   write('config', `[default]\ncredential_process = /bin/sh ${script}\n`);
   const [address = ''] = await freeAddresses(1);
-  const env = { KV_BACKUPS_TO: 's3://bucket', KV_BACKUPS_S3_CREDENTIAL_CHAIN: 'true' };
+  const env = {
+    KV_BACKUPS_TO: 's3://bucket',
+    KV_BACKUPS_S3_CREDENTIAL_CHAIN: 'true',
+    KV_BACKUPS_RESTORE: 'never',
+  };
   const node = start('kv-server', ['--id', 'n1', '--listen', address, '--data-dir', `${home}/data`], env);
   let log = '';
   node.stdout.on('data', (chunk: Buffer) => (log += chunk.toString()));
