@@ -260,7 +260,7 @@ function admitsEverybody(context: Context): Promise<boolean> {
     'could not check whether the cluster requires credentials',
     async (endpoint, ms) => {
       const { status } = await getFrom(anonymous, endpoint, PATHS.auth, ms);
-      if (status !== 200 && status !== 401) throw new Error(`status ${status}`);
+      if (![200, 401, 403].includes(status)) throw new Error(`status ${status}`);
       return status === 200;
     },
   );

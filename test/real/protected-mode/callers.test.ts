@@ -1,0 +1,147 @@
+/** Without credentials, nothing serves another machine. */
+
+import { once } from 'node:events';
+import { connect } from 'node:http2';
+import type { ExecutionContext } from 'ava';
+import { WAIT_MS } from '../../support/wait-for.js';
+import { certificates } from '../../support/certificates.js';
+import { Network } from '../helm/network.js';
+import { type Answer, GATEWAY, MANAGER, Machine, SERVER, test, waitForLog } from './machine.js';
+
+const NODE = [SERVER, '--id', 'n1', '--listen', ':8080'];
+const OPEN = { KV_AUTH_OPEN: 'true' };
+const SET = { method: 'POST', body: '{"key":"k","value":"v"}' };
+const TOKEN = 'root-0123456789abc';
+const AUTH = { peerSecret: 'peers-0123456789', clients: [{ name: 'root', token: TOKEN, rights: 'admin' }] };
+
+function assertRefused(t: ExecutionContext, { status, text }: Answer, what: string): void {
+  t.is(status, 403, what);
+  t.regex(text, /only its own machine.*auth\.clients.*(auth\.open|fullAccess)/, what);
+}
+
+/** Resolves with the `grpc-status` of a call with an empty message. */
+async function callGrpc(address: string, method: string): Promise<string> {
+  const session = connect(`http://${address}:2379`);
+  const stream = session.request({ ':method': 'POST', ':path': method, 'content-type': 'application/grpc' });
+  let status = '';
+  for (const event of ['response', 'trailers'])
+    stream.on(event, (headers: Record<string, string>) => (status = headers['grpc-status'] ?? status));
+  await once(stream.end(Buffer.alloc(5)).resume(), 'close');
+  session.destroy();
+  return status;
+}
+
+test.serial('a node serves its own machine on every address, and others only its probes', async (t) => {
+  const network = new Network(t);
+  const [machine, stranger] = [new Machine(t, network), new Machine(t, network)];
+  await machine.run('ip', 'address', 'add', '198.19.0.1/32', 'dev', 'eth0');
+  const node = await machine.startReady(NODE, { KV_ETCD_ADDR: ':2379', KV_PPROF_ADDR: ':6060' });
+
+  for (const target of ['/kv', '/snapshot', '/status', '/metrics', '/watch?prefix='])
+    assertRefused(t, await machine.ask(8080, target), target);
+  assertRefused(t, await machine.ask(8080, '/set', SET), 'a write');
+  assertRefused(t, await machine.ask(8080, '/kv', { headers: { authorization: 'Bearer any' } }), 'a token');
+  assertRefused(t, await machine.ask(6060, '/'), 'profiles');
+  assertRefused(t, await machine.ask(2379, '/v3/kv/range', { ...SET, body: '{"key":"aw=="}' }), 'etcd');
+  t.is(await callGrpc(machine.address, '/etcdserverpb.Cluster/MemberList'), '7');
+  t.regex(node.lastLines(), /a request was refused: without credentials/);
+
+  for (const probe of ['/health', '/livez', '/readyz', '/openapi.json'])
+    t.is((await machine.ask(8080, probe)).status, 200, probe);
+  for (const probe of ['/health', '/livez', '/readyz', '/version'])
+    t.is((await machine.ask(2379, probe)).status, 200, probe);
+  for (const probe of ['/grpc.health.v1.Health/Check', '/etcdserverpb.Maintenance/Status'])
+    t.is(await callGrpc(machine.address, probe), '0', probe);
+
+  for (const host of ['127.0.0.1', '[::1]', machine.address])
+    t.is(await machine.curl(`http://${host}:8080/get?key=k`), 404, host);
+  t.is(await machine.curl('--interface', '198.19.0.1', `http://${machine.address}:8080/kv`), 200);
+
+  // Its own check would stop a joining node that is not open.
+  const join = ['--id', 'n2', '--listen', `${stranger.address}:8080`, '--join', `${machine.address}:8080`];
+  const joining = stranger.start([SERVER, ...join], OPEN);
+  await waitForLog(joining, /own machine: set the same auth\.peerSecret.*auth\.open/);
+  await waitForLog(node, /auth\.peerSecret.*auth\.open.*a call between nodes was refused/);
+  t.is((await machine.ask(8080, '/rpc', SET)).status, 401);
+});
+
+test.serial("a user's token counts as credentials before authentication is enabled", async (t) => {
+  const machine = new Machine(t, new Network(t));
+  const plain = await machine.startReady(NODE);
+  const token = await machine.run(process.execPath, ...NODE, '--add-admin', 'root');
+  await waitForLog(plain, /access-changed/);
+  const headers = { authorization: `Bearer ${token.split('\n')[0]}` };
+  t.is((await machine.ask(8080, '/kv', { headers })).status, 200);
+  t.is((await machine.ask(8080, '/kv')).status, 403);
+});
+
+test.serial('a verified client certificate is served without auth.open', async (t) => {
+  const network = new Network(t);
+  const [machine, client] = [new Machine(t, network), new Machine(t, network)];
+  const { caFile, certFile, keyFile } = await certificates(t);
+  const tls = { certFile, keyFile, clientCaFile: caFile };
+  const node = machine.start([SERVER, '--id', 'n1', ...machine.configure({ httpAddr: ':8080', tls })]);
+  const url = 'https://localhost:8080/kv';
+  const options = ['--cacert', caFile, '--connect-to', `::${machine.address}:`, url];
+  const isServed = async () => (await client.curl('--cert', certFile, '--key', keyFile, ...options)) === 200;
+  await node.waitUntil('it serves a client with a certificate', isServed, WAIT_MS);
+  t.is(await client.curl(...options), 403);
+});
+
+test.serial('a gateway and a manager serve other machines only with credentials or auth.open', async (t) => {
+  const machine = new Machine(t, new Network(t));
+  const endpoints = ['--endpoints', '127.0.0.1:8080'];
+  let node = await machine.startReady(NODE);
+  const gateway = await machine.startReady([GATEWAY, ...endpoints, '--listen', ':8000'], {}, 8000);
+  await machine.startReady([GATEWAY, ...endpoints, '--listen', ':8001'], OPEN, 8001);
+  const manager = await machine.startReady([MANAGER, ...endpoints, '--listen', ':7090'], {}, 7090);
+  const assertProtected = async (): Promise<void> => {
+    for (const port of [8000, 7090]) {
+      assertRefused(t, await machine.ask(port, '/set', SET), `a write on ${port}`);
+      assertRefused(t, await machine.ask(port, '/events'), `the events on ${port}`);
+      t.is(await machine.curl(`http://localhost:${port}/events`), 200);
+      t.is(await machine.curl('--header', 'Host: other.example', `http://localhost:${port}/events`), 403);
+    }
+    t.is((await machine.ask(8001, '/get?key=k')).status, 404);
+  };
+  await assertProtected();
+  for (const program of [gateway, manager]) await waitForLog(program, /a request was refused/);
+
+  await node.stop(WAIT_MS);
+  t.is((await machine.ask(7090, '/events')).status, 503);
+  node = await machine.startReady(NODE, OPEN);
+  t.is((await machine.ask(8080, '/kv')).status, 200);
+  await assertProtected();
+
+  await node.stop(WAIT_MS);
+  await machine.startReady([...NODE, ...machine.configure({ auth: AUTH })]);
+  for (const port of [8000, 7090]) {
+    const headers = { authorization: `Bearer ${TOKEN}` };
+    t.is((await machine.ask(port, '/events', { headers })).status, 200);
+    t.is((await machine.ask(port, '/events')).status, 401);
+  }
+});
+
+const APPLICATION = `
+  import { createServer } from 'node:http';
+  const { startNode } = await import(process.argv[1]);
+  const node = await startNode({ httpAddr: ':8080', raft: { nodeID: 'a' } });
+  await node.kv.set('k', 'v');
+  createServer(node.handler('/')).listen('app.sock');
+  createServer(node.handler('/')).listen(3000);
+  createServer(node.handler('/', { fullAccess: true })).listen(3001);
+`;
+
+test.serial('an embedded node and its handler serve only their own machine', async (t) => {
+  const machine = new Machine(t, new Network(t));
+  const entry = import.meta.resolve('quorumkv/node');
+  await machine.startReady(['--input-type=module', '--eval', APPLICATION, entry], {}, 3001);
+  for (const port of [8080, 3000]) {
+    assertRefused(t, await machine.ask(port, '/kv'), String(port));
+    t.is(await machine.curl(`http://${machine.address}:${port}/kv`), 200);
+    t.is(await machine.curl('--header', 'Host: other.example', `http://localhost:${port}/kv`), 403);
+  }
+  t.regex((await machine.ask(3000, '/kv')).text, /fullAccess/);
+  t.is(await machine.curl('--unix-socket', 'app.sock', 'http://localhost/kv'), 200);
+  t.is((await machine.ask(3001, '/kv')).status, 200);
+});
