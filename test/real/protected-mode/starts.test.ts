@@ -78,11 +78,11 @@ test.serial('a peer secret is enough only once the cluster requires credentials'
   const machines = [0, 1, 2].map(() => new Machine(t, network));
   const [first, , last] = machines as [Machine, Machine, Machine];
   const configure = (at: number, auth: object) => machines[at]!.configure(describeMember(machines, at, auth));
-  const nodes = machines.map((machine, at) =>
-    machine.start([SERVER, ...configure(at, at === 2 ? SECRET : { ...SECRET, open: true })]),
+  const nodes = [0, 1].map((at) =>
+    machines[at]!.start([SERVER, ...configure(at, { ...SECRET, open: true })]),
   );
-  t.like(await nodes[2]!.ended, { code: 1 }, 'a new cluster has no users');
-  t.regex(nodes[2]!.lastLines(), REFUSAL);
+  // First as a node of a new cluster, then with its data, and then with an empty disk.
+  await assertRefused(t, last, configure(2, SECRET));
   await (await last.startReady([SERVER, ...configure(2, SECRET)], OPEN)).stop(WAIT_MS);
   await assertRefused(t, last, configure(2, SECRET));
   rmSync(path.join(last.folder, 'data'), { recursive: true });

@@ -8,6 +8,8 @@ export interface Rights {
   readonly name: string | null;
   /** The node has said that it requires no credentials. */
   readonly isOpen: boolean;
+  /** The node serves only its own machine. */
+  readonly isProtected: boolean;
   readonly isAdmin: boolean;
   /** May read every key, which the events and the log also require. */
   readonly readsAll: boolean;
@@ -48,6 +50,7 @@ export function createRights(whoami: WhoamiResponse): Rights {
   return {
     name,
     isOpen: name === null && whoami !== UNRESTRICTED,
+    isProtected: whoami.protected === true,
     isAdmin: admin,
     readsAll: read.some(({ start, end }) => start === undefined && end === undefined),
     readsAny: read.length > 0,

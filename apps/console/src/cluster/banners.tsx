@@ -88,7 +88,8 @@ function HealthBanner({ status }: StatusProps) {
 /** Warns if the cluster requires no credentials, unless only its own machine can reach it. */
 function OpenBanner({ status }: StatusProps) {
   const address = findNetworkAddress(status.members, location.host);
-  if (!useRights().isOpen || address === undefined) return null;
+  const { isOpen, isProtected } = useRights();
+  if (!isOpen || isProtected || address === undefined) return null;
   return (
     <Banner level="warning" title="This cluster is open to the network.">
       Anyone who can reach {address} can read, change and delete everything.

@@ -73,6 +73,10 @@ export const authAnswers = {
     name: text
       .nullable()
       .describe('The user, or the name of a configured token; null if the node requires no credentials'),
+    protected: z
+      .literal(true)
+      .optional()
+      .describe("Present if the client is served only because it is on the node's machine"),
     admin: z.boolean().describe('Whether the client can change members, users and quotas, and take backups'),
     read: keyRanges.describe('The key ranges that the client can read, in order'),
     write: keyRanges.describe('The key ranges that the client can write, in order'),
