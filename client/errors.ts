@@ -5,8 +5,8 @@ import type { ErrorCode, Outcome } from '../api/errors.js';
 /**
  * Error codes produced by the client: `invalid-argument` (nothing was sent), `unavailable` (no
  * connection, or it broke), `bad-response` (not a valid quorumkv response), `aborted` (by your
- * signal), `closed` (after `close()`), and `job-dead` and `job-cancelled` (the awaited job ended
- * without a result).
+ * signal), `closed` (after `close()`), `released` (the reason of a released lock's signal), and
+ * `job-dead` and `job-cancelled` (the awaited job ended without a result).
  */
 export type ClientErrorCode =
   | 'invalid-argument'
@@ -14,6 +14,7 @@ export type ClientErrorCode =
   | 'bad-response'
   | 'aborted'
   | 'closed'
+  | 'released'
   | 'job-dead'
   | 'job-cancelled';
 
@@ -174,7 +175,7 @@ export class ClosedError extends KVError {
   override readonly name = 'ClosedError';
 }
 
-/** The call was aborted by its `signal`, whose reason is the `cause`. */
+/** The call was aborted by its `signal`, whose reason is the `cause`, or a lock was released. */
 export class AbortedError extends KVError {
   override readonly name = 'AbortedError';
 }
@@ -210,7 +211,7 @@ const CLASSES: Readonly<Record<KVErrorCode, ErrorClass>> = {
   ...all(InternalError, ['internal', 'bad-response', 'key-not-found', 'no-such-route']),
   ...all(InternalError, ['method-not-allowed', 'not-implemented']),
   ...all(ClosedError, ['closed']),
-  ...all(AbortedError, ['aborted']),
+  ...all(AbortedError, ['aborted', 'released']),
 };
 
 /** By default, an error is not `retryable`, and its `outcome` is `not-applied`. */

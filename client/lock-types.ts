@@ -2,7 +2,7 @@
 
 /** The public types of locks and semaphores. */
 
-import type { LockOptions } from './options.js';
+import type { CallOptions, LockOptions } from './options.js';
 
 /** A lock that several clients hold at once. */
 export interface Semaphore {
@@ -24,21 +24,23 @@ export interface Lock extends AsyncDisposable {
   /**
    * The fencing token: larger for every later holder. Pass it to the resource that the lock
    * protects, which must refuse smaller tokens: a holder whose process was suspended may act before
-   * it notices that the lock is lost. For writes to this store, use `checkLock`.
+   * it notices that the lock is lost. For writes to this store, use `Atomic.check`.
    */
-  readonly token: string;
+  readonly token: number;
   /**
-   * Aborted when the lock is lost: it could not be renewed in time, or another client has changed
-   * the key. `release` does not abort it.
+   * Aborted when the lock ends. The reason is a `KVError`, whose code is `released` after
+   * `release`. Any other code means that the lock is lost: it could not be renewed in time, or
+   * another client has changed the key.
    */
   readonly signal: AbortSignal;
   /** Whether the lock is certainly still held, according to the local monotonic clock. */
   isHeld(): boolean;
   /**
-   * Releases the lock. Resolves with false if it was already lost. If an outage makes this call
-   * fail, the client finishes the release in the background.
+   * Waits for the writes that this client began while it held the lock, aborts `signal`, and
+   * releases the lock. Resolves with false if it was already lost. If this call times out, is
+   * aborted or meets an outage, the client finishes the release in the background.
    */
-  release(): Promise<boolean>;
+  release(options?: CallOptions): Promise<boolean>;
   /** Calls `release`, but ignores failures, since the client retries in the background. */
   [Symbol.asyncDispose](): Promise<void>;
 }

@@ -3,6 +3,7 @@
 /** The public type of `kv.register`. */
 
 import type { KVError } from './errors.js';
+import type { CallOptions } from './options.js';
 
 /** A key that the client keeps present until it is closed. */
 export interface Registration<V = string> extends AsyncDisposable {
@@ -17,16 +18,17 @@ export interface Registration<V = string> extends AsyncDisposable {
    */
   onChange(listener: (isRegistered: boolean) => void): () => void;
   /**
-   * Changes the value. If this call fails in an outage, the value is written afterwards.
+   * Changes the value. If the cluster refuses it, the old value stays registered. If this call
+   * fails in an outage, the value is written afterwards.
    *
    * @throws {ConflictError} another client has taken over the key.
    */
-  update(value: V): Promise<void>;
+  update(value: V, options?: CallOptions): Promise<void>;
   /**
-   * Deletes the key, unless another client has taken it over. It never rejects: after an outage,
-   * the client deletes the key in the background.
+   * Deletes the key, unless another client has taken it over. An outage doesn't make it reject:
+   * the client then deletes the key in the background.
    */
-  close(): Promise<void>;
+  close(options?: CallOptions): Promise<void>;
   /** Calls `close`. */
   [Symbol.asyncDispose](): Promise<void>;
 }

@@ -6,6 +6,7 @@
 import { invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { ResponseBody } from '../transport/response.js';
+import type { Hold } from './hold.js';
 
 /** A condition on one key, which has the prefix of its namespace. */
 export interface Check {
@@ -13,28 +14,28 @@ export interface Check {
   readonly compares: readonly object[];
   /** Whether the compares hold for this entry. A node tells only whether all of them did. */
   readonly holdsFor: (entry: ResponseBody | undefined) => boolean;
+  /** The lock, permit or leadership that is lost if the compares fail. */
+  readonly hold?: Hold;
 }
 
-/** A lock, a permit or a leadership. */
-export interface Hold {
-  readonly namespace: Namespace<unknown>;
-  readonly isHeld: () => boolean;
-  readonly check: Check;
+/** The check of a lock, a permit or a leadership. */
+export interface HoldCheck extends Check {
+  readonly hold: Hold;
 }
 
 export const LOCK_RULE = 'lock must be a lock, a permit or a leadership acquired by this client';
 
-const holds = new WeakMap<object, Hold>();
+const holds = new WeakMap<object, HoldCheck>();
 
 /** Lets `atomic().check` take this object. */
-export function registerHold(handle: object, hold: Hold): void {
-  holds.set(handle, hold);
+export function registerHold(handle: object, check: HoldCheck): void {
+  holds.set(handle, check);
 }
 
 /** Throws for a lock of another client, which may have another cluster. */
-export function findHold(handle: object, { context }: Namespace<unknown>): Hold {
-  const hold = holds.get(handle);
-  if (hold?.namespace.context === context) return hold;
+export function findHold(handle: object, { context }: Namespace<unknown>): HoldCheck {
+  const check = holds.get(handle);
+  if (check?.hold.namespace.context === context) return check;
   throw invalidArgument('key', `key must be a string, and ${LOCK_RULE}`);
 }
 
@@ -47,14 +48,14 @@ export function createRevisionCheck(key: string, revision: string | null): Check
 }
 
 /** The value is not enough: an aborted request may have taken the lock anew, with a later token. */
-export function createLockCheck(key: string, value: string, token: string): Check {
+export function createLockCheck(key: string, value: string, token: number): Check {
   return {
     key,
     compares: [
       { key, value },
-      { key, operator: '<', createRevision: String(BigInt(token) + 1n) },
+      { key, operator: '<', createRevision: String(token + 1) },
     ],
-    holdsFor: (entry) => entry?.['value'] === value && Number(entry['createRevision']) <= Number(token),
+    holdsFor: (entry) => entry?.['value'] === value && Number(entry['createRevision']) <= token,
   };
 }
 
@@ -71,6 +72,8 @@ export function toCompareTxn(checks: readonly Check[], ops: readonly ResponseBod
     const results = response['results'] as readonly { readonly entries: readonly ResponseBody[] }[];
     if (response['succeeded'] !== true) {
       const failed = checks.filter(({ holdsFor }, at) => !holdsFor(results[at]?.entries[0]));
+      for (const { hold } of failed)
+        hold?.lose('a transaction found its key deleted or changed', 'revision-mismatch');
       return { failed: [...new Set(failed.map(({ key }) => key))] };
     }
     return {

@@ -14,11 +14,19 @@ import type { Lease, Leases } from '../types.js';
 import { bodyWith, fieldOf } from '../transport/response.js';
 import { onAbort, settlesBefore } from '../transport/signals.js';
 import { isTransient, releaseInBackground } from './background-retries.js';
-import { Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
+import { Hold } from './hold.js';
+import { ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
 
 /** Long enough for a healthy cluster to revoke a lost lease before its block is left. */
 const LOST_LEASE_WAIT_MS = 250;
+
+const GONE = 'it has expired or was revoked';
+
+/** A lease as the SDK itself uses it. Its revocation waits only for its own writes. */
+export interface OwnLease<V> extends Lease<V> {
+  readonly hold: Hold;
+}
 
 export function createLeases(namespace: Namespace<unknown>): Leases {
   return Object.freeze<Leases>({
@@ -110,8 +118,23 @@ function withoutClose({ settings, context, prefix }: Namespace<unknown>): Namesp
   return new Namespace(settings, context, prefix, [context.destroyed.signal]);
 }
 
-/** Creates a lease, and keeps it alive until it is revoked or lost. */
-export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
+/** `kv.lease`. */
+export async function acquireUserLease<V>(namespace: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
+  const { hold, ...lease } = await acquireLease(namespace, options);
+  hold.followWrites();
+  return lease;
+}
+
+/**
+ * Creates a lease, and keeps it alive until it is revoked or lost.
+ *
+ * @param name what messages call the lease
+ */
+export async function acquireLease<V>(
+  unpinned: Namespace<V>,
+  options: LeaseOptions,
+  name?: string,
+): Promise<OwnLease<V>> {
   checkOptions('lease', options);
   const ttlMs = ttlMsOf(options);
   const { signal, timeoutMs } = options;
@@ -124,7 +147,7 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
     const renewedMs = namespace.clock.nowMs();
     await ignoreKVError(leases.keepAlive(id, { signal, timeoutMs: ttlMs }).then(() => (sentMs = renewedMs)));
   }
-  return holdLease(unpinned, namespace, { id, ttlMs }, sentMs);
+  return holdLease(unpinned, namespace, { id, ttlMs }, sentMs, name);
 }
 
 /**
@@ -135,7 +158,7 @@ export async function resumeLease<V>(
   unpinned: Namespace<V>,
   lost: Pick<Lease<V>, 'id' | 'ttlMs'>,
   limits: CallOptions,
-): Promise<Lease<V> | undefined> {
+): Promise<OwnLease<V> | undefined> {
   const namespace = unpinned.pinned();
   const sentMs = namespace.clock.nowMs();
   try {
@@ -160,15 +183,15 @@ function holdLease<V>(
   namespace: Namespace<V>,
   { id, ttlMs }: Pick<Lease<V>, 'id' | 'ttlMs'>,
   sentMs: number,
-): Lease<V> {
+  name = `the lease ${id}`,
+): OwnLease<V> {
   const revokeAtClose = (open: Namespace<V>, limits: CallOptions) =>
     revokeLease(open, id, 'idempotent', limits);
   let isRevoked = false;
-  const renewer = new Renewer(namespace.clock, {
-    name: `the lease ${id}`,
+  const hold = new Hold(namespace, {
+    name,
     ttlMs,
     sentMs,
-    closed: namespace.closed,
     cluster: namespace.cluster,
     onClose: () => (isRevoked ? undefined : namespace.releaseIfAsked(revokeAtClose)),
     // Unlike `leases.keepAlive`, this call does not wait for a pending revocation.
@@ -177,31 +200,30 @@ function holdLease<V>(
         .request('keepAlive', { params: { id } }, fieldOf<LeaseResponse, 'ttlMs'>('ttlMs'), limits())
         .then(
           () => true,
-          (error: unknown) => isLeaseNotFound(error) && 'it has expired or was revoked',
+          (error: unknown) => isLeaseNotFound(error) && GONE,
         ),
   });
-  const lost = new AbortController();
-  onAbort(renewer.lost, () => (isRevoked ? undefined : lost.abort(renewer.lost.reason)));
+  const { renewer } = hold;
   /** Set once a revocation continues in the background. */
   let deletedLater: number | undefined;
   const revokeLater = (): void => {
     deletedLater = 0;
-    releaseInBackground(unpinned, async (limits) => {
+    releaseInBackground(unpinned, name, async (limits) => {
       deletedLater = await revokeLease(withoutClose(unpinned), id, 'idempotent', limits);
     });
   };
-  const revoke = async (signal?: AbortSignal): Promise<number> => {
+  const sendRevocation = async (limits: CallOptions): Promise<number> => {
     isRevoked = true;
     // The revocation isn't pinned to a cluster, because a cluster restored from a backup may have
     // this lease too. Lease ids are random, so it can't hit another lease.
-    const revoked = revokeLease(unpinned, id, 'idempotent', { signal });
+    const revoked = revokeLease(unpinned, id, 'idempotent', limits);
     unpinned.followRelease(revoked, revokeAtClose);
     try {
       return await revoked;
     } catch (error) {
       // A program that repeats a failed `revoke` must not fail because the background was faster.
       if (deletedLater !== undefined && isLeaseNotFound(error)) return deletedLater;
-      if (deletedLater === undefined && (signal?.aborted === true || isTransient(error, unpinned)))
+      if (deletedLater === undefined && (limits.signal?.aborted === true || isTransient(error, unpinned)))
         revokeLater();
       throw error;
     } finally {
@@ -209,17 +231,25 @@ function holdLease<V>(
       void renewer.stop();
     }
   };
+  const revoke = (options?: CallOptions) => hold.release(options, sendRevocation);
   const dispose = async (): Promise<void> => {
     if (deletedLater === undefined) await waitUnlessLost(namespace.clock, renewer.lost, revoke);
   };
   return {
     id,
     ttlMs,
-    signal: lost.signal,
-    revoke: () => revoke(),
-    isAlive: () => !isRevoked && renewer.isHeld(),
-    set: async (key, value, setOptions = {}) =>
-      namespace.call(setOperation(namespace, key, value, { ...setOptions, lease: id }), setOptions),
+    hold,
+    signal: hold.signal,
+    revoke,
+    isAlive: () => hold.isHeld(),
+    async set(key, value, options = {}) {
+      try {
+        return await namespace.call(setOperation(namespace, key, value, { ...options, lease: id }), options);
+      } catch (error) {
+        if (isLeaseNotFound(error)) hold.lose(GONE);
+        throw error;
+      }
+    },
     [Symbol.asyncDispose]: dispose,
   };
 }
@@ -228,14 +258,14 @@ function holdLease<V>(
 async function waitUnlessLost(
   clock: Clock,
   lost: AbortSignal,
-  revoke: (signal: AbortSignal) => Promise<unknown>,
+  revoke: (options: CallOptions) => Promise<unknown>,
 ): Promise<void> {
   const stop = new AbortController();
   let cancelTimer = (): void => undefined;
   const removeListener = onAbort(lost, () => {
     cancelTimer = clock.after(LOST_LEASE_WAIT_MS, () => stop.abort());
   });
-  await ignoreKVError(revoke(stop.signal));
+  await ignoreKVError(revoke({ signal: stop.signal }));
   removeListener();
   cancelTimer();
 }

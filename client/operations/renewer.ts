@@ -69,11 +69,11 @@ export class Renewer {
     this.#target = target;
     this.#renewedMs = target.sentMs;
     const onClose = (): void => {
-      this.#lose('the client is closed');
+      this.lose('the client is closed');
       target.onClose?.();
     };
     if (target.closed.some(({ aborted }) => aborted)) onClose();
-    const onReplaced = () => this.#lose('the cluster was restored or replaced', 'wrong-cluster');
+    const onReplaced = () => this.lose('the cluster was restored or replaced', 'wrong-cluster');
     if (target.cluster.isReplaced()) onReplaced();
     if (!this.isHeld()) return;
     this.#onStop.push(onAbort(target.cluster.replaced, onReplaced));
@@ -89,7 +89,7 @@ export class Renewer {
 
   /** Checks the clock itself, since a busy event loop delays timers. */
   isHeld(): boolean {
-    if (this.#remainingMs() <= 0) this.#lose('it could not be renewed in time');
+    if (this.#remainingMs() <= 0) this.lose('it could not be renewed in time');
     return !this.#isStopped;
   }
 
@@ -135,14 +135,14 @@ export class Renewer {
   async #renew(signal: AbortSignal): Promise<boolean> {
     const sentMs = this.#clock.nowMs();
     const renewed = await this.#target.renew(() => ({ timeoutMs: Math.max(1, this.#remainingMs()), signal }));
-    if (typeof renewed === 'string') this.#lose(renewed);
+    if (typeof renewed === 'string') this.lose(renewed);
     if (renewed !== true) return false;
     this.#renewedMs = sentMs;
     this.#onRenewed?.();
     return true;
   }
 
-  #lose(reason: string, code: KVErrorCode = 'timeout'): void {
+  lose(reason: string, code: KVErrorCode = 'timeout'): void {
     if (this.#isStopped) return;
     void this.stop();
     const message = `${this.#target.name} is lost: ${reason}`;

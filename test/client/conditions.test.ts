@@ -117,7 +117,7 @@ test('the check of a lock outlasts a renewal, but no expiry that its holder has 
   const { kv, advance } = clientWithStoppedClock(t, node.address);
   const lock = await kv.lock('lock', { ttlMs: 60_000 });
   advance(21_000);
-  await waitFor('it is renewed', async () => (await other.getEntry('lock'))?.revision !== lock.token);
+  await waitFor('it is renewed', async () => (await other.getEntry('lock'))?.revision !== String(lock.token));
   t.like(await checkLock(kv.atomic(), lock).commit(), { ok: true });
   t.throws(() => checkLock(other.atomic(), lock), { message: /acquired by this client/ });
   await store.pass(120_000);

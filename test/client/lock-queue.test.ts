@@ -35,7 +35,7 @@ test('waiters get a lock in order, across a change of leader', async (t) => {
     for (const turn of turns) {
       await holder.release();
       const next = await turn;
-      t.true(BigInt(next.token) > BigInt(holder.token));
+      t.true(next.token > holder.token);
       holder = next;
     }
     t.deepEqual(order, [0, 1, 2, 3, 4, 5]);
@@ -51,7 +51,7 @@ test('a turn takes two entries, and a handover none but the release', async (t) 
       const first = await kv.lock('l');
       await first.release();
       const second = await kv.lock('l');
-      turns.push(Number(second.token) - Number(first.token));
+      turns.push(second.token - first.token);
       const { lock } = await enqueue(kv.lock('l'));
       const { revision } = await kv.set('probe', '');
       await second.release();
@@ -116,7 +116,7 @@ longTest('a turn takes no more entries if each client has several waiters in a l
       await holder.release();
       holder = await turn;
     }
-    const entries = Number(holder.token) - Number(revision);
+    const entries = holder.token - Number(revision);
     t.true(entries <= 2 * TURNS + 2, `${entries} entries for a release and a renewal in each turn`);
   });
 });
@@ -128,7 +128,7 @@ test('callers with locks of their own share entries', async (t) => {
     const locks = await Promise.all(Array.from({ length: 16 }, (_, at) => kv.lock(`l${at}`)));
     t.is(new Set(locks.map(({ token }) => token)).size, 1);
     t.true((await Promise.all(locks.map((lock) => lock.release()))).every(Boolean));
-    t.true(BigInt((await kv.lock('l0')).token) > BigInt(locks[0]!.token));
+    t.true((await kv.lock('l0')).token > locks[0]!.token);
   });
 });
 
@@ -147,7 +147,7 @@ test('a waiter that times out, aborts or is closed leaves the queue at once', as
     t.like(await t.throwsAsync(late.lock), {
       code: 'revision-mismatch',
       key: 'l',
-      currentRevision: holder.token,
+      currentRevision: String(holder.token),
     });
     await holder.release();
     const releasedMs = cluster.nowMs;
@@ -171,7 +171,7 @@ test('the first waiter follows a dead holder, and has its whole time to live', a
     await lock.release();
     const { token } = await second.lock;
     const entry = await kv.getEntry('l', { verbose: true });
-    t.deepEqual([entry!.createRevision, entry!.ttlMs! > 3_500_000], [token, true]);
+    t.deepEqual([entry!.createRevision, entry!.ttlMs! > 3_500_000], [String(token), true]);
   });
 });
 

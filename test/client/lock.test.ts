@@ -25,10 +25,10 @@ test('a lock: acquired, held, released; its token is a revision', async (t) => {
   const kv = clientOf(t, node.address);
   const lock = await kv.lock('job', { ttlMs: 60_000 });
   t.true(lock.isHeld());
-  t.like((await store.entries()).get('job'), { revision: Number(lock.token), ttlMs: 60_000 });
+  t.like((await store.entries()).get('job'), { revision: lock.token, ttlMs: 60_000 });
   t.true(await lock.release());
   t.false(lock.isHeld());
-  t.false(lock.signal.aborted);
+  t.like(lock.signal.reason, { code: 'released' });
   t.false((await store.entries()).has('job'));
   t.false(await lock.release());
 });
@@ -76,7 +76,7 @@ test('a waiting client gets it on release, with a larger token', async (t) => {
   while (store.watches.length === 0) await new Promise(setImmediate);
   await first.release();
   const lock = await second;
-  t.true(Number(lock.token) > Number(first.token));
+  t.true(lock.token > first.token);
   await lock.release();
 });
 
@@ -107,7 +107,7 @@ test('without watches, a release is found by polling', async (t) => {
   await node.arrived(3);
   await first.release();
   const lock = await second;
-  t.true(BigInt(lock.token) > BigInt(first.token));
+  t.true(lock.token > first.token);
   await lock.release();
 });
 

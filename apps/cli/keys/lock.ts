@@ -35,7 +35,7 @@ export async function lock(
     : client.semaphore(name, permits).acquire(options));
   const holdUntilMs = performance.now() + minHold;
   try {
-    const env = { ...process.env, KV_LOCK_KEY: held.key, KV_LOCK_TOKEN: held.token };
+    const env = { ...process.env, KV_LOCK_KEY: held.key, KV_LOCK_TOKEN: String(held.token) };
     const graceMs = ttlMs * GRACE_FRACTION;
     const code = signal.aborted ? EXIT.error : await runCommand(command, { env, graceMs, lost: held.signal });
     if (!held.isHeld()) throw held.signal.reason;

@@ -10,6 +10,7 @@ import { stopError } from '../stop-error.js';
 import { TimeLimit } from '../time-limit.js';
 import type { RegisteredCall } from '../call-registry.js';
 import { type PlaceOwner, CallOrder, Place } from './call-order.js';
+import type { PendingWrite } from './pending-writes.js';
 
 const EVERY_KEY = [{ access: 'write', key: '', isPrefix: true }] as const;
 
@@ -21,6 +22,7 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
   readonly #context: ClientContext;
   readonly #limits: CallLimits;
   readonly #place: Place;
+  #write: PendingWrite | undefined;
   #endWait: ((error?: KVError) => void) | undefined;
 
   /** Takes the place; `end` must follow. Throws a `KVError`. */
@@ -32,6 +34,7 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
     this.#limits = limits;
     context.calls.add(this);
     this.#place = new Place(context.orders.current, this, [{ access: 'write', key }]);
+    if (context.writes.holds > 0) this.#write = context.writes.add(this.#place);
   }
 
   get timeoutMs(): number {
@@ -70,7 +73,7 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
     const nested = new CallOrder(this.#place);
     const giveUp = (): void => {
       orders.close(nested);
-      this.#place.leave();
+      this.end();
     };
     // The calls queued behind this slot usually have the client's default timeout.
     const limitMs = Math.min(this.#limits.timeoutMs, calls.timeoutMs) / 2;
@@ -94,6 +97,8 @@ export class KeyOrderSlot implements RegisteredCall, PlaceOwner {
 
   end(): void {
     this.#place.leave();
+    if (this.#write !== undefined) this.#context.writes.remove(this.#write);
+    this.#write = undefined;
   }
 
   onFree(): void {

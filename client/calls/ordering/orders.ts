@@ -1,6 +1,6 @@
 /** Decides which `CallOrder` a new call joins: the client's, or that of a `KeyOrderSlot`. */
 
-import { CallOrder } from './call-order.js';
+import { CallOrder, type Place } from './call-order.js';
 import type { AsyncContext } from '../../platform.js';
 
 export class Orders {
@@ -24,6 +24,14 @@ export class Orders {
   /** Whether a function's calls are still recognised after it has awaited something. */
   get followsAwaits(): boolean {
     return this.#context !== undefined;
+  }
+
+  /** The places of the slots whose callbacks are running, and of the calls that wait for them. */
+  findStalled(): Set<Place> {
+    const slots = [...this.#open].flatMap(({ parent }) => parent ?? []);
+    const reached = new Set(slots);
+    for (const place of reached) place.collectWaiters(reached);
+    return new Set([...slots, ...[...reached].filter(({ isFree }) => !isFree)]);
   }
 
   /** Runs the task. The calls that it makes join this order, until the order is closed. */

@@ -64,20 +64,24 @@ async function runTerm(
   const removers = [signal, leadership.signal].map(
     (one) => one && onAbort(one, () => ended.abort(one.reason)),
   );
-  removers.push(onAbort(leadership.signal, () => report(leadership.signal.reason)));
+  const isLost = () => leadership.signal.aborted && (leadership.signal.reason as KVError).code !== 'released';
+  removers.push(onAbort(leadership.signal, () => isLost() && report(leadership.signal.reason)));
   const term = Object.freeze({ ...leadership, signal: ended.signal });
   registerHold(term, findHold(leadership, namespace));
   try {
     if (!ended.signal.aborted) await work(term);
     return leadership.isLeader();
   } catch (error) {
-    if (leadership.isLeader() || !leadership.signal.aborted) throw error;
+    if (leadership.isLeader()) throw error;
+    if (isAbort(error, leadership.signal.reason)) return false;
+    if (!isLost()) throw error;
     // The loss may have caused any error, such as a database's refusal of the old token.
-    if (!isAbort(error, leadership.signal.reason)) report(error);
+    report(error);
     return false;
   } finally {
-    for (const remove of removers) remove?.();
+    // Resigning aborts the signal, which stops whatever `work` has left running.
     await leadership[Symbol.asyncDispose]();
+    for (const remove of removers) remove?.();
   }
 }
 

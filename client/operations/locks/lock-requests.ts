@@ -26,7 +26,7 @@ export interface LockSpec {
 export interface Grant {
   /** Without the prefix of the namespace. */
   readonly key: string;
-  readonly token: string;
+  readonly token: number;
   /** The last known revision of the key. */
   readonly revision: string;
 }
@@ -61,7 +61,7 @@ export class LockRequests {
     this.#spec = spec;
     this.#id = namespace.context.platform.uniqueId();
     this.value = encodeLockValue(this.#id, spec.holder);
-    this.#held = { key: spec.key, token: '', revision: '' };
+    this.#held = { key: spec.key, token: 0, revision: '' };
   }
 
   /** The cluster that has answered the last `ask`. */
@@ -95,7 +95,8 @@ export class LockRequests {
       lock,
       left,
     );
-    if (key !== undefined && token !== undefined) return { key: key.slice(prefix.length), token, revision };
+    if (key !== undefined && token !== undefined)
+      return { key: key.slice(prefix.length), token: Number(token), revision };
     this.#hasWaited = true;
     return { seen: revision, currentRevision, position, holdsData };
   }
@@ -128,7 +129,7 @@ export class LockRequests {
   }
 
   /** Resolves with whether it still held the lock. */
-  release(): Promise<boolean> {
+  release(limits: CallOptions): Promise<boolean> {
     const { context, prefix } = this.#namespace;
     // In the order of the key, the release would wait for this client's other requests for the
     // lock.
@@ -138,10 +139,10 @@ export class LockRequests {
         prefix + this.#spec.key,
         (call) => isPipelined(call) && call.pipelined.name === 'lock',
       );
-    const released = this.#unlock(this.#namespace, isContended ? 'at-once' : undefined, {}).catch(
+    const released = this.#unlock(this.#namespace, isContended ? 'at-once' : undefined, limits).catch(
       (error: unknown) => {
         if (this.cluster.isReplaced()) return false;
-        if (isTransient(error, this.#unpinned)) this.releaseLater();
+        if (limits.signal?.aborted === true || isTransient(error, this.#unpinned)) this.releaseLater();
         throw error;
       },
     );
@@ -169,7 +170,9 @@ export class LockRequests {
   releaseLater(): void {
     if (this.#isReleasingLater) return;
     this.#isReleasingLater = true;
-    releaseInBackground(this.#unpinned, (limits) => this.#giveUp(limits));
+    releaseInBackground(this.#unpinned, `the lock ${JSON.stringify(this.#held.key)}`, (limits) =>
+      this.#giveUp(limits),
+    );
   }
 
   #giveUp(limits: CallOptions): Promise<boolean> {

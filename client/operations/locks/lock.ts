@@ -14,12 +14,13 @@ import { stopError } from '../../calls/stop-error.js';
 import { TimeLimit } from '../../calls/time-limit.js';
 import { createError, invalidArgument, KVError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
-import type { LockOptions } from '../../options.js';
+import type { CallOptions, LockOptions } from '../../options.js';
 import { checkOptions } from '../../settings.js';
 import { onAbort, settlesBefore } from '../../transport/signals.js';
 import { createLockCheck, registerHold } from '../checks.js';
 import { fullKey } from '../encoding.js';
-import { Renewer, ignoreKVError, ttlMsOf } from '../renewer.js';
+import { Hold } from '../hold.js';
+import { ignoreKVError, ttlMsOf } from '../renewer.js';
 import { type KeyChange, KeyWaiter, waitMsOf } from './key-waiter.js';
 import { type Grant, LockRequests, type LockSpec, type Refusal } from './lock-requests.js';
 import type { Lock, Semaphore } from '../../lock-types.js';
@@ -192,7 +193,7 @@ class Acquisition {
   #toGrant({ key, since, revision }: KeyChange): Grant {
     return {
       key: key.slice(this.#namespace.prefix.length),
-      token: String(since),
+      token: Number(since),
       revision: String(revision),
     };
   }
@@ -209,11 +210,8 @@ class Acquisition {
     const sentMs = isUncertain ? await this.#renewGrant(askedMs) : askedMs;
     const renew = (limits: Parameters<LockRequests['renew']>[0]) => requests.renew(limits);
     const onClose = () => this.#namespace.releaseIfAsked(() => requests.abandon());
-    const renewer = new Renewer(clock, { name: this.#name, ttlMs, sentMs, closed, cluster, renew, onClose });
-    if (renewer.isHeld()) {
-      renewer.onStop(findOwnLocks(context).addHold(this.#namespace.prefix + key));
-      return createLock(this.#namespace, grant, renewer, requests);
-    }
+    const hold = new Hold(this.#namespace, { name: this.#name, ttlMs, sentMs, cluster, renew, onClose });
+    if (hold.isHeld()) return createLock(hold, key, grant, requests);
     // The response took so long that the lock may have expired.
     const abandoned = requests.abandon();
     const { signal } = this.#options;
@@ -271,34 +269,38 @@ class Acquisition {
   }
 }
 
-function createLock(
-  namespace: Namespace<unknown>,
-  { key, token }: Grant,
-  renewer: Renewer,
-  requests: LockRequests,
-): Lock {
-  const release = async (): Promise<boolean> => {
+/** @param name the key of the lock, or the name of the semaphore */
+function createLock(hold: Hold, name: string, { key, token }: Grant, requests: LockRequests): Lock {
+  const { namespace, renewer } = hold;
+  const own = findOwnLocks(namespace.context);
+  renewer.onStop(own.addHold(namespace.prefix + name));
+  hold.followWrites();
+  const unlock = async (limits: CallOptions): Promise<boolean> => {
     const wasHeld = renewer.isHeld();
-    // The release is made at once, so that it precedes the caller's next calls on its key.
     void renewer.stop();
-    if (wasHeld && (await requests.release())) return true;
+    if (wasHeld && (await requests.release(limits))) return true;
     if (requests.cluster.isReplaced()) await requests.abandon();
     // A lock that was lost in an outage still has its key when the cluster returns.
     else if (!wasHeld && renewer.lost.aborted && !namespace.closed.some(({ aborted }) => aborted))
       requests.releaseLater();
     return false;
   };
+  const release = (options?: CallOptions): Promise<boolean> => {
+    const released = hold.release(options, unlock);
+    // A release that is waiting for writes has no place in the order of its key yet.
+    if (renewer.isHeld()) own.addRelease(namespace.prefix + name, released);
+    return released;
+  };
   const lock = Object.freeze<Lock>({
     key,
     token,
     get signal() {
-      return renewer.lost;
+      return hold.signal;
     },
     release,
-    isHeld: () => renewer.isHeld(),
+    isHeld: () => hold.isHeld(),
     [Symbol.asyncDispose]: () => ignoreKVError(release()),
   });
-  const check = createLockCheck(namespace.prefix + key, requests.value, token);
-  registerHold(lock, { namespace, check, isHeld: () => renewer.isHeld() });
+  registerHold(lock, { hold, ...createLockCheck(namespace.prefix + key, requests.value, token) });
   return lock;
 }

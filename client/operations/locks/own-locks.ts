@@ -1,11 +1,9 @@
 /** What a client knows of its own locks, by their keys with the prefix of the namespace. */
 
 import type { ClientContext } from '../../calls/context.js';
-import { stopError } from '../../calls/stop-error.js';
-import { createError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
-import { linkedController, withTimeout } from '../../transport/signals.js';
+import { waitWithin } from '../hold.js';
 
 export class OwnLocks {
   /** For each key, its locks, permits or leaderships that are held. */
@@ -43,23 +41,14 @@ export function followReleases(
   key: string,
   { signal, timeoutMs }: CallOptions,
 ): Promise<CallOptions['timeoutMs']> | undefined {
-  const { clock, closed, context, prefix } = namespace;
-  const releases = findOwnLocks(context).findReleases(prefix + key);
+  const releases = findOwnLocks(namespace.context).findReleases(namespace.prefix + key);
   if (releases === undefined) return undefined;
   const limitMs = namespace.limitsFor({ timeoutMs }, key).timeoutMs;
-  const startMs = clock.nowMs();
-  const stop = linkedController([signal, ...closed]);
-  return withTimeout(clock, releases, limitMs, stop.signal).then((result) => {
-    if (stop.signal.aborted) throw stopError({ closed, signal, key });
-    stop.abort();
-    if (!result.settled) {
-      const message = `timed out after ${Math.round(limitMs)} ms waiting for this client's earlier release of ${JSON.stringify(key)}`;
-      throw createError({ code: 'timeout', message, key, retryable: true, outcome: 'not-applied' });
-    }
+  const what = `this client's earlier release of ${JSON.stringify(key)}`;
+  return waitWithin(namespace, releases, limitMs, { signal, key }, what).then(async (leftMs) => {
     // As in a burst, the client's own time limit starts anew when an earlier call is answered.
-    const isAnswered = result.value.every(({ status }) => status === 'fulfilled');
-    if (timeoutMs === undefined && isAnswered) return undefined;
-    return Math.max(1, limitMs - (clock.nowMs() - startMs));
+    const isAnswered = (await releases).every(({ status }) => status === 'fulfilled');
+    return timeoutMs === undefined && isAnswered ? undefined : leftMs;
   });
 }
 

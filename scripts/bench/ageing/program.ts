@@ -34,6 +34,7 @@ function reportFailure(error: unknown): void {
 async function hold<T extends { readonly signal: AbortSignal }>(acquire: () => Promise<T>): Promise<T> {
   const held = await acquire();
   held.signal.addEventListener('abort', () => {
+    if ((held.signal.reason as { code: string }).code === 'released') return;
     reportFailure(held.signal.reason);
     hold(acquire).catch(reportFailure);
   });

@@ -21,7 +21,7 @@ for (const [name, hold] of Object.entries(HOLDS))
     const { kv, until, sleep } = setUpWired();
     const use = async () => {
       const held = await hold(kv);
-      const listener = () => t.fail(`the ${name} is lost`);
+      const listener = () => t.like(held.signal.reason, { code: 'released' });
       held.signal.addEventListener('abort', listener);
       await held[Symbol.asyncDispose]();
       return new WeakRef(listener);

@@ -20,10 +20,10 @@ const untilAborted = ({ signal }: Leadership) => once(signal, 'abort');
 
 test('lead waits for a cluster that is down, and leads again after an outage of an hour', async (t) => {
   const { cluster, lead, errors } = setUp();
-  const tokens: bigint[] = [];
+  const tokens: number[] = [];
   await cluster.run('1s');
   cluster.crash('n1');
-  void lead((leadership) => (tokens.push(BigInt(leadership.token)), untilAborted(leadership)));
+  void lead((leadership) => (tokens.push(leadership.token), untilAborted(leadership)));
   for (const runs of [1, 2]) {
     await cluster.skip('1h');
     cluster.heal();
@@ -81,7 +81,7 @@ test('lead ends promptly if its signal aborts while it waits for its turn or for
 
 test('lead resigns and ends when the work returns or throws while still leading', async (t) => {
   const { cluster, lead, readLeader } = setUp();
-  await cluster.until(() => lead(({ token, revision }) => t.is(token, revision)));
+  await cluster.until(() => lead(({ token, revision }) => t.is(token, Number(revision))));
   t.is(await readLeader(), undefined);
   const bug = new TypeError('a bug');
   await t.throwsAsync(
@@ -148,5 +148,5 @@ test('a typed wrapper of campaign may return a plain Leadership, which has a tok
     campaign: (value, options): Promise<Leadership> => election.campaign(value, options),
   };
   const { token, revision } = await cluster.until(() => wrapped.campaign('me'));
-  t.is(token, revision);
+  t.is(token, Number(revision));
 });

@@ -1,6 +1,8 @@
 import test from 'ava';
-import { codecs, type Registration } from 'quorumkv-client';
+import { codecs, type KVError, type Registration } from 'quorumkv-client';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { collectWarnings } from '../../client/warnings.js';
+import { longTest } from '../../support/size.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
@@ -71,7 +73,7 @@ test('of two live processes, the later one keeps the key until it closes', async
   );
   await cluster.until(() => second.registration.close());
   await cluster.run(3100);
-  t.deepEqual(await readHistory(), ['first', 'second', 'deleted', 'third']);
+  t.deepEqual(await readHistory(), ['first', 'second', 'deleted', 'first']);
   t.deepEqual([first.changes, second.changes], [['another client has taken over the key', 'back'], []]);
 });
 
@@ -132,4 +134,72 @@ test('clients that have lost their registrations together return at different ti
   t.is(timesMs.length, 30);
   const countNear = (ms: number) => timesMs.filter((other) => other >= ms && other < ms + 50).length;
   t.true(Math.max(...timesMs.map(countNear)) <= 10, timesMs.join());
+});
+
+const TOO_LARGE = 'x'.repeat(2 ** 21);
+
+test('a refused update leaves the old value registered, and undoes no other update', async (t) => {
+  const { cluster, other, register, readHistory } = setUp();
+  const { registration, changes } = await register('a');
+  const update = (value: string) =>
+    registration.update(value).then(
+      () => 'ok',
+      (error: unknown) => (error as KVError).code,
+    );
+  await cluster.until(async () => {
+    t.is(await update(TOO_LARGE), 'too-large');
+    t.deepEqual(await Promise.all([update('b'), update(TOO_LARGE)]), ['ok', 'too-large']);
+    const refused = update(TOO_LARGE);
+    await other.get('web/1');
+    await Promise.all([refused, registration.update('c')]);
+  });
+  await cluster.run('12s');
+  t.deepEqual(changes, []);
+  await cluster.until(() => other.delete('web/1'));
+  await cluster.run(3100);
+  t.deepEqual(await readHistory(), ['a', 'b', 'c', 'deleted', 'c']);
+});
+
+test('an update that is refused after an outage emits a warning', async (t) => {
+  const { cluster, register } = setUp();
+  const readWarnings = collectWarnings(t, /keeps its previous value/);
+  const { registration } = await register('a');
+  cluster.pause('n1', '1s');
+  await cluster.until(() => t.throwsAsync(registration.update(TOO_LARGE, { timeoutMs: 100 })), 200);
+  await cluster.run('5s');
+  t.is((await readWarnings()).length, 1);
+  t.true(registration.isRegistered);
+});
+
+test('a registration ends when its signal aborts, even if its client is closed at once', async (t) => {
+  const { cluster, kv, readHistory } = setUp();
+  const stop = new AbortController();
+  const registration = await cluster.until(() => kv.register('web/1', 'a', { signal: stop.signal }));
+  stop.abort();
+  t.false(registration.isRegistered);
+  await cluster.until(() => kv.close());
+  t.deepEqual(await readHistory(), ['a', 'deleted']);
+});
+
+test('closing a registration in an outage takes no longer than its timeoutMs', async (t) => {
+  const { cluster, register, readHistory } = setUp();
+  const { registration } = await register('a');
+  cluster.crash('n1');
+  await cluster.until(() => registration.close({ timeoutMs: 500 }), 600);
+  cluster.heal();
+  await cluster.run('3s');
+  t.deepEqual(await readHistory(), ['a', 'deleted']);
+});
+
+longTest('a client holds 3,000 registrations, and refuses more until one is closed', async (t) => {
+  const { cluster, kv } = setUp();
+  const register = (at: number) => kv.namespace('web/').register(String(at), 'a');
+  const held = await cluster.until(() => Promise.all(Array.from({ length: 3000 }, (_, at) => register(at))));
+  await t.throwsAsync(
+    cluster.until(() => register(3000)),
+    { code: 'overloaded', message: /3000 registrations.*kv\.lease/ },
+  );
+  await cluster.run('12s');
+  t.true(held.every(({ isRegistered }) => isRegistered));
+  await cluster.until(() => held[0]!.close().then(() => register(3000)));
 });

@@ -164,7 +164,7 @@ test('the token of a lock is that of its handover, although its key was written 
   });
   const first = await until(other.lock('l'));
   const lock = await until(kv.lock('l', { holder: 'waiter', ttlMs: 3000, waitMs: '1m' }));
-  t.is(handover, lock.token);
+  t.is(handover, String(lock.token));
   await until(sleep(10_000));
   t.true(lock.isHeld());
 });

@@ -171,3 +171,18 @@ test('a worker does not complete the job with the same claim, and goes on with n
   t.like(await newcomer.queue('q').stats(), { active: 2 });
   await waitFor('the report', () => errors.some(({ message }) => message.includes('replaced')));
 });
+
+test('an observer of an election follows the leader of the new cluster', async (t) => {
+  const { old, next, replace, kv, newcomer } = await setUp(t);
+  await old.service.put('boss', 'old');
+  await next.service.put('boss', 'next');
+  const leaders = kv.election('boss').observe();
+  t.like((await leaders.next()).value, { value: 'old' });
+  const change = leaders.next();
+  await waitFor('the watch', () => old.service.callsOf('watch').length > 0);
+  replace();
+  t.like((await change).value, { value: 'next' });
+  await newcomer.delete('boss');
+  t.deepEqual(await leaders.next(), { done: false, value: undefined });
+  await leaders.return?.();
+});

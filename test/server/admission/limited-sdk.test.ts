@@ -340,7 +340,7 @@ for (const heldMs of [2000, 6000])
       const releasedMs = clock.nowMs();
       const second = await waiting;
       t.true(clock.nowMs() - releasedMs < 1000);
-      t.true(BigInt(second.token) > BigInt(first.token));
+      t.true(second.token > first.token);
       await cluster.sleep(15_000);
       t.true(second.isHeld());
       t.true(await second.release());

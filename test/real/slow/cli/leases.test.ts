@@ -32,7 +32,8 @@ test('leases, transactions and elections from the command line and the SDK', asy
   await lease.set('c', '1');
   t.true(lease.isAlive());
   t.is(await lease.revoke(), 1);
-  t.false(lease.isAlive() || lease.signal.aborted);
+  t.false(lease.isAlive());
+  t.like(lease.signal.reason, { code: 'released' });
 
   const own = client.namespace('p/');
   await own.set('a', '1');

@@ -77,14 +77,14 @@ test('a lock: one holder at a time, and released when its holder disappears', as
   await gone!.close();
   t.true(first.signal.aborted);
   let holders = 0;
-  const tokens: number[] = [Number(first.token)];
+  const tokens: number[] = [first.token];
   const work = async (kv: KVClient, rounds: number): Promise<void> => {
     for (let round = 0; round < rounds; round += 1) {
       await using lock = await kv.lock('job', { ttlMs: 5_000, waitMs: 60_000 });
       holders += 1;
       t.is(holders, 1);
-      tokens.push(Number(lock.token));
-      await kv.set('work', lock.token);
+      tokens.push(lock.token);
+      await kv.set('work', String(lock.token));
       t.true(lock.isHeld());
       holders -= 1;
     }

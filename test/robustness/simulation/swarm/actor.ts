@@ -276,6 +276,7 @@ export class ActorContext {
   /** Fails the run if the signal tells of a loss that no outage explains. */
   checkKept(what: string, signal: AbortSignal, ttlMs: number): void {
     const onLoss = (): void => {
+      if ((signal.reason as KVError).code === 'released') return;
       if (mayHaveRunOut(this.swarm, this.nowMs - ttlMs, ttlMs)) this.reached(`${what} was lost in an outage`);
       else this.swarm.cluster.fail(new Error(`${what} is lost without an outage: ${String(signal.reason)}`));
     };

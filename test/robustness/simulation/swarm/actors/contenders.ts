@@ -80,7 +80,7 @@ class Contention {
       if (!lock.isHeld()) continue;
       const owner = this.#ledger.owners.get(this.#context.prefix + lock.key);
       invariant(
-        owner?.holder === holder && owner.token === Number(lock.token),
+        owner?.holder === holder && owner.token === lock.token,
         `${holder} holds ${lock.key} with the token ${lock.token}, but the state has ${JSON.stringify(owner)}`,
       );
       invariant(
@@ -165,11 +165,8 @@ class Contention {
     invariant(permits <= PERMITS, `${permits} clients hold a permit`);
     if (permits === PERMITS) this.#context.reached('all permits held');
     const last = this.#tokens.get(lock.key) ?? 0;
-    invariant(
-      Number(lock.token) > last,
-      `${holder} got ${lock.key} with the token ${lock.token}, after ${last}`,
-    );
-    this.#tokens.set(lock.key, Number(lock.token));
+    invariant(lock.token > last, `${holder} got ${lock.key} with the token ${lock.token}, after ${last}`);
+    this.#tokens.set(lock.key, lock.token);
     this.#held.set(lock, holder);
     this.#checkHolders();
   }

@@ -1,6 +1,7 @@
 /** Holds locks, leaderships and leases for the whole run. Only an outage may take one away. */
 
 import type { KVClient } from '../../../../../client/client.js';
+import type { KVError } from '../../../../../client/errors.js';
 import { checkLock } from '../../../../../client/operations/check-lock.js';
 import { invariant } from '../../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
@@ -64,9 +65,11 @@ async function hold(context: ActorContext, ttlMs: number): Promise<void> {
   });
   const { outcome } = await context.call('release', () => held.release(), rules);
   invariant(
-    outcome !== 'applied' || held.signal.aborted || !exists(),
-    `a release has no effect: on a ${kind}`,
+    outcome !== 'applied' || held.signal.aborted,
+    `a release has not aborted the signal of a ${kind}`,
   );
+  const isLost = (held.signal.reason as KVError | undefined)?.code !== 'released';
+  invariant(outcome !== 'applied' || isLost || !exists(), `a release has no effect: on a ${kind}`);
 }
 
 /** A write with `checkLock` must succeed while the lock is held, and never later. */
@@ -77,7 +80,7 @@ async function writeFenced(context: ActorContext, key: string, ttlMs: number): P
   const acquire = async () => (isLock ? kv.lock(key, { ttlMs }) : kv.election(key).campaign('me', { ttlMs }));
   const { value: held } = await context.call('acquire', acquire, rules);
   if (held === undefined) return;
-  const token = Number(held.token);
+  const { token } = held;
   const findEnd = () =>
     swarm.ledger
       .versions(prefix + key)
@@ -91,9 +94,11 @@ async function writeFenced(context: ActorContext, key: string, ttlMs: number): P
     );
     if (result === undefined) continue;
     const end = findEnd()?.revision ?? Infinity;
-    const isHeld = 'isHeld' in held ? held.isHeld() : held.isLeader();
+    // A refused check ends the hold too, so only a loss for another reason excuses it.
+    const wasLost = held.signal.aborted && !String(held.signal.reason).includes('a transaction found');
     if (result.ok) invariant(Number(result.revision) <= end, 'a check is wrong: its lock had ended');
-    else invariant(end < Infinity || !isHeld, 'a check is wrong: its lock is still held');
+    else invariant(end < Infinity || wasLost, 'a check is wrong: its lock is still held');
+    invariant(result.ok || held.signal.aborted, 'a refused check has not ended its hold');
   }
   await context.call('release', () => held[Symbol.asyncDispose](), rules);
 }

@@ -38,7 +38,7 @@ async function lead(context: ActorContext, ttlMs: number, deletions: Promise<voi
   const { kv, swarm, prefix } = context;
   const stop = new AbortController();
   let isRunning = false;
-  let lastToken = 0n;
+  let lastToken = 0;
   const onError = (error: unknown): void => {
     if (!(error instanceof KVError)) swarm.cluster.fail(error);
   };
@@ -46,8 +46,8 @@ async function lead(context: ActorContext, ttlMs: number, deletions: Promise<voi
     'me',
     async ({ signal, token }) => {
       invariant(!isRunning, 'two runs of lead overlap');
-      invariant(BigInt(token) > lastToken, 'a later leadership has no larger token');
-      lastToken = BigInt(token);
+      invariant(token > lastToken, 'a later leadership has no larger token');
+      lastToken = token;
       isRunning = true;
       await new Promise<void>((resolve) => onAbort(signal, resolve));
       await context.sleepUpTo(0.1);
