@@ -145,6 +145,8 @@ export function encodeOptions<Name extends WriteName>(
 
 /** `ifRevision: entry?.revision` must not make the write unconditional when the key is missing. */
 export function checkConditionDefined(options: object, fields: object | undefined): void {
+  // Literal names make this check nearly free for the usual write, which has no condition.
+  if (!('ifRevision' in options || 'ifAbsent' in options || 'ifExists' in options)) return;
   const name = CONDITIONS.find((one) => one in options && Reflect.get(options, one) === undefined);
   if (name === undefined || CONDITIONS.some((one) => fields !== undefined && one in fields)) return;
   const remedy = name === 'ifRevision' ? 'pass null to require a missing key' : 'pass true or false';

@@ -60,7 +60,14 @@ const sometimes =
   (random: Random): T | undefined =>
     random.chance(share) ? draw(random) : undefined;
 const flag = sometimes(0.6, oneOf(true, false));
-const delay = within(0, TTL_MS_MAX, 1, 20, 300);
+/** Up to the limit of 100 years, but without the decades that the SDK rejects as timestamps. */
+const duration =
+  (min: number, ...usual: number[]) =>
+  (random: Random): number => {
+    const ms = drawNumber(random, { min, max: TTL_MS_MAX, usual });
+    return ms >= 1e12 && ms < 3e12 ? Math.floor(ms / 3) : ms;
+  };
+const delay = duration(0, 1, 20, 300);
 
 const UNDECODABLE = 'The codecs of the swarm decode every value. `test/client/` has those that fail.';
 const NO_SOCKETS = 'The simulated transport has no sockets.';
@@ -109,7 +116,7 @@ const PageOptions = {
 } satisfies Table<Sdk.PageOptions>;
 
 const EXPIRY = {
-  ttlMs: sometimes(0.5, within(1, TTL_MS_MAX, 20, 300)),
+  ttlMs: sometimes(0.5, duration(1, 20, 300)),
   expiresAt: 'The actor `keys` gives some of its times to live as dates.',
 };
 
@@ -180,8 +187,8 @@ const RunOptions = {
   priority: sometimes(0.7, within(-JOB_PRIORITY_MAX, JOB_PRIORITY_MAX, -1, 0, 1)),
   // The actor `workers` also draws it near the `ttlMs` of its workers.
   runTimeoutMs: sometimes(0.3, from(RANGES.timeoutMs)),
-  keepResultMs: sometimes(0.8, within(0, TTL_MS_MAX, 300, 60_000)),
-  keepDeadMs: sometimes(0.2, within(1, TTL_MS_MAX, 300)),
+  keepResultMs: sometimes(0.8, duration(0, 300, 60_000)),
+  keepDeadMs: sometimes(0.2, duration(1, 300)),
 } satisfies Table<Sdk.RunOptions>;
 
 const ChildOptions = {
