@@ -2,7 +2,7 @@
 // Run: node examples/fenced-scheduler.mjs NAME
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkLock, KVClient } from 'quorumkv-client';
+import { KVClient } from 'quorumkv-client';
 
 const kv = new KVClient(process.env.KV_ENDPOINTS ?? 'localhost:8080,localhost:8090,localhost:8100');
 const name = process.argv[2] ?? 'scheduler-1';
@@ -14,7 +14,7 @@ async function schedule(leadership) {
   for (;;) {
     // The process may have been suspended since it last looked at the signal. The check fences it
     // off: the cluster refuses the write if the leadership has ended.
-    const result = await checkLock(kv.atomic(), leadership).increment('scheduler/runs').commit({ signal });
+    const result = await kv.atomic().check(leadership).increment('scheduler/runs').commit({ signal });
     console.log(result.ok ? `run ${result.counters[0]} with token ${token}` : 'fenced off');
     await sleep(1000, undefined, { signal });
   }

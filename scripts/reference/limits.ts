@@ -14,6 +14,7 @@ import * as api from '../../api/limits.js';
 import * as queues from '../../api/queues.js';
 import { STREAM_WATCHES_MAX } from '../../api/watch-stream.js';
 import { CALLS_MAX as CLIENT_CALLS_MAX, PRIORITY_CALLS_MAX } from '../../client/calls/call.js';
+import { REGISTRATIONS_MAX } from '../../client/operations/registration.js';
 import { TTL_MS_MIN } from '../../client/operations/renewer.js';
 import { DEFAULTS } from '../../configs/config.js';
 import { ETCD_REQUEST_BYTES_MAX } from '../../configs/resolve.js';
@@ -227,7 +228,7 @@ const LEASES: readonly Limit[] = [
   },
   {
     calls: ['kv.lease', 'kv.lock', 'Election.campaign'],
-    text: `A lease, lock or leadership that the SDK renews has a \`ttlMs\` of at least ${TTL_MS_MIN}.`,
+    text: `A lease, lock or leadership that the SDK renews has a \`ttlMs\` of at least ${TTL_MS_MIN}. An SDK client has at most ${count(REGISTRATIONS_MAX)} registrations.`,
   },
   {
     routes: ['POST /lock'],
