@@ -78,7 +78,7 @@ test.serial("a user's token counts as credentials before authentication is enabl
 test.serial('a verified client certificate is served without auth.open', async (t) => {
   const network = new Network(t);
   const [machine, client] = [new Machine(t, network), new Machine(t, network)];
-  const { caFile, certFile, keyFile } = await certificates(t);
+  const { caFile, certFile, keyFile } = await certificates(t, { hosts: ['localhost'] });
   const tls = { certFile, keyFile, clientCaFile: caFile };
   const node = machine.start([SERVER, '--id', 'n1', ...machine.configure({ httpAddr: ':8080', tls })]);
   const url = 'https://localhost:8080/kv';
