@@ -119,8 +119,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'one-event-for-an-entry',
     breaks: 'each of the jobs that one entry ends has an event',
-    original: 'Number(seen) : 0)',
-    replacement: 'Number(seen) : -1)',
+    original: 'position?.seen : 0)',
+    replacement: 'position?.seen : -1)',
     features: ['results', 'bulk'],
   },
 ];
