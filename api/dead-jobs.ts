@@ -51,7 +51,6 @@ function rankById({ id, enqueuedAt }: DeadJob): number[] {
   return [enqueuedAt, ...(CHOSEN_ID.exec(id) ?? []).slice(1).map(Number)];
 }
 
-/** Nodes before release 0.9.0 list no `revision`. */
 function rankByDeath({ enqueuedAt, startedAt = 0, failedAt = 0, revision = '0' }: DeadJob): number[] {
   return [enqueuedAt, failedAt, Number(revision), startedAt];
 }

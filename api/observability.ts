@@ -50,8 +50,8 @@ export interface EventsResponse {
 export interface VitalsSample {
   /** Milliseconds since 1970. */
   readonly time: number;
-  /** The time that it covers: two seconds, or a minute for old ones. Absent before 0.3. */
-  readonly intervalMs?: number;
+  /** The time that it covers: two seconds, or a minute for old ones. */
+  readonly intervalMs: number;
   readonly requestsPerSecond: number;
   readonly errorsPerSecond: number;
   /** Request latency in that interval; null if there were no requests. */
@@ -75,7 +75,7 @@ export function mergeSamples(samples: readonly VitalsSample[]): VitalsSample | u
   type Field = (sample: VitalsSample) => number;
   const sum = (field: Field): number => samples.reduce((total, sample) => total + field(sample), 0);
   const mean = (field: Field, weight: Field): number => sum((one) => field(one) * weight(one)) / sum(weight);
-  const interval: Field = ({ intervalMs = 2_000 }) => intervalMs;
+  const interval: Field = ({ intervalMs }) => intervalMs;
   const requests: Field = (sample) => sample.requestsPerSecond * interval(sample);
   const hasRequests = sum(requests) > 0;
   return {
@@ -107,8 +107,8 @@ export interface NodeVitals {
   readonly id: string;
   readonly samples: readonly VitalsSample[];
   readonly calls: readonly CallStats[];
-  /** What its own `GET /status` answers. Absent before 0.3. */
-  readonly status?: StatusResponse;
+  /** What its own `GET /status` answers. */
+  readonly status: StatusResponse;
 }
 
 /** Answer of `GET /cluster/vitals?since=`. */

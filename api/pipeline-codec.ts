@@ -10,9 +10,6 @@
 
 import { PIPELINE_OPS_MAX } from './limits.js';
 
-/** The parameter `version` of a pipeline. It has no effect, but the SDKs before 0.7.0 send it. */
-export const PIPELINE_VERSION = '2';
-
 /**
  * The kind of an operation. `json`: the value is the operation as in the JSON form, with its
  * session and without its key. An operation that has no key, such as a transaction, gives an empty

@@ -29,7 +29,7 @@ export interface ReclaimRun {
   readonly bytesBefore: number;
   /** A sentence for each part of the space that the run could not give back. */
   readonly problems: readonly string[];
-  /** What the directory holds after the run. Absent until it is done, and from a node of 0.8.0. */
+  /** What the directory holds after the run. Absent until it is done. */
   readonly kept?: readonly KeptPart[] | undefined;
 }
 

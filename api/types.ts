@@ -12,8 +12,8 @@ export type * from './types/queues.js';
  * `KV-Stream` is the id of a stream of watches. `KV-Cluster` is the id of the node's cluster, and
  * in a request that of the cluster which it is meant for. `KV-Format` is the state format, which
  * says what the cluster can do. A node leaves it out until it serves (`served-format.ts`).
- * `KV-Readable` comes with listings and watches from 0.9.0 on, and is equal for all clients that
- * may read the same keys.
+ * `KV-Readable` comes with listings and watches, and is equal for all clients that may read the
+ * same keys.
  */
 export const HEADERS = Object.freeze({
   cluster: 'KV-Cluster',

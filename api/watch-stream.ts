@@ -52,8 +52,8 @@ export function progressOf(comment: string): string | undefined {
 }
 
 /**
- * With this `Accept`, a stream also has keep-alive comments. Older nodes would refuse an unknown
- * query parameter, and a browser may send a new header only if every proxy allows it.
+ * With this `Accept`, a stream also has keep-alive comments. A browser may send a header of its own
+ * only if every proxy allows it.
  */
 export const ACCEPT_WITH_KEEPALIVES = '*/*;q=1;kv-keepalive=1';
 

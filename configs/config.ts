@@ -114,7 +114,6 @@ const defaults = {
     historyTimeMs: 600_000,
     historyRevisions: 10_000,
     historyBytes: 'auto' as number | 'auto',
-    previousValues: false,
     max: 100_000,
     maxPerClient: 50_000,
     progressIntervalMs: 5000,

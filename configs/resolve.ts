@@ -53,7 +53,7 @@ export function podOrdinal(id: string, statefulSet: string): number | undefined 
  */
 export function resolve(file: FileConfig, peerUrls: readonly string[], source: string): Config {
   const settings = withDefaults(file, DEFAULTS);
-  const { raft, cluster, auth, watch, etcd, limits } = settings;
+  const { raft, cluster, auth, etcd, limits } = settings;
   const { nodeID = '', dataDir = `data/${nodeID}` } = file.raft;
   const listed = peerUrls.length > 0 ? [] : peersOf(file);
   const own = listed.find(({ id }) => id === nodeID);
@@ -98,8 +98,6 @@ export function resolve(file: FileConfig, peerUrls: readonly string[], source: s
       ...limits,
       valueBytes: file.limits.valueBytes ?? (etcd.addr === '' ? limits.valueBytes : ETCD_REQUEST_BYTES_MAX),
     },
-    // etcd clients expect previous values.
-    watch: { ...watch, previousValues: file.watch.previousValues ?? etcd.addr !== '' },
     etcd: {
       ...etcd,
       advertisedAddr: etcd.advertisedAddr || (etcd.addr && reachableAddress(etcd.addr)),

@@ -166,7 +166,6 @@ export const FILE_SCHEMA = strict('', {
     historyTime: field.durationMs('ms', 0, RETENTION_MS_MAX),
     historyRevisions: field.count(0, 1_000_000_000),
     historyBytes: field.sizeBytesOrAuto(),
-    previousValues: field.booleanOrAuto(),
     max: field.count(1, 10_000_000),
     maxPerClient: field.count(1, 10_000_000),
     progressInterval: field.durationMs('ms', 100),

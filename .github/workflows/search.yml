@@ -56,7 +56,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The tests of upgrades build earlier releases.
+          # The tests of upgrades build the previous release.
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:

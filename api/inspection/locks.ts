@@ -10,8 +10,6 @@ export interface LockContender {
   readonly key?: string;
   /** What it calls itself: the `holder` of the SDK, or the value of an etcd election. */
   readonly name?: string;
-  /** For a waiter of the SDK that only watches the key, as those before 0.4.0: its IP address. */
-  readonly address?: string;
   readonly lease?: string;
   /** The time until its key expires, unless it is renewed. */
   readonly ttlLeftMs?: number;
@@ -38,6 +36,4 @@ export interface LocksResponse {
   readonly cursor: string | null;
   /** False if there were too many keys to search, so that locks may be missing. */
   readonly complete: boolean;
-  /** Nodes that did not report the waiters of the SDK's locks. */
-  readonly unreachable?: readonly string[];
 }

@@ -13,8 +13,8 @@ export interface TenantCounts {
   readonly waitedMs: number;
   /** Calls that were refused by a limit, or got no turn in time. */
   readonly refused: number;
-  /** Requests for keys, leases and jobs, also refused ones. Absent before 0.8.0. */
-  readonly requests?: number | undefined;
+  /** Requests for keys, leases and jobs, also refused ones. */
+  readonly requests: number;
 }
 
 /** What a tenant may use on each node; absent: there is no such limit. */
@@ -31,7 +31,7 @@ export interface TenantUsage {
   readonly perSecond: TenantCounts;
   /** Since the node has started. */
   readonly total: TenantCounts;
-  /** The limits of the tenant's user, or else those of the settings. Absent before 0.8.0. */
+  /** The limits of the tenant's user, or else those of the settings. */
   readonly limits?: TenantLimits;
 }
 
@@ -41,7 +41,7 @@ export interface NodeTenants {
   readonly count: number;
   /** The busiest first. */
   readonly tenants: readonly TenantUsage[];
-  /** The limits of the settings. Absent before 0.8.0. */
+  /** The limits of the settings. Absent while the node is starting. */
   readonly defaultLimits?: TenantLimits;
 }
 
@@ -72,7 +72,7 @@ export function sumOverNodes(nodes: readonly NodeTenants[]): TenantRow[] {
     bytes: one.bytes + (other?.bytes ?? 0),
     waitedMs: one.waitedMs + (other?.waitedMs ?? 0),
     refused: one.refused + (other?.refused ?? 0),
-    ...(one.requests !== undefined && { requests: one.requests + (other?.requests ?? 0) }),
+    requests: one.requests + (other?.requests ?? 0),
   });
   const rows = new Map<string, TenantRow>();
   for (const { id, tenants } of nodes)
@@ -101,7 +101,7 @@ export interface LimitUse {
   readonly max: number;
   /**
    * What the tenant uses on its busiest node, since each node applies the limit by itself.
-   * Undefined if no node has reported, or if one of them does not count that unit.
+   * Undefined if no node has reported.
    */
   readonly used: number | undefined;
 }
@@ -121,8 +121,7 @@ export function listLimitUses(nodes: readonly NodeTenants[], name: string, user?
   return LIMIT_UNITS.flatMap((unit) => {
     const max = limits[`${unit}PerSecond`];
     const rates = usages.map(({ perSecond }) => perSecond[unit]);
-    const isKnown = nodes.length > 0 && rates.every((rate) => rate !== undefined);
-    const used = isKnown ? Math.max(0, ...rates) : undefined;
+    const used = nodes.length > 0 ? Math.max(0, ...rates) : undefined;
     return max === undefined ? [] : { unit, max, used };
   });
 }

@@ -68,26 +68,26 @@ export const KEY_OPERATIONS = {
   putByPath: { ...SET_BY_PATH, method: 'PUT' },
   postByPath: { ...SET_BY_PATH, method: 'POST' },
   deleteByPath: { ...DELETE, method: 'DELETE', path: KEY, summary: 'Delete a key' },
-  oldGet: {
+  kvGet: {
     ...GET,
     path: '/kv/get',
-    summary: 'Legacy form of GET /get; without the key parameter, reads the key "get"',
+    summary: 'Same as GET /get; without the key parameter, reads the key "get"',
     caseOf: 'getByPath',
   },
-  oldSet: {
+  kvPut: {
     ...SET,
     method: 'PUT',
     path: '/kv/put',
-    summary: 'Legacy form of POST /set; without a key in the body, sets the key "put"',
+    summary: 'Same as POST /set; without a key in the body, sets the key "put"',
     query: ['ttlMs', 'expiresAt', 'keepTtl'],
     body: json<SetRequest>(),
     caseOf: 'putByPath',
   },
-  oldDelete: {
+  kvDel: {
     ...DELETE,
     method: 'POST',
     path: '/kv/del',
-    summary: 'Legacy form of DELETE /delete; without a key in the body, sets the key "del"',
+    summary: 'Same as DELETE /delete; without a key in the body, sets the key "del"',
     query: ['ttlMs', 'expiresAt', 'keepTtl'],
     body: json<{ readonly key: string }>(),
     caseOf: 'postByPath',

@@ -1,4 +1,4 @@
-/** Settings from environment variables, `KV_*` and older names. They override or replace a file. */
+/** Settings from environment variables, `KV_*` and their aliases. They override a file. */
 
 import { formatAddress, readAddress } from '../address.js';
 import { DEFAULTS } from '../config.js';

@@ -15,7 +15,7 @@ export const SETTINGS: readonly string[] = [...KNOWN_KEYS]
   .flatMap(([section, keys]) => keys.map((key) => (section === '' ? key : `${section}.${key}`)))
   .filter((setting) => !KNOWN_KEYS.has(setting));
 
-/** Variables with their shorter or older names: the first that is set counts. */
+/** Variables with their aliases: the first that is set counts. */
 const ALIASES: ReadonlyMap<string, readonly string[]> = new Map([
   ['KV_RAFT_NODE_ID', ['KV_NODE_ID']],
   ['KV_NODE_ID', ['NODE_ID']],

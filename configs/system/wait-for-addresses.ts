@@ -7,7 +7,7 @@ import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseAddress } from '../address.js';
 
-/** Our units set it. Earlier releases run under them too, and warn of unknown `KV_` variables. */
+/** Our systemd units set it. Variables that begin with `KV_` are reserved for settings. */
 const VARIABLE = 'QUORUMKV_WAIT_FOR_ADDRESS';
 const RETRY_MS = 1000;
 const NO_SUCH_ADDRESS = 'this machine has no such address';

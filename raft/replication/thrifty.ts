@@ -63,7 +63,7 @@ export function chooseSpares(state: RaftState, lead: LeaderState): void {
 
 /**
  * Whether the leader may have spares at all. Every member must report whether it has clients, which
- * members of an earlier release and members that aren't thrifty don't do.
+ * members that aren't thrifty don't do.
  */
 function canDeferFollowers(state: RaftState, lead: LeaderState): boolean {
   if (state.stalled || lead.transfer !== undefined || isChangePending(state)) return false;

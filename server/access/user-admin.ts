@@ -225,7 +225,7 @@ export class UserAdmin {
     const { status } = await requester.service.changeQuota({ op: 'quota', ...limits });
     if (status === 'too-large')
       throw conflict(
-        `can't add a quota for ${JSON.stringify(prefix)}: a cluster can have at most ${QUOTAS_MAX} quotas (100 until all nodes run 0.7.0); remove one first`,
+        `can't add a quota for ${JSON.stringify(prefix)}: a cluster can have at most ${QUOTAS_MAX} quotas; remove one first`,
       );
     this.#log(requester, 'quota', prefix, limits);
   }

@@ -1,7 +1,7 @@
 /**
  * A proxy may send a request twice. If a limit refused the second one as `not-applied`, its client
- * would conclude that the write has not happened. The SDK of 0.7.0 would even send it anew, under
- * another number. So the refusal of a write that is applied or in progress says `unknown`.
+ * would conclude that the write has not happened, and might send it anew. So the refusal of a write
+ * that is applied or in progress says `unknown`.
  */
 
 import { ServiceError } from '../../api/service-error.js';

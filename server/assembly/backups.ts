@@ -9,8 +9,6 @@ import { Backups } from '../backups/backups.js';
 import { openCommittedLog } from '../backups/committed-log.js';
 import { TIMING } from '../../backup/archiver/parts.js';
 import type { BackupsReport } from '../../backup/archiver/report.js';
-import { RPC_CODES, RpcError } from '../rpc/connection/errors.js';
-import type { ControlClient } from '../rpc/control-client.js';
 import { askObserver } from '../rpc/methods/observe-methods.js';
 import { createStopExchange } from '../rpc/methods/stop-methods.js';
 import { SnapshotsOnDemand } from '../service/snapshots-on-demand.js';
@@ -52,26 +50,13 @@ export function createBackups(parts: NodeParts, node: Node, snapshots: Snapshots
     },
     freeBytes: () => disk.freeBytes().catch(() => Infinity),
     reserveBytes: () => settings.config.limits.freeBytes,
-    ask: (leader, withArchive) => askForBackups(peers.control, leader, withArchive),
+    ask: (leader, withArchive) =>
+      askObserver(peers.control, leader, { what: 'backups', withArchive }) as Promise<BackupsReport | null>,
     exchangeStops: createStopExchange(peers.control),
     replaced(error) {
       if (isRestoring) events.replaced(error);
     },
   });
-}
-
-/** Null if that node makes no backups. An earlier release refuses the question, and makes none. */
-export async function askForBackups(
-  control: Pick<ControlClient, 'call'>,
-  id: string,
-  withArchive: boolean,
-): Promise<BackupsReport | null> {
-  try {
-    return (await askObserver(control, id, { what: 'backups', withArchive })) as BackupsReport | null;
-  } catch (error) {
-    if (error instanceof RpcError && error.code === RPC_CODES.invalidParams) return null;
-    throw error;
-  }
 }
 
 function parseRetention({ keep, everyMs }: Config['backups']): Retention {

@@ -66,10 +66,9 @@ function sortByExpiry(certificates: Certificates): Certificates {
 /** When the files of `tls` expire, in milliseconds since 1970; absent for one that is not set. */
 export interface CertificateEnds {
   readonly certificateEndMs?: number | undefined;
-  /** Both are absent before 0.13.0. */
   readonly caEndMs?: number | undefined;
   readonly clientCaEndMs?: number | undefined;
-  /** The whole lifetime of the certificate that expires then. Absent before 0.14.0. */
+  /** The whole lifetime of the certificate that expires then. */
   readonly lifetimesMs?: Readonly<Partial<Record<keyof Expiring, number | undefined>>>;
 }
 

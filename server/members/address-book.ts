@@ -1,6 +1,5 @@
 /** The addresses, versions and features that members reported in `raft.hello`, in memory only. */
 
-import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import type { Peer } from '../../configs/config.js';
 import type { Addresses } from '../../membership/change.js';
 import { FIRST_FORMAT, STATE_FORMAT } from '../../state-machine/kv/state-format.js';
@@ -8,24 +7,11 @@ import { memberOf, type Configuration, type NodeId } from '../../membership/conf
 import type { MovedMember } from '../../persistence/directory/start-notes.js';
 import type { Index } from '../../raft/entry.js';
 
-/** The formats of the state that a release announces: from the second one to the newest. */
-const FORMATS = Array.from({ length: STATE_FORMAT - 1 }, (_, at) => at + FIRST_FORMAT.upgrade);
+/** The oldest release whose nodes may share a cluster with this one. */
+const OLDEST_PEER_VERSION = '0.15.0';
 
-/**
- * What a node reports in `raft.hello`. Every node that this one admits has all features but the
- * latest formats, `admission` and `thrifty`. They are still named, since earlier releases ask for
- * them.
- */
-export const FEATURES = [
-  'log-time',
-  // Since 0.8.0: see `wireOutcomes`.
-  'refusal-causes',
-  ...FORMATS.map((format) => `state-${format}` as const),
-  'attached-commands',
-  'implied-envelope',
-  'admission',
-  'thrifty',
-] as const;
+/** What a node reports in `raft.hello`. Only nodes of 0.15.0 read the first two. */
+export const FEATURES: readonly string[] = ['refusal-causes', 'thrifty', `state-${STATE_FORMAT}`];
 
 /** A node and its disk; see `Member.incarnation`. */
 export interface Identity {
@@ -57,17 +43,19 @@ export function formatKnownBy({ features }: Pick<Introduction, 'features'>): num
   return formats.reduce((newest, format) => Math.max(newest, format), FIRST_FORMAT.base);
 }
 
-/** Why a node can't share a cluster whose state has this format; undefined if it can. */
-export function explainMissingFormat(
+/** Why a node's release can't share a cluster whose state has this format; undefined if it can. */
+export function explainOldRelease(
   id: NodeId,
   introduction: Pick<Introduction, 'features' | 'version'> | undefined,
-  stateFormat = OLDEST_SERVED_FORMAT,
+  stateFormat: number = FIRST_FORMAT.base,
 ): string | undefined {
-  const known = formatKnownBy(introduction ?? { features: [] });
   const release = `${id} runs a release (${introduction?.version ?? 'unknown'})`;
-  if (known < OLDEST_SERVED_FORMAT)
-    return `${release} that does not support state format ${OLDEST_SERVED_FORMAT}: upgrade to 0.6.0 first, because every node must run 0.6.0 before any node runs a later release`;
-  return known < stateFormat
+  if (
+    introduction === undefined ||
+    introduction.version.localeCompare(OLDEST_PEER_VERSION, 'en', { numeric: true }) < 0
+  )
+    return `${release} that is too old for this cluster: upgrade every node to ${OLDEST_PEER_VERSION} first, or stop all nodes and upgrade them together`;
+  return formatKnownBy(introduction) < stateFormat
     ? `${release} that does not support state format ${stateFormat}, which this cluster uses: start it with a later release`
     : undefined;
 }

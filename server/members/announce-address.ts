@@ -66,7 +66,6 @@ export function hasLostLeader({ state }: Pick<Node, 'state'>): boolean {
 async function askOthers({ node, askDeparture }: AnnounceParts): Promise<Departure | undefined> {
   const others = node.configuration.members.filter(({ id }) => id !== node.state.id);
   const answers = await Promise.all(others.map(askDeparture));
-  // A member of an earlier release answers `removed` in both cases.
   return answers.includes('replaced') ? 'replaced' : answers.find((answer) => answer !== undefined);
 }
 

@@ -16,7 +16,7 @@ import type { ChangeOutcome } from '../node/options.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';
 import { successors } from '../node/watchdog/watchdog.js';
-import { explainMissingFormat, type Introduction } from './address-book.js';
+import { explainOldRelease, type Introduction } from './address-book.js';
 import {
   isAt,
   isDone,
@@ -79,7 +79,7 @@ export class Members {
     const isMember = memberOf(node.configuration, from.id)?.incarnation === from.incarnation;
     if (probe || isMember || node.state.current.role !== 'leader') return undefined;
     const { introduction } = (await handshake(from.id, raft).catch(() => undefined)) ?? {};
-    return introduction && explainMissingFormat(from.id, introduction, node.stateFormat);
+    return introduction && explainOldRelease(from.id, introduction, node.stateFormat);
   }
 
   /** The change to propose, or the outcome if there is none. */
@@ -120,8 +120,8 @@ export class Members {
       );
     }
     const { incarnation, clusterId, introduction } = newcomer;
-    const missingFormat = introduction && explainMissingFormat(id, introduction, node.stateFormat);
-    if (missingFormat !== undefined) return refusal(missingFormat);
+    const oldRelease = introduction && explainOldRelease(id, introduction, node.stateFormat);
+    if (oldRelease !== undefined) return refusal(oldRelease);
     if (clusterId !== null && clusterId !== node.configuration.clusterId) {
       return refusal(`${id} belongs to another cluster (${clusterId}); start it with an empty raft.dataDir`);
     }

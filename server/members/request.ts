@@ -38,7 +38,7 @@ export const joinSchema = z.strictObject({
   returning: z.boolean(),
   // Asks only whether there is a leader; changes nothing.
   probe: z.boolean(),
-  // Stay a learner. It is sent only if set, since releases before 0.4.0 refuse the field.
+  // Stay a learner.
   learner: z.exactOptional(z.literal(true)),
   ...addresses,
 });

@@ -225,6 +225,10 @@ export class Node implements Inbox {
     return this.store.stateFormat;
   }
 
+  get oldestServedFormat(): number {
+    return this.#options.oldestServedFormat;
+  }
+
   /**
    * False until the state has reached a format in which this node serves keys. Then it stays true.
    */

@@ -26,7 +26,7 @@ const RESERVED_EVENTS = 4_000;
 /** A trim keeps exactly the latest deletes, however old or frequent they are. */
 const KEPT_DELETES = 1_000;
 const OVERVIEW_DELETES_SHARE = 1 / 4;
-/** The number of files of each series. Up to 0.12.0, `events` has the routine events as well. */
+/** The number of files of each series. Those of `events` from before 0.13.0 mix all kinds. */
 const EVENT_FILES_MAX = { events: 4, routine: 3, deletes: 2 };
 /** Longer details are omitted. */
 const DETAILS_CHARS_MAX = 4_096;

@@ -22,9 +22,9 @@ export function describePeerSecret({ peerSecret = '', graceLeftMs }: CurrentCred
 
 /** The most recently loaded secret counts as the intended one, which also covers a rollback. */
 export function* peerSecretAlarms(facts: {
-  readonly nodes: readonly { readonly id: string; readonly peerSecret?: PeerSecretFacts }[];
+  readonly nodes: readonly { readonly id: string; readonly peerSecret: PeerSecretFacts }[];
 }): Generator<Omit<Alarm, 'id' | 'since'>, void> {
-  const nodes = facts.nodes.flatMap(({ id, peerSecret }) => (peerSecret ? { id, ...peerSecret } : []));
+  const nodes = facts.nodes.map(({ id, peerSecret }) => ({ id, ...peerSecret }));
   const reloaded = nodes.filter((node) => node.graceLeftMs > 0).sort((a, b) => a.graceLeftMs - b.graceLeftMs);
   const latest = reloaded.at(-1);
   const first = reloaded.find(({ fingerprint }) => fingerprint === latest?.fingerprint);

@@ -1,7 +1,6 @@
-/** Summarizes the open watches of a node: by client, and by key for the waiters of locks. */
+/** Summarizes the open watches of a node by client. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LOCK_WAITERS_MAX } from '../../api/inspection/locks.js';
 import type { ClientWatches, NodeWatches, WatchTarget } from '../../api/inspection/watches.js';
 import { rangeOfPrefix } from '../../state-machine/kv/key-order.js';
 import type { WatchQuery } from '../../store/changes.js';
@@ -14,13 +13,6 @@ const WATCHES_PER_TURN = 2_000;
 export interface OpenWatch {
   readonly query: WatchQuery;
   readonly isLagging: boolean;
-}
-
-/** The watches of exactly one key, and the clients of the first `LOCK_WAITERS_MAX` of them. */
-export interface KeyWatches {
-  readonly key: string;
-  readonly watches: number;
-  readonly callers: readonly Caller[];
 }
 
 interface ClientTally {
@@ -54,17 +46,6 @@ export async function summarizeByClient(
     clientCount: clients.size,
     clients: findLargest(clients, limit).map(describeClient),
   };
-}
-
-export function summarizeByKey(watches: Iterable<OpenWatch>, keys: readonly string[]): readonly KeyWatches[] {
-  const found = new Map(keys.map((key) => [key, { key, watches: 0, callers: [] as Caller[] }]));
-  for (const { query } of watches) {
-    const ofKey = 'key' in query ? found.get(query.key) : undefined;
-    if (ofKey === undefined) continue;
-    ofKey.watches += 1;
-    if (ofKey.callers.length < LOCK_WAITERS_MAX) ofKey.callers.push(query.by ?? {});
-  }
-  return [...found.values()].filter((ofKey) => ofKey.watches > 0);
 }
 
 function describeClient({ by: { client, remote }, watches, lagging, targets }: ClientTally): ClientWatches {

@@ -1,7 +1,5 @@
 import type { MemberStatus } from '../../api/types.js';
 import { ServiceError } from '../../api/service-error.js';
-import { FIRST_FORMAT, type StateFeature } from '../../state-machine/kv/state-format.js';
-import type { NodeStatusSource } from './service.js';
 
 type MemberFormat = Pick<MemberStatus, 'id' | 'reachable' | 'stateFormat'>;
 
@@ -14,16 +12,6 @@ export function upgradePending(format: number, members: readonly MemberFormat[])
   const reasons = pendingMembers(format, members);
   const what = reasons.length === 0 ? 'the upgrade is in progress' : reasons.join('; ');
   return new ServiceError('upgrade-pending', `every node must support state format ${format}: ${what}`);
-}
-
-/** Throws `upgrade-pending` while the state lacks the feature. */
-export async function requireFeature(
-  service: Pick<NodeStatusSource, 'stateFormat' | 'leaderMembers'>,
-  feature: StateFeature,
-): Promise<void> {
-  const format = FIRST_FORMAT[feature];
-  if ((service.stateFormat() ?? 0) >= format) return;
-  throw upgradePending(format, (await service.leaderMembers())?.members ?? []);
 }
 
 /** Lists the members that prevent an upgrade to this state format, each with the remedy. */

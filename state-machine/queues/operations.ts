@@ -162,8 +162,7 @@ const NAMED_RECORD: Omit<JobOperation<StepOp | SendOp>, 'feature' | 'codec' | 'p
     const { key, id, value = new Uint8Array() } = op;
     const record = keyIn(key, 'records', id);
     const isTimer = op.op === 'step' && (op.waitMs ?? op.until) !== undefined;
-    const timerBytes = isTimer && supports(known?.format ?? STATE_FORMAT, 'timerOrder') ? TIMER_BYTES : 0;
-    const added = measureStep(op) + timerBytes;
+    const added = measureStep(op) + (isTimer ? TIMER_BYTES : 0);
     const bytes = (known?.measureValue(record) ?? Infinity) + added;
     if (bytes <= INLINE_STEPS_BYTES_MAX)
       return [{ op: 'set', key: record, value, extraBytes: bytes - value.length, isOptional: true }];

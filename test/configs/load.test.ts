@@ -154,7 +154,6 @@ storage: { engine: classic-level }
       historyTimeMs: 3_600_000,
       historyRevisions: 10_000,
       historyBytes: 1024 * 1024,
-      previousValues: false,
       max: 100_000,
       maxPerClient: 50_000,
       progressIntervalMs: 5000,
@@ -274,13 +273,10 @@ test('the heartbeat interval is at most half of the shortest election timeout', 
   );
 });
 
-test('previous values are kept if the etcd API is enabled, unless the file says otherwise', (t) => {
-  const previousValues = (text: string): boolean =>
-    load(t, `raft: { nodeID: n1 }\n${text}`).watch.previousValues;
-  t.false(previousValues('watch: { previousValues: auto }'));
-  t.true(previousValues('etcd: { addr: ":2379" }'));
-  t.false(previousValues('etcd: { addr: ":2379" }\nwatch: { previousValues: false }'));
-  t.true(previousValues('watch: { previousValues: true }'));
+test('the removed setting watch.previousValues is refused by name', (t) => {
+  t.throws(() => load(t, 'raft: { nodeID: n1 }\nwatch: { previousValues: auto }'), {
+    message: /previousValues/,
+  });
 });
 
 test('buffers and caches grow with the memory, within limits', (t) => {

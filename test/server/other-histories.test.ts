@@ -9,7 +9,6 @@ import { OtherHistories } from '../../server/service/reads/other-histories.js';
 async function sendsOn(...others: (HistorySpan | undefined)[]): Promise<boolean> {
   const store = {
     history: { extent: () => Promise.resolve({ lost: 1000, compacted: 0 }) },
-    hasFeature: () => true,
   };
   const node = { store, state: { id: 'self' }, configuration: { members: others.map((_, id) => ({ id })) } };
   const link = { floor: (id: number) => Promise.resolve(others[id]) };

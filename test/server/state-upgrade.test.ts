@@ -1,4 +1,4 @@
-/** Nodes replay every format of the state, raise it, and serve from format 9 on. */
+/** Nodes replay every format of the state, raise it, and serve from format 11 on. */
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -64,9 +64,9 @@ test('a new cluster has the newest format before anything is written; so has a n
 });
 
 /** Three nodes of the previous release, whose state has stayed in this format. `a` is 1. */
-async function startOnOldData(format: number) {
+async function startOnOldData(format: number, oldestServedFormat = OLDEST_SERVED_FORMAT) {
   const formats = older('n1', 'n2', 'n3');
-  const cluster = await startCluster({ formats });
+  const cluster = await startCluster({ formats, oldestServedFormat });
   if (format > 1) await raiseTo(format, cluster);
   await write(cluster, await cluster.leader(), 'a', '1');
   await settled(cluster);
@@ -120,8 +120,8 @@ test('a node without a leader refuses old data to clients, but makes a backup of
   t.is(alone.node.stateFormat, 7);
 });
 
-test('under a leader of 0.6.0 that keeps an older format, a node only follows, until it leads', async (t) => {
-  const { cluster, formats } = await startOnOldData(7);
+test('under a leader of 0.15.0 that keeps an older format, a node only follows, until it leads', async (t) => {
+  const { cluster, formats } = await startOnOldData(10);
   const leader = await cluster.leader();
   const { id } = cluster.followers()[0]!;
   formats.delete(id);
@@ -130,7 +130,7 @@ test('under a leader of 0.6.0 that keeps an older format, a node only follows, u
   for (const answer of await requestAll(cluster, newer)) t.is(answer, 'no-quorum not-applied');
   t.regex(
     newer.service.notReady() ?? '',
-    /has format 7, but serving requests requires format 9 or later.*every member/,
+    /has format 10, but serving requests requires format 11 or later.*every member/,
   );
   t.is(newer.service.stateFormat(), undefined);
   t.is(newer.node.appliedIndex, leader.node.appliedIndex);
@@ -144,7 +144,7 @@ test('under a leader of 0.6.0 that keeps an older format, a node only follows, u
 });
 
 test('a later format waits for every member, and a request for it names the one that is missing', async (t) => {
-  const { cluster, formats } = await startOnOldData(OLDEST_SERVED_FORMAT);
+  const { cluster, formats } = await startOnOldData(STATE_FORMAT - 1, STATE_FORMAT - 1);
   const requireNewest = async (): Promise<void> =>
     cluster.clock.until((await cluster.leader()).service.requireFormat(STATE_FORMAT), 'an answer');
   await cluster.stop('n3');
@@ -158,7 +158,7 @@ test('a later format waits for every member, and a request for it names the one 
   formats.delete('n3');
   await settled(cluster);
   await t.throwsAsync(requireNewest(), { code: 'upgrade-pending', message: /n3: not responding/ });
-  t.deepEqual(formatsOf(cluster), [OLDEST_SERVED_FORMAT, OLDEST_SERVED_FORMAT]);
+  t.deepEqual(formatsOf(cluster), [STATE_FORMAT - 1, STATE_FORMAT - 1]);
   await cluster.start('n3');
   await upgraded(cluster);
   await t.notThrowsAsync(requireNewest());

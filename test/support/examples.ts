@@ -34,7 +34,7 @@ function extrasOf(key: string, prefix: string): Partial<Record<OperationName, Fi
     set: { value: '5' },
     putByPath: { value: '5', ttlMs: 3_600_000 },
     postByPath: { valueBase64: 'NQ==' },
-    oldSet: { value: '5' },
+    kvPut: { value: '5' },
     expire: { ttlMs: 3_600_000 },
     list: { prefix, limit: '10', reverse: 'true' },
     txn: { checks: [{ key: `${prefix}none`, revision: null }], ops },

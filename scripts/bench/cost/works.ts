@@ -1,4 +1,4 @@
-/** The works of `npm run bench -- cost`. They use only what the SDK of 0.5.0 has. */
+/** The works of `npm run bench -- cost`. They must also run on the previous SDK. */
 
 import type { Job, KVClient, Queue } from 'quorumkv-client';
 

@@ -71,8 +71,8 @@ export function createHandlers(given: Omit<RouteOptions, 'valueBytesMax'>): Hand
     ...handlers,
     getByPath(ctx) {
       const { path, query = '' } = ctx.state.target;
-      const isOld = path === OPERATIONS.oldGet.path && /(?:^|&)key(?:=|&|$)/.test(query);
-      return isOld ? handlers.get(ctx) : handlers.getByPath(ctx);
+      const hasKeyParameter = path === OPERATIONS.kvGet.path && /(?:^|&)key(?:=|&|$)/.test(query);
+      return hasKeyParameter ? handlers.get(ctx) : handlers.getByPath(ctx);
     },
   };
 }

@@ -4,7 +4,6 @@
  * upgrade.
  */
 
-import { OLDEST_SERVED_FORMAT } from '../../../api/served-format.js';
 import { encodeCommand } from '../../../state-machine/codec/commands.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
@@ -54,11 +53,14 @@ export function upgradeState(node: Node, formatOf: FormatOf, wallMs?: () => numb
  * `OLDEST_SERVED_FORMAT`. The others can't serve without that format, and a member that lacks it is
  * refused anyway (`rpc/methods/hello.ts`).
  */
-function findSharedFormat({ state, configuration }: Node, formatOf: FormatOf): number | undefined {
+function findSharedFormat(
+  { state, configuration, oldestServedFormat }: Node,
+  formatOf: FormatOf,
+): number | undefined {
   const { current } = state;
   if (current.role !== 'leader') return undefined;
   const formats = configuration.members
     .filter(({ id }) => id !== state.id)
     .map(({ id }) => (isInactive(state, current, id) ? 0 : (formatOf(id) ?? 0)));
-  return Math.max(OLDEST_SERVED_FORMAT, Math.min(STATE_FORMAT, ...formats));
+  return Math.max(oldestServedFormat, Math.min(STATE_FORMAT, ...formats));
 }

@@ -24,11 +24,8 @@ export const FULL_AFTER_REFUSAL_MS = 3 * 60_000;
 /**
  * The message for the client. It may name the quota's prefix, since the client may write a key with
  * that prefix. The usage is left out, since it may include the keys of others.
- * @param cause undefined if the leader runs 0.7.0
  */
-export function describeRefusal(cause: RefusalCause | undefined): string {
-  if (cause === undefined)
-    return "there is no room for this write in a quota or on the leader's disk; delete keys, or ask an administrator for more space";
+export function describeRefusal(cause: RefusalCause): string {
   if (cause === 'disk')
     return "the leader's disk has reached its minimum free space (limits.freeBytes); delete keys, or ask an administrator to free up space on that disk";
   const { prefix, unit, max } = cause;

@@ -145,7 +145,6 @@ export function isDepartedRefusal(error: unknown): boolean {
   return readDeparture(error) !== undefined;
 }
 
-/** Releases before 0.10.0 don't send `replaced`. */
 const departedData = z.object({ departed: z.literal(true), replaced: z.boolean().optional() });
 
 /** How this node's disk has left the cluster, if the other node answered that it has. */

@@ -10,7 +10,7 @@ import type { Method } from '../connection/rpc-server.js';
 import type { Channel } from '../connection/channel.js';
 import { parseParams, RPC_CODES, RpcError } from '../connection/errors.js';
 import { checkSender, identitySchema, type Envelope, type Roster } from './identity.js';
-import { explainMissingFormat, type Identity, type Introduction } from '../../members/address-book.js';
+import { explainOldRelease, type Identity, type Introduction } from '../../members/address-book.js';
 import { PROTOCOL_VERSION } from '../connection/upgrade.js';
 
 export const HELLO_METHOD = 'raft.hello';
@@ -53,7 +53,7 @@ export type HelloResult = z.infer<typeof helloResult>;
 export function helloMethod(
   roster: Roster,
   electionTimeoutMs: ElectionTimeout,
-  onHandshake: (channel: Channel, envelope: Envelope, features: readonly string[]) => void,
+  onHandshake: (channel: Channel, envelope: Envelope) => void,
 ): Method {
   return (params, { channel }): HelloResult => {
     const hello = parseParams(helloSchema, params);
@@ -86,11 +86,10 @@ export function helloMethod(
         `${self.id} has election timeouts of ${electionTimeoutMs.join(' to ')} ms, but ${hello.from.id} has ${min} to ${max} ms: set the same raft.electionTimeout on every node`,
       );
     }
-    checkFormat(hello.from.id, introduction, roster);
+    checkRelease(hello.from.id, introduction, roster);
     checkAddress(hello.from, introduction, roster);
     if (introduction !== undefined) roster.remember(hello.from, introduction);
-    if (channel !== undefined)
-      onHandshake(channel, { cluster, clusterId, from: hello.from, to: self }, introduction?.features ?? []);
+    if (channel !== undefined) onHandshake(channel, { cluster, clusterId, from: hello.from, to: self });
     return {
       ...self,
       clusterId: roster.clusterId() ?? null,
@@ -125,15 +124,15 @@ export async function handshake(
       `${channel.remote} is ${id} (${incarnation}), not ${to.id} (${to.incarnation}): either it is a different node, or its disk was replaced`,
     );
   }
-  checkFormat(id, answer.data.introduction, roster);
+  checkRelease(id, answer.data.introduction, roster);
   checkAddress(to, answer.data.introduction, roster);
   roster.remember(to, answer.data.introduction);
   return answer.data.introduction;
 }
 
 /** A release that can't apply the entries of this cluster must never receive them. */
-function checkFormat(id: NodeId, introduction: Introduction | undefined, roster: Roster): void {
-  const why = explainMissingFormat(id, introduction, roster.stateFormat?.());
+function checkRelease(id: NodeId, introduction: Introduction | undefined, roster: Roster): void {
+  const why = explainOldRelease(id, introduction, roster.stateFormat?.());
   if (why !== undefined) throw handshakeRefused('introduction', why);
 }
 

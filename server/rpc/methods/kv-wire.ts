@@ -28,18 +28,6 @@ export const COMMANDS_MAX = 1024;
 
 const index = z.int().nonnegative();
 
-/** @param readsCauses a member without the feature `refusal-causes` refuses that field */
-export function wireOutcomes(
-  outcomes: readonly (ProposalOutcome | undefined)[],
-  readsCauses: boolean,
-): object[] {
-  return outcomes.map((outcome = { status: 'unresolved' }) =>
-    outcome.status === 'refused' && !readsCauses
-      ? { status: 'refused', why: outcome.why }
-      : wireOutcome(outcome),
-  );
-}
-
 export function wireOutcome(outcome: ProposalOutcome): object {
   if (outcome.status === 'overwritten') return { status: 'displaced' };
   if (outcome.status !== 'applied') return outcome;
@@ -65,14 +53,11 @@ const refusalCause = z.union([
 ]);
 
 const proposalOutcomes = z.array(
-  z.discriminatedUnion('status', [
+  z.union([
     z.strictObject({ status: z.literal('applied'), index, result: resultSchema }),
-    z.strictObject({
-      status: z.literal('refused'),
-      why: z.union([refusal, z.literal('disk-full'), stopping]),
-      cause: refusalCause.optional(),
-    }),
-    // The name on the wire differs, for compatibility.
+    z.strictObject({ status: z.literal('refused'), why: z.union([refusal, stopping]) }),
+    z.strictObject({ status: z.literal('refused'), why: z.literal('disk-full'), cause: refusalCause }),
+    // The name on the wire differs.
     z.strictObject({ status: z.literal('displaced') }).transform(() => ({ status: 'overwritten' as const })),
     z.strictObject({ status: z.literal('unresolved') }),
   ]),
@@ -88,9 +73,8 @@ const timeoutMs = z.number().positive();
 
 /**
  * The fields of each call beside the envelope. A command is in base64, or the number of attached
- * bytes that it takes, for members with the feature `attached-commands`. `groups` contains the
- * number of consecutive commands that belong to the same request, and are ordered per key; without
- * it, each is a request of its own.
+ * bytes that it takes. `groups` contains the number of consecutive commands that belong to the same
+ * request, and are ordered per key; without it, each is a request of its own.
  */
 export const kvShapes = {
   propose: {
@@ -162,8 +146,7 @@ const memberSchema = z.object({
     .nullable(),
   version: z.string().nullable(),
   receivesSnapshot: z.boolean().nullable(),
-  // Missing in earlier releases.
-  shortOf: shortage.nullable().default(null),
+  shortOf: shortage.nullable(),
   stateFormat: index.nullable().optional(),
   etcd: z.string().optional(),
 });

@@ -1,7 +1,6 @@
 /** `cluster.observe`: requests for the events, vitals and watches of other nodes. */
 
 import { z } from 'zod';
-import { LOCKS_LIMIT_MAX } from '../../../api/inspection/locks.js';
 import { TENANTS_LIMIT_MAX } from '../../../api/inspection/tenants.js';
 import { WATCH_CLIENTS_LIMIT_MAX } from '../../../api/inspection/watches.js';
 import { EVENTS_LIMIT_MAX } from '../../../api/limits.js';
@@ -30,19 +29,13 @@ const requestSchema = z.discriminatedUnion('what', [
   }),
   z.strictObject({ what: z.literal('watches'), limit: z.int().min(1).max(WATCH_CLIENTS_LIMIT_MAX) }),
   z.strictObject({ what: z.literal('tenants'), limit: z.int().min(1).max(TENANTS_LIMIT_MAX) }),
-  z.strictObject({ what: z.literal('key-watches'), keys: z.array(z.string()).max(LOCKS_LIMIT_MAX) }),
   z.strictObject({ what: z.literal('facts') }),
   z.strictObject({ what: z.literal('backups'), withArchive: z.boolean() }),
   z.strictObject({ what: z.literal('vitals'), sinceMs: z.number() }),
 ]);
 
 /** Their answers name keys or users, which not every user may see. */
-const RESTRICTED: ReadonlySet<ObserveRequest['what']> = new Set([
-  'events',
-  'watches',
-  'key-watches',
-  'tenants',
-]);
+const RESTRICTED: ReadonlySet<ObserveRequest['what']> = new Set(['events', 'watches', 'tenants']);
 
 const shape = { request: requestSchema, authRevision: z.int().nonnegative().optional() };
 

@@ -2,7 +2,6 @@
 
 import { z } from 'zod';
 import type { Origin } from '../../../persistence/directory/origin.js';
-import { isMethodNotFound } from '../connection/errors.js';
 import type { Methods } from '../connection/rpc-server.js';
 import type { ControlClient } from '../control-client.js';
 import type { Roster } from './identity.js';
@@ -32,17 +31,12 @@ export function originMethods(
   };
 }
 
-/** Undefined for a release before 0.11.0. Rejects if no member of a cluster answers there. */
+/** Rejects if no member of a cluster answers there. */
 export async function askForOrigin(
   control: Pick<ControlClient, 'callAddress'>,
   rpc: string,
-): Promise<MemberOrigin | undefined> {
-  try {
-    const answer = await control.callAddress(rpc, METHOD, {}, TIMEOUT_MS);
-    if (answer === null) throw new Error(`${rpc} does not belong to a cluster yet`);
-    return memberSchema.parse(answer);
-  } catch (error) {
-    if (isMethodNotFound(error)) return undefined;
-    throw error;
-  }
+): Promise<MemberOrigin> {
+  const answer = await control.callAddress(rpc, METHOD, {}, TIMEOUT_MS);
+  if (answer === null) throw new Error(`${rpc} does not belong to a cluster yet`);
+  return memberSchema.parse(answer);
 }

@@ -6,7 +6,6 @@ import { ServiceError } from '../../../api/service-error.js';
 import { messageOf } from '../../../configs/problem.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import type { Reclaimer } from '../../node/maintenance/reclaimer.js';
-import { isRefusal, RPC_CODES } from '../connection/errors.js';
 import type { Methods } from '../connection/rpc-server.js';
 import type { ControlClient } from '../control-client.js';
 import { identifiedMethod, type Roster } from './identity.js';
@@ -45,11 +44,6 @@ export function createReclaim(parts: ReclaimParts): Reclaim {
     try {
       return (await control.call(member, METHOD, { start }, TIMEOUT_MS)) as ReclaimResponse;
     } catch (error) {
-      if (isRefusal(error) && error.code === RPC_CODES.methodNotFound)
-        throw new ServiceError(
-          'upgrade-pending',
-          `${member} runs a release before 0.8.0, which can't reclaim disk space on request; upgrade it first`,
-        );
       throw new ServiceError('timeout', `${member} is not responding: ${messageOf(error)}`, { cause: error });
     }
   };

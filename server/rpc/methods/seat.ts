@@ -30,7 +30,7 @@ export function seatMethods(seat: () => Seat | undefined): Methods {
   return { [METHOD]: () => seat() ?? null };
 }
 
-/** Rejects unless a member answers there. Releases before 0.5.0 don't. */
+/** Rejects unless a member answers there. */
 export async function askForSeat(control: Pick<ControlClient, 'callAddress'>, raft: string): Promise<Seat> {
   return seatSchema.parse(await control.callAddress(raft, METHOD, {}, TIMEOUT_MS));
 }

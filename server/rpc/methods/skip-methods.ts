@@ -36,7 +36,7 @@ export function skipMethods(roster: Roster, report: () => SkipReport | undefined
   return { [METHOD]: identifiedMethod(roster, {}, () => report() ?? null) };
 }
 
-/** Undefined if the member does not answer, or has a release before 0.6.0. */
+/** Undefined if the member does not answer. */
 export async function askAboutSkip(
   control: Pick<ControlClient, 'call'>,
   id: string,

@@ -40,7 +40,7 @@ export class OtherHistories {
     const { store } = this.#parts.node;
     const { lost, compacted } = await store.history.extent();
     // An explicit compaction applies to every node, so no other member has more history.
-    if (lost < indexOfRevision(compacted) || !store.hasFeature('floorQueries')) return refusal;
+    if (lost < indexOfRevision(compacted)) return refusal;
     const spans = await (this.#asking ??= this.#askOthers().finally(() => (this.#asking = undefined)));
     const answers = spans.filter((span) => span !== undefined);
     // Ignore members that have not reached the revision: they have lost nothing, but can't serve

@@ -16,7 +16,7 @@ export interface BackupPorts {
   /** Calls `askForOrigin` once at each address at which `StartPorts.join` would ask. */
   readonly askOrigins: (
     addresses: readonly string[],
-  ) => Promise<readonly PromiseSettledResult<MemberOrigin | undefined>[]>;
+  ) => Promise<readonly PromiseSettledResult<MemberOrigin>[]>;
 }
 
 export class OriginSurvey {
@@ -43,7 +43,7 @@ export class OriginSurvey {
     const failures = results.flatMap((one) => (one.status === 'rejected' ? messageOf(one.reason) : []));
     this.failure =
       failures.length < results.length ? undefined : failures.join('; ') || 'no member address is known';
-    const answers = results.flatMap((one) => (one.status === 'fulfilled' ? (one.value ?? []) : []));
+    const answers = results.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
     for (const { clusterId, backup } of answers)
       if (backup !== undefined) this.#hasBegunWithBackup.set(clusterId, backup === this.#backup.digest);
     const lacking = [...holders, ...answers].filter(

@@ -220,12 +220,9 @@ test('locks show their holders and waiters, on whichever node those wait', async
   t.deepEqual(others, []);
   await lock.release();
   const next = await waiting;
-  // Without a queue, whoever watches the key counts as a waiter. She is not told who that is.
-  await row(ofAlice, /next.*1 client/).waitFor();
-  await visit(page, 'locks');
-  await row(page, /next.*admin.*127\.[\d.]+/).waitFor();
-  await watch.body!.cancel();
+  // A client that only watches the key is not a waiter.
   await row(ofAlice, /next.*nobody/).waitFor();
+  await watch.body!.cancel();
   await next.release();
 });
 

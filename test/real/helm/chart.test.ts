@@ -149,7 +149,6 @@ test('the cluster is named after its release, unless the values name it', async 
   t.is(await renderName({}), '$(POD_NAMESPACE).kv-quorumkv');
   t.is(await renderName({ config: { cluster: { name: 'own' } } }), undefined);
   t.is(await renderName({ extraEnv: [{ name: 'KV_CLUSTER_NAME', value: 'own' }] }), 'own');
-  t.is(await renderName({ image: { tag: '0.4.0' } }), undefined);
 });
 
 test('in a parent chart, pods on OpenShift have no ids', async (t) => {

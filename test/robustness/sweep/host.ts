@@ -49,7 +49,7 @@ async function start(configFile: string): Promise<void> {
     const onRemoved = (): void => end(new Error('the node was removed'));
     running = await startServer({
       onOpened: () => undefined,
-      ...{ config, logger, signal, version: '0.0.0', rejoin: false },
+      ...{ config, logger, signal, version: '1.0.0', rejoin: false },
       ...{ fatal: end, onRemoved },
     });
     send({ is: 'started' });

@@ -248,12 +248,12 @@ test('the limit of a user holds for the etcd API too, and its calls are reported
   );
 });
 
-test('the usage of requests is unknown while a node of 0.7.0 lists the tenant', (t) => {
-  const createNode = (requests?: number) => {
+test('the usage of a limit is that of the busiest node, and unknown without a report', (t) => {
+  const createNode = (requests: number) => {
     const counts = { operations: 0, bytes: 0, waitedMs: 0, refused: 0, requests };
     return { id: `n${requests}`, count: 1, tenants: [{ name: 'ann', perSecond: counts, total: counts }] };
   };
-  const findUsed = (...requests: (number | undefined)[]) =>
+  const findUsed = (...requests: number[]) =>
     listLimitUses(requests.map(createNode), 'ann', { requestsPerSecond: 10 })[0]?.used;
-  t.deepEqual([findUsed(3, 7), findUsed(3, undefined)], [7, undefined]);
+  t.deepEqual([findUsed(3, 7), findUsed()], [7, undefined]);
 });

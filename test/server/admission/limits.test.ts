@@ -2,7 +2,6 @@
 
 import test from 'ava';
 import type { Job } from '../../../client/operations/queues/worker/types.js';
-import { FIRST_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { createMetrics } from '../../../server/metrics/metrics.js';
 import { TENANT_SERIES_MAX } from '../../../server/metrics/tenant-metrics.js';
@@ -44,13 +43,6 @@ test('a user has limits of its own, and a value larger than its limit passes', a
   t.true((await time(() => ann.get('k'))) > 25, 'what is read counts too');
   await run(root.auth.setUser('ann', { bytesPerSecond: null }));
   t.true((await time(() => ann.get('k'))) < 1);
-});
-
-test('a user gets no limit of its own while a node could not read it', async (t) => {
-  const { clientOf, leader, run } = await start(t);
-  Object.assign(leader.service, { stateFormat: () => FIRST_FORMAT.userLimits - 1 });
-  const change = clientOf('root').auth.setUser('ann', { operationsPerSecond: 1 }, { timeoutMs: 100 });
-  await t.throwsAsync(run(change), { code: 'upgrade-pending' });
 });
 
 longTest('a limited user keeps its lock, its lease and its claim during its own bulk load', async (t) => {

@@ -292,7 +292,7 @@ test('octet-stream transfers raw bytes in both directions', async (t) => {
   await assertProblem(t, tooLong, 413, 'too-large');
 });
 
-test('the older routes are recognised by their parameters, and the keys put, del, get stay usable', async (t) => {
+test('/kv/get, /kv/put and /kv/del are recognised by their parameters, and the keys put, del, get stay usable', async (t) => {
   const { url, service } = await startNode(t);
   const put = await fetch(`${url}/kv/put`, { method: 'PUT', body: '{"key":"k","value":"v"}' });
   t.like(await put.json(), { success: true, key: 'k' });

@@ -45,7 +45,13 @@ export function testObserver(
     backups: { report: () => null, status: () => Promise.resolve(initialStatus('n1', DEFAULTS.backups)) },
     others: () => ['n2'],
     ask: () => Promise.reject(new Error('it is away')),
-    nodeFacts: () => ({ id: 'n1', isDiskStalled: false }),
+    nodeFacts: () => ({
+      id: 'n1',
+      isDiskStalled: false,
+      unreachableRpcs: [],
+      hasBackups: false,
+      peerSecret: { fingerprint: '', graceLeftMs: 0 },
+    }),
     facts: () =>
       Promise.resolve({
         leader: undefined,

@@ -105,11 +105,11 @@ test('a node without a cluster id checks the name and the incarnations', async (
   }
 });
 
-test('a release that does not know the format of the state is refused before it receives anything', async (t) => {
+test('a release before 0.15.0, or without the state format, is refused before it receives anything', async (t) => {
   let format = 1;
   const node = await granting({ stateFormat: () => format });
   t.teardown(node.close);
-  const hello = async (...features: readonly string[]): Promise<Answer> => {
+  const hello = async (version: string, ...features: readonly string[]): Promise<Answer> => {
     const params = {
       ...{
         cluster: 'demo',
@@ -119,24 +119,29 @@ test('a release that does not know the format of the state is refused before it 
         protocol: PROTOCOL_VERSION,
       },
       electionTimeoutMs: ELECTION_TIMEOUT_MS,
-      introduction: { addresses: { raft: 'h:1', rpc: 'h:2', http: 'h:3' }, version: '0.1.0', features },
+      introduction: { addresses: { raft: 'h:1', rpc: 'h:2', http: 'h:3' }, version, features },
     };
     return ask(node, HELLO_METHOD, params);
   };
-  // Also while its own state is older, since its leader will raise that at once.
-  for (format of [1, 7, 9]) {
-    const { error } = await hello('log-time', 'state-7', 'state-8');
-    t.like(error, { code: -32005, data: { field: 'introduction' } });
-    t.regex(error?.message ?? '', /n2 runs a release \(0\.1\.0\) .*format 9.*upgrade to 0\.6\.0/);
-    t.like((await hello('state-9')).result, { id: 'n1' });
+  for (format of [1, 11]) {
+    for (const version of ['0.2.0', '0.10.0', '0.14.0']) {
+      const { error } = await hello(version, 'state-11');
+      t.like(error, { code: -32005, data: { field: 'introduction' } });
+      t.regex(error?.message ?? '', /n2 runs a release \(0\.\d+\.0\) .*upgrade every node to 0\.15\.0/);
+    }
+    for (const version of ['0.15.0', '0.100.0', '1.0.0'])
+      t.like((await hello(version, 'state-11')).result, { id: 'n1' });
   }
-  format = 10;
-  t.regex((await hello('state-9')).error?.message ?? '', /format 10.*start it with a later release/);
+  format = 12;
+  t.regex(
+    (await hello('0.15.0', 'state-11')).error?.message ?? '',
+    /format 12.*start it with a later release/,
+  );
 });
 
-test('a node announces the newest state format, and the older ones for earlier releases', (t) => {
+test('a node announces its newest state format, and the features that 0.15.0 asks for', (t) => {
   t.is(formatKnownBy({ features: FEATURES }), STATE_FORMAT);
-  for (const feature of ['state-2', 'state-3', 'state-4'] as const) t.true(FEATURES.includes(feature));
+  for (const feature of ['refusal-causes', 'thrifty']) t.true(FEATURES.includes(feature));
   t.is(formatKnownBy({ features: ['state-2', 'state-3'] }), 3);
   t.is(formatKnownBy({ features: [] }), 1);
 });

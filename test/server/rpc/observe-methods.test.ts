@@ -16,7 +16,6 @@ test('a node tells no names of keys to one that has missed a change of rights', 
   for (const request of [
     { what: 'events', query: { limit: 1 } },
     { what: 'watches', limit: 1 },
-    { what: 'key-watches', keys: ['k'] },
   ] as const) {
     await t.throwsAsync(ask(request, 6), { code: 'no-quorum' });
     await t.notThrowsAsync(ask(request, 7));

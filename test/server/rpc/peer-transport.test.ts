@@ -142,20 +142,15 @@ async function relayTo(t: ExecutionContext, target: string): Promise<Relay> {
   };
 }
 
-test('only a leader that announces the feature learns whether a follower has clients', async (t) => {
+test('a leader learns whether a follower has clients', async (t) => {
   const react = ({ from, to, term, call = 0 }: Message, transport: PeerTransport): void => {
     const head = { type: 'heartbeatResponse', from: to, to: from, term, call } as const;
     transport.send([{ ...head, round: 1, needsSnapshot: 0, hasClients: false }]);
   };
-  const introduction = rosterOf('n2').introduction();
-  const older = { ...introduction, features: introduction.features.filter((name) => name !== 'thrifty') };
-  const [n1, n2] = await nodes(t, {}, { roster: { introduction: () => older } }, { react });
-  for (const leader of [n1!, n2!]) {
-    leader.transport.send([heartbeat(leader.id, 'n3', 1)]);
-    await until(() => leader.inbox.received.length === 1, 'the answer arrives');
-  }
+  const [n1] = await nodes(t, {}, { react });
+  n1!.transport.send([heartbeat('n1', 'n2', 1)]);
+  await until(() => n1!.inbox.received.length === 1, 'the answer arrives');
   t.like(n1!.inbox.received[0], { hasClients: false });
-  t.false('hasClients' in n2!.inbox.received[0]!);
 });
 
 test('a heartbeat overtakes a large entry', async (t) => {

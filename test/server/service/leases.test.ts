@@ -11,7 +11,7 @@ import { restrictTo } from '../access/restrict.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { concurrencyHandlers } from '../../../server/etcd/concurrency.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
-import { summarizeByClient, summarizeByKey } from '../../../server/observability/watch-report.js';
+import { summarizeByClient } from '../../../server/observability/watch-report.js';
 import { searchLocks } from '../../../store/leases/lock-search.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import type { ClientService } from '../../../server/service/service.js';
@@ -163,9 +163,6 @@ test('watches are summarized by client and by key, until they are closed', async
     clientCount: 2,
     clients: [{ client: 'app', address: '10.0.0.1', watches: 3, lagging: 0, targetCount: 2, targets }],
   });
-  t.deepEqual(summarizeByKey(service.openWatches(), ['lock', 'a']), [
-    { key: 'lock', watches: 1, callers: [anonymous] },
-  ]);
   const many = Array.from({ length: 5_000 }, (_, at) => ({ query: { key: `k${at}` }, isLagging: at < 3 }));
   let hasYielded = false;
   setImmediate(() => (hasYielded = true));

@@ -61,7 +61,7 @@ export class TestNode {
   start(cluster: object = {}, rejoin: boolean | readonly string[] = false): void {
     this.#abort = new AbortController();
     this.#starting = startServer({
-      ...{ config: this.#config(cluster), version: '0.0.0', rejoin },
+      ...{ config: this.#config(cluster), version: '1.0.0', rejoin },
       logger: pino({ base: {} }, { write: (line) => void this.log.push(line) }),
       signal: this.#abort.signal,
       ...{ fatal: (error) => this.onFatal(error), onOpened: () => undefined, onRemoved: () => undefined },

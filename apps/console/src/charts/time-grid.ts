@@ -40,7 +40,7 @@ export function createGrid(
     for (const sample of samples) {
       // A late sample covers several steps, and leaves no gap in the line.
       const last = stepOf(sample.time);
-      const first = Math.min(last, stepOf(sample.time - (sample.intervalMs ?? 0)) + 1);
+      const first = Math.min(last, stepOf(sample.time - sample.intervalMs) + 1);
       for (let step = Math.max(first, firstStep); step <= last; step += 1)
         groups[step - firstStep]?.push(sample);
     }

@@ -7,8 +7,9 @@ const POLL_MS = 2_000;
 /** The browser's clock may be ahead of those of the nodes. */
 const CLOCK_MARGIN_MS = 120_000;
 
-/** By node. One that is unreachable keeps its samples, but has no `status`. */
-export type Vitals = ReadonlyMap<string, NodeVitals>;
+/** A node that is unreachable keeps its samples, but has no `status`. */
+export type KnownVitals = Omit<NodeVitals, 'status'> & Partial<NodeVitals>;
+export type Vitals = ReadonlyMap<string, KnownVitals>;
 
 /** The vitals of all nodes for at least the last `rangeMs`; undefined before the first answer. */
 export function useVitals(rangeMs: number): Vitals | undefined {
@@ -20,7 +21,7 @@ export function useVitals(rangeMs: number): Vitals | undefined {
     const newest = responders.map((id) => vitals.get(id)?.samples.at(-1)?.time ?? 0);
     const since = isComplete ? Math.min(...newest) : Date.now() - rangeMs - CLOCK_MARGIN_MS;
     const { nodes } = await call<VitalsResponse>('cluster/vitals', { query: { since }, signal });
-    const next = new Map<string, NodeVitals>(
+    const next = new Map<string, KnownVitals>(
       [...vitals].map(([id, { samples }]) => [id, { id, samples, calls: [] }]),
     );
     for (const node of nodes) {

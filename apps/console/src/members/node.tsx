@@ -1,10 +1,10 @@
 import { formatDuration } from '../../../../api/format-duration.js';
 import { formatSize } from '../../../../api/format-size.js';
-import type { CallStats, EventsResponse, NodeVitals } from '../../../../api/observability.js';
+import type { CallStats, EventsResponse } from '../../../../api/observability.js';
 import type { MemberStatus, SnapshotInfo } from '../../../../api/types.js';
 import { call } from '../api.js';
 import { Charts, useRange } from '../charts/charts.js';
-import { useVitals } from '../charts/vitals.js';
+import { useVitals, type KnownVitals } from '../charts/vitals.js';
 import { Banners } from '../cluster/banners.js';
 import { Fact } from '../cluster/fact.js';
 import { CONDITION_TEXT, conditionOf } from '../cluster/health.js';
@@ -107,7 +107,7 @@ function breakAtPort(address: string | undefined) {
 
 interface FactsProps {
   readonly member: MemberStatus;
-  readonly vitals: NodeVitals | undefined;
+  readonly vitals: KnownVitals | undefined;
 }
 
 /** The member is the leader's view of the node; the status is its own. */

@@ -39,7 +39,7 @@ function LockList({ prefix, cursor }: { readonly prefix: string; readonly cursor
     POLL_MS,
   );
   if (value === undefined) return error ? <PolledAlert error={error} /> : <Loading what="locks" />;
-  const { locks, complete, unreachable = [] } = value;
+  const { locks, complete } = value;
   return (
     <>
       <PolledAlert error={error} />
@@ -56,8 +56,6 @@ function LockList({ prefix, cursor }: { readonly prefix: string; readonly cursor
       )}
       <Pager page="locks" params={{ prefix }} cursor={cursor} next={value.cursor} />
       <p class="muted">
-        {unreachable.length > 0 &&
-          `Clients that are only watching a lock on ${unreachable.join(', ')} are not shown. `}
         Locks and elections that use a single key on a lease are listed under <a href="#/leases">leases</a>.
       </p>
     </>
@@ -111,7 +109,6 @@ function Since({ lock: { kind, holder } }: { readonly lock: LockSummary }) {
 function Waiters({ lock: { waiters, waiterCount } }: { readonly lock: LockSummary }) {
   if (waiterCount === 0) return <span class="muted">nobody</span>;
   const shown = waiters.slice(0, WAITERS_SHOWN);
-  if (shown.length === 0) return <>{waiterCount === 1 ? '1 client' : `${count(waiterCount)} clients`}</>;
   return (
     <ol class="waiters">
       {shown.map((waiter, at) => (
@@ -124,13 +121,12 @@ function Waiters({ lock: { waiters, waiterCount } }: { readonly lock: LockSummar
   );
 }
 
-function Contender({ contender: { key, name, address, lease } }: { readonly contender: LockContender }) {
-  const isUnknown = [name, address, lease].every((known) => known === undefined);
+function Contender({ contender: { key, name, lease } }: { readonly contender: LockContender }) {
+  const isUnknown = [name, lease].every((known) => known === undefined);
   if (isUnknown) return key === undefined ? <>a client</> : <KeyLink name={key} />;
   return (
     <span class="contender">
       {name !== undefined && <Escaped text={name} isValue />}
-      {address !== undefined && <span class={name === undefined ? undefined : 'muted'}>{address}</span>}
       {lease !== undefined && <a href={linkTo('leases', { id: lease })}>lease {lease}</a>}
     </span>
   );

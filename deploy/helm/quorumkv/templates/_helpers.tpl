@@ -67,9 +67,7 @@ back, and Helm 3 would add or remove members unasked.
 {{- define "quorumkv.replicas" -}}
 {{- $replicas := .Values.replicas | int | toString -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorumkv.name" .) -}}
-{{- /* The chart 0.4.0 has not recorded its value. */ -}}
-{{- $isScaled := contains `"subresource":"scale"` (toJson .metadata.managedFields) -}}
-{{- $previous := dig "annotations" "quorumkv/replicas" (ternary $replicas "" $isScaled) .metadata -}}
+{{- $previous := dig "annotations" "quorumkv/replicas" "" .metadata -}}
 {{- if eq $replicas $previous }}{{ $replicas = .spec.replicas }}{{ end -}}
 {{- end -}}
 {{- $replicas -}}

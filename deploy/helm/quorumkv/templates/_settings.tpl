@@ -64,13 +64,13 @@ backups:
 {{- end }}
 
 {{/*
-The name that tells this release from others in an archive. Empty if the values name the cluster, or
-pin an image that does not know cluster.formerName. A name has 64 characters at most.
+The name that tells this release from others in an archive. Empty if the values name the cluster.
+A name has 64 characters at most.
 */}}
 {{- define "quorumkv.clusterName" -}}
 {{- $isNamed := dig "cluster" "name" "" .Values.config -}}
 {{- range .Values.extraEnv }}{{ if eq .name "KV_CLUSTER_NAME" }}{{ $isNamed = true }}{{ end }}{{ end -}}
-{{- if not (or $isNamed (regexMatch "^v?0\\.4\\b" (toString .Values.image.tag))) -}}
+{{- if not $isNamed -}}
 {{- $full := printf "%s.%s" .Release.Namespace (include "quorumkv.name" .) -}}
 {{- if le (len $full) 64 -}}
 $(POD_NAMESPACE).{{ include "quorumkv.name" . }}
@@ -80,7 +80,7 @@ $(POD_NAMESPACE).{{ include "quorumkv.name" . }}
 {{- end -}}
 {{- end }}
 
-{{/* The settings for the value recovery, which --reuse-values of an earlier chart lacks. */}}
+{{/* The settings for the value recovery, which --reuse-values may lack. */}}
 {{- define "quorumkv.recovery" -}}
 {{- $recovery := .Values.recovery | default dict -}}
 {{- $name := include "quorumkv.name" . -}}

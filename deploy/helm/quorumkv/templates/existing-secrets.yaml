@@ -19,18 +19,6 @@
 {{- fail (printf "%s: the Secret %s has no key %s, only [%s]; add it" $use.value $use.name . (keys $data | sortAlpha | join ", ")) }}
 {{- end }}
 {{- end }}
-{{- else if eq (dig "labels" "helm.sh/chart" "" .metadata) "quorumkv-0.4.0" }}
-{{- /* That chart has generated it without the policy, so Helm would delete it with this upgrade. */}}
----
-apiVersion: v1
-kind: Secret
-type: {{ .type }}
-metadata:
-  name: {{ $use.name }}
-  namespace: {{ $.Release.Namespace | quote }}
-  labels: {{- include "quorumkv.labels" $ | nindent 4 }}
-  annotations: {{- set (pick .metadata.annotations "checksum/names") "helm.sh/resource-policy" "keep" | toYaml | nindent 4 }}
-data: {{- toYaml $data | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}

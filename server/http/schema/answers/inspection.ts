@@ -18,10 +18,7 @@ const contender = z.strictObject({
   key: text
     .describe("The key that the client wrote; absent for SDK waiters, which don't write one")
     .optional(),
-  name: text
-    .describe("The SDK's `holder` option, the user who watches the lock, or the value of an etcd key")
-    .optional(),
-  address: text.describe('For a waiter that only watches the lock: its IP address').optional(),
+  name: text.describe("The SDK's `holder` option, or the value of an etcd key").optional(),
   lease: text.describe("For an etcd lock: the id of its key's lease").optional(),
   ttlLeftMs: uint.describe('Milliseconds until the key expires, unless renewed').optional(),
   createRevision: anyRevision
@@ -38,15 +35,8 @@ const lock = z.strictObject({
     .enum(['sdk', 'etcd'])
     .describe("`sdk`: a lock from `kv.lock`. `etcd`: a lock or an election that follows etcd's recipe"),
   holder: contender.describe('The client that holds it'),
-  waiters: z
-    .array(contender)
-    .describe(
-      `Up to ${LOCK_WAITERS_MAX} waiting clients, in queue order. For an SDK lock with an empty queue, ` +
-        'lists the clients watching its key, but only if the caller can read every key',
-    ),
-  waiterCount: uint.describe(
-    'The total number of waiters. For an SDK lock with an empty queue, each watch on the key counts as one',
-  ),
+  waiters: z.array(contender).describe(`Up to ${LOCK_WAITERS_MAX} waiting clients, in queue order`),
+  waiterCount: uint.describe('The total number of waiters'),
 });
 
 const watchTarget = z.strictObject({
@@ -76,7 +66,7 @@ const tenantCounts = z.strictObject({
   bytes: z.number().describe('The total size of the names and values of those keys and jobs'),
   waitedMs: z.number().describe('The total time that calls spent queued or throttled'),
   refused: z.number().describe('Calls that were rate-limited or timed out in the queue'),
-  requests: z.number().describe('Requests for keys, leases and jobs, including rejected ones').optional(),
+  requests: z.number().describe('Requests for keys, leases and jobs, including rejected ones'),
 });
 
 const tenantLimits = z.strictObject({
@@ -134,7 +124,6 @@ export const inspectionAnswers = {
     locks: z.array(lock).describe('The locks whose keys the client can read, sorted by name'),
     cursor,
     complete: z.boolean().describe('False if there were too many keys to search, so locks may be missing'),
-    unreachable,
   }),
   TenantsAnswer: z.strictObject({
     nodes: z.array(nodeTenants).describe('The nodes that responded'),

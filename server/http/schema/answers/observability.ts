@@ -31,9 +31,9 @@ const event = z.looseObject({
 
 const sample = z.looseObject({
   time: uint.describe('When it was taken, in milliseconds since 1970'),
-  intervalMs: uint
-    .describe('The time covered: about two seconds, or a minute for samples older than 15 minutes')
-    .optional(),
+  intervalMs: uint.describe(
+    'The time covered: about two seconds, or a minute for samples older than 15 minutes',
+  ),
   requestsPerSecond: z.number().describe('The rate of HTTP requests that read or write keys'),
   errorsPerSecond: z.number().describe('The rate of those requests that returned a 5xx status'),
   p50Ms: z.number().nullable().describe('The median request latency in milliseconds; null without requests'),
@@ -62,7 +62,7 @@ const vitals = z.strictObject({
   id: text.describe('The id of the node'),
   samples: z.array(sample).describe('Up to a day of measurements, oldest first'),
   calls: z.array(callStats).describe('Calls to other nodes since startup, by type and receiver'),
-  status: status.describe("The node's status; absent before version 0.3.0").optional(),
+  status: status.describe("The node's status"),
 });
 
 const alarms = z.array(

@@ -8,7 +8,6 @@ const run = promisify(execFile);
 
 test('leases, transactions and elections from the command line and the SDK', async (t) => {
   const node = (await testNodes(t, 1))[0]!;
-  node.settings = { watch: { previousValues: true } };
   node.start();
   await node.waitUntilReady();
   const url = `http://${node.address}`;

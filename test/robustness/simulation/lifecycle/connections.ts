@@ -73,7 +73,7 @@ export class Connections implements Callee {
         this.node !== undefined && isDeparted(this.node.raftStatus.configuration, id, disk),
       introduction: () => ({
         addresses: addressesOf(address),
-        version: '0',
+        version: '1.0.0',
         features: FEATURES,
       }),
       remember: (who, introduction) => this.addressBook.remember(who, introduction),

@@ -1,6 +1,5 @@
 import test from 'ava';
 import { createReclaim } from '../../../../server/rpc/methods/reclaim-methods.js';
-import { RPC_CODES, RpcError } from '../../../../server/rpc/connection/errors.js';
 import { startCluster, type Cluster, type TestNode } from '../../cluster.js';
 import { caughtUp, read, write } from '../../requests.js';
 import { rosterOf } from '../../rpc/fixtures.js';
@@ -62,12 +61,12 @@ test('the log that the backups still need is kept', async (t) => {
   t.is(leader.node.state.log.base.index, 10);
 });
 
-test('a member of an earlier release is named, with the remedy', async (t) => {
+test('a silent or unknown member is named', async (t) => {
   const reclaimOn = createReclaim({
     roster: { ...rosterOf('n1'), peerIncarnation: (id) => (id === 'n2' ? 'i2' : undefined) },
-    control: { call: () => Promise.reject(new RpcError('Method not found', RPC_CODES.methodNotFound)) },
+    control: { call: () => Promise.reject(new Error('no answer')) },
     reclaimer: () => undefined,
   });
-  await t.throwsAsync(reclaimOn('n2', {}), { code: 'upgrade-pending', message: /^n2 runs a release before/ });
+  await t.throwsAsync(reclaimOn('n2', {}), { code: 'timeout', message: /^n2 is not responding/ });
   await t.throwsAsync(reclaimOn('n9', {}), { code: 'membership-conflict' });
 });

@@ -56,10 +56,10 @@ export const PAIRS: Record<NameWith<{ retry: 'session' | 'fenced' | 'idempotent'
   set: { first: setOlder, second: setNewer },
   putByPath: SAME_AS_SET,
   postByPath: SAME_AS_SET,
-  oldSet: SAME_AS_SET,
+  kvPut: SAME_AS_SET,
   delete: { prepare: setOlder, first: ({ kv }, options) => kv.delete('k', options), second: setNewer },
   deleteByPath: 'the same command as `delete`',
-  oldDelete: 'the same command as `delete`',
+  kvDel: 'the same command as `delete`',
   increment: { first: ({ kv }, options) => kv.increment('k', 1, options), second: setNewer },
   expire: {
     prepare: setOlder,
