@@ -109,7 +109,11 @@ test.serial('a node that accepts connections but does not answer is skipped', as
   t.is(stderr, '');
   t.is(code, 0);
   t.deepEqual(readFileSync(file), SNAPSHOT);
-  t.is(silent.seen.filter(({ path }) => path !== '/livez').length, 1);
+  // One probe compares the endpoints' clusters, and one precedes the download.
+  t.deepEqual(
+    silent.seen.map(({ path }) => path),
+    ['/livez', '/livez'],
+  );
 });
 
 test.serial('if no node answers, it ends within --timeout and names the node and the remedy', async (t) => {
