@@ -90,7 +90,14 @@ test('on fetch: the client follows a redirect itself, with its token', async (t)
   const follower = await scripted(t, redirect(leader.address));
   const { kv } = await webClient(t, follower.address, { auth: { token: 'secret' } });
   await kv.set('k', 'v');
-  t.is(leader.seen[0]!.headers.authorization, 'Bearer secret');
+  // The leader first has to name its cluster.
+  t.deepEqual(
+    leader.seen.map(({ path, headers }) => [path, headers.authorization]),
+    [
+      ['/livez', undefined],
+      ['/set', 'Bearer secret'],
+    ],
+  );
 });
 
 test('on fetch: the time limit is stated without a header that CORS would have to allow', async (t) => {
