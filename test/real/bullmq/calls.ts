@@ -26,7 +26,7 @@ const FAILURE_OPTIONS = [
 /** The highest priority of BullMQ, which is the last to run. */
 const PRIORITY_MAX = 2 ** 21 - 1;
 
-/** Draws what JavaScript programs pass. Without `isWide`, only what the adapter of 0.6.0 takes. */
+/** Draws what JavaScript programs pass. Without `isWide`, only the usual arguments. */
 export class Dice extends Random {
   isWide = true;
 

@@ -336,7 +336,7 @@ test('a form asks before it drops a role, a rule or a limit', async (t) => {
 
 test('seven nodes with long names are told apart, and fit a narrow window', async (t) => {
   const ids = Array.from({ length: 7 }, (_, at) => `quorumkv-${at}`);
-  // A leader of 0.3.0 counts the entries that wait for its own disk.
+  // A leader's own lag is never shown.
   const members = ids.map((id, at) => member(id, at === 0 ? { role: 'leader', lagEntries: 77 } : {}));
   const page = await consoleFor(t, 'overview', {
     'cluster/status': () => ({ ...statusOf(members), cluster: 'quorumkv', leaderId: ids[0] }),

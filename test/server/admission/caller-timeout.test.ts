@@ -117,7 +117,7 @@ longTest(
   },
 );
 
-test('a limit holds a call for half of its stated time at most, which the SDK of 0.9.0 relies on', async (t) => {
+test('a limit holds a call for half of its stated time at most', async (t) => {
   const { connect, time } = await start(t, { limits: { operationsPerSecond: 10 } });
   const connection = Object.assign(connect('ann'), { timeoutMs: 1000 });
   const seconds = await time(() => times(30, () => codeOf(connection.request().update(set('k')))));

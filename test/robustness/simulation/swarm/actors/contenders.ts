@@ -146,7 +146,7 @@ class Contention {
     }
   }
 
-  /** As the SDKs before 0.4.0 do. The ledger checks that it overwrites no holder. */
+  /** As a hand-made lock does. The ledger checks that it overwrites no holder. */
   async #lockPlainly(kv: KVClient, holder: string): Promise<void> {
     const { revision } = await kv.set('lock', encodeLockValue(holder, holder), {
       ifAbsent: true,
