@@ -156,10 +156,12 @@ test('a write that has timed out holds up only later writes of its key', async (
     autoPipeline: false,
     retry: { attemptTimeoutMs: 3000 },
   });
+  network.holdNextWrite();
+  // It begins before the lock, whose release would otherwise wait for it.
+  const other = kv.set('other', 'x');
+  await network.idle(1);
   const { value: lock } = await network.run(kv.lock('lock'));
   network.holdNextWrite();
-  network.holdNextWrite();
-  const other = kv.set('other', 'x');
   await t.throwsAsync(network.run(kv.set('k', 'older', { timeoutMs: 100 })));
   const { ms } = await network.run(Promise.all([kv.get('k'), kv.set('third', 'x'), lock.release()]));
   t.true(ms < 100, `${ms} ms`);

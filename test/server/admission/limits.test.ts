@@ -104,14 +104,27 @@ for (const autoPipeline of [true, false])
       if (ending.startsWith('awaits')) t.is((await run(queue.get('big')))?.progress, 'written');
     });
 
-test('a lock is released at once beside a call that the limit refuses', async (t) => {
+test('a lock is released at once beside a read that the limit refuses', async (t) => {
   const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 } });
   const kv = clientOf('ann');
   const lock = await run(kv.lock('lock'));
   await run(overdraw(kv));
-  const write = kv.set('k', 'v');
+  const read = kv.get('k');
   const seconds = await time(() => lock.release());
   t.true(seconds < 2, `${seconds} s`);
+  await run(read);
+});
+
+test('a lock is renewed while its release waits for a write that the limit refuses', async (t) => {
+  const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 }, sweeping: true });
+  const kv = clientOf('ann');
+  const lock = await run(kv.lock('lock'));
+  await run(overdraw(kv));
+  const write = kv.set('k', 'v');
+  const released = lock.release();
+  const seconds = await time(() => released);
+  t.true(seconds > 20, `${seconds} s`);
+  t.true(await released);
   await run(write);
 });
 
