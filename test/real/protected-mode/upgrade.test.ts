@@ -3,11 +3,11 @@
 import type { Subprocess } from '../../../scripts/launcher/subprocess.js';
 import { WAIT_MS, rest, waitFor } from '../../support/wait-for.js';
 import { Network } from '../helm/network.js';
-import { RELEASES, buildRelease } from '../releases.js';
+import { buildPreviousRelease } from '../releases.js';
 import { Machine, SERVER, describeMember, test, waitForLog } from './machine.js';
 
 test.serial('an open cluster on three machines is upgraded and secured without a failed call', async (t) => {
-  const old = await buildRelease(t, RELEASES['0.15.0']);
+  const old = await buildPreviousRelease(t);
   const network = new Network(t);
   const machines = [0, 1, 2].map(() => new Machine(t, network));
   const configure = (at: number, auth = {}) => machines[at]!.configure(describeMember(machines, at, auth));
