@@ -20,11 +20,19 @@ export function createNamespace<V>(
   options: Partial<KVClientOptions<V>>,
   findPeer?: FindPeer,
 ): Namespace<V> {
+  return createNamespaceOn(createPlatform(name, cluster, random, findPeer), cluster, options);
+}
+
+export function createNamespaceOn<V>(
+  platform: Platform,
+  cluster: SimulatedCluster,
+  options: Partial<KVClientOptions<V>>,
+): Namespace<V> {
   const settings = settingsOf<V>({
     ...options,
     endpoints: options.endpoints ?? cluster.hostList.map(originOf),
   });
-  return new Namespace(settings, createContext(settings, createPlatform(name, cluster, random, findPeer)));
+  return new Namespace(settings, createContext(settings, platform));
 }
 
 export function createPlatform(

@@ -7,8 +7,11 @@
 // Imported from this package, since users of it may not have installed `quorumkv-client`.
 import type { Codec, KVClient, KVClientOptions } from 'quorumkv';
 import { readDurationMs } from '../../api/units.js';
+import type { ClientContext } from '../../client/calls/context.js';
 import { KVClient as Client } from '../../client/client.js';
 import { systemClock } from '../../client/clock.js';
+import { invalidArgument } from '../../client/errors.js';
+import { INTERNALS, type Internals } from '../../client/internals.js';
 import { checkKnownOptions } from '../../client/settings.js';
 import { REAL_LIMITS } from './cluster/settings.js';
 import { FAULT_KINDS, type FaultKind } from './faults/fault-kinds.js';
@@ -16,9 +19,11 @@ import { inject, type Fault } from './faults/faults.js';
 import { SimulatedCluster as Cluster } from './cluster/cluster.js';
 import type { Host } from './cluster/host.js';
 import { Random } from './random.js';
-import { createNamespace } from './client.js';
+import { createNamespaceOn, createPlatform } from './client.js';
+import { ClientProcess } from './client-process.js';
 import { RealWaits } from './real-waits.js';
 import { skipTime } from './skip.js';
+import { sleep } from './sleep.js';
 
 export { FAULT_KINDS };
 export type { FaultKind };
@@ -61,6 +66,14 @@ export type SimulatedClientOptions<V = string> = Pick<
   'codec' | 'timeoutMs' | 'retry' | 'consistency' | 'autoPipeline'
 >;
 
+/** A node's id, or a client from `cluster.client()`, or any namespace of such a client. */
+export type NodeOrClient = string | Pick<KVClient, 'cluster' | 'close'>;
+
+export interface SleepOptions {
+  /** Ends the sleep with an `AbortError`, whose `cause` is the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
 const CLIENT_OPTIONS = ['codec', 'timeoutMs', 'retry', 'consistency', 'autoPipeline'];
 
 export const NODES_MAX = 9;
@@ -100,6 +113,13 @@ function check(option: string, holds: boolean, expected: string): void {
   if (!holds) throw new RangeError(`simulateCluster: ${option} must be ${expected}`);
 }
 
+function checkSleepOptions(options: SleepOptions): void {
+  checkKnownOptions(options, ['signal'], '');
+  const isSignal = (value: unknown): boolean => 'addEventListener' in Object(value);
+  if (isSignal(options) || (options.signal !== undefined && !isSignal(options.signal)))
+    throw invalidArgument('signal', 'pass an AbortSignal as an option, as in sleep(ms, { signal })');
+}
+
 /** All of them, so that no time passes in a chain of promises, however long an application's is. */
 function runMicrotasks(): Promise<void> {
   return new Promise((resolve) => systemClock.afterMicrotasks(resolve));
@@ -116,6 +136,10 @@ class Simulation {
   #faults: readonly FaultKind[];
   /** Kept: a client that is garbage-collected stops its timers, which would change the run. */
   readonly #clients: unknown[] = [];
+  /** By the state that all namespaces of a client share. */
+  readonly #processes = new Map<ClientContext | undefined, ClientProcess>();
+  /** The process that the current event has woken. All promise callbacks of the event run in it. */
+  #awake: ClientProcess | undefined;
   #running = false;
 
   constructor({ seed, nodes, faults, faultsEveryMs, now }: Required<SimulationOptions>) {
@@ -149,7 +173,8 @@ class Simulation {
 
   /**
    * Creates a real `KVClient` that connects to all nodes, using the simulated clock and network.
-   * You don't need to close it.
+   * You don't need to close it. Each client stands for one process of your application, which
+   * `pause`, `partition` and `crash` accept.
    *
    * @throws {InvalidArgumentError} an option is invalid; `field` names it.
    */
@@ -158,14 +183,28 @@ class Simulation {
   client(options: SimulatedClientOptions<unknown> = {}): unknown {
     checkKnownOptions(options, CLIENT_OPTIONS, '');
     const name = `client${this.#clients.length + 1}`;
-    const client = new Client(createNamespace(name, this.#cluster, this.#random.fork(), options));
+    const process = new ClientProcess(name, this.#cluster.world, () => {
+      if (this.#running) this.#awake = process;
+    });
+    const platform = process.wrap(createPlatform(name, this.#cluster, this.#random.fork()));
+    const namespace = createNamespaceOn(platform, this.#cluster, options);
+    const client = new Client(namespace);
+    this.#processes.set(namespace.context, process);
     this.#clients.push(client);
     return client;
   }
 
-  /** Resolves after this simulated time, while the simulation runs. */
-  sleep(ms: number | string): Promise<void> {
-    return new Promise((resolve) => void this.#cluster.world.after(toMs('sleep', ms), resolve));
+  /**
+   * Resolves after this simulated time, while the simulation runs.
+   *
+   * A sleep is paused or crashed with the client that woke the calling code: by answering a call,
+   * by running a handler, or by ending another of its sleeps. If there is no such client, or it is
+   * already paused or crashed, the sleep belongs to the test and ends on time.
+   */
+  async sleep(ms: number | string, options: SleepOptions = {}): Promise<void> {
+    checkSleepOptions(options);
+    const owner = this.#awake?.state === 'running' ? this.#awake : undefined;
+    await sleep(this.#cluster.world, owner, toMs('sleep', ms), options.signal);
   }
 
   /**
@@ -198,9 +237,13 @@ class Simulation {
     // Awaited below, but not if the simulation fails first.
     settled.catch(() => undefined);
     if (await this.#run(this.nowMs + limitMs, () => isSettled)) return settled;
+    const stopped = [...this.#processes.values()]
+      .filter(({ state }) => state !== 'running')
+      .map(({ name, state }) => `${name} (${state})`);
     throw new Error(
       `the task did not finish within ${limitMs} simulated ms; if it waits for a later time, call skip() ` +
-        'first or raise maxMs; it must not wait for real I/O or timers',
+        'first or raise maxMs; it must not wait for real I/O or timers' +
+        (stopped.length > 0 ? `, or for the calls and sleeps of ${stopped.join(', ')}` : ''),
     );
   }
 
@@ -210,42 +253,88 @@ class Simulation {
         'the simulation is already running; await each run() or until() before starting the next',
       );
     this.#running = true;
-    try {
+    const finishEvent = async (): Promise<void> => {
       await runMicrotasks();
-      return await this.#realWaits.watch(() => this.#cluster.run(untilMs, done, runMicrotasks));
+      this.#awake = undefined;
+    };
+    try {
+      await finishEvent();
+      return await this.#realWaits.watch(() => this.#cluster.run(untilMs, done, finishEvent));
     } finally {
+      this.#awake = undefined;
       this.#running = false;
     }
   }
 
-  /** Kills the process; unsynced data may be lost. */
-  crash(node: string): void {
-    const host = this.#host(node);
+  /**
+   * Kills the process. A node may lose unsynced data. A client releases nothing, and its calls and
+   * sleeps never finish; a request that it has already sent may still take effect.
+   */
+  crash(target: NodeOrClient): void {
+    if (typeof target !== 'string') {
+      const process = this.#process(target);
+      this.#cluster.journal.note(`${process.name} crashed`);
+      process.crash();
+      return;
+    }
+    const host = this.#host(target);
     this.#cluster.crash(host);
     // `cluster.crash` skips a node that is still starting.
     if (host.isStarting) host.crash();
   }
 
-  /** Restarts a crashed node. */
+  /** Restarts a crashed node. To restart your application, run it again with a new `client()`. */
   restart(node: string): void {
+    if (typeof node !== 'string')
+      throw new TypeError("restart takes a node's id; to restart an application, run it with a new client()");
     this.#cluster.restart(this.#host(node));
   }
 
-  /** Suspends the process for this time. */
-  pause(node: string, ms: number | string): void {
-    this.#host(node).pause(toMs('pause', ms));
+  /**
+   * Suspends the process for this time. A client sends nothing, and its timers, responses and
+   * sleeps wait. Afterwards, the sleeps that are due end first, so your code continues before the
+   * client can notice that it has lost a lock.
+   */
+  pause(target: NodeOrClient, ms: number | string): void {
+    const durationMs = toMs('pause', ms);
+    if (typeof target === 'string') {
+      this.#host(target).pause(durationMs);
+      return;
+    }
+    const process = this.#process(target);
+    this.#cluster.journal.note(`${process.name} is paused for ${durationMs} ms`);
+    process.pause(durationMs);
   }
 
   /**
-   * Cuts the connections between nodes of different groups; nodes in no group are isolated. Clients
-   * still reach every node.
+   * Cuts the connections between different groups. Nodes in no group are isolated, unless the
+   * groups contain only clients: `partition([kv])` cuts off that client and nothing else.
+   *
+   * A client in a group keeps running, but only that group's nodes answer it; its requests to the
+   * others time out. A client in no group still reaches every node.
    */
-  partition(...groups: readonly (readonly string[])[]): void {
-    for (const id of groups.flat()) this.#host(id);
-    const isTogether = (a: string, b: string): boolean =>
-      groups.some((group) => group.includes(a) && group.includes(b));
-    for (const a of this.nodes)
-      for (const b of this.nodes) if (a !== b && !isTogether(a, b)) this.#cluster.network.cut(a, b);
+  partition(...groups: readonly (readonly NodeOrClient[])[]): void {
+    if (!groups.every((group) => Array.isArray(group)))
+      throw new TypeError(
+        "partition takes an array for each group, as in partition(['n1', kv], ['n2', 'n3'])",
+      );
+    const { network, journal } = this.#cluster;
+    const named = groups.map((group) =>
+      group.map((one) => (typeof one === 'string' ? this.#host(one).id : this.#process(one).name)),
+    );
+    const findUnreachable = (from: string): string[] =>
+      this.nodes.filter(
+        (to) => to !== from && !named.some((group) => group.includes(from) && group.includes(to)),
+      );
+    const members = named.flat();
+    const clients = members.filter((name) => !this.nodes.includes(name));
+    for (const client of clients)
+      for (const node of findUnreachable(client)) {
+        journal.note(`${client} is cut off from ${node}`);
+        network.silence(client, node);
+      }
+    if (clients.length > 0 && clients.length === members.length) return;
+    for (const from of this.nodes) for (const to of findUnreachable(from)) network.cut(from, to);
   }
 
   /** Injects a fault of this kind on a random node; it ends after `durationMs` (default: 200). */
@@ -253,10 +342,14 @@ class Simulation {
     this.#inject(kind, toMs('inject', durationMs), this.#random);
   }
 
-  /** Ends all faults, restarts stopped nodes, and disables random faults. */
+  /**
+   * Ends all faults, restarts stopped nodes, and disables random faults. A paused client resumes,
+   * but a crashed client stays down.
+   */
   heal(): void {
     this.#faults = [];
     this.#cluster.heal();
+    for (const process of this.#processes.values()) process.resume();
   }
 
   /** The log of the simulation, one event per line; at most the last 4,000. */
@@ -276,6 +369,16 @@ class Simulation {
     const { nowMs: atMs } = this;
     const fault: Fault = { atMs, kind, durationMs, roll: random.integer(0, 2 ** 30) };
     inject(this.#cluster, fault, new Random(fault.roll));
+  }
+
+  #process(client: unknown): ClientProcess {
+    const internals = Reflect.get(Object(client) as object, INTERNALS) as Internals | undefined;
+    const process = this.#processes.get(internals?.namespace.context);
+    if (process === undefined)
+      throw new RangeError(
+        `pass a client from this simulation's client(), or a node; the nodes are ${this.nodes.join(', ')}`,
+      );
+    return process;
   }
 
   #host(id: string): Host {

@@ -29,6 +29,8 @@ export class Network {
   readonly #mayDuplicate: boolean;
   /** The directed links that are cut. */
   readonly #cut = new Set<string>();
+  /** The directed links whose connections hang, because their messages vanish without a reset. */
+  readonly #silent = new Set<string>();
 
   constructor(world: World, random: Random, mayDuplicate = true) {
     this.#mayDuplicate = mayDuplicate;
@@ -38,6 +40,15 @@ export class Network {
 
   cut(from: string, to: string): void {
     this.#cut.add(`${from}>${to}`);
+  }
+
+  /** Lasts until `endSilences`, since every random network fault ends with `heal`. */
+  silence(a: string, b: string): void {
+    this.#silent.add(`${a}>${b}`).add(`${b}>${a}`);
+  }
+
+  endSilences(): void {
+    this.#silent.clear();
   }
 
   /** Delays everything that is sent to `to` by up to this time, until all faults end. */
@@ -68,8 +79,12 @@ export class Network {
     if (this.#random.chance(duplicated) && this.#mayDuplicate) this.#arrive(from, to, arrived);
   }
 
-  /** Sends over a connection: the message arrives once, or the connection breaks (false). */
+  /**
+   * Sends over a connection: the message arrives once, or the connection breaks (false). On a
+   * silent link, neither happens.
+   */
   sendOnce(from: string, to: string, deliver: () => void): boolean {
+    if (this.#silent.has(`${from}>${to}`)) return true;
     if (this.isCut(from, to) || this.#random.chance(this.quality.loss)) return false;
     const { stalls } = this;
     const isStalled = stalls !== undefined && this.#random.chance(stalls.share);
