@@ -213,7 +213,12 @@ export interface MembersReport {
 }
 
 /** The response to `GET /cluster/status`: the node's status, and its view of the members. */
-export interface ClusterStatusResponse extends StatusResponse, MembersReport {}
+export interface ClusterStatusResponse extends StatusResponse, MembersReport {
+  /** Set while a node that was removed from its cluster shuts down. */
+  readonly isRemoved?: boolean;
+  /** The names of this node's settings that a new member needs too, such as `auth.peerSecret`. */
+  readonly joinSettings?: readonly string[];
+}
 
 /** The answer to a membership change. With status 202, `waitingFor` says why it is incomplete. */
 export interface ChangeResponse {

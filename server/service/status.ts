@@ -66,6 +66,7 @@ export class StatusReport {
   readonly #startMs: number;
   /** Whether the node has applied everything that was committed when it started. */
   hasCaughtUp = false;
+  isRemoved = false;
 
   constructor(node: Node, clock: Clock, options: StatusOptions) {
     this.#node = node;
@@ -132,7 +133,8 @@ export class StatusReport {
 
   cluster(): ClusterStatusResponse {
     const members = this.#node.configuration.members.map((member) => this.#member(member));
-    return { ...this.status(), members, waitingFor: this.#options.members.pendingChange() ?? null };
+    const waitingFor = this.#options.members.pendingChange() ?? null;
+    return { ...this.status(), members, waitingFor, ...(this.isRemoved && { isRemoved: true }) };
   }
 
   #member({ id, raft, rpc, http, voter }: Member): MemberStatus {

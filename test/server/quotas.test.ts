@@ -157,7 +157,7 @@ test('a quota that has refused a write is full until it gets room, or for a whil
   for (const relieve of reliefs) {
     await write(cluster, leader, 'q/1', 'v'.repeat(50));
     await t.throwsAsync(write(cluster, leader, 'q/2', 'v'.repeat(50)), { code: 'disk-full' });
-    t.deepEqual(await findFull(), { count: 1, prefix: 'q/' });
+    t.deepEqual(await findFull(), { count: 1, prefix: 'q/', hasRoom: true });
     await relieve();
     t.is(await findFull(), undefined);
   }

@@ -2,6 +2,7 @@
 
 import { LOG_LIMIT } from '../../../api/limits.js';
 import type { ReadyzResponse } from '../../../api/observability.js';
+import type { Config } from '../../../configs/config.js';
 import { describeConfigForSharing } from '../../../configs/describe.js';
 import { ANSWERED, answerBody, answerJson } from '../answer.js';
 import { params } from '../schema/requests.js';
@@ -11,6 +12,23 @@ import { route } from './route.js';
 /** The idle timeout while a backup is prepared. The server renews it if the client still waits. */
 const PREPARE_MS = 600_000;
 
+/** Only the names are reported, since every user may read the status. */
+function listJoinSettings({ auth, tls, backups, storage }: Config): string[] {
+  const areSet = {
+    'auth.open': auth.open,
+    'auth.peerSecret': auth.peerSecret !== '',
+    'auth.clients': auth.clients.length > 0,
+    'tls.certFile': tls.certFile !== '',
+    'tls.keyFile': tls.keyFile !== '',
+    'tls.caFile': tls.caFile !== '',
+    'tls.clientCaFile': tls.clientCaFile !== '',
+    'backups.to': backups.to !== '',
+    'storage.encryption.keyFile': storage.encryption.keyFile !== '',
+    'storage.encryption.keyCommand': storage.encryption.keyCommand !== '',
+  };
+  return Object.entries(areSet).flatMap(([name, isSet]) => (isSet ? [name] : []));
+}
+
 export const statusRoutes = [
   route('status', {
     answers: 'StatusAnswer',
@@ -18,9 +36,10 @@ export const statusRoutes = [
   }),
   route('clusterStatus', {
     answers: 'ClusterStatusAnswer',
-    answer: async (_, __, { service }) => ({
+    answer: async (_, __, { service, config }) => ({
       ...service.clusterStatus(),
       ...(await service.leaderMembers()),
+      joinSettings: listJoinSettings(config),
     }),
   }),
   route('clusterLog', {

@@ -16,6 +16,8 @@ export interface FullQuotas {
   readonly count: number;
   /** The prefix of one of the full quotas. */
   readonly prefix: string;
+  /** None of them has reached a limit, but each has refused a write. */
+  readonly hasRoom?: true;
 }
 
 /** A quota that has refused a write counts as full for this long, unless it gets more room. */
@@ -68,18 +70,22 @@ export class SpaceRefusals {
   }
 
   /**
-   * Finds the quotas that have reached a limit, or recently refused a write, which a byte quota
-   * does before its last byte is used. Undefined if there are none.
+   * Finds the quotas that have reached a limit, or else those that recently refused a write, which
+   * a byte quota does before its last byte is used. Undefined if there are none.
    */
   findFull(quotas: readonly Quota[]): FullQuotas | undefined {
     this.#forgetOld();
-    const [first, ...others] = quotas.filter((quota) => {
-      const { limit, used = 0 } = this.#recent.get(quota.prefix) ?? {};
-      if (limit === undefined) return measureUse(quota) >= 1;
-      const hasNoMoreRoom = quota[`${limit.unit}Max`] === limit.max && quota[limit.unit] >= used;
-      return hasNoMoreRoom || measureUse(quota) >= 1;
-    });
-    return first && { count: 1 + others.length, prefix: first.prefix };
+    const summarize = ([first, ...others]: readonly Quota[]) =>
+      first && { count: 1 + others.length, prefix: first.prefix };
+    const full = summarize(quotas.filter((quota) => measureUse(quota) >= 1));
+    if (full !== undefined) return full;
+    const refusing = summarize(quotas.filter((quota) => this.#wouldRefuseAgain(quota)));
+    return refusing && { ...refusing, hasRoom: true };
+  }
+
+  #wouldRefuseAgain(quota: Quota): boolean {
+    const { limit, used = 0 } = this.#recent.get(quota.prefix) ?? {};
+    return limit !== undefined && quota[`${limit.unit}Max`] === limit.max && quota[limit.unit] >= used;
   }
 
   #forgetOld(): void {

@@ -160,7 +160,17 @@ const logEntry = z.strictObject({
 
 export const clusterAnswers = {
   StatusAnswer: status,
-  ClusterStatusAnswer: status.extend(members.shape),
+  ClusterStatusAnswer: status.extend({
+    ...members.shape,
+    isRemoved: z
+      .boolean()
+      .describe('Set while a node that was removed from its cluster shuts down')
+      .optional(),
+    joinSettings: z
+      .array(text)
+      .describe("The names of this node's settings that a new member needs too, such as `auth.peerSecret`")
+      .optional(),
+  }),
   MembersAnswer: members,
   ReclaimAnswer: z.strictObject({
     bytes: uint.describe("The size of the member's data directory"),
