@@ -20,16 +20,20 @@ export function PolledAlert({ error }: { readonly error: ApiError | undefined })
   return <Alert error={error?.code === 'unreachable' ? undefined : error} />;
 }
 
-/** The result of the last action. */
-export function Outcome({ action }: { readonly action: Action }) {
-  if (action.error) return <Alert error={action.error} />;
-  return <p role="status">{action.isBusy ? 'Working …' : action.message}</p>;
+/**
+ * The first click of a double-click may move another button under the pointer, such as the next
+ * row's, so no button takes the second click.
+ */
+export function ignoreRepeatedClick(event: MouseEvent): void {
+  if (event.detail < 2 || !(event.target instanceof Element) || !event.target.closest('button')) return;
+  event.preventDefault();
+  event.stopPropagation();
 }
 
 interface ActionButtonProps extends Omit<JSX.IntrinsicElements['button'], 'action'> {
   readonly action: Action;
   readonly work: () => Promise<string>;
-  /** If given, the user has to confirm it first. */
+  /** The user has to confirm this first. A row's button must name the row here, since rows move. */
   readonly question?: string;
 }
 
@@ -109,9 +113,9 @@ export type FieldReader = (name: string) => string;
 
 /** Creates the `onSubmit` handler of a form that the page handles itself. */
 export function submitTo(handle: (field: FieldReader, form: HTMLFormElement) => void) {
-  return (event: Event & { readonly currentTarget: HTMLFormElement }): void => {
+  return (event: SubmitEvent & { readonly currentTarget: HTMLFormElement }): void => {
     event.preventDefault();
-    const data = new FormData(event.currentTarget);
+    const data = new FormData(event.currentTarget, event.submitter);
     handle((name) => data.get(name) as string, event.currentTarget);
   };
 }

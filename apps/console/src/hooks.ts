@@ -1,13 +1,23 @@
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { ApiError, apiErrorOf } from './api.js';
+import { ShowOutcomeContext } from './outcome.js';
 import { confirmDiscard } from './unsaved.js';
 
+export interface Loaded<T> {
+  readonly value?: T;
+  readonly error?: ApiError | undefined;
+}
+
+/** The last value outlasts a failed request, unless the user may no longer read it. */
+export function addError<T>(before: Loaded<T>, error: ApiError): Loaded<T> {
+  return error.code === 'forbidden' ? { error } : { ...before, error };
+}
+
 /**
- * Polls `intervalMs` after each response while the page is visible, and keeps the last value when
- * requests fail. `refresh` polls immediately.
+ * Polls `intervalMs` after each response while the page is visible. `refresh` polls immediately.
  */
 export function usePolled<T>(fetchValue: (signal: AbortSignal) => Promise<T>, intervalMs: number) {
-  const [state, setState] = useState<{ readonly value?: T; readonly error?: ApiError | undefined }>({});
+  const [state, setState] = useState<Loaded<T>>({});
   const [round, setRound] = useState(0);
   const latest = useRef(fetchValue);
   latest.current = fetchValue;
@@ -23,7 +33,7 @@ export function usePolled<T>(fetchValue: (signal: AbortSignal) => Promise<T>, in
           if (stop.signal.aborted) return;
           const apiError =
             error instanceof ApiError ? error : new ApiError('timeout', 'the request timed out');
-          setState((before) => ({ ...before, error: apiError }));
+          setState((before) => addError(before, apiError));
         }
       }
       if (!stop.signal.aborted) timer = setTimeout(() => void poll(), intervalMs);
@@ -79,29 +89,35 @@ export function goTo(page: string, params: Readonly<Record<string, string>>): vo
 export type Action = ReturnType<typeof useAction>;
 
 /**
- * Runs one action at a time, and keeps the result of the last one.
+ * Runs one action at a time, and shows its result or error.
  *
  * @param onSuccess called after each successful action
  */
 export function useAction(onSuccess?: () => void) {
   const [isBusy, setBusy] = useState(false);
-  const [message, setMessage] = useState<string>();
-  const [error, setError] = useState<ApiError>();
-  const clear = (): void => {
-    setMessage(undefined);
-    setError(undefined);
-  };
+  const show = useContext(ShowOutcomeContext);
   const run = async (work: () => Promise<string>): Promise<void> => {
-    clear();
+    show({ message: 'Working …' });
     setBusy(true);
     try {
-      setMessage(await work());
+      show({ message: await work() });
       onSuccess?.();
     } catch (caught) {
-      setError(apiErrorOf(caught));
+      show({ message: apiErrorOf(caught).message, isError: true });
     } finally {
       setBusy(false);
     }
   };
-  return { run: (work: () => Promise<string>) => void run(work), isBusy, message, error, clear };
+  return { run: (work: () => Promise<string>) => void run(work), isBusy, clear: () => show(undefined) };
+}
+
+export function useMediaQuery(query: string): boolean {
+  const list = useMemo(() => matchMedia(query), [query]);
+  const [, setMatches] = useState(list.matches);
+  useLayoutEffect(() => {
+    const onChange = (): void => setMatches(list.matches);
+    list.addEventListener('change', onChange);
+    return () => list.removeEventListener('change', onChange);
+  }, [list]);
+  return list.matches;
 }

@@ -6,9 +6,10 @@ import { createRights, type Rights, UNRESTRICTED } from './access/create-rights.
 import { type NewToken, NewTokens, ShowTokenContext } from './access/new-tokens.js';
 import { type ApiError, call, setToken, token } from './api.js';
 import { StatusContext, usePolledStatus } from './cluster/status.js';
-import { Field, submitTo } from './components.js';
+import { Field, ignoreRepeatedClick, submitTo } from './components.js';
 import { type Route, useRoute, usePolled } from './hooks.js';
 import { escapeKey } from './keys/escapes.js';
+import { OutcomeProvider } from './outcome.js';
 import { type PageProps, PAGES } from './pages.js';
 import { RightsContext } from './rights.js';
 import { confirmDiscard, guardUnload } from './unsaved.js';
@@ -34,7 +35,10 @@ function App() {
       rights && (
         <RightsContext.Provider value={rights}>
           <ShowTokenContext.Provider value={showToken}>
-            <CurrentPage route={route} signIns={signIns} rights={rights} />
+            {/* Another user must not see what was loaded for the previous one. */}
+            <OutcomeProvider key={rights.name} route={route}>
+              <CurrentPage route={route} signIns={signIns} rights={rights} />
+            </OutcomeProvider>
           </ShowTokenContext.Provider>
         </RightsContext.Provider>
       ),
@@ -157,8 +161,7 @@ function CurrentPage({ rights, ...props }: PageProps & { readonly rights: Rights
         </p>
       </>
     );
-  // Another user must not see what the page has loaded for the previous one.
-  return <Fragment key={`${page.id} ${rights.name}`}>{page.render(props)}</Fragment>;
+  return <Fragment key={page.id}>{page.render(props)}</Fragment>;
 }
 
 interface UnreachableAlertProps {
@@ -166,7 +169,7 @@ interface UnreachableAlertProps {
   readonly status: ClusterStatusResponse | undefined;
 }
 
-/** Shows that this node does not answer, with links to the other ones. */
+/** Shows that this node does not answer or was removed, with links to the other ones. */
 function UnreachableAlert({ error, status }: UnreachableAlertProps) {
   if (error === undefined) return null;
   const others = status?.members.filter(({ id }) => id !== status.id) ?? [];
@@ -206,6 +209,7 @@ function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken
   );
 }
 
+addEventListener('click', ignoreRepeatedClick, { capture: true });
 addEventListener('beforeunload', guardUnload);
 const root = document.getElementById('app');
 if (root !== null) render(<App />, root);

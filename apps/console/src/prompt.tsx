@@ -1,7 +1,6 @@
 /** Actions that the user confirms in a dialog, which says what they do. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Outcome } from './components.js';
 import { useAction } from './hooks.js';
 
 export interface Prompt {
@@ -40,7 +39,6 @@ export function PromptButton({ prompts, prompt, label = prompt.action }: PromptB
   );
 }
 
-/** The dialog, and the outcome of the last action. */
 export function PromptDialog({ prompts: { prompt, ask, action } }: { readonly prompts: Prompts }) {
   const dialog = useRef<HTMLDialogElement>(null);
   // Opened once its content is rendered, so that the Cancel button gets the focus.
@@ -48,24 +46,21 @@ export function PromptDialog({ prompts: { prompt, ask, action } }: { readonly pr
     if (prompt !== undefined) dialog.current?.showModal();
   }, [prompt]);
   return (
-    <>
-      <Outcome action={action} />
-      <dialog ref={dialog} aria-labelledby="prompt" onClose={() => ask(undefined)}>
-        {prompt && (
-          <form method="dialog" onSubmit={() => action.run(prompt.work)}>
-            <h2 id="prompt">{prompt.title}</h2>
-            <p>{prompt.effect}</p>
-            <p class="buttons">
-              <button type="submit" class={prompt.isDangerous ? 'danger' : undefined}>
-                {prompt.action}
-              </button>
-              <button type="button" autofocus onClick={() => dialog.current?.close()}>
-                Cancel
-              </button>
-            </p>
-          </form>
-        )}
-      </dialog>
-    </>
+    <dialog ref={dialog} aria-labelledby="prompt" onClose={() => ask(undefined)}>
+      {prompt && (
+        <form method="dialog" onSubmit={() => action.run(prompt.work)}>
+          <h2 id="prompt">{prompt.title}</h2>
+          <p>{prompt.effect}</p>
+          <p class="buttons">
+            <button type="submit" class={prompt.isDangerous ? 'danger' : undefined}>
+              {prompt.action}
+            </button>
+            <button type="button" autofocus onClick={() => dialog.current?.close()}>
+              Cancel
+            </button>
+          </p>
+        </form>
+      )}
+    </dialog>
   );
 }

@@ -7,3 +7,6 @@ import { createRights, type Rights, UNRESTRICTED } from './access/create-rights.
 export const RightsContext = createContext(createRights(UNRESTRICTED));
 
 export const useRights = (): Rights => useContext(RightsContext);
+
+/** Qualifies "No keys" and the like, since a node lists only what the user can read. */
+export const useReadableClause = (): string => (useRights().readsAll ? '' : ' that you can read');

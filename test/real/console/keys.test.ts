@@ -67,7 +67,6 @@ test('a value that another client writes is shown, and replaced only on request'
   await page.getByLabel('Value').fill('mine');
   entry = { ...entry, value: 'fourth', revision: '4' };
   await page.getByRole('button', { name: 'Replace it' }).click();
-  await page.getByRole('button', { name: 'Save' }).click();
   await page.getByRole('button', { name: 'Change' }).waitFor();
   t.deepEqual(sent, [
     { key: 'x', value: 'mine', ifRevision: '2' },

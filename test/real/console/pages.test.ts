@@ -28,6 +28,34 @@ test('long names leave the buttons of a narrow window in view, and hex dumps do 
   t.true(((await dump.boundingBox())?.height ?? Infinity) < 90);
 });
 
+test('no table is cut off on a tablet or a small laptop', async (t) => {
+  const counts = { operations: 12_345_678, bytes: 5000, waitedMs: 10, refused: 2 };
+  const tenants = [
+    { name: 'checkout', perSecond: counts, total: counts, limits: { operationsPerSecond: 100 } },
+  ];
+  const jobs = { waiting: 12_000, active: 8, delayed: 300, dead: 2, completed: 1_234_567, failed: 4_321 };
+  const members = MEMBERS.map((one) => ({ ...one, http: `${one.id}.quorumkv-nodes.store.svc:8080` }));
+  const page = await consoleFor(t, 'members', {
+    'cluster/status': () => statusOf(members),
+    'cluster/tenants': () => ({ nodes: [{ id: 'n1', count: 1, tenants }] }),
+    queues: () => ({
+      queues: [{ key: 'queues/invoices/', ...jobs, schedules: 1, workers: 2, oldestAgeMs: 61_000 }],
+      cursor: null,
+    }),
+  });
+  const cutOff: string[] = [];
+  for (const name of ['Members', 'Tenants', 'Queues', 'Overview'])
+    for (const width of [740, 768, 1024]) {
+      await page.setViewportSize({ width, height: 700 });
+      await page.getByRole('link', { name, exact: true }).click();
+      await page.getByRole('heading', { name, exact: true }).waitFor();
+      const table = (await page.locator('table').first().boundingBox())!;
+      const frame = (await page.locator('.scroll').first().boundingBox())!;
+      if (table.width > frame.width) cutOff.push(`${name} at ${width} needs ${table.width}`);
+    }
+  t.deepEqual(cutOff, []);
+});
+
 test('limits stand beside what their user uses on its busiest node', async (t) => {
   const limits = { operationsPerSecond: 100, requestsPerSecond: 5 };
   const nodes = [30, 50].map((operations) => {

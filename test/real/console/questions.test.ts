@@ -171,3 +171,30 @@ test('a new token is hidden once its creator is refused, and from the next user'
   await page.getByTitle('Signed in as bob').waitFor();
   t.is(await page.getByText('only-once').count(), 0);
 });
+
+test('after a sign-in, a token from before credentials were required is shown only to its user', async (t) => {
+  let name: string | null | undefined = null;
+  const admit = (body: object) => (name === undefined ? refused(401, 'unauthenticated') : body);
+  const users = ['root', 'app'].map((user) => ({ name: user, roles: [], tokens: [] }));
+  const page = await consoleFor(t, 'access', {
+    'cluster/status': () => admit(statusOf(MEMBERS)),
+    whoami: () => admit({ name, admin: true, read: [{}], write: [{}] }),
+    auth: () => ({ required: false, users, roles: [] }),
+    'auth/users/root/tokens': () => ({ id: '1', token: 'of-root' }),
+    'auth/users/app/tokens': () => ({ id: '2', token: 'of-app' }),
+  });
+  const tokens = page.locator('.notice code');
+  for (const user of ['root', 'app']) {
+    await page.getByRole('combobox', { name: 'User' }).selectOption(user);
+    await button(page, 'New token').click();
+    await page.getByText(`of-${user}`).waitFor();
+  }
+  const readTokensAs = async (user: string | undefined): Promise<string[]> => {
+    name = user;
+    await (user === undefined ? button(page, 'Sign in') : page.getByTitle(`Signed in as ${user}`)).waitFor();
+    return tokens.allInnerTexts();
+  };
+  t.deepEqual(await readTokensAs(undefined), ['of-root', 'of-app']);
+  t.deepEqual(await readTokensAs('app'), ['of-app']);
+  t.deepEqual(await readTokensAs(undefined), []);
+});

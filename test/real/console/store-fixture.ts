@@ -10,6 +10,11 @@ import { launch, pageOf } from './browser.js';
 
 const ADMIN_TOKEN = 'admin-0123456789';
 
+export const AUTH = {
+  clients: [{ name: 'admin', token: ADMIN_TOKEN, rights: 'admin' }],
+  peerSecret: 'peers-0123456789',
+};
+
 /** The rules of the user alice. */
 const RULES = [
   { prefix: 'app/', right: 'write' },
@@ -20,12 +25,8 @@ export type User = 'admin' | 'alice';
 export type Store = Awaited<ReturnType<typeof startStore>>;
 
 export async function startStore(scope: Scope, nodes: number, settings: object = {}) {
-  const auth = {
-    clients: [{ name: 'admin', token: ADMIN_TOKEN, rights: 'admin' }],
-    peerSecret: 'peers-0123456789',
-  };
   const [cluster, browser] = await Promise.all([
-    startCluster(scope, { nodes, settings: { auth, ...settings } }),
+    startCluster(scope, { nodes, settings: { auth: AUTH, ...settings } }),
     launch().then((launched) => {
       scope.teardown(() => launched.close());
       return launched;

@@ -10,15 +10,7 @@ import { describeKeys } from '../../../../api/rules.js';
 import type { AccessRule, AuthResponse, TokenResponse } from '../../../../api/types.js';
 import { call } from '../api.js';
 import { type Action, useAction, usePolled } from '../hooks.js';
-import {
-  ActionButton,
-  Field,
-  type FieldReader,
-  Outcome,
-  PolledAlert,
-  submitTo,
-  Table,
-} from '../components.js';
+import { ActionButton, Field, type FieldReader, PolledAlert, submitTo, Table } from '../components.js';
 import { dateTime } from '../format.js';
 import { Escaped } from '../keys/parts.js';
 import { confirmPrefix, WildcardNotice } from '../keys/wildcard.js';
@@ -48,7 +40,7 @@ export function Access() {
   return (
     <>
       <h1>Access</h1>
-      <Outcome action={action} />
+      <PolledAlert error={error} />
       <p>
         {describeRequirement(auth, isSecured)}{' '}
         <ActionButton
@@ -173,7 +165,7 @@ const TOKEN_COLUMNS: readonly Column<Token>[] = [
 
 function Tokens({ auth, action }: SectionProps) {
   const showToken = useContext(ShowTokenContext);
-  const creator = useRights().name;
+  const owner = useRights().name;
   const tokens = auth.users.flatMap(({ name, tokens: own }) =>
     own.map((token) => ({ ...token, user: name })),
   );
@@ -181,7 +173,7 @@ function Tokens({ auth, action }: SectionProps) {
     const [user, label] = [field('user'), field('label').trim()];
     const query = label === '' ? {} : { label };
     const { token } = await call<TokenResponse>(`${pathOf('users', user)}/tokens`, { method: 'POST', query });
-    showToken({ user, label, token, creator });
+    showToken({ user, label, token, owner });
     return 'Done.';
   };
   const renderRevoke = ({ user, id, label = id }: Token) => (
@@ -257,6 +249,11 @@ function Roles({ auth, action }: SectionProps) {
             </tr>
           )),
         )}
+        {auth.roles
+          .filter(({ rules }) => rules.length === 0)
+          .map((role) => (
+            <RoleWithoutRules key={role.name} role={role} action={action} />
+          ))}
       </Table>
       {[...prefixes].map((prefix) => (
         <WildcardNotice key={prefix} prefix={prefix} />
@@ -274,6 +271,32 @@ function Roles({ auth, action }: SectionProps) {
         <Field label="Prefix" name="prefix" placeholder="app/" />
       </ChangeForm>
     </>
+  );
+}
+
+interface RoleProps {
+  readonly role: AuthResponse['roles'][number];
+  readonly action: Action;
+}
+
+function RoleWithoutRules({ role: { name, ranges = [] }, action }: RoleProps) {
+  return (
+    <tr>
+      <td>{name}</td>
+      <td class="muted" colSpan={2}>
+        {ranges.length === 0 ? 'no rules' : 'no other rules'}
+      </td>
+      <td class="number">
+        <ActionButton
+          class="danger"
+          action={action}
+          question={`Delete the role ${name}?`}
+          work={() => change('DELETE', pathOf('roles', name))}
+        >
+          Delete
+        </ActionButton>
+      </td>
+    </tr>
   );
 }
 

@@ -14,6 +14,8 @@ export interface Rights {
   /** May read every key, which the events and the log also require. */
   readonly readsAll: boolean;
   readonly readsAny: boolean;
+  /** Changes whenever the set of readable keys does. */
+  readonly readScope: string;
   readonly writesAny: boolean;
   readonly mayWrite: (key: string) => boolean;
   /** Whether any key with this prefix may be written. */
@@ -54,6 +56,7 @@ export function createRights(whoami: WhoamiResponse): Rights {
     isAdmin: admin,
     readsAll: read.some(({ start, end }) => start === undefined && end === undefined),
     readsAny: read.length > 0,
+    readScope: JSON.stringify(read),
     writesAny: write.length > 0,
     mayWrite: (key) => overlaps(encodeKey(key), encodeKey(key)),
     mayWriteBelow: (prefix) => overlaps(encodeKey(prefix), encodeKey(prefix) + END),

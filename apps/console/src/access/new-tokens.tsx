@@ -4,38 +4,45 @@
  */
 
 import { createContext } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import { CopyButton } from '../components.js';
 
 export interface NewToken {
   readonly user: string;
   readonly label: string;
   readonly token: string;
-  /** Who was signed in; null if the cluster required no credentials. */
-  readonly creator: string | null;
+  /** Who may see it: the user who created it, or null if the cluster required no credentials. */
+  readonly owner: string | null;
 }
 
 export const ShowTokenContext = createContext<(token: NewToken) => void>(() => undefined);
 
 interface NewTokensProps {
   readonly tokens: readonly NewToken[];
-  /** Who is signed in now. While credentials are required, only its creator sees a token. */
+  /** Who is signed in now. Null if no credentials are required, undefined during the sign-in. */
   readonly viewer: string | null | undefined;
   readonly onChange: (tokens: readonly NewToken[]) => void;
 }
 
 export function NewTokens({ tokens, viewer, onChange }: NewTokensProps) {
+  // Whoever signs in may not be the one who created a token anonymously, so it passes to its user.
+  useLayoutEffect(() => {
+    if (typeof viewer === 'string') onChange(tokens.map((one) => ({ ...one, owner: one.owner ?? one.user })));
+  }, [viewer]);
+  const isShown = ({ owner, user }: NewToken): boolean =>
+    viewer === undefined ? owner === null : viewer === null || viewer === (owner ?? user);
   return (
     <>
-      {tokens
-        .filter(({ creator }) => creator === null || viewer === null || creator === viewer)
-        .map((one) => (
-          <TokenNotice
-            key={one.token}
-            {...one}
-            onSaved={() => onChange(tokens.filter((other) => other !== one))}
-          />
-        ))}
+      {viewer === undefined && tokens.some(isShown) && (
+        <p>Save these tokens before you sign in. Afterwards, you will see only your own.</p>
+      )}
+      {tokens.filter(isShown).map((one) => (
+        <TokenNotice
+          key={one.token}
+          {...one}
+          onSaved={() => onChange(tokens.filter((other) => other !== one))}
+        />
+      ))}
     </>
   );
 }

@@ -14,18 +14,16 @@ interface TableProps {
 export function MemberTable({ status, actions }: TableProps) {
   const members = [...status.members].sort((a, b) => (a.id < b.id ? -1 : 1));
   const hasLeader = status.leaderId !== null;
-  // On a narrow screen, the numbers are hidden to make space for the buttons.
-  const numberClass = actions === undefined ? '' : 'minor';
   return (
     <div class="scroll">
-      <table>
+      <table class={actions && 'has-actions'}>
         <thead>
           <tr>
             <th>Node</th>
             <th>State</th>
-            <th class="minor">Replicated</th>
-            <th class={`number ${numberClass}`}>Behind</th>
-            <th class="number minor">Last contact</th>
+            <th class="replication minor">Replicated</th>
+            <th class="replication number">Behind</th>
+            <th class="replication number minor">Last contact</th>
             <th class="minor">HTTP address</th>
             <th class="minor">Version</th>
             {actions && <th class="number">Actions</th>}
@@ -43,13 +41,13 @@ export function MemberTable({ status, actions }: TableProps) {
                   <span class={`state ${condition}`}>{CONDITION_TEXT[condition]}</span>
                   {!member.voter && ' (learner)'}
                 </td>
-                <td class="minor">
+                <td class="replication minor">
                   <Progress member={member} lastIndex={status.commitIndex} />
                 </td>
-                <td class={`number ${numberClass}`}>
+                <td class="replication number">
                   {member.role === 'leader' || member.lagEntries === null ? '–' : count(member.lagEntries)}
                 </td>
-                <td class="number minor">
+                <td class="replication number minor">
                   {member.role === 'leader' || member.lastContactMs === null
                     ? '–'
                     : `${formatDuration(member.lastContactMs)} ago`}

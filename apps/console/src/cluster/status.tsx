@@ -4,7 +4,7 @@ import { createContext, type FunctionComponent } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { VitalsResponse } from '../../../../api/observability.js';
 import type { ClusterStatusResponse } from '../../../../api/types.js';
-import { call } from '../api.js';
+import { ApiError, call } from '../api.js';
 import { usePolled } from '../hooks.js';
 import { assignColours } from './node-name.js';
 
@@ -24,23 +24,37 @@ export function WithStatus({ page: Page }: { readonly page: FunctionComponent<St
 }
 
 export function usePolledStatus() {
-  const { value, error, refresh } = usePolled(async (signal) => {
+  const polled = usePolled(async (signal) => {
     const status = await call<ClusterStatusResponse>('cluster/status', { signal });
     assignColours(status.members.map(({ id }) => id));
     return status;
   }, STATUS_POLL_MS);
-  return { status: useReachable(value), error, refresh };
+  const { value } = polled;
+  const error = findRemoval(value, polled.error) ?? polled.error;
+  return { status: useReachable(value, error === undefined), error, refresh: polled.refresh };
 }
 
-/** Without a leader, the status does not say which members are up, so the node asks them. */
-function useReachable(status: ClusterStatusResponse | undefined): ClusterStatusResponse | undefined {
-  const hasLeader = status?.leaderId !== null;
+/** A removed node exits, so its removal also explains why it no longer responds. */
+function findRemoval(status: ClusterStatusResponse | undefined, error: ApiError | undefined) {
+  if (status?.isRemoved !== true || error?.problem !== undefined) return undefined;
+  return new ApiError('removed', `${status.id} was removed from the cluster`);
+}
+
+/**
+ * Without a leader, the status does not say which members are up, so the node asks them. A node
+ * that is down or removed can't tell.
+ */
+function useReachable(
+  status: ClusterStatusResponse | undefined,
+  isCurrent: boolean,
+): ClusterStatusResponse | undefined {
+  const mustAsk = isCurrent && status?.leaderId === null;
   const { value: unreachable } = usePolled(async (signal) => {
-    if (hasLeader) return undefined;
+    if (!mustAsk) return undefined;
     const query = { since: Date.now() };
     return (await call<VitalsResponse>('cluster/vitals', { query, signal })).unreachable ?? [];
   }, UNREACHABLE_POLL_MS);
-  if (status === undefined || hasLeader || unreachable === undefined) return status;
+  if (!mustAsk || unreachable === undefined) return status;
   const members = status.members.map((one) => ({ ...one, reachable: !unreachable.includes(one.id) }));
   return { ...status, members };
 }

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { GetResponse, WireValue } from '../../../../api/types.js';
 import { linkTo, useAction, usePolled } from '../hooks.js';
-import { ActionButton, Alert, Expiry, PolledAlert } from '../components.js';
+import { ActionButton, Expiry, PolledAlert } from '../components.js';
 import { useRights } from '../rights.js';
 import { Editor } from './editor.js';
 import { deleteEntry, type Entry, readEntry, keepExpiry, replaceEntry, type Replacement } from './entry.js';
@@ -39,7 +39,7 @@ export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) 
   );
   const { mayWrite } = useRights();
   const action = useAction();
-  const { section, button } = useFocus(name, draft !== undefined, action.error);
+  const { section, button } = useFocus(name, draft !== undefined);
   const entry = found === 'missing' ? undefined : found;
   const isChanged =
     draft !== undefined && found !== undefined && !action.isBusy && entry?.revision !== draft.entry?.revision;
@@ -68,25 +68,17 @@ export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) 
       <h2>{name === undefined ? 'New key' : <Escaped text={name} />}</h2>
       {name !== undefined && found === undefined && error === undefined && <Loading what="value" />}
       {found === 'missing' && <p class="muted">This key does not exist.</p>}
-      {action.error ? <Alert error={action.error} /> : <PolledAlert error={error} />}
+      <PolledAlert error={error} />
       {entry !== undefined && (draft === undefined || isChanged) && <Value entry={entry} />}
-      {isChanged && (
-        <p>
-          Another client {entry === undefined ? 'deleted this key' : 'saved this value'} while you were
-          editing.{' '}
-          <button type="button" onClick={edit}>
-            Replace it
-          </button>
-        </p>
-      )}
       {draft !== undefined && (
         <Editor
           entry={draft.entry}
+          conflict={isChanged ? { current: entry } : undefined}
           name={name}
           suggestedKey={suggestedKey}
           isBusy={action.isBusy}
           onCancel={() => (name === undefined ? onDeleted() : setDraft(undefined))}
-          onSave={(replacement) => action.run(() => save(draft.entry, replacement))}
+          onSave={(seen, replacement) => action.run(() => save(seen, replacement))}
         />
       )}
       {offersWrites && (
@@ -113,13 +105,12 @@ export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) 
   );
 }
 
-/** Scrolls the section and its error into view, and refocuses the button after an edit. */
-function useFocus(name: string | undefined, isEditing: boolean, error: Error | undefined) {
+/** Scrolls the section into view, and refocuses the button after an edit. */
+function useFocus(name: string | undefined, isEditing: boolean) {
   const section = useRef<HTMLElement>(null);
   const button = useRef<HTMLButtonElement>(null);
   const wasEditing = useRef(false);
   useEffect(() => (section.current === null ? undefined : keepInView(section.current)), [name]);
-  useEffect(() => section.current?.querySelector('.error')?.scrollIntoView({ block: 'nearest' }), [error]);
   useEffect(() => {
     if (wasEditing.current) button.current?.focus();
     wasEditing.current = isEditing;

@@ -6,12 +6,15 @@ import { escapeKey } from './escapes.js';
 import { findJsonError, findJsonLoss, findJsonTypo, indentJson, withLineBreaksOf } from './value.js';
 
 interface EditorProps {
+  /** The entry as it was when the edit began. */
   readonly entry: Entry | undefined;
+  /** Set if another client has changed the key since; `current` is undefined after a delete. */
+  readonly conflict: { readonly current: Entry | undefined } | undefined;
   /** Undefined for a new key. */
   readonly name: string | undefined;
   readonly suggestedKey: string;
   readonly isBusy: boolean;
-  readonly onSave: (replacement: Replacement) => void;
+  readonly onSave: (seen: Entry | undefined, replacement: Replacement) => void;
   readonly onCancel: () => void;
 }
 
@@ -47,8 +50,10 @@ function findObjection(stored: string | undefined, text: string): Objection | un
   return { reason: 'this text looks like JSON, but is invalid', error, override: 'Store it as text' };
 }
 
-export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: EditorProps) {
+export function Editor({ entry, conflict, name, suggestedKey, isBusy, onSave, onCancel }: EditorProps) {
   const isBinary = entry?.valueBase64 !== undefined;
+  // The form shows the lease and the expiry that the key will have.
+  const latest = conflict?.current ?? entry;
   const form = useRef<HTMLFormElement>(null);
   /** A write of invalid JSON, which waits for a second click. */
   const [held, setHeld] = useState<Objection & { readonly save: () => void }>();
@@ -57,9 +62,11 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
     // Forms send CRLF, whatever was entered.
     const text = (fieldName: string): string => field(fieldName).replace(/\r\n/g, '\n');
     const value = withLineBreaksOf(entry?.value ?? '', text('value'));
+    const seen = field('intent') === 'replace' ? conflict?.current : entry;
+    const lease = latest?.lease === undefined ? {} : { lease: latest.lease };
     const save = (): void =>
-      onSave({ key: name ?? text('key'), value, ...calculateExpiry(entry, text('seconds')) });
-    const objection = findObjection(entry?.value, value);
+      onSave(seen, { key: name ?? text('key'), value, ...lease, ...calculateExpiry(seen, text('seconds')) });
+    const objection = findObjection(latest?.value, value);
     if (objection === undefined) save();
     else setHeld({ save, ...objection });
   });
@@ -75,19 +82,13 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
       {name === undefined && <Field label="Key" name="key" defaultValue={suggestedKey} required />}
       {isBinary && <p class="muted">The value is binary. Saving replaces it with the text below.</p>}
       <ValueField stored={entry?.value ?? ''} />
-      {entry?.lease !== undefined && (
-        <p class="muted">
-          The key stays attached to lease {entry.lease}, and is deleted when the lease ends.
+      <LifetimeField entry={latest} />
+      {conflict && (
+        <p class="notice">
+          Another client {conflict.current ? 'saved the value above' : 'deleted this key'} while you were
+          editing.
         </p>
       )}
-      <Field
-        label={`Expiry in seconds (empty: ${entry?.lease === undefined ? 'never' : 'with the lease'})`}
-        name="seconds"
-        type="number"
-        min="0.001"
-        step="any"
-        defaultValue={formatSeconds(entry)}
-      />
       {held && (
         <p class="notice" role="alert">
           <strong>Not saved: {held.reason}.</strong> {held.error}
@@ -100,6 +101,11 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
         <button type="button" onClick={cancel}>
           Cancel
         </button>
+        {conflict && (
+          <button type="submit" class="danger" name="intent" value="replace">
+            Replace it
+          </button>
+        )}
         {held && (
           <button type="button" class="danger" disabled={isBusy} onClick={held.save}>
             {held.override}
@@ -107,6 +113,25 @@ export function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: 
         )}
       </p>
     </form>
+  );
+}
+
+function LifetimeField({ entry }: { readonly entry: Entry | undefined }) {
+  const lease = entry?.lease;
+  return (
+    <>
+      {lease !== undefined && (
+        <p class="muted">The key stays attached to lease {lease}, and is deleted when the lease ends.</p>
+      )}
+      <Field
+        label={`Expiry in seconds (empty: ${lease === undefined ? 'never' : 'with the lease'})`}
+        name="seconds"
+        type="number"
+        min="0.001"
+        step="any"
+        defaultValue={formatSeconds(entry)}
+      />
+    </>
   );
 }
 

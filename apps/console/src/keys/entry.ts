@@ -32,8 +32,10 @@ export function keepExpiry(entry: Entry | undefined): KeyExpiry {
   return { ttlMs: Math.max(1, Math.round(entry.expiresAtMs - performance.now())) };
 }
 
-/** The key stays on its lease, unless the replacement `isPermanent`. */
-export type Replacement = WireValue & KeyExpiry & { readonly key: string; readonly isPermanent?: true };
+/** An existing key stays on its lease, unless the replacement `isPermanent`. */
+export type Replacement = WireValue &
+  KeyExpiry &
+  Pick<SetRequest, 'lease'> & { readonly key: string; readonly isPermanent?: true };
 
 /** @param seen the entry as the user has seen it; undefined if the key was missing */
 export async function replaceEntry(

@@ -22,8 +22,9 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
   const isNew = route.params.has('new');
   const [reloads, setReloads] = useState(0);
   const reload = (): void => setReloads((before) => before + 1);
-  // Another user may see other keys.
-  const round = reloads + signIns;
+  // Another token or a changed role may allow other keys.
+  const { readScope } = useRights();
+  const round = `${reloads} ${signIns} ${readScope}`;
   const [separator, setSeparator] = useState(readSeparator);
   const loaded = useListing({ prefix, separator }, round, contains === '');
   const showList = (): void => {
@@ -60,7 +61,7 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
               selected={key}
             />
           )}
-          <LiveChanges prefix={prefix} />
+          <LiveChanges key={readScope} prefix={prefix} />
           {contains === '' && (
             <LatestChanges
               key={prefix}

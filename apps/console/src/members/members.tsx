@@ -5,6 +5,7 @@ import { Field, submitTo } from '../components.js';
 import { PromptButton, PromptDialog, type Prompts, usePrompts } from '../prompt.js';
 import { useRights } from '../rights.js';
 import { actionsFor, addMember, takeSnapshot } from './changes.js';
+import { JoinCommand } from './join-command.js';
 import { LogTable } from './logs.js';
 
 /** Lists the members; an administrator also adds, removes and changes them. */
@@ -22,14 +23,12 @@ export function Members({ status }: StatusProps) {
       <PromptDialog prompts={prompts} />
       <MemberTable status={status} {...(isAdmin && { actions })} />
       {isAdmin && (
-        <>
+        <section aria-label="Add a node">
           <h2>Add a node</h2>
-          <p class="muted">
-            A node started with <code>--join</code> and a member's RPC address joins automatically. You can
-            also add a waiting node here:
-          </p>
+          <JoinCommand status={status} />
+          <p class="muted">If a node is running and waits to be added, enter it here:</p>
           <AddForm prompts={prompts} />
-        </>
+        </section>
       )}
       <h2>Snapshots and logs</h2>
       <p class="muted">

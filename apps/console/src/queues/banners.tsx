@@ -15,36 +15,45 @@ export const QUEUES_READ = 1000;
 const QUEUES_NAMED = 5;
 const POLL_MS = 10_000;
 
-/** `state` is that of the jobs which show the trouble. */
-export const TROUBLE_TEXTS: Readonly<
-  Record<QueueTrouble, { readonly title: string; readonly remedy: string; readonly state: JobState }>
-> = {
+interface TroubleText {
+  readonly title: string;
+  readonly remedy: string;
+  /** The states of the jobs that may show the trouble, the most telling first. */
+  readonly states: readonly JobState[];
+}
+
+export const TROUBLE_TEXTS: Readonly<Record<QueueTrouble, TroubleText>> = {
   'no room': {
     title: 'Jobs have no space to store their steps.',
     remedy: 'Raise the quota, or remove jobs or other keys. The jobs then continue automatically.',
-    state: 'active',
+    states: ['active'],
   },
   'no worker': {
     title: 'Jobs are waiting, but there is no worker.',
     remedy: 'Start a worker, or check that it uses the same queue and namespace.',
-    state: 'waiting',
+    states: ['waiting'],
   },
   failing: {
     title: 'Most attempts are failing.',
-    remedy: "Check the delayed jobs' errors. They are retried until they run out of attempts.",
-    state: 'delayed',
+    remedy: "Check the jobs' errors. A job is retried until it runs out of attempts.",
+    states: ['delayed', 'dead', 'waiting', 'active'],
   },
   'dead jobs': {
     title: 'Jobs have failed permanently.',
     remedy: 'Check their errors, then retry or remove them.',
-    state: 'dead',
+    states: ['dead'],
   },
   slow: {
     title: 'Jobs are waiting a long time.',
     remedy: "Add workers, raise the queue's limits, or look for a handler that hangs.",
-    state: 'waiting',
+    states: ['waiting'],
   },
 };
+
+/** The first of these states in which the queue has jobs. */
+export function findOccupiedState(stats: QueueStats, states: readonly JobState[]): JobState {
+  return states.find((state) => stats[state] > 0) ?? 'waiting';
+}
 
 export function QueueBanners() {
   const query = { limit: QUEUES_READ };
@@ -77,14 +86,20 @@ function TroubleBanner({
   readonly queues: readonly QueueStats[];
 }) {
   if (queues.length === 0) return null;
-  const { title, remedy, state } = TROUBLE_TEXTS[trouble];
-  const largest = queues.toSorted((a, b) => b[state] - a[state]).slice(0, QUEUES_NAMED);
+  const { title, remedy, states } = TROUBLE_TEXTS[trouble];
+  const largest = queues
+    .map((queue) => ({ queue, state: findOccupiedState(queue, states) }))
+    .toSorted((a, b) => b.queue[b.state] - a.queue[a.state])
+    .slice(0, QUEUES_NAMED);
   return (
     <Banner level="warning" title={title}>
-      {largest.map((queue) => (
+      {largest.map(({ queue, state }) => (
         <p key={queue.key}>
           <QueueLink queue={queue.key} state={state} /> has {plural(queue[state], `${state} job`)}
-          {state === 'waiting' && `, the oldest for ${formatDuration(queue.oldestAgeMs ?? 0)}`}.
+          {state === 'waiting' &&
+            queue.oldestAgeMs !== null &&
+            `, the oldest for ${formatDuration(queue.oldestAgeMs)}`}
+          .
         </p>
       ))}
       <p class="muted">

@@ -63,6 +63,7 @@ export function JobButtons({ queue, action, id, state }: ButtonsProps & Pick<Job
     (await settle(queue, kind, [id])) === 1
       ? `${DONE[kind]} 1 job.`
       : `That job is no longer ${state}: nothing was changed.`;
+  const name = escapeKey(id);
   const label = state === 'dead' ? 'Remove' : 'Cancel';
   const effect =
     state === 'active'
@@ -71,14 +72,18 @@ export function JobButtons({ queue, action, id, state }: ButtonsProps & Pick<Job
   return (
     <span class="buttons">
       {(state === 'dead' || state === 'delayed') && (
-        <ActionButton action={action} work={change('retry')}>
+        <ActionButton
+          action={action}
+          question={state === 'dead' ? `Retry the job ${name}?` : `Run the job ${name} now?`}
+          work={change('retry')}
+        >
           {state === 'dead' ? 'Retry' : 'Run now'}
         </ActionButton>
       )}
       <ActionButton
         class="danger"
         action={action}
-        question={`${label} the job ${escapeKey(id)}? ${effect}`}
+        question={`${label} the job ${name}? ${effect}`}
         work={change(state === 'dead' ? 'remove' : 'cancel')}
       >
         {label}

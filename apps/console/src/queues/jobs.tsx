@@ -3,7 +3,7 @@
 import { formatDuration } from '../../../../api/format-duration.js';
 import type { JobInfo, JobsResponse, JobState } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
-import { Outcome, PolledAlert } from '../components.js';
+import { PolledAlert } from '../components.js';
 import { linkTo, useAction, usePolled } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
 import { Escaped, Loading } from '../keys/parts.js';
@@ -51,12 +51,14 @@ export function Jobs({ queue, state, cursor, onChange }: JobsProps) {
         <DeadJobsButtons queue={queue} action={action} />
       )}
       {value.jobs.length === 0 ? (
-        <p class="empty">No {state} jobs.</p>
+        <p class="empty">
+          No {cursor !== '' && 'more '}
+          {state} jobs.
+        </p>
       ) : (
         <Records columns={columns} rows={value.jobs} identify={({ id }) => id} />
       )}
       <Pager page="queues" params={{ queue, state }} cursor={cursor} next={value.cursor} />
-      <Outcome action={action} />
     </section>
   );
 }

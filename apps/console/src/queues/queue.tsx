@@ -3,17 +3,17 @@
 import { useRef } from 'preact/hooks';
 import { formatDuration } from '../../../../api/format-duration.js';
 import { findTroubles } from '../../../../api/queue-trouble.js';
-import type { JobState, QueueSettings, QueueStats } from '../../../../api/types/queues.js';
+import type { JobState, QueueSettings, QueuesResponse, QueueStats } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { Banner } from '../cluster/banners.js';
 import { Fact } from '../cluster/fact.js';
-import { ActionButton, Alert, PolledAlert, submitTo } from '../components.js';
+import { ActionButton, PolledAlert, submitTo } from '../components.js';
 import { count } from '../format.js';
 import { type Action, goTo, linkTo, type Route, useAction, usePolled } from '../hooks.js';
 import { Escaped, Loading, PrefixLink } from '../keys/parts.js';
 import { useRights } from '../rights.js';
 import { Activity } from './activity.js';
-import { TROUBLE_TEXTS } from './banners.js';
+import { findOccupiedState, TROUBLE_TEXTS } from './banners.js';
 import { Jobs } from './jobs.js';
 import { POLL_MS, QueueCondition, splitQueueKey } from './parts.js';
 import { Schedules } from './schedules.js';
@@ -29,13 +29,21 @@ interface StatsProps {
   readonly stats: QueueStats;
 }
 
+/** Resolves with null if there is no such queue, for which a node reports zeros. */
+async function readQueue(key: string, signal: AbortSignal): Promise<QueueStats | null> {
+  const stats = await call<QueueStats>('queue', { query: { key }, signal });
+  if (stats.schedules > 0 || STATES.some(({ state }) => stats[state] > 0)) return stats;
+  const { queues } = await call<QueuesResponse>('queues', { query: { prefix: key, limit: 1 }, signal });
+  return queues[0]?.key === key ? stats : null;
+}
+
 export function QueuePage({ queue, route }: { readonly queue: string; readonly route: Route }) {
   const cursor = route.params.get('cursor') ?? '';
-  const polled = usePolled((signal) => call<QueueStats>('queue', { query: { key: queue }, signal }), POLL_MS);
+  const polled = usePolled((signal) => readQueue(queue, signal), POLL_MS);
   const { value: stats, error, refresh } = polled;
   // Chosen once, so that the list does not change under the reader.
   const first = useRef<JobState | undefined>(undefined);
-  first.current ??= stats && chooseState(stats);
+  if (stats) first.current ??= chooseState(stats);
   const named = STATES.find((known) => known.state === route.params.get('state'))?.state;
   const state = named ?? first.current ?? 'waiting';
   const action = useAction(refresh);
@@ -49,9 +57,11 @@ export function QueuePage({ queue, route }: { readonly queue: string; readonly r
         {stats && mayChange && <PauseButton stats={stats} action={action} />}
       </div>
       <PolledAlert error={error} />
-      <Alert error={action.error} />
       {stats === undefined && error === undefined && <Loading what="queue" />}
-      {stats !== undefined && (
+      {stats === null && (
+        <p class="empty">This queue does not exist. A queue appears when you add its first job.</p>
+      )}
+      {stats && (
         <>
           {findTroubles(stats).map((trouble) => (
             <Banner key={trouble} level="warning" title={TROUBLE_TEXTS[trouble].title}>
@@ -74,8 +84,8 @@ export function QueuePage({ queue, route }: { readonly queue: string; readonly r
 
 /** The jobs of the gravest trouble, or else the first state that has any. */
 function chooseState(stats: QueueStats): JobState {
-  const troubles = findTroubles(stats).map((trouble) => TROUBLE_TEXTS[trouble]);
-  return [...troubles, ...STATES].find(({ state }) => stats[state] > 0)?.state ?? 'waiting';
+  const troubled = findTroubles(stats).flatMap((trouble) => TROUBLE_TEXTS[trouble].states);
+  return findOccupiedState(stats, [...troubled, ...STATES.map(({ state }) => state)]);
 }
 
 function PauseButton({ stats: { key, paused = false }, action }: StatsProps & { readonly action: Action }) {

@@ -8,7 +8,7 @@ import { PolledAlert } from '../components.js';
 import { count } from '../format.js';
 import { linkTo, type Route, usePolled } from '../hooks.js';
 import { Loading } from '../keys/parts.js';
-import { useRights } from '../rights.js';
+import { useReadableClause } from '../rights.js';
 import { type Column, Pager, Records } from '../store/tables.js';
 import { QUEUES_READ } from './banners.js';
 import { JobPage } from './job/job.js';
@@ -32,15 +32,15 @@ export function Queues({ route }: { readonly route: Route }) {
 function QueueList({ cursor }: { readonly cursor: string }) {
   const query = { limit: QUEUES_READ, cursor: cursor === '' ? undefined : cursor };
   const { value, error } = usePolled((signal) => call<QueuesResponse>('queues', { query, signal }), POLL_MS);
-  const { readsAll } = useRights();
+  const readable = useReadableClause();
   if (value === undefined) return error ? <PolledAlert error={error} /> : <Loading what="queues" />;
   return (
     <>
       <PolledAlert error={error} />
       {value.queues.length === 0 ? (
         <p class="empty">
-          {readsAll ? 'No queues.' : 'No queues that you can read.'} A queue appears when you add its first
-          job, for example with <code>kv queue add mail hello</code>
+          No {cursor !== '' && 'more '}queues{readable}. A queue appears when you add its first job, for
+          example with <code>kv queue add mail hello</code>
         </p>
       ) : (
         <div class="queue-list">

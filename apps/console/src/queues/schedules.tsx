@@ -2,14 +2,14 @@
 
 import type { Schedule, SchedulesResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
-import { ActionButton, Alert, PolledAlert } from '../components.js';
+import { ActionButton, PolledAlert } from '../components.js';
 import { count } from '../format.js';
 import { useAction, usePolled } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
 import { Escaped } from '../keys/parts.js';
 import { useRights } from '../rights.js';
 import { type Column, Records } from '../store/tables.js';
-import { formatDate, POLL_MS } from './parts.js';
+import { ErrorText, formatDate, POLL_MS } from './parts.js';
 
 const formatTime = (ms: number | null | undefined): string =>
   typeof ms === 'number' ? formatDate(ms) : 'never';
@@ -34,7 +34,11 @@ const COLUMNS: readonly Column<Schedule>[] = [
     render: ({ lastAt, error }) => (
       <>
         {formatTime(lastAt)}
-        {error !== undefined && <small class="line error">{error}</small>}
+        {error !== undefined && (
+          <small class="line error">
+            <ErrorText text={error} />
+          </small>
+        )}
       </>
     ),
   },
@@ -87,7 +91,6 @@ export function Schedules({ queue: key, total, onChange }: SchedulesProps) {
           <code>kv queue schedules</code> to list all of them.
         </p>
       )}
-      <Alert error={action.error} />
     </section>
   );
 }

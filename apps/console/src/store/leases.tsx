@@ -5,7 +5,7 @@ import { formatDuration } from '../../../../api/format-duration.js';
 import type { LeasePageResponse, LeaseSummary } from '../../../../api/inspection/leases.js';
 import type { LeaseResponse } from '../../../../api/types.js';
 import { ApiError, call } from '../api.js';
-import { ActionButton, Alert, PolledAlert } from '../components.js';
+import { ActionButton, PolledAlert } from '../components.js';
 import { count } from '../format.js';
 import { goTo, linkTo, type Route, useAction, usePolled } from '../hooks.js';
 import { KeyLink, Loading, plural } from '../keys/parts.js';
@@ -40,7 +40,9 @@ function LeaseList({ cursor }: { readonly cursor: string }) {
     <>
       <PolledAlert error={error} />
       {value.leases.length === 0 ? (
-        <p class="empty">{readsAll ? 'No leases.' : 'No leases with keys that you can read.'}</p>
+        <p class="empty">
+          No {cursor !== '' && 'more '}leases{!readsAll && ' with keys that you can read'}.
+        </p>
       ) : (
         <Records columns={COLUMNS} rows={value.leases} identify={({ id }) => id} />
       )}
@@ -158,7 +160,6 @@ function LeaseDetail({ lease }: { readonly lease: LeaseResponse }) {
           Revoke
         </ActionButton>
       )}
-      <Alert error={action.error} />
       {keys.length > 0 && (
         <Records columns={KEY_COLUMNS} rows={keys.slice(0, shown)} identify={(key) => key} />
       )}

@@ -7,6 +7,7 @@ import { age, count, dateTime } from '../format.js';
 import { goTo, linkTo, type Route, usePolled } from '../hooks.js';
 import { Escaped, KeyLink, Loading } from '../keys/parts.js';
 import { WildcardNotice } from '../keys/wildcard.js';
+import { useReadableClause } from '../rights.js';
 import { type Column, formatTimeLeft, Pager, Records } from './tables.js';
 
 /** Longer than for other pages, since the node has to search for the locks. */
@@ -38,6 +39,7 @@ function LockList({ prefix, cursor }: { readonly prefix: string; readonly cursor
     (signal) => call<LocksResponse>('locks', { query: { prefix, cursor }, signal }),
     POLL_MS,
   );
+  const readable = useReadableClause();
   if (value === undefined) return error ? <PolledAlert error={error} /> : <Loading what="locks" />;
   const { locks, complete } = value;
   return (
@@ -50,7 +52,11 @@ function LockList({ prefix, cursor }: { readonly prefix: string; readonly cursor
         </p>
       )}
       {locks.length === 0 ? (
-        <p class="empty">{complete ? 'No locks are held.' : 'No locks found.'}</p>
+        <p class="empty">
+          No {cursor !== '' && 'more '}locks{prefix !== '' && ' with this prefix'}
+          {readable}
+          {!complete && ' were found'}.
+        </p>
       ) : (
         <Records columns={COLUMNS} rows={locks} identify={({ kind, name }) => `${kind} ${name}`} />
       )}

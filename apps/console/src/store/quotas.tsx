@@ -5,7 +5,7 @@ import type { Alarm } from '../../../../api/observability.js';
 import type { QuotasResponse } from '../../../../api/types.js';
 import { call } from '../api.js';
 import { Banner, UnknownBanner } from '../cluster/banners.js';
-import { ActionButton, Field, Outcome, PolledAlert, submitTo } from '../components.js';
+import { ActionButton, Field, PolledAlert, submitTo } from '../components.js';
 import { count } from '../format.js';
 import { useAction, usePolled } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
@@ -114,7 +114,6 @@ export function Quotas() {
           Save
         </button>
       </form>
-      <Outcome action={action} />
     </>
   );
 }

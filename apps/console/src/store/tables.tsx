@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { formatDuration } from '../../../../api/format-duration.js';
-import { linkTo } from '../hooks.js';
+import { linkTo, useMediaQuery } from '../hooks.js';
 import './store.css';
 
 export interface Column<Row> {
@@ -17,11 +17,15 @@ interface RecordsProps<Row> {
   readonly identify: (row: Row) => string;
 }
 
+/** More columns than these don't fit on a tablet. */
+const TABLET_COLUMNS_MAX = 6;
+
 /** A table; in a narrow window, each row becomes a card with labels. */
 export function Records<Row>({ columns, rows, identify }: RecordsProps<Row>) {
+  const isStacked = useMediaQuery(`(max-width: ${columns.length > TABLET_COLUMNS_MAX ? 63 : 46}rem)`);
   return (
     <div class="scroll">
-      <table class="records">
+      <table class={isStacked ? 'records stacked' : 'records'}>
         <thead>
           <tr>
             {columns.map((column) => (

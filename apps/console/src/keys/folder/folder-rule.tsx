@@ -24,7 +24,7 @@ interface RuleProps {
   readonly action: Action;
 }
 
-export function FolderRule({ prefix, round, action }: RuleProps & { readonly round: number }) {
+export function FolderRule({ prefix, round, action }: RuleProps & { readonly round: string }) {
   const { value, error } = useLoaded((signal) => call<HistoryRulesResponse>(PATH, { signal }), [round]);
   const [isEditing, setEditing] = useState(false);
   if (value === undefined) return <PolledAlert error={error} />;

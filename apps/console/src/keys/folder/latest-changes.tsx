@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import type { KeptChangeSummary } from '../../../../../api/types/history.js';
 import { ApiError } from '../../api.js';
-import { ActionButton, Outcome } from '../../components.js';
+import { ActionButton } from '../../components.js';
 import { useAction } from '../../hooks.js';
 import { useRights } from '../../rights.js';
 import { replaceEntry } from '../entry.js';
@@ -24,8 +24,8 @@ const READ_TIMEOUT_MS = 10_000;
 const PAGE_REVISIONS = 10;
 
 interface LatestChangesProps extends ListScope {
-  /** The changes are loaded again when this number changes, like the keys. */
-  readonly round: number;
+  /** The changes are loaded again when this changes, like the keys. */
+  readonly round: string;
   readonly onChanged: () => void;
 }
 
@@ -81,7 +81,6 @@ export function LatestChanges({ prefix, separator, round, onChanged }: LatestCha
           Earlier changes
         </button>
       )}
-      {(action.message ?? action.error) !== undefined && <Outcome action={action} />}
       {isAdmin && <FolderRule prefix={prefix} round={round} action={action} />}
     </section>
   );

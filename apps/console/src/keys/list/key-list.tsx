@@ -5,6 +5,7 @@ import { formatSize } from '../../../../../api/format-size.js';
 import type { PreviewEntry } from '../../../../../api/inspection/previews.js';
 import { PolledAlert } from '../../components.js';
 import { linkTo } from '../../hooks.js';
+import { useReadableClause } from '../../rights.js';
 import { Concealed, Escaped, Loading, plural } from '../parts.js';
 import { toHex } from '../value.js';
 import { countListed, type Listing } from './listing.js';
@@ -21,6 +22,7 @@ interface KeyListProps {
 
 export function KeyList({ loaded, selected }: KeyListProps) {
   const { prefix, separator, listing, isLoading = false, error } = loaded;
+  const readable = useReadableClause();
   if (listing === undefined && error === undefined) return <Loading what="keys" />;
   // A user with rights to some prefixes is refused any other one.
   if (listing === undefined)
@@ -60,7 +62,7 @@ export function KeyList({ loaded, selected }: KeyListProps) {
       </ul>
       {rows.length === 0 && next === undefined && (
         <p class="empty">
-          No keys with this prefix. <SearchLink text={prefix} />
+          No keys with this prefix{readable}. <SearchLink text={prefix} />
         </p>
       )}
       <p class="list-foot">

@@ -5,6 +5,7 @@ import { type ApiError, apiErrorOf } from '../../api.js';
 import { PolledAlert } from '../../components.js';
 import { count } from '../../format.js';
 import { linkTo } from '../../hooks.js';
+import { useReadableClause } from '../../rights.js';
 import { Escaped, plural } from '../parts.js';
 import { createPattern, NEW_SEARCH, type Search, searchNames } from './search.js';
 
@@ -18,6 +19,7 @@ interface ResultsProps {
 export function SearchResults({ prefix, contains, selected }: ResultsProps) {
   const pattern = createPattern(contains);
   const { search, isRunning, error, goOn, stop } = useSearch(prefix, pattern);
+  const readable = useReadableClause();
   const { matches, searched, cursor } = search;
   return (
     <>
@@ -34,7 +36,9 @@ export function SearchResults({ prefix, contains, selected }: ResultsProps) {
           </li>
         ))}
       </ul>
-      {cursor === null && matches.length === 0 && <p class="empty">No key names contain this text.</p>}
+      {cursor === null && matches.length === 0 && (
+        <p class="empty">No key names{readable} contain this text.</p>
+      )}
       <p class="list-foot">
         <span class="muted" role="status">
           {count(matches.length)} found among {plural(searched, 'key')}{' '}

@@ -15,7 +15,7 @@ export type LoadedListing = ReturnType<typeof useListing>;
  * @param round a change reloads the list
  * @param isShown nothing is loaded without it
  */
-export function useListing(scope: ListScope, round: number, isShown: boolean) {
+export function useListing(scope: ListScope, round: string, isShown: boolean) {
   const { prefix, separator } = scope;
   const loading: ListingState = { ...scope, listing: undefined, isLoading: true };
   const [stored, setState] = useState(loading);
@@ -41,8 +41,10 @@ export function useListing(scope: ListScope, round: number, isShown: boolean) {
       }
       shown = listing;
       show({});
-    } catch (error) {
-      show({ error: apiErrorOf(error) });
+    } catch (caught) {
+      const error = apiErrorOf(caught);
+      if (error.code === 'forbidden') shown = undefined;
+      show({ error });
     }
   };
 

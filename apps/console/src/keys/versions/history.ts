@@ -7,7 +7,8 @@ import type {
   KeptChangesResponse,
 } from '../../../../../api/types/history.js';
 import type { WireValue } from '../../../../../api/types.js';
-import { type ApiError, apiErrorOf, call, withTimeout } from '../../api.js';
+import { apiErrorOf, call, withTimeout } from '../../api.js';
+import { addError, type Loaded } from '../../hooks.js';
 
 const PAGE_ROWS = 10;
 /** Kept changes have no values, and one revision may have many. */
@@ -19,13 +20,12 @@ export const EXPIRY_LOST =
 
 /** Loads a value, and again whenever one of the `inputs` changes. */
 export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, inputs: readonly unknown[]) {
-  const [state, setState] = useState<{ readonly value?: T; readonly error?: ApiError }>({});
+  const [state, setState] = useState<Loaded<T>>({});
   useEffect(() => {
     const stop = new AbortController();
     load(withTimeout(stop.signal)).then(
       (value) => !stop.signal.aborted && setState({ value }),
-      (error: unknown) =>
-        !stop.signal.aborted && setState((before) => ({ ...before, error: apiErrorOf(error) })),
+      (error: unknown) => !stop.signal.aborted && setState((before) => addError(before, apiErrorOf(error))),
     );
     return () => stop.abort();
   }, inputs);

@@ -4,7 +4,7 @@ import { formatDuration } from '../../../../../api/format-duration.js';
 import type { JobDetails, JobStatus } from '../../../../../api/types/queues.js';
 import { ApiError, call } from '../../api.js';
 import { Fact } from '../../cluster/fact.js';
-import { Outcome, PolledAlert } from '../../components.js';
+import { PolledAlert } from '../../components.js';
 import { useAction, usePolled } from '../../hooks.js';
 import { Escaped, Loading } from '../../keys/parts.js';
 import { toWireValue } from '../../keys/value.js';
@@ -57,7 +57,6 @@ export function JobPage({ queue, id, cursor }: JobPageProps) {
         {job && mayChange && <JobButtons queue={queue} id={id} state={job.state} action={action} />}
       </div>
       <PolledAlert error={error} />
-      <Outcome action={action} />
       {job === undefined && error === undefined && <Loading what="job" />}
       {job === null && (
         <p class="empty">

@@ -10,7 +10,7 @@ import { Escaped } from '../../keys/parts.js';
 import { toWireValue } from '../../keys/value.js';
 import { ValueBlock } from '../../keys/value-block.js';
 import { Pager } from '../../store/tables.js';
-import { formatDate, JobLink, POLL_MS, Preview, PREVIEW_LENGTH } from '../parts.js';
+import { ErrorText, formatDate, JobLink, POLL_MS, Preview, PREVIEW_LENGTH } from '../parts.js';
 import { MessageForm } from './message-form.js';
 
 const LEVELS: Readonly<Record<StepOutcome, string>> = {
@@ -104,6 +104,7 @@ function Step({ step, isStopped, from, to }: StepProps) {
   const value = toWireValue(step.value, step.valueBase64);
   const outcome = findStepOutcome(step, finishedAt !== undefined, value !== undefined);
   const isAbandoned = isStopped && LEVELS[outcome] === 'running';
+  const isWaiting = !isStopped && finishedAt === undefined && until !== undefined;
   const level = isAbandoned ? 'neutral' : LEVELS[outcome];
   return (
     <li class={level}>
@@ -117,9 +118,9 @@ function Step({ step, isStopped, from, to }: StepProps) {
         {kind !== 'message' &&
           finishedAt !== undefined &&
           ` ${kind === 'sleep' ? 'for' : 'after'} ${formatDuration(Math.max(0, finishedAt - startedAt))}`}
-        {step.error !== undefined &&
-          ` on attempt ${step.failedAttempts} (${step.error}), and is waiting to retry`}
-        {finishedAt === undefined && until !== undefined && ` until ${formatDate(until)}`}
+        {step.error !== undefined && ` on attempt ${step.failedAttempts}`}
+        {step.error !== undefined && isWaiting && ', and is waiting to retry'}
+        {isWaiting && ` until ${formatDate(until)}`}
         {attempt > 1 && `, in attempt ${attempt}`}
         {step.child && (
           <div>
@@ -131,6 +132,11 @@ function Step({ step, isStopped, from, to }: StepProps) {
       </div>
       <span class="span" style={{ '--from': from, '--to': to }} />
       <time>{formatDate(startedAt)}</time>
+      {step.error !== undefined && (
+        <div class="step-value">
+          <ErrorText text={step.error} />
+        </div>
+      )}
       {value !== undefined && (
         <div class="step-value">
           {value.value !== undefined && value.value.length <= PREVIEW_LENGTH ? (
