@@ -63,6 +63,21 @@ export type KeyUpdate = Extract<Update, { readonly key: string }>;
 
 export type Command = Update | StoreCommand | QueueCommand;
 
+/**
+ * The session of a command that a node has built for a client's request. It is in the command's
+ * header, so any command can have it. Two attempts of one request may yield different commands,
+ * such as grants with different lease ids, so the session compares the requests instead.
+ */
+export interface HeaderSession {
+  readonly session: SessionTag;
+  /** A hash of the client's request. */
+  readonly fingerprint: number;
+}
+
+export function hasHeaderSession<C extends Command>(command: C): command is C & HeaderSession {
+  return 'fingerprint' in command;
+}
+
 export type LoggedCommand = Logged<Command>;
 export type CommandEntry = EntryOf<Command>;
 

@@ -33,7 +33,14 @@ import { QUEUE_COMMANDS } from './queues/commands.js';
 import { toEnqueueOps, toEnqueueResult } from './queues/enqueue.js';
 import { accessOfQueue } from './queues/layout.js';
 import { formatOfValue } from './queues/older-formats/newer-fields.js';
-import type { Command, CommandResult, ResultOf, Update, TxnCommand } from './command.js';
+import {
+  hasHeaderSession,
+  type Command,
+  type CommandResult,
+  type ResultOf,
+  type Update,
+  type TxnCommand,
+} from './command.js';
 import { comparesOf, opsOf, partsOf, type Branches } from './compare-txn.js';
 import { findFirstLayout } from './first-layouts.js';
 import type { KeyOp, TxnRefusal } from './operation.js';
@@ -187,6 +194,7 @@ export function chooseLayout(command: Command): Layout<Command> {
 /** The format that the state must have before the command is proposed. */
 export function formatOf(command: Command): number {
   const layout = chooseLayout(command);
+  const header = hasHeaderSession(command) ? FIRST_FORMAT.headerSession : FIRST_FORMAT.base;
   const parts =
     command.op === 'compare-txn' ? opsOf(command) : command.op === 'txn' ? command.ops : [command];
   const values = parts.flatMap((part) => {
@@ -194,7 +202,7 @@ export function formatOf(command: Command): number {
     return part.op === 'set' ? [formatOfValue(part), formatOfSchedule(part)] : [];
   });
   const options = layout.formatOfOptions?.(command) ?? FIRST_FORMAT.base;
-  return Math.max(FIRST_FORMAT[layout.feature], options, ...values);
+  return Math.max(FIRST_FORMAT[layout.feature], header, options, ...values);
 }
 
 /** Whether the command must be the only one of its batch, unless it `mayShare`. */

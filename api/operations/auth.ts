@@ -10,7 +10,7 @@ import type {
   UserChange,
 } from '../types.js';
 import type { WhoamiResponse } from '../types/whoami.js';
-import { ADMIN_WRITE, type OperationSpec, READ, READ_ERRORS, json } from './operation.js';
+import { ADMIN_ERRORS, ADMIN_WRITE, type OperationSpec, READ, READ_ERRORS, json } from './operation.js';
 
 const USER = '/auth/users/{name}';
 const ROLE = '/auth/roles/{name}';
@@ -18,7 +18,7 @@ const ROLE = '/auth/roles/{name}';
 const CHANGE = {
   ...ADMIN_WRITE,
   output: json<ChangeResponse>(),
-  errors: [...READ_ERRORS, 'upgrade-pending', 'auth-conflict'],
+  errors: [...ADMIN_ERRORS, 'auth-conflict'],
 } as const;
 
 export const AUTH_OPERATIONS = {
@@ -60,6 +60,9 @@ export const AUTH_OPERATIONS = {
     query: ['label'],
     output: json<TokenResponse>(),
     statuses: [201],
+    errors: [...READ_ERRORS, 'upgrade-pending', 'auth-conflict'],
+    // To answer a repeat, a session would have to store the token.
+    retry: 'at-most-once',
   },
   revokeToken: {
     ...CHANGE,

@@ -14,7 +14,7 @@ import type {
   SnapshotResponse,
   StatusResponse,
 } from '../types.js';
-import { ADMIN_WRITE, type OperationSpec, READ, READ_ERRORS, json } from './operation.js';
+import { CLUSTER_WRITE, type OperationSpec, READ, READ_ERRORS, json } from './operation.js';
 
 /** Reveals no keys, and needs no leader. */
 const REPORT = { ...READ, rights: 'user', isServedAtStart: true } as const;
@@ -27,7 +27,7 @@ const EVENTS = {
   output: json<Omit<EventsResponse, 'warning'>>(),
 } as const;
 const CHANGE = {
-  ...ADMIN_WRITE,
+  ...CLUSTER_WRITE,
   output: json<ChangeResponse>(),
   statuses: [200, 202],
   errors: [...READ_ERRORS, 'membership-conflict'],
@@ -87,7 +87,7 @@ export const CLUSTER_OPERATIONS = {
     statuses: [200, 503],
   },
   takeSnapshot: {
-    ...ADMIN_WRITE,
+    ...CLUSTER_WRITE,
     method: 'POST',
     path: '/snapshot',
     summary: 'Take a snapshot of this node now',
@@ -185,7 +185,7 @@ export const CLUSTER_OPERATIONS = {
     summary: 'Promote a learner to voter',
   },
   reclaim: {
-    ...ADMIN_WRITE,
+    ...CLUSTER_WRITE,
     ...RECLAIM,
     method: 'POST',
     summary: 'Reclaim disk space on a member, in the background',

@@ -6,10 +6,9 @@ import type { DeletePrefixResponse, LeaseResponse } from '../types.js';
 import type { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from '../types/locks.js';
 import { KEY_WRITE, type OperationSpec, READ, READ_ERRORS, WRITE_ERRORS, json } from './operation.js';
 
-/** A caller may choose the id of a lease, and use it again after a revocation. */
 const CHANGE = {
   rights: 'write',
-  retry: 'fenced',
+  retry: 'session',
   node: 'leader',
   errors: [...WRITE_ERRORS, 'lease-not-found', 'upgrade-pending'],
 } as const;
@@ -32,8 +31,6 @@ export const LEASE_OPERATIONS = {
     output: json<Pick<LeaseResponse, 'id' | 'ttlMs'>>(),
     statuses: [201],
     errors: [...WRITE_ERRORS, 'lease-exists', 'upgrade-pending'],
-    // Without an id, a second grant leaves a lease without keys, which expires.
-    isIdempotent: (body) => (body as { readonly id?: unknown } | null | undefined)?.id === undefined,
   },
   leases: {
     ...READ,

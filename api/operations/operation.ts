@@ -20,31 +20,10 @@ export type RequiredRights = 'public' | 'user' | 'read' | 'write' | 'read-all' |
  *
  * - `read`: it tries again. The request changes nothing, so its outcome is never unknown.
  * - `idempotent`: it tries again, since a second effect does no harm, however late it comes.
- * - `fenced`: it tries again with the same `KV-Session`, and with a new number if the cluster says
- *   that this one is used. A second effect does no harm at once, but would undo a later call.
  * - `session`: it tries again with the same `KV-Session`, by which the cluster applies it once.
  * - `at-most-once`: it gives up, and reports the outcome `unknown`.
  */
-export type Retry = 'read' | 'idempotent' | 'fenced' | 'session' | 'at-most-once';
-
-/** Whether requests of this kind carry `KV-Session`. */
-export function usesSession(retry: Retry): boolean {
-  return retry === 'session' || retry === 'fenced';
-}
-
-/**
- * Ends the `KV-Session` of a `fenced` request. The node ignores a header without this suffix,
- * because an HTTP client that sends it with every write expects a retry to succeed unchanged.
- */
-export const FENCE_SUFFIX = ';fence';
-
-/**
- * How long an attempt waits for its response. A `fenced` write may need two commits in a row, and
- * a retry starts over. With the usual time, it would never finish on disks where other writes do.
- */
-export function scaleAttemptMs(retry: Retry, attemptTimeoutMs: number): number {
-  return retry === 'fenced' ? 2 * attemptTimeoutMs : attemptTimeoutMs;
-}
+export type Retry = 'read' | 'idempotent' | 'session' | 'at-most-once';
 
 /** Stands for the type of some JSON. The compiler holds the server's schemas to it. */
 export interface Json<T> {
@@ -73,8 +52,6 @@ export interface OperationSpec {
   readonly retry: Retry;
   /** Whether a request with this body, which is not checked yet, is retried as a `read` instead. */
   readonly isReadOnly?: (body: unknown) => boolean;
-  /** Whether a request with this body, not checked either, is retried as `idempotent` instead. */
-  readonly isIdempotent?: (body: unknown) => boolean;
   /** Where clients send it, though every node takes it. A `stale` read always goes to `any`. */
   readonly node: 'leader' | 'any';
   /**
@@ -119,5 +96,16 @@ export const READ = { method: 'GET', rights: 'read', retry: 'read', node: 'leade
 /** What writes of keys have in common. */
 export const KEY_WRITE = { rights: 'write', retry: 'session', node: 'leader', isKeyAccess: true } as const;
 
-/** What changes of the cluster and of its users have in common. They take no session. */
-export const ADMIN_WRITE = { rights: 'admin', retry: 'at-most-once', node: 'leader' } as const;
+/** What changes of users, quotas and history rules have in common. */
+export const ADMIN_WRITE = { rights: 'admin', retry: 'session', node: 'leader' } as const;
+
+/** Errors of a change that needs no disk space. */
+export const ADMIN_ERRORS = [
+  ...READ_ERRORS,
+  'session-expired',
+  'session-conflict',
+  'upgrade-pending',
+] as const;
+
+/** What changes of the members have in common. They aren't commands, so they take no session. */
+export const CLUSTER_WRITE = { ...ADMIN_WRITE, retry: 'at-most-once' } as const;

@@ -35,11 +35,10 @@ const CHANGE = {
 
 const INSPECT = { ...READ, errors: [...READ_ERRORS, 'upgrade-pending'] } as const;
 
-/** The node builds the write from what it reads, so two attempts may differ. */
 const CONFIGURE = {
   errors: [...WRITE_ERRORS, 'upgrade-pending'],
   rights: 'write',
-  retry: 'fenced',
+  retry: 'session',
   node: 'leader',
 } as const;
 
@@ -184,6 +183,5 @@ export const QUEUE_OPERATIONS = {
     summary: 'Delete a schedule, keeping the jobs that it added',
     query: ['key', 'name'],
     output: json<{ readonly deleted: boolean }>(),
-    retry: 'session',
   },
 } as const satisfies Record<string, OperationSpec>;

@@ -71,9 +71,8 @@ export const OPERATION_LIST: readonly NamedOperation[] = Object.entries(OPERATIO
 
 /** How the request with this body may be retried. */
 export function retryFor(
-  { retry, isReadOnly, isIdempotent }: Pick<OperationSpec, 'retry' | 'isReadOnly' | 'isIdempotent'>,
+  { retry, isReadOnly }: Pick<OperationSpec, 'retry' | 'isReadOnly'>,
   body: unknown,
 ): Retry {
-  if (isIdempotent?.(body) === true) return 'idempotent';
   return isReadOnly?.(body) === true ? 'read' : retry;
 }

@@ -3,11 +3,12 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import { formatCallerTimeout, TIMEOUT_HEADER } from '../../api/caller-timeout.js';
 import { type ErrorCode, type Outcome, PROBLEM_TYPE } from '../../api/errors.js';
-import { type Retry, scaleAttemptMs } from '../../api/operations/operation.js';
+import type { Retry } from '../../api/operations/operation.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
 import { recordOutcome, type Channel } from '../../client/calls/attempt.js';
 import type { FailedAttempt } from '../../client/calls/operation.js';
+import type { OrderingKey } from '../../client/calls/ordering/ordering-keys.js';
 import { RetryState } from '../../client/calls/retry-state.js';
 import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { type Failure, isThrottle } from '../../client/transport/failure.js';
@@ -15,7 +16,7 @@ import { interpret, isFailedCondition } from '../../client/transport/response.js
 import { replacedFailure } from '../../client/transport/known-cluster.js';
 import { calculateResponseMs, type Exchange, isLargeUpload } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
-import { createSequenceNumbers } from './sequence-numbers.js';
+import { createSequenceNumbers, waitForAbandoned } from './sequence-numbers.js';
 import { isFrozen, requestBackup } from './request-backup.js';
 import type { RequestKind } from './request-kind.js';
 import type { Streaming, Upstream, UpstreamRequest } from './upstream.js';
@@ -27,6 +28,8 @@ export interface ForwardRequest {
   readonly headers: OutgoingHttpHeaders;
   readonly body: Buffer;
   readonly kind: RequestKind;
+  /** The keys that a write may change. Only called if some write has been abandoned. */
+  readonly listKeys: () => readonly OrderingKey[];
   /** The slot of the request's flow (`flows.ts`). */
   readonly slot: number;
   readonly timeoutMs: number;
@@ -105,7 +108,7 @@ function recordExchange({ nodes }: Channel, origin: string, exchange: Exchange):
 
 async function forward(
   { channel, upstream, onRetry, nextNumber, send, streamNodes }: Forwarder,
-  { kind, signal, timeoutMs, callerTimeoutMs, headers, ...request }: ForwardRequest,
+  { kind, listKeys, signal, timeoutMs, callerTimeoutMs, headers, ...request }: ForwardRequest,
 ): Promise<Reply> {
   const { nodes, identity, clock } = channel;
   const startMs = clock.nowMs();
@@ -115,13 +118,13 @@ async function forward(
   const first = await takeNumber();
   if (first !== undefined && 'failure' in first) return explainNoSession(first);
   let sequence = first;
-  const policy =
-    kind.takesSession && kind.retry === 'session' && first === undefined ? 'at-most-once' : kind.retry;
+  const policy = kind.takesSession && first === undefined ? 'at-most-once' : kind.retry;
   const preferred = streamNodes.get(request.path);
   const state = new RetryState({ route: kind.route, retry: policy, preferred }, channel, startMs);
   let { cluster } = identity;
   /** It says more than the failure of a node that was asked afterwards. */
   let miss: NodeResponse | undefined;
+  let mayStillApply = false;
   try {
     for (;;) {
       // A backup may contain the write, and the new cluster would not recognise it.
@@ -135,24 +138,24 @@ async function forward(
         sequence = next;
         continue;
       }
-      const origin = nodes.pick(state.nodeRequest());
+      const isFree = await waitForAbandoned(clock, sequence, listKeys, callerEndMs, signal);
+      if (!isFree) return explainBlocked(state.outcome);
       const sentMs = clock.nowMs();
-      const { isStream } = kind;
-      const limits = calculateLimits(channel, endMs, request.body, policy, isStream);
-      const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence, policy);
-      const sent = { origin, signal, isStream, headers: all, ...request, ...limits };
-      const needsAnswer =
-        policy === 'at-most-once' ||
-        (policy === 'session' && sequence?.session.mayHaveExpired(sentMs) === true);
-      const mayEndEarly = kind.isBatch === true || (!needsAnswer && isPrompt(sent));
-      const exchange = await send(channel, upstream, sent, mayEndEarly);
+      const origin = nodes.pick(state.nodeRequest());
+      const limits = calculateLimits(channel, endMs, request.body, policy, kind.isStream);
+      const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
+      const sent = { origin, signal, headers: all, ...request, ...limits };
+      const needsAnswer = policy === 'at-most-once' || sequence?.session.mayHaveExpired(sentMs) === true;
+      mayStillApply = true;
+      const exchange = await send(channel, upstream, sent, mayEndEarly(kind, sent, needsAnswer));
       if (exchange.kind === 'streaming') return rememberStream(streamNodes, exchange, origin);
       if (signal.aborted) return problem('timeout', 'the client has disconnected');
       const failure = recordExchange(channel, origin, exchange);
-      if (policy === 'session' && (failure === undefined || isFailedCondition(failure)))
-        sequence?.session.recordUse(sentMs);
+      mayStillApply = failure !== undefined && !isFailedCondition(failure);
+      if (!mayStillApply) sequence?.session.recordUse(sentMs);
       if (failure === undefined) return exchange as NodeResponse;
       state.recordFailure(failure);
+      mayStillApply &&= state.outcome === 'unknown';
       if (sequence !== undefined) state.recordSent(sentMs, failure);
       if (failure.askAnotherNode === true) miss = exchange as NodeResponse;
       let resumeMs: number | undefined;
@@ -163,10 +166,8 @@ async function forward(
         sequence = next === undefined || 'failure' in next ? undefined : next;
         // Without a sequence number, the nodes could not deduplicate a retry.
         if (sequence === undefined) return finalReply(exchange, failure, state);
-      } else if (failure.code === 'session-expired' && state.outcome === 'unknown') {
-        // The SDK would take it for the answer to its only attempt, and send the write again.
-        return problem('timeout', state.toError(failure).message);
-      } else if (!isThrottle(failure) || waitsForLimit(kind, failure, callerEndMs - clock.nowMs()))
+      } else if (isUncertainExpiry(failure, state)) return problem('timeout', state.toError(failure).message);
+      else if (!isThrottle(failure) || waitsForLimit(kind, failure, callerEndMs - clock.nowMs()))
         resumeMs = state.nextAttemptMs({ origin, failure });
       if (resumeMs === undefined || resumeMs >= endMs)
         return (failure.retryable === true ? miss : undefined) ?? finalReply(exchange, failure, state);
@@ -174,12 +175,26 @@ async function forward(
       await sleep(clock, resumeMs - clock.nowMs(), signal);
     }
   } finally {
+    if (mayStillApply) sequence?.session.abandon(sequence.number, listKeys());
     sequence?.release();
   }
 }
 
 function explainNoSession(failed: FailedAttempt | undefined): Reply {
-  return problem('no-leader', failed?.failure.message ?? 'the new cluster rejected the session request');
+  const { code, message = 'the new cluster rejected the session request' } = failed?.failure ?? {};
+  if (code !== 'overloaded' && code !== 'rate-limited') return problem('no-leader', message);
+  return problem(code, `the gateway can't open a session: ${message}`);
+}
+
+/** The SDK would take this error for the answer to its only attempt, and send the write again. */
+function isUncertainExpiry({ code }: Failure, { outcome }: RetryState): boolean {
+  return code === 'session-expired' && outcome === 'unknown';
+}
+
+function explainBlocked(outcome: Outcome): Reply {
+  const detail =
+    'timed out waiting until an earlier write of this key, which was given up, can no longer be applied';
+  return problem(outcome === 'unknown' ? 'timeout' : 'overloaded', detail);
 }
 
 function sendGuarded(
@@ -189,6 +204,10 @@ function sendGuarded(
   isRepeatable: boolean,
 ): Promise<Exchange | Streaming> {
   return channel.silence.guard({ isRepeatable, ...request }, (guarded) => upstream.send(guarded));
+}
+
+function mayEndEarly({ isBatch }: RequestKind, sent: UpstreamRequest, needsAnswer: boolean): boolean {
+  return isBatch === true || (!needsAnswer && isPrompt(sent));
 }
 
 /** Whether a healthy node responds at once. A watch gets its headers early, unlike a long poll. */
@@ -209,11 +228,10 @@ function addHeaders(
   given: OutgoingHttpHeaders,
   waitMs: number,
   sequence: SequenceNumber | undefined,
-  retry: Retry,
 ): OutgoingHttpHeaders {
   const headers: OutgoingHttpHeaders = Object.assign({}, given);
   headers[TIMEOUT_HEADER] = formatCallerTimeout(waitMs);
-  if (sequence !== undefined) headers[HEADERS.session] = sequence.header(retry);
+  if (sequence !== undefined) headers[HEADERS.session] = sequence.header();
   return headers;
 }
 
@@ -238,10 +256,8 @@ function calculateLimits(
   const isOnlyAttempt = isStream || policy === 'at-most-once';
   const remainingMs = Math.max(1, endMs - clock.nowMs());
   const phaseMs = Math.min(retry.attemptTimeoutMs, remainingMs);
-  const responseMs = isOnlyAttempt
-    ? remainingMs
-    : calculateResponseMs(scaleAttemptMs(policy, phaseMs), remainingMs, body.length);
-  return { remainingMs, phaseMs, responseMs };
+  const responseMs = isOnlyAttempt ? remainingMs : calculateResponseMs(phaseMs, remainingMs, body.length);
+  return { remainingMs, phaseMs, responseMs, isStream };
 }
 
 /**

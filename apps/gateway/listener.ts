@@ -16,6 +16,7 @@ import { type Forward, type Reply, problem } from './forward.js';
 import type { GatewayMetrics } from './metrics.js';
 import { isPriorityRequest, kindOf, waitMsOf, type Target } from './request-kind.js';
 import type { GatewaySettings } from './settings.js';
+import { listRequestKeys } from './written-keys.js';
 import { endToEnd } from '../../api/end-to-end.js';
 
 /** Serves a request without forwarding it; resolves with undefined for other routes. */
@@ -102,6 +103,7 @@ export function createListener({
         },
         body,
         kind: kindOf(operation, { method, target, headers, body }),
+        listKeys: () => (operation === undefined ? [] : listRequestKeys(operation, target, body)),
         slot,
         timeoutMs: operation?.isProbe === true ? PROBE_TIMEOUT_MS : timeoutMs + waitMsOf(operation, target),
         callerTimeoutMs,

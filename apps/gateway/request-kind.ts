@@ -1,7 +1,7 @@
 /** Classifies requests by the table of operations: their node, and how they may be retried. */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { type OperationSpec, type Retry, usesSession } from '../../api/operations/operation.js';
+import type { OperationSpec, Retry } from '../../api/operations/operation.js';
 import { type NamedOperation, retryFor } from '../../api/operations/table.js';
 import { PATHS } from '../../api/paths.js';
 import { OP_KINDS, readRequest } from '../../api/pipeline-codec.js';
@@ -68,7 +68,7 @@ export function kindOf(operation: OperationSpec | undefined, request: Request): 
     };
   }
   const retry = operation === undefined ? 'at-most-once' : retryOfWrite(operation, request, isFromSdk);
-  const takesSession = usesSession(retry) && !hasSession(headers);
+  const takesSession = retry === 'session' && !hasSession(headers);
   return {
     retry,
     route: operation?.node ?? 'leader',
@@ -110,13 +110,12 @@ export function waitMsOf(operation: OperationSpec | undefined, { searchParams }:
 }
 
 function retryOfWrite(operation: OperationSpec, { headers, body }: Request, isFromSdk: boolean): Retry {
-  const { retry, isReadOnly, isIdempotent } = operation;
-  if (!usesSession(retry) || hasSession(headers)) return retry;
-  // `lease.revoke()` sends no session, since its id is never used again. A session would cost a
-  // second commit, for which the SDK doesn't wait.
+  const { retry, isReadOnly } = operation;
+  if (retry !== 'session' || hasSession(headers)) return retry;
+  // The SDK sends no session if the lease's id is never used again, and nobody reads the count.
   if (isFromSdk && operation.path === PATHS.revokeLease) return 'idempotent';
   if (needsReadFirst(headers)) return 'at-most-once';
-  return (isReadOnly ?? isIdempotent) === undefined ? retry : retryFor(operation, parseBounded(body));
+  return isReadOnly === undefined ? retry : retryFor(operation, parseBounded(body));
 }
 
 function hasSession(headers: IncomingHttpHeaders): boolean {
@@ -140,7 +139,7 @@ const OPENERS = ['{', '[', ','] as const;
 const OPENERS_MAX = 100_000;
 
 /** Undefined if it is no JSON, or has so many values that parsing would hold up other requests. */
-function parseBounded(body: Buffer): unknown {
+export function parseBounded(body: Buffer): unknown {
   const text = body.toString();
   let count = 0;
   for (const opener of OPENERS)

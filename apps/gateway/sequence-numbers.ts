@@ -6,8 +6,10 @@
 
 import type { Channel } from '../../client/calls/attempt.js';
 import type { FailedAttempt } from '../../client/calls/operation.js';
+import type { OrderingKey } from '../../client/calls/ordering/ordering-keys.js';
 import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { Sessions, type Waiter } from '../../client/calls/session.js';
+import type { Clock } from '../../client/clock.js';
 import { sleep, withTimeout } from '../../client/transport/signals.js';
 import type { RequestKind } from './request-kind.js';
 
@@ -30,9 +32,12 @@ export function createSequenceNumbers(channel: Channel) {
     endMs: number,
     signal: AbortSignal,
   ): Promise<SequenceNumber | FailedAttempt | undefined> => {
+    /** A node's reason says more than the timeout of a last attempt that was cut short. */
+    let refusal: FailedAttempt | undefined;
     while (takesSession && !isRefused) {
       const own = (bySlot[slot] ??= new Sessions(channel, common));
-      const free = own.take();
+      // A write rules out abandoned ones only within its session, so prefer the common one.
+      const free = common.take() ?? own.take();
       if (free !== undefined) return free;
       const sessions = own.isOpen || common.isOpen ? own : common;
       const ms = Math.max(1, endMs - clock.nowMs());
@@ -52,9 +57,32 @@ export function createSequenceNumbers(channel: Channel) {
       isRefused = code === 'unauthenticated' || code === 'forbidden';
       if (!retryable) break;
       const waitMs = Math.max(RETRY_MS, retryAfterMs);
-      if (signal.aborted || clock.nowMs() + waitMs >= endMs) return sequence;
+      if (waited.settled) refusal = sequence;
+      if (signal.aborted || clock.nowMs() + waitMs >= endMs) return refusal ?? sequence;
       await sleep(clock, waitMs, signal);
     }
     return undefined;
   };
+}
+
+/**
+ * Waits while an abandoned write of one of these keys could be applied after the write with this
+ * number (`Session.abandon`). Resolves with false at `endMs`, or if the client leaves.
+ */
+export async function waitForAbandoned(
+  clock: Clock,
+  sequence: SequenceNumber | undefined,
+  listKeys: () => readonly OrderingKey[],
+  endMs: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (sequence?.session.hasAbandoned !== true) return true;
+  const keys = listKeys();
+  for (;;) {
+    const abandoned = sequence.session.findAbandoned(sequence.number, keys);
+    if (abandoned === undefined) return true;
+    const fenced = new Promise<void>((resolve) => abandoned.onFenced.push(resolve));
+    const { settled } = await withTimeout(clock, fenced, Math.max(0, endMs - clock.nowMs()), signal);
+    if (!settled) return false;
+  }
 }

@@ -1,6 +1,5 @@
 /** One attempt of a call: one request to one node. */
 
-import { scaleAttemptMs } from '../../api/operations/operation.js';
 import { HEADERS } from '../../api/types.js';
 import { TRACEPARENT } from '../../api/types/trace-context.js';
 import type { Failure } from '../transport/failure.js';
@@ -86,11 +85,7 @@ export async function attempt<T>(
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
     responseMs: waitsToDeadline
       ? remainingMs
-      : calculateResponseMs(
-          scaleAttemptMs(operation.retry, retry.attemptTimeoutMs),
-          remainingMs,
-          text?.length,
-        ),
+      : calculateResponseMs(retry.attemptTimeoutMs, remainingMs, text?.length),
     isRepeatable:
       !waitsToDeadline && needsAnswer !== true && isLongPoll !== true && !isLargeUpload(text?.length),
   });

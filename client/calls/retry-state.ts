@@ -42,8 +42,6 @@ export class RetryState {
   /** Consecutive redirects. */
   #redirects = 0;
   #renewals = 0;
-  /** How often a `fenced` write has taken a new number. */
-  #renumberings = 0;
   /** Refusals by a rate limit, which slow the client down but don't lengthen the backoff. */
   #throttles = 0;
   /**
@@ -147,7 +145,7 @@ export class RetryState {
     if (this.#operation.retry === 'at-most-once' && this.outcome === 'unknown') return undefined;
     if (failure.isBatchRefusal === true) this.batchRefusals += 1;
     if (isThrottle(failure)) this.#uncountedThrottles += 1;
-    const uncounted = this.#renewals + this.#renumberings + this.#uncountedThrottles + this.batchRefusals;
+    const uncounted = this.#renewals + this.#uncountedThrottles + this.batchRefusals;
     if (this.#attempts - uncounted >= retry.attemptsMax) return undefined;
     if (isThrottle(failure)) {
       this.#throttles += 1;
@@ -180,22 +178,13 @@ export class RetryState {
   }
 
   /**
-   * Like `nextAttemptMs`, but after the session has refused the write, which then needs a new
-   * number. Ends the session if it is of no further use.
+   * Like `nextAttemptMs`, but after the session has refused the write. Ends the session. A new one
+   * can't recognise the write, so the write is sent again only if no attempt can have been applied.
    */
-  planNewNumber(failure: Failure, session: Session | undefined): number | undefined {
-    const isFenced = this.#operation.retry === 'fenced';
-    if (!isFenced || failure.code === 'session-expired') session?.end();
-    return isFenced ? this.#nextNumberMs() : this.#nextSessionMs(failure, session?.ttlMs ?? 0);
-  }
-
-  /**
-   * In a new session the server can't recognise the write, so it is sent again only if no attempt
-   * can have been applied.
-   *
-   * @param ttlMs a copy that was applied has kept the session alive for at least this long
-   */
-  #nextSessionMs({ code }: Failure, ttlMs: number): number | undefined {
+  planNewNumber({ code }: Failure, session: Session | undefined): number | undefined {
+    session?.end();
+    // A copy that was applied has kept the session alive for at least this long.
+    const ttlMs = session?.ttlMs ?? 0;
     if (this.#channel.clock.nowMs() - this.#firstSentMs >= ttlMs) this.#isUncertain = true;
     if (code === 'session-conflict' || this.#isUncertain) return undefined;
     this.#wasRefused = false;
@@ -205,16 +194,6 @@ export class RetryState {
     // A session may well expire while a limit holds its writes back.
     const isExpected = this.#renewals === 1 || this.#throttles > 0;
     const backoff = isExpected ? 0 : backoffMs(this.#channel, this.#attempts);
-    return (this.attemptStartMs = this.#channel.clock.nowMs() + backoff);
-  }
-
-  /**
-   * A `fenced` write may always be sent with a new number. The backoff spreads out clients that
-   * keep changing the same thing.
-   */
-  #nextNumberMs(): number {
-    const backoff = this.#renumberings === 0 ? 0 : backoffMs(this.#channel, this.#renumberings);
-    this.#renumberings += 1;
     return (this.attemptStartMs = this.#channel.clock.nowMs() + backoff);
   }
 

@@ -1,7 +1,6 @@
 /** The numbers by which a session (`session.ts`) tells the writes of its client apart. */
 
 import { SESSION_WINDOW } from '../../api/limits.js';
-import { FENCE_SUFFIX, type Retry } from '../../api/operations/operation.js';
 import type { KnownCluster } from '../transport/known-cluster.js';
 import { mustWait, type OrderingKey } from './ordering/ordering-keys.js';
 
@@ -138,9 +137,8 @@ export class SequenceNumber {
   }
 
   /** The value of `KV-Session` for an attempt that is sent now. */
-  header(retry: Retry = 'session'): string {
-    const tag = `${this.session.clientId}/${this.number}/${Math.min(this.session.lowest, this.number)}`;
-    return retry === 'fenced' ? tag + FENCE_SUFFIX : tag;
+  header(): string {
+    return `${this.session.clientId}/${this.number}/${Math.min(this.session.lowest, this.number)}`;
   }
 
   /** Adds a holder: another call that is part of the same write, and must also call `release`. */

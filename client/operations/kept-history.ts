@@ -22,7 +22,7 @@ export async function keepHistory<V>(
     bytesMax: bytesMax === undefined ? undefined : checkCount('bytesMax', toBytes('bytesMax', bytesMax)),
   };
   await namespace.call(
-    createOperation('keepHistory', { body, claims: [] }, () => undefined),
+    createOperation('keepHistory', { body }, () => undefined),
     options,
   );
 }

@@ -26,6 +26,8 @@ const GONE = 'it has expired or was revoked';
 /** A lease as the SDK itself uses it. Its revocation waits only for its own writes. */
 export interface OwnLease<V> extends Lease<V> {
   readonly hold: Hold;
+  /** Like `revoke`, but in a session, so that the count is right even after a lost response. */
+  readonly revokeAndCount: Lease<V>['revoke'];
 }
 
 export function createLeases(namespace: Namespace<unknown>): Leases {
@@ -46,7 +48,7 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
       const claims = [orderByLease('follow', id)];
       return namespace.request('keepAlive', { params: paramsOf(id), query, claims }, read, options);
     },
-    revoke: (id, options) => revokeLease(namespace, id, 'fenced', options),
+    revoke: (id, options) => revokeLease(namespace, id, 'session', options),
     list: async (options) => {
       const read = fieldOf<{ leases: readonly LeaseResponse[] }, 'leases'>('leases');
       return namespace.request('leases', {}, read, options);
@@ -56,11 +58,16 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
   });
 }
 
-/** @param retry `idempotent` if the cluster has chosen the id, which no later lease has */
+/**
+ * A revocation needs no session if nobody reads its count, and the cluster has chosen the id, which
+ * no later lease has.
+ */
+type RevokeRetry = 'session' | 'idempotent';
+
 async function revokeLease(
   namespace: Namespace<unknown>,
   id: string,
-  retry: 'fenced' | 'idempotent',
+  retry: RevokeRetry,
   options: CallOptions = {},
 ): Promise<number> {
   const input = { params: paramsOf(id), claims: [orderByLease('write', id)] };
@@ -73,10 +80,24 @@ async function revokeLease(
   try {
     return await namespace.call({ ...operation, retry }, options);
   } catch (error) {
-    // An attempt whose response was lost has ended the lease, and its count is lost with it.
+    // Without a session, an attempt whose response was lost has ended the lease.
     if (error instanceof KVError && error.code === 'lease-not-found' && error.outcome === 'unknown') return 0;
     throw error;
   }
+}
+
+/** Keep-alives don't renew a session, so its end must not keep the holder from revoking. */
+async function revokeOwnLease(...args: Required<Parameters<typeof revokeLease>>): Promise<number> {
+  try {
+    return await revokeLease(...args);
+  } catch (error) {
+    if (!(error instanceof KVError) || error.code !== 'session-expired') throw error;
+  }
+  const [namespace, id, , limits] = args;
+  return revokeLease(namespace, id, 'idempotent', limits).catch((error: unknown) => {
+    if (isLeaseNotFound(error)) return 0;
+    throw error;
+  });
 }
 
 function paramsOf(id: unknown): { id: string } {
@@ -120,9 +141,9 @@ function withoutClose({ settings, context, prefix }: Namespace<unknown>): Namesp
 
 /** `kv.lease`. */
 export async function acquireUserLease<V>(namespace: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
-  const { hold, ...lease } = await acquireLease(namespace, options);
+  const { hold, revokeAndCount, ...lease } = await acquireLease(namespace, options);
   hold.followWrites();
-  return lease;
+  return { ...lease, revoke: revokeAndCount };
 }
 
 /**
@@ -203,7 +224,6 @@ function holdLease<V>(
           (error: unknown) => isLeaseNotFound(error) && GONE,
         ),
   });
-  const { renewer } = hold;
   /** Set once a revocation continues in the background. */
   let deletedLater: number | undefined;
   const revokeLater = (): void => {
@@ -212,11 +232,11 @@ function holdLease<V>(
       deletedLater = await revokeLease(withoutClose(unpinned), id, 'idempotent', limits);
     });
   };
-  const sendRevocation = async (limits: CallOptions): Promise<number> => {
+  const sendRevocation = async (limits: CallOptions, retry: RevokeRetry): Promise<number> => {
     isRevoked = true;
     // The revocation isn't pinned to a cluster, because a cluster restored from a backup may have
     // this lease too. Lease ids are random, so it can't hit another lease.
-    const revoked = revokeLease(unpinned, id, 'idempotent', limits);
+    const revoked = revokeOwnLease(unpinned, id, retry, limits);
     unpinned.followRelease(revoked, revokeAtClose);
     try {
       return await revoked;
@@ -228,19 +248,21 @@ function holdLease<V>(
       throw error;
     } finally {
       // The revocation follows the pending writes of the lease, which need the lease until then.
-      void renewer.stop();
+      void hold.renewer.stop();
     }
   };
-  const revoke = (options?: CallOptions) => hold.release(options, sendRevocation);
+  const revoke = (options?: CallOptions, retry: RevokeRetry = 'idempotent') =>
+    hold.release(options, (limits) => sendRevocation(limits, retry));
   const dispose = async (): Promise<void> => {
-    if (deletedLater === undefined) await waitUnlessLost(namespace.clock, renewer.lost, revoke);
+    if (deletedLater === undefined) await waitUnlessLost(namespace.clock, hold.renewer.lost, revoke);
   };
   return {
     id,
     ttlMs,
     hold,
     signal: hold.signal,
-    revoke,
+    revoke: (options) => revoke(options),
+    revokeAndCount: (options) => revoke(options, 'session'),
     isAlive: () => hold.isHeld(),
     async set(key, value, options = {}) {
       try {

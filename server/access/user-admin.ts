@@ -22,6 +22,8 @@ import type { QuotaLimits } from '../../state-machine/kv/layout/quota-rows.js';
 import { digestOf } from '../common/bearer.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Caller, ClientService } from '../service/service.js';
+import type { CallContext } from '../service/call-context.js';
+import { UNREACHED_REVISION } from '../service/writes/commit-if-unchanged.js';
 import { hashPassword } from './password.js';
 import {
   ENTRIES_MAX,
@@ -36,7 +38,7 @@ import {
 import { ADMIN_ROLE, REQUIRED_SETTING, type StoredRecord, type Users } from './users.js';
 
 /** The client that requests a change, and the service restricted to its rights. */
-export interface Requester {
+export interface Requester extends Pick<CallContext, 'request'> {
   readonly service: Pick<ClientService, 'changeAuth' | 'changeQuota'>;
   readonly by: Caller;
 }
@@ -222,7 +224,8 @@ export class UserAdmin {
 
   async setQuota(requester: Requester, limits: QuotaLimits): Promise<void> {
     const { prefix } = limits;
-    const { status } = await requester.service.changeQuota({ op: 'quota', ...limits });
+    const { service, request } = requester;
+    const { status } = await service.changeQuota({ op: 'quota', ...limits }, { request });
     if (status === 'too-large')
       throw conflict(
         `can't add a quota for ${JSON.stringify(prefix)}: a cluster can have at most ${QUOTAS_MAX} quotas; remove one first`,
@@ -277,17 +280,20 @@ export class UserAdmin {
     update: (before: RecordOf[Kind] | undefined) => RecordOf[Kind] | undefined,
   ): Promise<void> {
     const { users } = this.#options;
+    const { service, request } = requester;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const before: StoredRecord<RecordOf[Kind]> | undefined = users.find(kind, name);
       const next = update(before?.record);
-      if (before === undefined && next === undefined) return;
-      if (before === undefined && users.users.size + users.roles.size >= RECORDS_MAX)
+      const isNoop = before === undefined && next === undefined;
+      // In a session even this is committed, so that a late copy can't delete a newer record.
+      if (isNoop && request === undefined) return;
+      if (before === undefined && !isNoop && users.users.size + users.roles.size >= RECORDS_MAX)
         throw conflict(`there are already ${RECORDS_MAX} users and roles; delete some first`);
       const record = next === undefined ? {} : { record: encodeValidRecord(kind, name, next) };
       const ifRevision = before?.revision ?? 0;
-      const result = await requester.service.changeAuth({ op: 'auth', kind, name, ifRevision, ...record });
+      const result = await service.changeAuth({ op: 'auth', kind, name, ifRevision, ...record }, { request });
       if (result.status !== 'revision-mismatch') {
-        this.#log(requester, kind, name, change);
+        if (!isNoop) this.#log(requester, kind, name, change);
         return;
       }
     }
@@ -302,6 +308,27 @@ export class UserAdmin {
       { event: 'access-changed', client: who, [kind]: name, change },
       `the ${kind} ${name} was changed`,
     );
+  }
+}
+
+/**
+ * Waits for a change of a user, a role or a setting. A repeated request succeeds even if the change
+ * is refused now, as when its first attempt has already revoked the token.
+ */
+export async function changeOnce({ service, request }: Requester, change: Promise<void>): Promise<void> {
+  try {
+    await change;
+  } catch (error) {
+    const isRefused = error instanceof ServiceError && error.code === 'auth-conflict';
+    if (!isRefused || request === undefined) throw error;
+    const probe = {
+      op: 'auth',
+      kind: 'setting',
+      name: REQUIRED_SETTING,
+      ifRevision: UNREACHED_REVISION,
+    } as const;
+    const { status } = await service.changeAuth(probe, { request });
+    if (status === 'revision-mismatch') throw error;
   }
 }
 

@@ -5,8 +5,12 @@
  */
 
 import { ServiceError } from '../../api/service-error.js';
+import type { HeaderSession } from '../../state-machine/command.js';
 import type { SessionTag } from '../../state-machine/kv/layout/session-rows.js';
 import type { Call } from './cost.js';
+
+/** A call, or a request whose command isn't built yet. */
+export type Repeatable = Call | HeaderSession;
 
 export class Repeats {
   readonly #mayBeApplied: (tags: readonly SessionTag[]) => Promise<boolean>;
@@ -19,7 +23,7 @@ export class Repeats {
   }
 
   /** Remembers these calls until their work has ended. */
-  async track<T>(calls: readonly Call[], work: () => Promise<T>): Promise<T> {
+  async track<T>(calls: readonly Repeatable[], work: () => Promise<T>): Promise<T> {
     const names = listTags(calls).map(nameTag);
     for (const name of names) this.#count(name, 1);
     try {
@@ -36,7 +40,7 @@ export class Repeats {
   }
 
   /** Resolves with the refusal of these calls, with the outcome that is true of all of them. */
-  async review(calls: readonly Call[], refusal: ServiceError): Promise<ServiceError> {
+  async review(calls: readonly Repeatable[], refusal: ServiceError): Promise<ServiceError> {
     const tags = listTags(calls);
     if (tags.length === 0) return refusal;
     const isRepeat =
@@ -47,7 +51,7 @@ export class Repeats {
   }
 }
 
-function listTags(calls: readonly Call[]): SessionTag[] {
+function listTags(calls: readonly Repeatable[]): SessionTag[] {
   return calls
     .map((call) => ('session' in call ? call.session : undefined))
     .filter((tag) => tag !== undefined);

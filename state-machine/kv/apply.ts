@@ -48,6 +48,8 @@ export interface StateMachine<C extends NamedCommand, Result> {
   definitionOf(command: C): CommandDefinition<C, Result>;
   /** A hash that detects when a client reuses a session's sequence number for another command. */
   fingerprintOf(command: C): number;
+  /** Whether the session stores this result. If not, the sequence number stays free. */
+  isFinal(command: C, result: Result): boolean;
   encodeResult(result: Result): Buffer;
   decodeResult(bytes: Buffer): Result;
   readonly createHooks: (workingSet: WorkingSet) => Hooks;
@@ -335,7 +337,7 @@ function* applyCommands<C extends NamedCommand, Result extends object>(
         removeKey(workingSet, findKey(workingSet, key), 'expired');
       const outcome = definition.apply(workingSet, command);
       const result = isRowReads(outcome) ? yield* outcome : outcome;
-      if (tag !== undefined)
+      if (tag !== undefined && machine.isFinal(command, result))
         recordResult(
           workingSet,
           tag,

@@ -1,10 +1,8 @@
 /** A request that its sender has given up arrives after the client's next call. */
 
 import test from 'ava';
-import { OPERATIONS } from '../../api/operations/table.js';
 import { PATHS } from '../../api/paths.js';
 import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
-import type { Server } from '../../apps/testing/http/server.js';
 import type { KVClient } from '../../client/client.js';
 import { USER_AGENT } from '../../client/transport/http-transport.js';
 import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
@@ -31,6 +29,8 @@ const schedule: Step = (kv) => kv.queue('q').schedule('nightly', '0 3 * * *', 'v
 const unschedule: Step = (kv) => kv.queue('q').unschedule('nightly');
 const grant: Step = (kv) => kv.leases.grant(600_000, { id: '7' });
 const revoke: Step = (kv) => kv.leases.revoke('7');
+const setUser: Step = (kv) => kv.auth.setUser('alice', { roles: ['admin'] });
+const deleteUser: Step = (kv) => kv.auth.deleteUser('alice');
 const listLeases: Step = async (kv) => (await kv.leases.list()).map(({ id }) => id);
 
 async function listSchedules(kv: KVClient): Promise<string[]> {
@@ -53,11 +53,27 @@ const CASES: Record<string, Case> = {
     second: (kv) => kv.removeHistoryRule('config/'),
     read: (kv) => kv.historyRules(),
   },
+  'removeHistoryRule, keepHistory': {
+    first: (kv) => kv.removeHistoryRule('config/'),
+    second: (kv) => kv.keepHistory('config/'),
+    read: (kv) => kv.historyRules(),
+  },
+  'setUser, deleteUser': { first: setUser, second: deleteUser, read: (kv) => kv.auth.status() },
+  'a deleteUser that finds none, setUser': {
+    first: deleteUser,
+    second: setUser,
+    read: (kv) => kv.auth.status(),
+  },
+  'setQuota, setQuota': {
+    first: (kv) => kv.auth.setQuota('a/', { keysMax: 1 }),
+    second: (kv) => kv.auth.setQuota('a/', { keysMax: 2 }),
+    read: (kv) => kv.auth.quotas(),
+  },
 };
 
 for (const [name, { prepare, first, second, read }] of Object.entries(CASES))
   test(`${name}: a late attempt of the first call changes nothing`, async (t) => {
-    const { network, kv } = await startFaultyNetwork();
+    const { network, kv } = await startFaultyNetwork({}, {}, { servesUsers: true });
     if (prepare !== undefined) await network.run(prepare(kv));
     const deliver = network.holdNextWrite();
     await network.run(first(kv));
@@ -66,6 +82,26 @@ for (const [name, { prepare, first, second, read }] of Object.entries(CASES))
     t.is(await deliver(), 409);
     t.deepEqual((await network.run(read(kv))).value, value);
   });
+
+test("a suspended leader's revocation can't end the lease that was granted again", async (t) => {
+  const MOMENTS = 40;
+  const { network, kv } = await startFaultyNetwork();
+  await network.run(grant(kv));
+  const { ms } = await network.run(revoke(kv));
+  const lost: number[] = [];
+  for (let moment = 0; moment < MOMENTS; moment += 1) {
+    const { network, kv } = await startFaultyNetwork();
+    await network.run(grant(kv));
+    const leader = network.cluster.leader()!;
+    network.cluster.world.after((ms * moment) / MOMENTS, () => leader.pause(900));
+    await network.run(revoke(kv));
+    await network.run(grant(kv));
+    await network.run(kv.set('attached', 'v', { lease: '7' }));
+    await network.idle(2000);
+    if ((await network.run(kv.get('attached'))).value !== 'v') lost.push(moment);
+  }
+  t.deepEqual(lost, []);
+});
 
 test('a late attempt of the gateway does not pause a queue again', async (t) => {
   const { network, kv } = await startFaultyNetwork();
@@ -87,7 +123,6 @@ test('a late attempt of the gateway does not pause a queue again', async (t) => 
   await configure(false);
   await deliver();
   t.falsy((await network.run(isPaused(kv))).value);
-  // The retry after a lost response finds its number used, and takes another.
   network.loseNextResponse();
   await configure(true);
   t.true((await network.run(isPaused(kv))).value);
@@ -171,14 +206,15 @@ test('a write that has timed out holds up only later writes of its key', async (
   await network.run(other);
 });
 
-test('a revocation whose first response is lost succeeds', async (t) => {
+test('a revocation whose first response is lost returns its count', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const { value: lease } = await network.run(kv.lease({ ttlMs: 60_000 }));
   await network.run(lease.set('a', '1'));
   await network.run(grant(kv));
+  await network.run(kv.set('b', '1', { lease: '7' }));
   for (const call of [() => lease.revoke(), () => revoke(kv)]) {
     network.loseNextResponse();
-    await network.run(call());
+    t.is((await network.run(call())).value, 1);
   }
   t.is((await network.run(kv.get('a'))).value, undefined);
   await t.throwsAsync(network.run(revoke(kv)), { code: 'lease-not-found' });
@@ -208,79 +244,31 @@ test('many clients configure one queue at once, even with a single attempt', asy
   t.like((await network.run(kv.queue('q').stats())).value, { paused: true, concurrency: 3 });
 });
 
-test('a pause is retried in a new session, even if its outcome is unknown', async (t) => {
+test('a grant whose first response is lost returns the same lease', async (t) => {
   const { network, kv } = await startFaultyNetwork();
+  const ids: string[] = [];
+  for (const options of [{ id: '7' }, {}]) {
+    network.loseNextResponse();
+    ids.push((await network.run(kv.leases.grant(600_000, options))).value);
+  }
+  t.deepEqual((await network.run(listLeases(kv))).value, ids);
+});
+
+test('a lease is revoked even if the session has expired, and a response is lost', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  const { value: lease } = await network.run(kv.lease({ ttlMs: 600_000 }));
   await network.idle(REAL_LIMITS.sessions.ttlMs + 5000);
   network.loseNextResponse();
-  await network.run(pause(kv));
-  t.true((await network.run(isPaused(kv))).value);
+  await network.run(lease.revoke());
+  t.deepEqual((await network.run(listLeases(kv))).value, []);
 });
 
-async function revokeThrough(gateway: Server, id: string, headers = {}): Promise<number | undefined> {
-  const request = { method: 'DELETE', url: `/leases/${id}`, headers, socket: {}, body: Buffer.alloc(0) };
-  return (await gateway(request, new AbortController().signal))?.status;
-}
-
-test('an HTTP client that sends KV-Session with every write can resend each one unchanged', async (t) => {
-  const { network, kv } = await startFaultyNetwork();
-  const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
-  const send = async (method: string, url: string, fields?: object, session?: string) => {
-    const headers = { 'content-type': 'application/json', ...(session && { 'kv-session': session }) };
-    const body = Buffer.from(fields === undefined ? '' : JSON.stringify(fields));
-    const request = { method, url, headers, socket: {}, body };
-    return (await network.run(gateway(request, new AbortController().signal))).value;
-  };
-  const opened = await send('POST', PATHS.openSession);
-  const { clientId } = JSON.parse(String(opened?.body)) as { clientId: string };
-  const writes = [
-    ['POST', PATHS.configureQueue, { key: 'queues/q/', paused: true }],
-    [
-      OPERATIONS.putSchedule.method,
-      PATHS.putSchedule,
-      { key: 'queues/q/', name: 'n', cron: '0 3 * * *', value: 'v' },
-    ],
-    [OPERATIONS.keepHistory.method, PATHS.keepHistory, { prefix: 'config/' }],
-    ['POST', PATHS.grantLease, { ttlMs: 60_000 }],
-  ] as const;
-  for (const [seq, [method, url, fields]] of writes.entries())
-    for (const attempt of [1, 2]) {
-      const response = await send(method, url, fields, `${clientId}/${seq}/${seq}`);
-      t.true([200, 201].includes(response?.status ?? 0), `${url}, attempt ${attempt}: ${response?.status}`);
-    }
-  await network.run(grant(kv));
-  const revokeAs = async (session: string) => (await send('DELETE', '/leases/7', undefined, session))?.status;
-  t.deepEqual([await revokeAs(`${clientId}/4/4`), await revokeAs(`${clientId}/4/4`)], [200, 404]);
-
-  await network.run(grant(kv));
-  t.is(await revokeAs(`${clientId}/5/5;fence`), 200);
-  await network.run(grant(kv));
-  t.is(await revokeAs(`${clientId}/5/5;fence`), 409);
-});
-
-test('a call that needs two commits succeeds on disks where a plain write does', async (t) => {
-  const timeouts = { slowNodeTimeoutMs: 'auto', diskStallTimeoutMs: 2000, requestTimeoutMs: 5000 } as const;
-  const { network, kv } = await startFaultyNetwork({}, {}, { timeouts });
-  const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
-  for (const id of ['7', '8', '9']) await network.run(kv.leases.grant(600_000, { id }));
-  await network.run(revokeThrough(gateway, '7'));
-  // Behind another write, a commit takes up to two syncs.
-  for (const { disk } of network.cluster.hostList) disk.quality = { delayMs: [1400, 1400] };
-  for (const [call, result] of [
-    [() => kv.leases.revoke('8'), 0],
-    [() => revokeThrough(gateway, '9'), 200],
-  ] as const) {
-    void kv.set('k', 'v');
-    await network.idle(100);
-    const { value, ms } = await network.run(call());
-    t.is(value, result);
-    t.true(ms > 3000, `${ms} ms is within one attempt`);
-  }
-});
-
-test("the gateway adds no session, and so no second commit, to the SDK's lease.revoke()", async (t) => {
+test("the gateway adds no session to the SDK's background revocations", async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
   await network.run(grant(kv));
-  t.is((await network.run(revokeThrough(gateway, '7', { 'user-agent': USER_AGENT }))).value, 200);
+  const headers = { 'user-agent': USER_AGENT };
+  const request = { method: 'DELETE', url: '/leases/7', headers, socket: {}, body: Buffer.alloc(0) };
+  t.is((await network.run(gateway(request, new AbortController().signal))).value?.status, 200);
   t.deepEqual(network.receivers(PATHS.openSession), []);
 });

@@ -3,7 +3,7 @@
 import { PATHS } from '../../../api/paths.js';
 import { z } from 'zod';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
-import { FENCE_SUFFIX, type OperationSpec } from '../../../api/operations/operation.js';
+import type { OperationSpec } from '../../../api/operations/operation.js';
 import { HEADERS } from '../../../api/types.js';
 import { levelFor } from '../../access/principal.js';
 import { type AnswerName, answers } from './answers.js';
@@ -52,9 +52,7 @@ const REQUEST_HEADERS: Record<RequestHeader, string> = {
   'If-None-Match':
     'Only if the key has none of these revisions, as `"5"` or an ETag; with `*`, only if the key ' +
     'is missing',
-  'KV-Session':
-    `${String(sessionField.meta()?.description)}. The routes for queue settings, history rules and ` +
-    `leases, and the one that puts a schedule, ignore it unless it ends in \`${FENCE_SUFFIX}\``,
+  'KV-Session': String(sessionField.meta()?.description),
   'Last-Event-ID': 'Resume after the event with this id, such as `17.2`',
 };
 

@@ -328,3 +328,14 @@ test('a backup may take longer than the time limit of other requests', async (t)
   answer!();
   t.is(await (await backup).text(), 'the backup');
 });
+
+test("a gateway that can't open a session does not repeat a change of a lease or a queue", async (t) => {
+  const node = await fakeNode(t, (_, response) => response.destroy(), false);
+  const url = await gatewayFor(t, [node.address]);
+  const requests = [
+    ['DELETE', '/leases/7', null],
+    ['POST', '/queue/configure', '{"key":"queues/q/","paused":true}'],
+  ] as const;
+  for (const [method, path, body] of requests) t.is((await fetch(url + path, { method, body })).status, 504);
+  t.is(node.requests.length, requests.length);
+});

@@ -130,7 +130,13 @@ test('the gateway takes a backup from a second node if the first is frozen, and 
     const forward = createForwarder(channel, { send, destroy: () => undefined }, () => undefined);
     const kind = { route: 'any', retry: 'read', isStream: true, isBackup: true } as ForwardRequest['kind'];
     const { origin: _, ...request } = REQUEST;
-    const reply = forward({ ...request, kind, timeoutMs: 10_000, callerTimeoutMs: Infinity });
+    const reply = forward({
+      ...request,
+      kind,
+      listKeys: () => [],
+      timeoutMs: 10_000,
+      callerTimeoutMs: Infinity,
+    });
     t.like(await clock.until(reply, 'the reply', 2_000_000), { kind: expected });
     t.is(asked.size, 2);
   }

@@ -16,7 +16,7 @@ import {
 import { findDelete } from '../../../state-machine/kv/layout/pending-deletes.js';
 import { decodeHeader, isBlob, leaseOf } from '../../../state-machine/kv/layout/records.js';
 import type { KeyChange } from '../../../state-machine/kv/layout/version-rows.js';
-import type { Command, CommandResult } from '../../../state-machine/command.js';
+import { hasHeaderSession, type Command, type CommandResult } from '../../../state-machine/command.js';
 import { FILLER, type Replica } from './replica.js';
 
 interface Change {
@@ -45,6 +45,8 @@ export const userOf = (index: number, commandIndex = 0): string => `user ${index
 export class KeptModel {
   /** How many kept changes it has compared. */
   compared = 0;
+  /** The sequence numbers of the applied commands with a session in their header. */
+  readonly #numbers = new Set<number>();
   readonly #rules = new Map<string, Rule>();
   /** The last write of each stored key. */
   readonly #writes = new Map<string, KeyChange>();
@@ -69,13 +71,22 @@ export class KeptModel {
         keep: () => this.#add(rule, { kind: end.kind, key }, end.revision),
       });
     }
-    if (command?.op === 'set-keep-rule') this.#setRule(command, result);
-    if (command?.op === 'remove-keep-rule') this.#rules.delete(command.prefix);
-    if (command?.op === 'erase-kept')
+    const isNew = command !== undefined && !this.#isSkipped(command, result);
+    if (isNew && command.op === 'set-keep-rule') this.#setRule(command, result);
+    if (isNew && command.op === 'remove-keep-rule') this.#rules.delete(command.prefix);
+    if (isNew && command.op === 'erase-kept')
       for (const change of this.#findRule(command.key)?.changes.get(command.key) ?? [])
         if (change.replaced?.startsWith('erased') === false)
           change.replaced = `erased by ${userOf(state.index)}`;
     for (const rule of this.#rules.values()) rule.wasFull ||= rule.addedBytes > rule.bytesMax;
+  }
+
+  /** Whether the command's session has refused it, or has seen it before. */
+  #isSkipped(command: Command, result: CommandResult | undefined): boolean {
+    if (!hasHeaderSession(command)) return false;
+    if (result?.status.startsWith('session-') === true || this.#numbers.has(command.session.seq)) return true;
+    this.#numbers.add(command.session.seq);
+    return false;
   }
 
   #findRule(key: string): Rule | undefined {

@@ -17,7 +17,7 @@ import { EXTENT_ROWS } from '../../../state-machine/kv/layout/floor.js';
 import { isHistoryRow } from '../../../state-machine/kv/history.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../../state-machine/kv/large-entries/deferred-deletes.js';
 import { isBlobRow, type Row } from '../../../state-machine/kv/rows.js';
-import { FIRST_FORMAT, STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
+import { FIRST_FORMAT, STATE_FORMAT, supports } from '../../../state-machine/kv/state-format.js';
 import { LINK_TASK_ROWS } from '../../../state-machine/queues/indexes/indexes.js';
 import { checkQuotas, checkValues, checkWork, observe } from './bounds.js';
 import { drawCommand, drawEdit } from './commands.js';
@@ -32,6 +32,12 @@ const ROUNDS = 150;
 export interface LogEntry extends CommandEntry {
   readonly bytes: Buffer;
 }
+
+/** The commands that a node builds for requests, whose session is in the header. */
+const REQUESTED: ReadonlySet<Command['op']> = new Set([
+  ...(['txn', 'grant-lease', 'end-lease', 'auth', 'quota', 'compact'] as const),
+  ...(['set-keep-rule', 'remove-keep-rule', 'erase-kept'] as const),
+]);
 
 export class Run {
   readonly log: LogEntry[] = [];
@@ -159,12 +165,16 @@ export class Run {
         (command.op === 'upgrade' && command.format > this.#formatMax)
       )
         continue;
-      if (!('access' in definitionOf(command)) || !this.#draw.uses('session')) return command;
+      const isUpdate = 'access' in definitionOf(command);
+      const mayHaveHeader = supports(this.state.format, 'headerSession') && REQUESTED.has(command.op);
+      if (!(isUpdate || mayHaveHeader) || !this.#draw.uses('session')) return command;
+      const hasHeader = mayHaveHeader && (!isUpdate || this.#draw.chance(0.2));
       // With gaps, so that a run fills several buckets of results.
       const seq = 5 * this.#tagged.length;
       const tagged = {
         ...command,
         session: { clientId: this.#clientId, seq, lowestPending: Math.max(0, seq - 20) },
+        ...(hasHeader && { fingerprint: seq }),
       };
       this.#tagged.push(tagged);
       return tagged;

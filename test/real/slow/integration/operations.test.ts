@@ -5,7 +5,6 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { KVClient, KVError } from 'quorumkv-client';
-import { usesSession } from '../../../../api/operations/operation.js';
 import { type NameWith, retryFor } from '../../../../api/operations/table.js';
 import { PATHS } from '../../../../api/paths.js';
 import { HEADERS, type PipelineResponse, type StatusResponse } from '../../../../api/types.js';
@@ -24,7 +23,8 @@ const isOnQueue = ({ path }: Route): boolean => path.startsWith('/queue');
 /** Nor for these: `kv.lock()` is a series of them. */
 const isOnLock = ({ name }: Route): boolean => name === 'lock' || name === 'unlock';
 const ORDERED = ROUTES.filter((route) => route.isOrdered === true && !isOnQueue(route) && !isOnLock(route));
-const IN_SESSION = ROUTES.filter(({ retry }) => retry === 'session');
+/** No token has the id of the examples. `repeated-requests.test.ts` revokes a real one. */
+const IN_SESSION = ROUTES.filter(({ name, retry }) => retry === 'session' && name !== 'revokeToken');
 const PATIENCE_MS = 60_000;
 
 const cluster = shared(async (scope) => {
@@ -54,7 +54,10 @@ async function newPrefix(kv: KVClient, hasKey = true): Promise<string> {
   return prefix;
 }
 
-/** For an operation on a queue, that prefix has a waiting, a delayed and an ended job too. */
+/**
+ * For an operation on a queue, that prefix has a waiting, a delayed and an ended job too. A
+ * revocation gets a lease, unless there is one.
+ */
 async function newPrefixFor(route: Route, hasKey = true): Promise<string> {
   const { leader, kv } = await cluster();
   const prefix = await newPrefix(kv, hasKey);
@@ -66,6 +69,8 @@ async function newPrefixFor(route: Route, hasKey = true): Promise<string> {
     { op: 'cancel', key: job.key, id: 'ended' },
   ];
   if (hasKey && isOnQueue(route)) await postJson(`http://${leader}${PATHS.txn}`, { ops });
+  if (route.name === 'revokeLease')
+    await postJson(`http://${leader}${PATHS.grantLease}`, { ttlMs: 3_600_000, id: String(ID) });
   return prefix;
 }
 
@@ -245,7 +250,7 @@ test('after a lost answer, the gateway repeats every operation but those that ar
     const { status } = await send(await gatewayFor(t, [node.address]), route, exampleOf(route));
     t.is(status, route.retry === 'at-most-once' ? 504 : 200, route.name);
     for (const { headers } of node.requests)
-      t.is('kv-session' in headers, usesSession(retryFor(route, exampleOf(route).body)), route.name);
+      t.is('kv-session' in headers, retryFor(route, exampleOf(route).body) === 'session', route.name);
   };
   // The gateway answers these two itself.
   for (const route of ROUTES) if (route.name !== 'livez' && route.name !== 'metrics') await repeated(route);

@@ -40,17 +40,10 @@ const MUTANTS: readonly Mutant[] = [
     features: ['late-writes'],
   },
   {
-    name: 'queue-change-without-a-session',
-    breaks: "a late change of a queue's settings or schedules is refused by its session",
-    original: '...(session && { session })',
-    replacement: '',
-    features: ['late-writes'],
-  },
-  {
-    name: 'command-without-a-fence',
-    breaks: 'a late grant, revocation or history rule finds its sequence number used',
-    original: 'context?.session !== undefined',
-    replacement: 'false',
+    name: 'request-without-a-session',
+    breaks: 'a late change of a lease, a queue, a role or a history rule is refused by its session',
+    original: 'isSupported() ? { ...request, ...command } : command',
+    replacement: 'command',
     features: ['late-writes'],
   },
   {

@@ -62,11 +62,6 @@ export const EXCUSES = {
     sentence: 'These changes are not retried once they may have been applied.',
     applies: hadOutage,
   },
-  stalledFence: {
-    page: RULES,
-    sentence: 'If a node freezes or is cut off between the two, it can make the change after your next call',
-    applies: hadOutage,
-  },
   closeInOutage: {
     page: JOBS,
     sentence: "While the cluster is down, the worker can't report job results.",

@@ -12,15 +12,15 @@ import { KVClient } from '../../../../../../client/client.js';
 import { KVError } from '../../../../../../client/errors.js';
 import type { Namespace } from '../../../../../../client/namespace.js';
 import { invariant } from '../../../../../../raft/invariant.js';
+import { authRow } from '../../../../../../state-machine/kv/commands/auth-rows.js';
 import { leaseRow } from '../../../../../../state-machine/kv/keys/leases.js';
 import { KEEP_RULES_ROW, decodeKeepRules } from '../../../../../../state-machine/kv/layout/kept-rows.js';
 import type { Actor, ActorContext } from '../../actor.js';
-import { EXCUSES } from '../../checks/excuses.js';
 import { createGateway } from '../../servers/gateway.js';
 import { ADMIN_TOKEN } from '../../servers/node.js';
 import { GATEWAY } from '../../servers/servers.js';
 import { HeldRequests } from './held-requests.js';
-import { type Pair, PAIRS, type Round } from './pairs.js';
+import { nameRole, type Pair, PAIRS, type Round } from './pairs.js';
 
 const KINDS = Object.entries(PAIRS).filter((row): row is [string, Pair] => typeof row[1] !== 'string');
 const FIRST_LEASE_ID = 5000;
@@ -71,8 +71,7 @@ async function runRound(
   round: Round,
   { name, pair, mayGiveUp }: Kind,
 ): Promise<void> {
-  const { random, swarm } = context;
-  const startMs = context.nowMs;
+  const { random } = context;
   await succeeds(pair.prepare?.(round, {}));
   const isImpatient = mayGiveUp && random.chance(0.6);
   // While this write is pending, the session accepts all numbers after it.
@@ -88,13 +87,12 @@ async function runRound(
   const before = describeState(context, round);
   const delivered = await held.deliver();
   if (delivered === 0 || !isSecondDone || !(isFirstDone || mayGiveUp)) return;
-  const isExcused = pair.followsFence === true && EXCUSES.stalledFence.applies(swarm, startMs);
   const isSame = describeState(context, round) === before;
-  invariant(isSame || isExcused, `a late request undoes a later call: ${name}`);
-  if (isSame) context.reached(`a late ${name} changed nothing`);
+  invariant(isSame, `a late request undoes a later call: ${name}`);
+  context.reached(`a late ${name} changed nothing`);
 }
 
-/** Differs after any change of the round's keys, lease or history rule. */
+/** Differs after any change of the round's keys, lease, role or history rule. */
 function describeState({ swarm }: ActorContext, { namespace: { prefix }, leaseId }: Round): string {
   const { rows } = swarm.cluster.oracle.replay;
   const changes = swarm.ledger.changes.filter(
@@ -103,7 +101,8 @@ function describeState({ swarm }: ActorContext, { namespace: { prefix }, leaseId
   const hasRule = decodeKeepRules(rows.get(KEEP_RULES_ROW)).some(
     ({ prefixRow, isRemoved }) => prefixRow.includes(prefix) && isRemoved !== true,
   );
-  return [changes.length, rows.has(leaseRow(Number(leaseId))), hasRule].join();
+  const hasRole = rows.has(authRow({ kind: 'role', name: nameRole(leaseId) }));
+  return [changes.length, rows.has(leaseRow(Number(leaseId))), hasRule, hasRole].join();
 }
 
 async function cleanUp(context: ActorContext, round: Round, pair: Pair): Promise<void> {

@@ -27,8 +27,6 @@ export interface Pair {
   readonly cleanUp?: Step;
   /** The second call needs the result of the first, or isn't ordered after one that has failed. */
   readonly needsSuccess?: true;
-  /** The command has no session, and follows a fence in an entry of its own. */
-  readonly followsFence?: true;
   readonly needsAdmin?: true;
 }
 
@@ -45,14 +43,21 @@ const grant: Step = ({ kv, leaseId }, options) => kv.leases.grant(TTL_MS, { id: 
 const revoke: Step = ({ kv, leaseId }, options) => kv.leases.revoke(leaseId, options);
 const lock: Step = async (round) => (round.lock = await round.kv.lock('k', { ttlMs: TTL_MS }));
 const release: Step = async (round) => round.lock?.release();
-const removeRule: Step = ({ kv }) => kv.removeHistoryRule('kept/');
+const keepRule: Step = ({ kv }, options) => kv.keepHistory('kept/', options);
+const removeRule: Step = ({ kv }, options) => kv.removeHistoryRule('kept/', options);
+const setRole: Step = ({ kv, leaseId }, options) =>
+  kv.auth.setRole(nameRole(leaseId), { rules: [] }, options);
+const deleteRole: Step = ({ kv, leaseId }, options) => kv.auth.deleteRole(nameRole(leaseId), options);
 
+export const nameRole = (leaseId: string): string => `late-${leaseId}`;
+
+const SAME_AS_ROLES = 'the same command as `setRole` and `deleteRole`';
 const SAME_AS_SET = 'the same command as `set`, on a route that the SDK does not use';
 
 /**
  * Every write that the SDK or the gateway may retry needs a row. A string says why it has no pair.
  */
-export const PAIRS: Record<NameWith<{ retry: 'session' | 'fenced' | 'idempotent' }>, Pair | string> = {
+export const PAIRS: Record<NameWith<{ retry: 'session' | 'idempotent' }>, Pair | string> = {
   set: { first: setOlder, second: setNewer },
   putByPath: SAME_AS_SET,
   postByPath: SAME_AS_SET,
@@ -73,14 +78,13 @@ export const PAIRS: Record<NameWith<{ retry: 'session' | 'fenced' | 'idempotent'
   },
   lock: { first: lock, second: release, cleanUp: release, needsSuccess: true },
   unlock: { prepare: lock, first: release, second: lock, cleanUp: release, needsSuccess: true },
-  grantLease: { first: grant, second: revoke, cleanUp: revoke, followsFence: true },
-  revokeLease: { prepare: grant, first: revoke, second: grant, cleanUp: revoke, followsFence: true },
+  grantLease: { first: grant, second: revoke, cleanUp: revoke },
+  revokeLease: { prepare: grant, first: revoke, second: grant, cleanUp: revoke },
   keepAlive: {
     prepare: grant,
     first: ({ kv, leaseId }, options) => kv.leases.keepAlive(leaseId, options),
     second: revoke,
     cleanUp: revoke,
-    followsFence: true,
   },
   enqueue: { first: enqueue, second: remove },
   claim: {
@@ -110,14 +114,16 @@ export const PAIRS: Record<NameWith<{ retry: 'session' | 'fenced' | 'idempotent'
   },
   putSchedule: { first: schedule, second: unschedule },
   deleteSchedule: { first: unschedule, second: schedule },
-  keepHistory: {
-    first: ({ kv }) => kv.keepHistory('kept/'),
-    second: removeRule,
-    cleanUp: removeRule,
-    needsSuccess: true,
-    followsFence: true,
-    needsAdmin: true,
-  },
+  keepHistory: { first: keepRule, second: removeRule, cleanUp: removeRule, needsAdmin: true },
+  removeHistoryRule: { first: removeRule, second: keepRule, cleanUp: removeRule, needsAdmin: true },
+  setRole: { first: setRole, second: deleteRole, cleanUp: deleteRole, needsAdmin: true },
+  deleteRole: { first: deleteRole, second: setRole, cleanUp: deleteRole, needsAdmin: true },
+  setUser: SAME_AS_ROLES,
+  deleteUser: SAME_AS_ROLES,
+  revokeToken: SAME_AS_ROLES,
+  requireAuth: SAME_AS_ROLES,
+  setQuota: 'a quota would slow down the other actors; `late-writes.test.ts` has this pair',
+  eraseHistory: 'the ledger does not show erasures; `repeated-requests.test.ts` repeats one',
   closeSession: 'the last request of a client, and no later session has the same id',
   compact: 'no call brings history back',
   reclaim: 'it changes no data',

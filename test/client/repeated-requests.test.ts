@@ -1,0 +1,200 @@
+/** `KV-Session` on the routes whose commands the node builds. */
+
+import test from 'ava';
+import type { Method } from '../../api/operations/operation.js';
+import { PATHS } from '../../api/paths.js';
+import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
+import { HEADERS } from '../../api/types.js';
+import { originOf } from '../../apps/testing/http/transport.js';
+import type { KVClient } from '../../client/client.js';
+import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
+import { FaultyNetwork, startFaultyNetwork } from './faulty-network.js';
+
+type Request = readonly [method: Method, path: string, body?: object];
+
+const WITH_USERS = { servesUsers: true } as const;
+
+/** Opens a session. The returned function sends a request with a number of that session. */
+async function openSession(network: FaultyNetwork) {
+  const transport = network.platform.createTransport({}, network.platform.clock);
+  const exchange = async ([method, path, fields]: Request, origin: string, headers = {}) => {
+    const { signal } = new AbortController();
+    const body = fields && (() => JSON.stringify(fields));
+    const request = { method, origin, url: origin + path, headers, body, signal };
+    const { value } = await network.run(transport.exchange({ ...request, remainingMs: 5000, phaseMs: 5000 }));
+    if (value.kind !== 'response') throw new Error(`${path} got no response`);
+    return {
+      status: value.status,
+      body: JSON.parse(Buffer.from(value.body).toString()) as Record<string, unknown>,
+    };
+  };
+  const { body } = await exchange(['POST', PATHS.openSession], network.leader);
+  return (request: Request, number: string, origin = network.leader) =>
+    exchange(request, origin, { [HEADERS.session]: `${String(body['clientId'])}/${number}` });
+}
+
+const findFollower = ({ endpoints, leader }: FaultyNetwork): string =>
+  endpoints.find((one) => one !== leader)!;
+
+type Step = (kv: KVClient) => Promise<unknown>;
+
+interface Case {
+  readonly prepare?: Step;
+  readonly request: Request;
+  /** Another client's call between the two attempts. */
+  readonly between: Step;
+}
+
+const GRANT: Request = ['POST', PATHS.grantLease, { ttlMs: 600_000, id: '7' }];
+const REVOKE: Request = ['DELETE', '/leases/7'];
+const PAUSE: Request = ['POST', PATHS.configureQueue, { key: 'queues/q/', paused: true }];
+const SCHEDULE: Request = [
+  'POST',
+  PATHS.putSchedule,
+  { key: 'queues/q/', name: 'n', cron: '0 3 * * *', value: 'v' },
+];
+const grant: Step = (kv) => kv.leases.grant(600_000, { id: '7' });
+const keep: Step = (kv) => kv.keepHistory('a/');
+const setUser: Step = (kv) => kv.auth.setUser('alice', {});
+const setRole: Step = (kv) => kv.auth.setRole('reader', { rules: [] });
+
+async function setTwice(kv: KVClient): Promise<void> {
+  for (const value of ['1', '2']) await kv.set('a/k', value);
+}
+
+const CASES: Record<string, Case> = {
+  'a grant of an id': { request: GRANT, between: (kv) => kv.set('k', 'v', { lease: '7' }) },
+  'a grant': { request: ['POST', PATHS.grantLease, { ttlMs: 600_000 }], between: grant },
+  'a revocation': { prepare: grant, request: REVOKE, between: grant },
+  'a pause': { request: PAUSE, between: (kv) => kv.queue('q').configure({ concurrency: 3 }) },
+  'a schedule': { request: SCHEDULE, between: (kv) => kv.queue('q').unschedule('n') },
+  'a schedule, when its quota is full': {
+    request: SCHEDULE,
+    between: (kv) =>
+      kv
+        .queue('q')
+        .unschedule('n')
+        .then(() => kv.auth.setQuota('queues/', { keysMax: 1 })),
+  },
+  'a history rule': {
+    request: ['PUT', PATHS.keepHistory, { prefix: 'a/' }],
+    between: (kv) => kv.removeHistoryRule('a/'),
+  },
+  'the removal of a rule': { prepare: keep, request: ['DELETE', '/history/rules?prefix=a/'], between: keep },
+  'an erasure': {
+    prepare: (kv) => keep(kv).then(() => setTwice(kv)),
+    request: ['DELETE', '/history?key=a/k'],
+    between: setTwice,
+  },
+  'a user whose role is then deleted': {
+    prepare: setRole,
+    request: ['PUT', '/auth/users/alice', { roles: ['reader'] }],
+    between: (kv) => kv.auth.deleteUser('alice').then(() => kv.auth.deleteRole('reader')),
+  },
+  'the deletion of a user': { prepare: setUser, request: ['DELETE', '/auth/users/alice'], between: setUser },
+  'the deletion of a missing user': { request: ['DELETE', '/auth/users/alice'], between: setUser },
+  'a role': {
+    request: ['PUT', '/auth/roles/reader', { rules: [] }],
+    between: (kv) => kv.auth.deleteRole('reader'),
+  },
+  'the deletion of a role': { prepare: setRole, request: ['DELETE', '/auth/roles/reader'], between: setRole },
+  'a quota': {
+    request: ['PUT', PATHS.setQuota, { prefix: 'a/', keysMax: 1 }],
+    between: (kv) => kv.auth.setQuota('a/', { keysMax: 2 }),
+  },
+};
+
+async function readState(kv: KVClient): Promise<unknown> {
+  const keys: unknown[] = [];
+  for await (const { key, revision } of kv.list()) keys.push([key, revision]);
+  const leases = (await kv.leases.list()).map(({ id }) => id);
+  return [keys, leases, await kv.historyRules(), await kv.auth.status(), await kv.auth.quotas()];
+}
+
+for (const [name, { prepare, request, between }] of Object.entries(CASES))
+  test(`${name}: a repeat on another node gets the first result, and changes nothing`, async (t) => {
+    const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
+    if (prepare !== undefined) await network.run(prepare(kv));
+    const send = await openSession(network);
+    const first = await send(request, '0/0');
+    t.true(first.status < 300, JSON.stringify(first));
+    await network.run(between(kv));
+    const { value: state } = await network.run(readState(kv));
+    t.deepEqual(await send(request, '0/0', findFollower(network)), first);
+    t.deepEqual((await network.run(readState(kv))).value, state);
+  });
+
+test('the SDK repeats the revocation of a token whose response is lost', async (t) => {
+  const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
+  await network.run(setUser(kv));
+  const { value: token } = await network.run(kv.auth.createToken('alice'));
+  network.loseNextResponse();
+  await network.run(kv.auth.revokeToken('alice', token.id));
+  await t.throwsAsync(network.run(kv.auth.revokeToken('alice', token.id)), { code: 'auth-conflict' });
+});
+
+test('no session stores a new token', async (t) => {
+  const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
+  await network.run(setUser(kv));
+  const send = await openSession(network);
+  const create = async () => (await send(['POST', '/auth/users/alice/tokens'], '0/0')).body['token'];
+  t.not(await create(), await create());
+});
+
+test('a number belongs to one request, with or without the suffix of the previous SDK', async (t) => {
+  const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
+  const send = await openSession(network);
+  const first = await send(GRANT, '0/0;fence');
+  t.deepEqual(await send(GRANT, '0/0;fence'), first);
+  t.deepEqual(await send(GRANT, '0/0'), first);
+  const others: Request[] = [REVOKE, PAUSE, ['POST', PATHS.grantLease, { ttlMs: 600_000, id: '8' }]];
+  for (const request of others) t.like(await send(request, '0/0'), { body: { code: 'session-conflict' } });
+  t.is((await network.run(kv.leases.list())).value.length, 1);
+});
+
+/** Its nodes have the previous release's format, and don't raise it. */
+async function startBeforeUpgrade(): Promise<FaultyNetwork> {
+  const network = new FaultyNetwork({}, WITH_USERS);
+  for (const host of network.cluster.hostList) host.olderFormat = OLDEST_SERVED_FORMAT;
+  await network.idle(1000);
+  await raiseFormat(network, OLDEST_SERVED_FORMAT);
+  return network;
+}
+
+function raiseFormat(network: FaultyNetwork, format: number): Promise<unknown> {
+  return network.run(network.cluster.leader()!.service!.maintain({ op: 'upgrade', format }));
+}
+
+test('until the format is raised, these requests are served without their session', async (t) => {
+  const network = await startBeforeUpgrade();
+  const send = await openSession(network);
+  const requests: Request[] = [
+    GRANT,
+    REVOKE,
+    PAUSE,
+    SCHEDULE,
+    ['PUT', '/auth/users/alice', {}],
+    ['PUT', PATHS.keepHistory, { prefix: 'a/' }],
+  ];
+  // The simulator fails if a node gets an entry that its release can't read.
+  for (const [seq, request] of requests.entries())
+    for (const suffix of ['', ';fence']) {
+      if (suffix !== '' && request === GRANT) await send(REVOKE, '9/0');
+      if (suffix !== '' && request === REVOKE) await send(GRANT, '9/0');
+      t.true((await send(request, `${seq}/0${suffix}`)).status < 300, request[1]);
+    }
+  t.is(network.cluster.leader()?.node?.stateFormat, OLDEST_SERVED_FORMAT);
+});
+
+test("a node that hasn't applied the upgrade yet recognizes a repeat", async (t) => {
+  const network = await startBeforeUpgrade();
+  const send = await openSession(network);
+  const { hostList } = network.cluster;
+  for (const host of hostList) host.olderFormat = undefined;
+  const follower = hostList.find((host) => host !== network.cluster.leader())!;
+  follower.pause(100);
+  await raiseFormat(network, STATE_FORMAT);
+  const first = await send(GRANT, '0/0');
+  t.is(follower.node?.stateFormat, OLDEST_SERVED_FORMAT);
+  t.deepEqual(await send(GRANT, '0/0', originOf(follower)), first);
+});
