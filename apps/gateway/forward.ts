@@ -127,6 +127,8 @@ async function forward(
   let mayStillApply = false;
   try {
     for (;;) {
+      const isFree = await waitForAbandoned(clock, sequence, listKeys, callerEndMs, signal);
+      if (!isFree) return explainBlocked(state.outcome);
       // A backup may contain the write, and the new cluster would not recognise it.
       if (cluster.isReplaced() && state.outcome === 'unknown')
         return problem('timeout', state.toError(replacedFailure(cluster)).message);
@@ -138,8 +140,6 @@ async function forward(
         sequence = next;
         continue;
       }
-      const isFree = await waitForAbandoned(clock, sequence, listKeys, callerEndMs, signal);
-      if (!isFree) return explainBlocked(state.outcome);
       const sentMs = clock.nowMs();
       const origin = nodes.pick(state.nodeRequest());
       const limits = calculateLimits(channel, endMs, request.body, policy, kind.isStream);
