@@ -1,20 +1,13 @@
 /** Hides the versions of keys that `kv history --erase` has erased. */
 
-import { ServiceError } from '../../api/service-error.js';
 import { keyOfRow } from '../../state-machine/kv/key-order.js';
 import { decodeErasure, erasureRows, type Erasure } from '../../state-machine/kv/layout/erasure-rows.js';
 import type { Origin } from '../../state-machine/kv/layout/kept-rows.js';
 import { decodeHeader, identifyRecord } from '../../state-machine/kv/layout/records.js';
 import type { Row } from '../../state-machine/kv/rows.js';
 import type { Index } from '../../raft/entry.js';
+import { ErasedError } from '../queries.js';
 import type { StateReads } from '../reads/state-reads.js';
-
-/** No other node has the value either, however long its history is. */
-export class ErasedError extends ServiceError {
-  constructor(key: string, revision: Index) {
-    super('revision-compacted', `the value of ${JSON.stringify(key)} at revision ${revision} was erased`);
-  }
-}
 
 export class Erasures {
   /** The newest erasure of each key. */

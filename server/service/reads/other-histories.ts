@@ -7,7 +7,7 @@
 import { ServiceError } from '../../../api/service-error.js';
 import { indexOfRevision } from '../../../state-machine/kv/layout/etcd-revision.js';
 import type { Index } from '../../../raft/entry.js';
-import { ErasedError } from '../../../store/history/erasures.js';
+import { ErasedError } from '../../../store/queries.js';
 import type { HistorySpan, LeaderParts } from '../parts.js';
 
 /** How long a node waits for the other members before it refuses a revision. */
