@@ -5,6 +5,7 @@
 
 import { isRecord, readField } from '../json.js';
 import {
+  describeAt,
   differsOnlyInFields,
   fingerprint,
   groupBy,
@@ -17,6 +18,7 @@ import {
 
 /** Each field costs a run of the schema, which adds up for the keys of a large record. */
 const FIELDS_MAX = 1000;
+const CHANGES_MAX = 100;
 /** A default that is drawn from a few values may repeat, and then looks like a converted field. */
 const TRIALS = 16;
 /** A value that no typed field accepts. */
@@ -26,15 +28,26 @@ const REMEDY = 'extend the schema, or replace the value with set and ifRevision'
 
 /**
  * True if the schema has only stripped fields and filled in defaults. Otherwise it has migrated the
- * value, and the converted fields are to be dropped. Throws if others would be lost too.
+ * value, and the converted fields are to be dropped. Throws if others would be lost too, or a value
+ * that the schema has replaced with a fallback.
  */
 export function isStrippedOnly(text: string, shown: unknown, read: (text: string) => unknown): boolean {
   const stored: unknown = JSON.parse(text);
   const isUnchanged = differsOnlyInFields(stored, shown);
   const hidden = listHidden(stored, shown);
+  const ignores = (paths: readonly Path[], values: unknown[] = [INVALID, undefined]): boolean =>
+    values.every((value) => readsAlike(replaceFields(text, paths, value), text, shown, read));
+  for (const paths of isUnchanged ? [] : groupChanges(stored, shown)) {
+    const [path = []] = paths;
+    // A migration may accept any old version number, but the old fields don't fit the new one.
+    if (ignores(paths, [INVALID, undefined, readPath(shown, path)])) {
+      const place = describeAt(path, JSON.stringify(readPath(stored, path)).slice(0, 60));
+      throw new Error(
+        `the schema shows a fallback for the stored value (${place}), which would be lost; ${REMEDY}`,
+      );
+    }
+  }
   if (hidden.length === 0) return isUnchanged;
-  const ignores = (paths: readonly Path[]): boolean =>
-    [INVALID, undefined].every((value) => readsAlike(replaceFields(text, paths, value), text, shown, read));
   if (isUnchanged && ignores(hidden)) return true;
   const fields = groupBy(
     hidden.flatMap((path) => listFields(readPath(stored, path), path)),
@@ -50,6 +63,14 @@ export function isStrippedOnly(text: string, shown: unknown, read: (text: string
         `the schema changes the stored value, so writing it back would lose the stored field ${JSON.stringify(name)}, which is not in the schema; ${REMEDY}`,
       );
   return false;
+}
+
+/** The places at which the schema shows something else than a stored value, by field. */
+function groupChanges(stored: unknown, shown: unknown): Path[][] {
+  const paths = listDifferences(stored, shown).filter(
+    (path) => (readPath(stored, path) ?? null) !== null && readPath(shown, path) !== undefined,
+  );
+  return [...groupBy(paths, nameField).values()].slice(0, CHANGES_MAX);
 }
 
 /** The fields of `stored` that `shown` lacks. Throws if it lacks distinct list items. */
@@ -91,10 +112,10 @@ function nameField(path: Path): string {
 
 /** The JSON text with `value` in these fields. Undefined removes them. */
 function replaceFields(text: string, paths: readonly Path[], value: unknown): string {
-  const root: unknown = JSON.parse(text);
+  const root: unknown[] = [JSON.parse(text)];
   for (const path of paths)
-    Reflect.set(readPath(root, path.slice(0, -1)) as object, path.at(-1) ?? '', value);
-  return JSON.stringify(root);
+    Reflect.set(readPath(root, [0, ...path].slice(0, -1)) as object, path.at(-1) ?? 0, value);
+  return JSON.stringify(root).slice(1, -1);
 }
 
 /** Whether `altered` reads like `text`, apart from random or time-based values. */

@@ -176,10 +176,25 @@ test('a default that varies is no migration', (t) => {
     }
 });
 
-test('an update stores the fallback that it was shown, and a list without its duplicates', (t) => {
-  t.deepEqual(update(z.object({ role: z.enum(['user']).catch('user') }), { role: 7 }, same), {
-    role: 'user',
-  });
+test('an update is refused if a fallback hides a stored value', (t) => {
+  const role = z.enum(['user', 'guest']).catch('guest');
+  const cases: [StandardSchema<unknown>, unknown][] = [
+    [role, 'admin'],
+    [z.object({ role }), { role: 'admin' }],
+    [v.object({ role: v.fallback(v.picklist(['guest']), 'guest') }), { role: 'admin' }],
+    [z.object({ roles: z.array(role) }), { roles: ['user', 'admin'] }],
+    [z.object({ role: z.enum(['guest']) }).catch({ role: 'guest' }), { role: 'admin' }],
+  ];
+  for (const [schema, stored] of cases)
+    t.throws(() => update(schema, stored, same), { message: /fallback for the stored value.*"admin"/ });
+  t.deepEqual(update(z.object({ role }), { role: null }, same), { role: 'guest' });
+});
+
+test('an update stores converted values, and a list without its duplicates', (t) => {
+  const V2 = z.object({ v: z.literal(2), isOn: z.coerce.boolean() });
+  const toV2 = (old: { v: number; on: number }) => (old.v === 2 ? old : { v: 2, isOn: old.on });
+  t.deepEqual(update(z.preprocess(toV2, V2), { v: 1, on: 1 }, same), { v: 2, isOn: true });
+  t.deepEqual(update(V2, { v: 2, isOn: 1 }, same), { v: 2, isOn: true });
   const distinct = z.array(z.string()).transform((all) => [...new Set(all)]);
   t.deepEqual(
     update(distinct, ['a', 'a'], (all) => [...all, 'b']),
