@@ -4,17 +4,18 @@ import { PIPELINE_TXN_READS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import { OP_KINDS } from '../../api/pipeline-codec.js';
 import { createOperation, type Operation } from '../calls/operation.js';
 import { TimeLimit } from '../calls/time-limit.js';
+import { codecs } from '../codec.js';
 import type { Namespace } from '../namespace.js';
 import type { ReadOptions } from '../options.js';
 import { checkOptions } from '../settings.js';
 import { stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
-import { checkKeys, checkRevision, entryOf, fullKey } from './encoding.js';
+import { checkKeys, checkRevision, decodeValue, entryOf, fullKey } from './encoding.js';
 import { entryIfFound, getOperation, isFound } from './keys.js';
 
 /** The entries of the first keys that were asked for. */
-interface Part<V> {
-  readonly entries: (KVEntry<V> | undefined)[];
+interface Part {
+  readonly entries: (KVEntry<Uint8Array> | undefined)[];
   readonly revision: string;
   readonly origin: string;
 }
@@ -38,31 +39,32 @@ export async function getMany<V>(
   const limit = new TimeLimit(namespace.context, timeoutMs, isDefault);
   // The first read takes the place of all keys in the order of calls.
   const claims = all.map((key) => ({ access: 'read', key }) as const);
-  const first = createRead(namespace, all.slice(0, TXN_OPS_MAX), options, { claims });
+  const raw = namespace.withCodec(codecs.bytes);
+  const first = createRead(raw, all.slice(0, TXN_OPS_MAX), options, { claims });
   const { entries, revision, origin } = await namespace.call(first, options);
   const size = entries.length;
-  const pinned = size < all.length ? namespace.pinned({ cluster: namespace.cluster }) : namespace;
+  const pinned = size < all.length ? raw.pinned({ cluster: namespace.cluster }) : raw;
   while (entries.length < all.length) {
     const next = all.slice(entries.length, entries.length + size);
     const read = createRead(pinned, next, { ...options, revision }, { preferred: origin });
     const part = await pinned.call(read, limit.takeCallOptions(options.signal));
     // A past revision still has the keys that have expired since, unless they were renewed.
-    const dropIfExpired = async (entry: KVEntry<V> | undefined) => {
+    const dropIfExpired = async (entry: KVEntry<Uint8Array> | undefined) => {
       if (entry?.ttlMs !== 0 || options.revision !== undefined) return entry;
       const has = getOperation(pinned, entry.key, options, isFound, 'in-slot');
       return (await pinned.call(has, limit.takeCallOptions(options.signal))) ? entry : undefined;
     };
     entries.push(...(await Promise.all(part.entries.map(dropIfExpired))));
   }
-  return entries.map((entry) => entry?.value);
+  return entries.map((entry) => entry && decodeValue(namespace.codec, entry.key, entry.value));
 }
 
-function createRead<V>(
-  namespace: Namespace<V>,
+function createRead(
+  namespace: Namespace<Uint8Array>,
   keys: readonly string[],
   options: ReadOptions,
   traits: Pick<Operation<unknown>, 'claims' | 'preferred'>,
-): Operation<Part<V>> {
+): Operation<Part> {
   const query = { consistency: namespace.consistencyFor(options), revision: options.revision };
   const ops = keys.map((key) => ({ op: 'get', key }));
   const operation = createOperation('txn', { body: { ops }, query, ...traits }, (body, origin) => {

@@ -1,6 +1,7 @@
 /** `getMany` reads at one revision, and is still ordered and batched like other reads. */
 
 import test, { type ExecutionContext } from 'ava';
+import { codecs } from 'quorumkv-client';
 import { clientOf } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 import { raw, type Step } from './scripted-server.js';
@@ -49,6 +50,13 @@ test('getMany reads a past revision, and repeats a repeated key', async (t) => {
   const { revision } = await kv.set('a', 'old');
   await kv.atomic().set('a', 'new').set('b', 'new').commit();
   t.deepEqual(await kv.getMany(['a', 'b', 'a'], { revision }), ['old', undefined, 'old']);
+});
+
+test('getMany names the key whose value the codec rejects', async (t) => {
+  const { kv } = await setUp(t);
+  await kv.atomic().set('n/a', '1').set('n/b', '{').commit();
+  const read = kv.namespace('n/', { codec: codecs.json() }).getMany(['a', 'b']);
+  t.like(await t.throwsAsync(read), { code: 'bad-response', key: 'b' });
 });
 
 test('concurrent calls of getMany share a request with other calls, and add nothing to the log', async (t) => {
