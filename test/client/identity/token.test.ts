@@ -2,6 +2,7 @@
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { createServer as createHttp2Server } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
@@ -39,6 +40,25 @@ test('kv sends no token to a stranger at an advertised address', async (t) => {
   const { node, received } = await startBesideStranger(t);
   await runKv(t, node.url, ['--timeout', `${WAIT_MS}ms`, '--token', TOKEN, 'health', 'check']);
   t.deepEqual([...new Set(received)], [undefined]);
+});
+
+test('kv export --to-etcd sends no token to a stranger at an advertised etcd address', async (t) => {
+  const received: unknown[] = [];
+  const stranger = createHttp2Server((request, response) => {
+    received.push(request.headers['token']);
+    response.end();
+  }).listen(0, '127.0.0.1');
+  await once(stranger, 'listening');
+  t.teardown(() => void stranger.close());
+  const etcd = `127.0.0.1:${(stranger.address() as AddressInfo).port}`;
+  const { service, url } = await startNamed(t, 'production', etcd);
+  const status = service.clusterStatus();
+  const members = status.members.map((member) => ({ ...member, http: new URL(url).host, etcd }));
+  service.clusterStatus = () => ({ ...status, members });
+  service.leaderMembers = () => Promise.resolve({ members, waitingFor: null });
+  service.leaderHint = undefined;
+  const { code } = await runKv(t, url, ['--token', TOKEN, 'export', '--to-etcd', `http://${etcd}`]);
+  t.deepEqual([code, received], [1, [undefined]]);
 });
 
 test('a client with a token uses an advertised address that names its cluster', async (t) => {

@@ -217,25 +217,16 @@ async function connectToCluster(context: Context): Promise<Connection> {
   if (address === undefined) throw new Error('--to-etcd reads through the etcd API; set etcd.addr on a node');
   const url = new URL(`${urlOf(endpoints[0] ?? address, '/', access).protocol}//${address}`);
   const remedy = "this is a node's etcd.addr, which may require --cert and --key";
-  const connection = new Connection({
-    url,
-    tls: access.tls,
-    token: access.auth?.token,
-    timeoutMs,
-    signal,
-    remedy,
-  });
-  try {
-    const { header } = await connection.call('Maintenance/Status', {});
-    if (Number(header?.cluster_id) === numericId(clusterId ?? '')) return connection;
+  const options = { url, tls: access.tls, timeoutMs, signal, remedy };
+  // An advertised address gets the token only after it has named the right cluster.
+  const anonymous = new Connection(options);
+  const { header } = await anonymous.call('Maintenance/Status', {}).finally(() => anonymous.close());
+  if (Number(header?.cluster_id) !== numericId(clusterId ?? ''))
     throw new Error(
       `from this machine, ${address} reaches a different cluster; run kv on a machine that can ` +
         'reach the nodes',
     );
-  } catch (error) {
-    connection.close();
-    throw error;
-  }
+  return new Connection({ ...options, token: access.auth?.token });
 }
 
 async function refuseExpiringKeys({ client, signal }: Context): Promise<void> {
