@@ -106,6 +106,9 @@ interface LoadOptions {
   readonly withoutId?: boolean;
 }
 
+/** Gateways and managers read these settings for their own protected mode. */
+const PROTECTION_SETTINGS = ['auth.open', 'http.cors'];
+
 /**
  * Loads and checks a node's configuration.
  *
@@ -135,7 +138,7 @@ export function loadConfig(
     env,
     overrides: [
       ...environment.overrides.filter(
-        ({ path }) => !withoutId || path[0] === 'manager' || formatPath(path) === 'auth.open',
+        ({ path }) => !withoutId || path[0] === 'manager' || PROTECTION_SETTINGS.includes(formatPath(path)),
       ),
       ...commandLine.overrides,
       ...(peerList === undefined ? [] : [peerList]),

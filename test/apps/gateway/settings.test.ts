@@ -33,6 +33,14 @@ test('the nodes come from options, a file, or variables', (t) => {
   t.deepEqual(of({}, { PEER_URLS: 'http://h:1' }), ['127.0.0.1:8000', 'http://h:1']);
 });
 
+test('protected mode accepts the hosts in KV_HTTP_CORS', (t) => {
+  const request = { headers: { host: 'kv.example:8000' }, socket: { remoteAddress: '127.0.0.1' } };
+  const check = (env: NodeJS.ProcessEnv) =>
+    gatewaySettings({ endpoints: 'a:1' }, env, '/nowhere').checkProtection(request);
+  t.is(check({}), 'host');
+  t.is(check({ KV_HTTP_CORS: 'http://kv.example:8000' }), undefined);
+});
+
 test('a mistyped scheme is refused, also where TLS is the default', async (t) => {
   const options = { endpoints: 'htps:/x', ca: (await certificates(t)).caFile };
   t.regex(refusal(t, options), /"htps:\/x", whose scheme is wrong/);
