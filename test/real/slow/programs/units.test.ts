@@ -1,7 +1,7 @@
 /** The programs with the variables and options of their systemd units. */
 
-import { execFileSync } from 'node:child_process';
-import { appendFileSync, readFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { appendFileSync, chmodSync, readFileSync } from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
@@ -75,6 +75,28 @@ for (const { unit, name, options, started } of PROGRAMS) {
     t.true(unitText.includes(`\nRestartForceExitStatus=${signal}\n`));
   });
 }
+
+onLinux.serial("the node's unit fails a reload if the file is invalid", async (t) => {
+  const folder = temporaryDirectory(t);
+  const { file, url } = await seedFile(folder, '');
+  const node = new Subprocess([process.execPath, 'bin/kv-server.js', '--config', file]);
+  t.teardown(() => node.kill());
+  await ready(url);
+  const launcher = `#!/bin/sh\nexec '${process.execPath}' bin/kv-server.js "$@"\n`;
+  chmodSync(fileWith(folder, launcher, 'kv-server'), 0o755);
+  const commands = readFileSync('deploy/systemd/quorumkv.service', 'utf8').match(/(?<=^ExecReload=).*/gm)!;
+  const script = commands.join(' && ').replace('/etc/quorumkv/node.yaml', file);
+  const env = { PATH: folder, MAINPID: String(node.pid) };
+  const reload = () => spawnSync('/bin/sh', ['-c', script], { env, encoding: 'utf8' });
+
+  appendFileSync(file, 'limits: { requestsPerSecond: 1000 }\n');
+  t.like(reload(), { status: 0, stdout: '' });
+  await logs(node, 'settings-changed');
+  appendFileSync(file, 'auth: { clinets: [] }\n');
+  const { status, stderr } = reload();
+  t.is(status, 1);
+  t.regex(stderr, /clinets/);
+});
 
 onLinux.serial("the manual's drop-in and gateway.env reach a node with TLS and tokens", async (t) => {
   const page = readFileSync('docs/operations/deploy.md', 'utf8');
