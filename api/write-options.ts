@@ -35,7 +35,7 @@ const expiresAt = {
   kind: 'date',
   feature: 'dates',
   description:
-    'The expiry date in milliseconds since 1970, instead of ttlMs. Cluster downtime counts towards it',
+    'The expiry date in milliseconds since 1970, instead of ttlMs',
 } as const;
 
 /** The latest time that a `Date` can hold. */

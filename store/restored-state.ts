@@ -152,14 +152,12 @@ export class RestoredState {
         const [name, record] = row;
         if (findDelete(pending, name, record) !== undefined) continue;
         const { deadlineMs } = decodeHeader(record);
+        const date = dateOfDeadline(deadlineMs, this.#time);
         yield {
           key: keyOfRow(name),
           value: blob?.[1] ?? inlineValue(record),
-          expiresAtMs:
-            deadlineMs > 0
-              ? deadlineMs + this.#time.wallClockOffsetMs
-              : dateOfDeadline(deadlineMs, this.#time),
-          ...(deadlineMs < 0 && { hasDate: true }),
+          expiresAtMs: date ?? (deadlineMs === 0 ? undefined : deadlineMs + this.#time.wallClockOffsetMs),
+          ...(date !== undefined && { hasDate: true }),
           isLeased: leaseOf(record) !== 0,
         };
       }

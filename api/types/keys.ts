@@ -26,7 +26,7 @@ export interface KeyMetadata {
   readonly revision: string;
   /** Milliseconds until it expires; absent if it does not. */
   readonly ttlMs?: number;
-  /** The expiry date in milliseconds since 1970, if one was set. Omitted in transactions. */
+  /** The expiry date in milliseconds since 1970. Omitted for locks, and in transactions. */
   readonly expiresAt?: number;
   /**
    * The revision that created the key. Like `version` and `lease`, it is returned only in

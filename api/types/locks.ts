@@ -67,11 +67,14 @@ export function permitKeys(target: LockTarget): string[] {
   return Array.from({ length: target.permits ?? 1 }, (_, permit) => permitKey(target, permit));
 }
 
+/** Part of the state format: the TTL of a key whose value begins with this pauses in an outage. */
+export const LOCK_VALUE_PREFIX = 'quorumkv-lock ';
+
 const LOCK_VALUE = /^quorumkv-lock [\w-]{1,64} (.*)$/su;
 
 /** The value that marks a key as a lock. Without a holder: how all values with this id begin. */
 export function encodeLockValue(id: string, holder = ''): string {
-  return `quorumkv-lock ${id} ${holder}`;
+  return `${LOCK_VALUE_PREFIX}${id} ${holder}`;
 }
 
 /** The holder; undefined if this is not the value of a lock. */

@@ -4,9 +4,10 @@
  */
 
 import {
-  TTL_ROWS,
+  LOG_TIME_ROWS,
   clockRows,
   listClocks,
+  listTtlClocks,
   timeLeftMs,
   timeOfDayMs,
   deadlineOfRow,
@@ -80,9 +81,8 @@ function findTimeToDeadline(leader: Node, { rows }: MemoryStateDisk): number {
   return Math.min(
     schedule === undefined ? Infinity : decodeScheduleRow(schedule).nextAt - timeOfDayMs(now),
     ...listClocks(now).map(clockRows).map(findTimeLeft),
-    // Only half the way, since these may be locks, leases or claims, which their holders renew.
-    findTimeLeft(TTL_ROWS) / 2,
-    findTimeLeft(LEASE_DEADLINE_ROWS) / 2,
+    // Only half the way, since clients may renew keys, locks, leases and claims.
+    ...[LOG_TIME_ROWS, LEASE_DEADLINE_ROWS, ...listTtlClocks(now).map(clockRows)].map((rows) => findTimeLeft(rows) / 2),
   );
 }
 

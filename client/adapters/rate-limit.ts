@@ -1,15 +1,13 @@
 /** A store for `express-rate-limit`: one counter for each client, which expires with its window. */
 
+import { TTL_MS_MAX } from '../../api/limits.js';
 import type { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { checkKnownOptions } from '../settings.js';
 import { checkClient, openNamespace } from './check-client.js';
-import { toExpiryDate } from './to-expiry-date.js';
 
 const PREFIX_DEFAULT = 'rate-limits/';
-/** If the application's clock is ahead by more than this, the store shortens the window. */
-const SKEW_MS_MAX = 1000;
 
 export interface RateLimitStoreOptions {
   /**
@@ -78,15 +76,8 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
       if (limiter.passOnStoreError === true) counters = openNamespace(kv, prefix, { codec, failFast: true });
     },
     async increment(key) {
-      const expiresAt = toExpiryDate(Date.now() + windowMs);
-      const entry = await counters.incrementEntry(toKey(key), 1, { expiresAt });
-      const { value, ttlMs = 0 } = entry;
-      // A wrong clock of the application must neither lift the limit nor lock a client out.
-      if (value === 1 && ttlMs === 0)
-        return toHits(await counters.incrementEntry(toKey(key), 1, { ttlMs: windowMs }));
-      if (ttlMs <= windowMs + SKEW_MS_MAX) return toHits(entry);
-      await counters.expire(toKey(key), `${windowMs}ms`);
-      return toHits({ value, ttlMs: windowMs });
+      const ttlMs = `${Math.min(windowMs, TTL_MS_MAX)}ms`;
+      return toHits(await counters.incrementEntry(toKey(key), 1, { ttlMs }));
     },
     async decrement(key) {
       try {

@@ -176,6 +176,8 @@ export const FIRST_FORMAT = {
 
   /** Any command may name a session in its header, with the fingerprint of the client's request. */
   headerSession: 12,
+  /** A time to live counts outages, unless it belongs to a lock or a claim. */
+  realTimeTtls: 12,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

@@ -15,7 +15,7 @@ import { invariant } from '../kv/invariant.js';
 import { putKey, recordOf } from '../kv/keys/keys.js';
 import { findRoom } from '../kv/keys/quotas.js';
 import { fetchRows } from '../kv/keys/reads.js';
-import { deadlineAfter, deadlineAt, hasPassed, reserveClock, timeLeftMs } from '../kv/layout/deadlines.js';
+import { deadlineAfter, deadlineAt, deadlineOfTtl, hasPassed, reserveClock, timeLeftMs } from '../kv/layout/deadlines.js';
 import { INLINE_BYTES_MAX } from '../kv/layout/records.js';
 import type { PlanningView } from '../kv/operations/txn-view.js';
 import type { RowReads } from '../kv/row-reads.js';
@@ -194,7 +194,12 @@ export class Queue extends QueueKeys {
     const { id, error, keepDeadMs } = job;
     noteChildEnd(this, job, 'dead', error === undefined ? undefined : Buffer.from(error));
     noteEnd(this, { id, state: 'dead', ...(error !== undefined && { error }) });
-    return this.save({ ...job, state: 'dead', sequence: undefined }, { ttlMs: keepDeadMs });
+    return this.save({ ...job, state: 'dead', sequence: undefined }, this.#keepFor(keepDeadMs));
+  }
+
+  /** A plain `ttlMs` on a record would pause in an outage, as a claim's does. */
+  #keepFor(ttlMs: number | undefined): Deadline {
+    return { deadlineMs: ttlMs === undefined ? 0 : deadlineOfTtl(ttlMs, this.workingSet) };
   }
 
   /**
@@ -276,7 +281,7 @@ export class Queue extends QueueKeys {
         wakeOn: undefined,
         suspect: undefined,
       };
-      yield* this.save({ ...job, ...cleared, state, finishedAt: this.nowMs }, { ttlMs: job.keepResultMs });
+      yield* this.save({ ...job, ...cleared, state, finishedAt: this.nowMs }, this.#keepFor(job.keepResultMs));
     } else yield* this.keepOnlyId({ ...job, state, finishedAt: this.nowMs }, job.keepIdMs);
     return state;
   }
@@ -284,7 +289,7 @@ export class Queue extends QueueKeys {
   /** Deletes all of a job that has ended, but for a short record that lasts for `ttlMs`. */
   *keepOnlyId(job: StoredJob, ttlMs: number): RowReads {
     yield* this.removeParts(job);
-    yield* ttlMs > 0 ? this.save(shortenJob(job), { ttlMs }) : this.remove(this.keyIn('records', job.id));
+    yield* ttlMs > 0 ? this.save(shortenJob(job), this.#keepFor(ttlMs)) : this.remove(this.keyIn('records', job.id));
   }
 
   *removeParts(job: StoredJob): RowReads {

@@ -8,7 +8,7 @@
 import { BYTE_ORDER, keyRow } from '../../state-machine/kv/key-order.js';
 import type { Check } from '../../state-machine/kv/operations/operation.js';
 import { entryBytes } from '../../state-machine/kv/layout/stretches.js';
-import { DATE_ROWS, TTL_ROWS, dueRows, keyOfExpiryRow } from '../../state-machine/kv/layout/deadlines.js';
+import { dueRows, keyOfExpiryRow, listKeyIndexes } from '../../state-machine/kv/layout/deadlines.js';
 import { endsAtDeadline, isExpiredRecord } from '../../state-machine/expiry.js';
 import { decodeCount, type RowBounds } from '../../state-machine/kv/rows.js';
 import type { Scan } from '../../persistence/state-store.js';
@@ -79,7 +79,7 @@ export class LiveReader {
 
   /** The expired keys of the query, from the index by deadline. */
   async #findDue(query: ListQuery): Promise<readonly Check[] | 'backlog'> {
-    const scans = await Promise.all([this.#scanDue(TTL_ROWS), this.#scanDue(DATE_ROWS)]);
+    const scans = await Promise.all(listKeyIndexes(this.#store.now()).map((index) => this.#scanDue(index)));
     if (scans.some(({ more }) => more)) return 'backlog';
     const ranges = rowRangesOf(query);
     return scans

@@ -122,9 +122,10 @@ longTest('restarts delay no expiry: neither one after the other, nor of all at o
   t.true(cluster.clock.nowMs() >= setMs + 200_000 - 20, 'not early');
 });
 
-test('without a leader, log time stops', async (t) => {
+test('without a leader, a lock keeps its time, but a key expires', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const leader = await cluster.leader();
+  await cluster.clock.until(leader.service.update({ op: 'lock', key: 'lock', id: 'id', ttlMs: 2000 }), 'a lock');
   await setFor(cluster, leader, 'a', 2000);
   cluster.partition(...cluster.nodes.map((node) => [node]));
   await cluster.clock.when(
@@ -134,7 +135,8 @@ test('without a leader, log time stops', async (t) => {
   await cluster.clock.run(20_000);
   cluster.heal();
   const next = await cluster.leader();
-  const left = await ttlOf(cluster, next, 'a');
+  t.is(await ttlOf(cluster, next, 'a'), null);
+  const left = await ttlOf(cluster, next, 'lock');
   t.true(left !== null && left !== undefined && left > 1000, `${left} left`);
 });
 

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { STAMP_BYTES, encodeCommand, readStamp } from '../../../state-machine/codec/commands.js';
 import type { Command, CommandResult, TxnCommand } from '../../../state-machine/command.js';
 import { encodeCompareTxnResult } from '../../../state-machine/codec/results.js';
-import type { Row } from '../../../state-machine/kv/rows.js';
+import { WALL_CLOCK_ROW, decodeTime, type Row } from '../../../state-machine/kv/rows.js';
 import { commandsOf } from '../../../state-machine/codec/batch.js';
 import {
   PENDING_DELETES_ROW,
@@ -58,6 +58,8 @@ interface Version {
 export interface Lifetime {
   askedMs: number;
   readonly ttlMs: number;
+  /** `Replay.steppedMs` at that moment. Absent for a lease, which ignores the time of day. */
+  readonly steppedMs?: number;
 }
 
 /** The position of a watch: `count` events after a revision. */
@@ -71,6 +73,8 @@ type WatchEvent = WatchItem & { readonly type: 'event' };
 export class Replay {
   /** The last replayed index. */
   index: Index = 0;
+  /** The sum of the forward steps of the time of day. A key's TTL counts them. */
+  steppedMs = 0;
   readonly #rows: Rows = new Map();
   /**
    * The results of each command, keyed by its bytes without the stamp. One without a session may
@@ -93,7 +97,7 @@ export class Replay {
 
   /** A client is about to set this value with a TTL. */
   expectTtl(value: string, ttlMs: number, askedMs: number): void {
-    this.#lifetimes.set(value, { askedMs, ttlMs });
+    this.#lifetimes.set(value, { askedMs, ttlMs, steppedMs: this.steppedMs });
   }
 
   /** A key with this value is attached to a lease. */
@@ -104,7 +108,9 @@ export class Replay {
   /** Replays the next committed entry, and returns its changes. */
   apply(entry: Entry, nowMs: number): readonly KeyChange[] {
     this.index = entry.index;
+    const offsetMs = decodeTime(this.#rows.get(WALL_CLOCK_ROW));
     const { applied, changes } = applyEntry(this.#rows, entry);
+    this.steppedMs += Math.max(0, decodeTime(this.#rows.get(WALL_CLOCK_ROW)) - offsetMs);
     for (const { command, result } of applied) {
       const id = idOf(encodeCommand(command));
       this.#answers.set(id, [...(this.#answers.get(id) ?? []), result]);
@@ -137,7 +143,9 @@ export class Replay {
     const value = this.#at(key, this.index)?.value;
     const lifetime = this.#lifetimes.get(value ?? '');
     invariant(lifetime !== undefined, () => `${key} expired without a TTL`);
-    const livedMs = (nowMs - lifetime.askedMs) * CLOCK_RATE_MAX;
+    // The time of day is rounded to whole milliseconds.
+    const countedMs = lifetime.steppedMs === undefined ? 0 : this.steppedMs - lifetime.steppedMs + 1;
+    const livedMs = (nowMs - lifetime.askedMs) * CLOCK_RATE_MAX + countedMs;
     invariant(
       livedMs >= lifetime.ttlMs,
       () => `${key} has a TTL of ${lifetime.ttlMs} ms, but expired within ${livedMs} ms`,

@@ -1,13 +1,11 @@
 /** Deletes keys whose time is up. */
 
 import {
-  TTL_ROWS,
-  clockRows,
   deadlineOfRow,
   dueRows,
   hasPassed,
   keyOfExpiryRow,
-  listClocks,
+  listIndexes,
 } from '../layout/deadlines.js';
 import { overlaps } from '../layout/pending-deletes.js';
 import { decodeHeader } from '../layout/records.js';
@@ -91,7 +89,7 @@ export function* countExpiredKeys(
 }
 
 function listDueBounds(workingSet: WorkingSet): RowBounds[] {
-  const indexes = [TTL_ROWS, ...listClocks(workingSet).map(clockRows)];
+  const indexes = listIndexes(workingSet);
   // Also scan the rows of clocks that were never used. They should be empty, but the result must
   // not depend on that.
   const unused = { gte: indexes.at(-1)?.lt ?? EXPIRY_ROWS.gte, lt: EXPIRY_ROWS.lt };

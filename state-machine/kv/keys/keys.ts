@@ -2,11 +2,12 @@
  * Every change of a key goes through here, to keep its deadline, lease, blob and counters in step.
  */
 
+import { LOCK_VALUE_PREFIX } from '../../../api/types/locks.js';
 import { asBuffer } from '../codec/cursor.js';
 import type { LeaseId } from '../codec/integers.js';
 import type { NewValue } from '../hooks.js';
 import { invariant } from '../invariant.js';
-import { toDeadline, expiryRow } from '../layout/deadlines.js';
+import { deadlineAt, deadlineOfTtl, expiryRow } from '../layout/deadlines.js';
 import { findDelete, markRefilled } from '../layout/pending-deletes.js';
 import {
   blobRowOf,
@@ -18,6 +19,7 @@ import {
   leaseOf,
   type RecordHeader,
 } from '../layout/records.js';
+import { startsWith } from '../layout/waiters.js';
 import { releaseFromKey } from '../older-formats/blobs.js';
 import { DATA_BYTES_ROW, KEY_COUNT_ROW, encodeCount, blobRowAt, type Row } from '../rows.js';
 import { supports } from '../state-format.js';
@@ -59,8 +61,8 @@ export function putKey(workingSet: WorkingSet, found: KeyState, write: NewValue)
   const changeIndex = supports(workingSet.format, 'continuations')
     ? workingSet.putCount
     : workingSet.keyChangeCount;
-  const { revision, logTimeMs, commandIndex } = workingSet;
-  const deadlineMs = (kept && decodeHeader(kept).deadlineMs) || toDeadline(write, logTimeMs);
+  const { revision, commandIndex } = workingSet;
+  const deadlineMs = (kept && decodeHeader(kept).deadlineMs) || toDeadline(workingSet, key, write);
   const metadata = !supports(workingSet.format, 'keyMetadata')
     ? undefined
     : { commandIndex, lease, before: recordBefore };
@@ -78,6 +80,21 @@ export function putKey(workingSet: WorkingSet, found: KeyState, write: NewValue)
   const keys = before === undefined ? 1 : 0;
   countStored(workingSet, row, keys, bytes);
   addQuotaUsage(workingSet, key, keys, bytes);
+}
+
+const LOCK_HEAD = Buffer.from(LOCK_VALUE_PREFIX);
+
+/**
+ * The TTL of a lock or a claim is in log time, since its holder can't renew it during an outage,
+ * and no clock's jump may end it. A lock is known by its value, because a plain `set` renews it.
+ */
+function toDeadline(workingSet: WorkingSet, key: string, write: NewValue): number {
+  const { value, ttlMs, expiresAt, deadlineMs } = write;
+  if (deadlineMs !== undefined) return deadlineMs;
+  if (expiresAt !== undefined) return deadlineAt(expiresAt);
+  if (ttlMs === undefined) return 0;
+  const isHeld = startsWith(value, LOCK_HEAD) || !workingSet.hooks.endsAtDeadline(key);
+  return isHeld ? workingSet.logTimeMs + ttlMs : deadlineOfTtl(ttlMs, workingSet);
 }
 
 /** Writes a key for a client's `set` or `expire`, after passing the write through the hooks. */

@@ -1,6 +1,6 @@
 /** Decides which changes are kept. `kept/store-changes.ts` stores them after the entry. */
 
-import { timeOfDayMs } from '../layout/deadlines.js';
+import { findClock, timeOfDayMs } from '../layout/deadlines.js';
 import { findKeepRule, type Origin } from '../layout/kept-rows.js';
 import type { PendingDelete } from '../layout/pending-deletes.js';
 import { decodeHeader, inlineValue, isBlob, leaseOf } from '../layout/records.js';
@@ -40,6 +40,7 @@ function isRenewal({ record, previous }: KeyChange): boolean {
   return (
     before.deadlineMs > 0 &&
     after.deadlineMs >= before.deadlineMs &&
+    findClock(after.deadlineMs) === findClock(before.deadlineMs) &&
     after.valueBytes === before.valueBytes &&
     !isBlob(after.valueBytes) &&
     leaseOf(record) === leaseOf(previous) &&

@@ -1,5 +1,5 @@
 /**
- * Keeps durations, such as a job's delay, correct when the time of day jumps. A jump, or **step**,
+ * Keeps durations, such as delays and TTLs, correct when the time of day jumps. A jump, or **step**,
  * is either time that really passed, as in an outage or a sleep, or the correction of a wrong
  * clock. Which steps a duration must count depends on when it began. So all durations that begin
  * between two steps share a **stopwatch**: the time of day minus the steps that the stopwatch has
@@ -37,12 +37,20 @@ interface SetBack {
   readonly followers: readonly number[];
 }
 
-export interface Corrections extends ClockUncertainty {
+interface Pool {
   readonly stopwatches: readonly Stopwatch[];
   /** The stopwatch for new durations. Undefined if the next duration must start a new stopwatch. */
   readonly current?: number | undefined;
   /** The latest first. */
   readonly setBacks: readonly SetBack[];
+}
+
+/** TTLs have their own pool of stopwatches, so that long-lived keys leave enough for delays. */
+export type PoolName = 'delays' | 'ttls';
+
+/** The fields of the pool for delays are stored at the top level. */
+export interface Corrections extends Pool, ClockUncertainty {
+  readonly ttls?: Pool | undefined;
 }
 
 /** The part of a working set that holds the time of day. */
@@ -55,6 +63,8 @@ export interface ClockState {
 }
 
 export const STOPWATCHES_MAX = 32;
+/** Fewer, since each stopwatch in use costs the sweeper and every count of keys another scan. */
+export const TTL_STOPWATCHES_MAX = 8;
 const SET_BACKS_MAX = 8;
 /**
  * A stopwatch accepts new durations until its counted steps reach this sum, so the small steps
@@ -103,10 +113,34 @@ export function setWallClock(
   const before = workingSet.corrections;
   const stepMs = offsetMs - workingSet.wallClockOffsetMs;
   const takeStep = stepMs < 0 ? stepBack : stepForward;
-  const after = Math.abs(stepMs) < JUMP_MS_MIN ? before : takeStep(before, Math.abs(stepMs));
-  const stopwatches = after.stopwatches.map((one) => (doubtMs === undefined ? { ...one, behindMs: 0 } : one));
-  const current = isSameUncertainty(before, command, JUMP_MS_MIN) ? after.current : undefined;
-  save(workingSet, { stopwatches, current, setBacks: after.setBacks, doubtMs, behindMs }, offsetMs);
+  const update = (pool: Pool): Pool => {
+    const after = Math.abs(stepMs) < JUMP_MS_MIN ? pool : takeStep(pool, Math.abs(stepMs));
+    const stopwatches = after.stopwatches.map((one) => (doubtMs === undefined ? { ...one, behindMs: 0 } : one));
+    const current = isSameUncertainty(before, command, JUMP_MS_MIN) ? after.current : undefined;
+    return { stopwatches, current, setBacks: after.setBacks };
+  };
+  const ttls = before.ttls && update(before.ttls);
+  save(workingSet, { ...update(before), doubtMs, behindMs, ttls }, offsetMs);
+}
+
+function readPool(corrections: Corrections, name: PoolName): Pool {
+  if (name === 'delays') return corrections;
+  // A new pool must know the earlier backward steps, or it would count their undoing as an outage.
+  return (
+    corrections.ttls ?? {
+      stopwatches: [],
+      setBacks: corrections.setBacks.map(({ lengthMs }) => ({ lengthMs, followers: [] })),
+    }
+  );
+}
+
+function savePool(workingSet: ClockState, name: PoolName, pool: Pool): void {
+  save(workingSet, { ...workingSet.corrections, ...(name === 'delays' ? pool : { ttls: pool }) });
+}
+
+/** Whether a backward step of this length would rewind the stopwatch. */
+export function wouldRewind({ countedMs }: Stopwatch, lengthMs: number): boolean {
+  return lengthMs <= countedMs * DRIFT_FACTOR;
 }
 
 /**
@@ -126,8 +160,8 @@ function count(stopwatch: Stopwatch, stepMs: number, partMs: number): Stopwatch 
  * stopwatch has counted forward steps of about this length or more, they were probably the error,
  * so the stopwatch is rewound. The other stopwatches skip the step.
  */
-function stepBack({ stopwatches, setBacks }: Corrections, lengthMs: number): Corrections {
-  const follows = ({ countedMs }: Stopwatch): boolean => lengthMs <= countedMs * DRIFT_FACTOR;
+function stepBack({ stopwatches, setBacks }: Pool, lengthMs: number): Pool {
+  const follows = (one: Stopwatch): boolean => wouldRewind(one, lengthMs);
   const followers = stopwatches.flatMap((one, at) => (follows(one) ? [at] : []));
   const dropped = setBacks.toSorted((a, b) => b.lengthMs - a.lengthMs)[SET_BACKS_MAX - 1];
   return {
@@ -136,7 +170,7 @@ function stepBack({ stopwatches, setBacks }: Corrections, lengthMs: number): Cor
   };
 }
 
-function stepForward(before: Corrections, stepMs: number): Corrections {
+function stepForward(before: Pool, stepMs: number): Pool {
   const { setBacks, current } = before;
   const reversed = findReversed(setBacks, stepMs);
   const stopwatches = before.stopwatches.map((one, at) => {
@@ -173,35 +207,37 @@ function sumLengths(setBacks: readonly SetBack[]): number {
  * the one that ends first is reused, and its older durations treat later steps like the new
  * duration does.
  */
-export function chooseStopwatch(workingSet: ClockState): number {
+export function chooseStopwatch(workingSet: ClockState, name: PoolName): number {
   const { corrections } = workingSet;
-  const { current, doubtMs, behindMs } = corrections;
-  if (current !== undefined) return current;
+  const pool = readPool(corrections, name);
+  if (pool.current !== undefined) return pool.current;
+  const { doubtMs, behindMs } = corrections;
   const skippedMs = (doubtMs ?? 0) - (behindMs ?? 0);
   const nowMs = workingSet.logTimeMs + workingSet.wallClockOffsetMs;
-  const candidates = [...corrections.stopwatches, UNUSED].slice(0, STOPWATCHES_MAX);
+  const size = name === 'delays' ? STOPWATCHES_MAX : TTL_STOPWATCHES_MAX;
+  const candidates = [...pool.stopwatches, UNUSED].slice(0, size);
   const leftMs = candidates.map((one) => Math.max(0, one.endMs + Math.max(one.skippedMs, skippedMs) - nowMs));
   const at = leftMs.indexOf(Math.min(...leftMs));
-  const stopwatches = corrections.stopwatches.toSpliced(at, 1, {
+  const stopwatches = pool.stopwatches.toSpliced(at, 1, {
     ...(candidates[at] ?? UNUSED),
     ...(leftMs[at] === 0 && { skippedMs }),
     countedMs: 0,
     behindMs: doubtMs === undefined ? 0 : (behindMs ?? Number.MAX_SAFE_INTEGER),
   });
-  const setBacks = corrections.setBacks.map(({ lengthMs, followers }) => ({
+  const setBacks = pool.setBacks.map(({ lengthMs, followers }) => ({
     lengthMs,
     followers: followers.filter((one) => one !== at),
   }));
-  save(workingSet, { ...corrections, stopwatches, current: at, setBacks });
+  savePool(workingSet, name, { stopwatches, current: at, setBacks });
   return at;
 }
 
 /** Prevents a stopwatch from being reused until its reading reaches `untilMs`. */
-export function reserveStopwatch(workingSet: ClockState, at: number, untilMs: number): void {
-  const { corrections } = workingSet;
-  if (untilMs <= (corrections.stopwatches[at]?.endMs ?? -1)) return;
-  const stopwatches = [...corrections.stopwatches];
+export function reserveStopwatch(workingSet: ClockState, name: PoolName, at: number, untilMs: number): void {
+  const pool = readPool(workingSet.corrections, name);
+  if (untilMs <= (pool.stopwatches[at]?.endMs ?? -1)) return;
+  const stopwatches = [...pool.stopwatches];
   while (stopwatches.length < at) stopwatches.push(UNUSED);
   stopwatches[at] = { ...(stopwatches[at] ?? UNUSED), endMs: Math.ceil(untilMs / END_STEP_MS) * END_STEP_MS };
-  save(workingSet, { ...corrections, stopwatches });
+  savePool(workingSet, name, { ...pool, stopwatches });
 }

@@ -1,8 +1,13 @@
 /**
- * When a key expires, or a wait ends. A deadline is one number: 0 for never, a positive log time
- * for a time to live, or a negated reading of one of the `CLOCKS`. Encoded floats sort by sign and
- * then by magnitude, so the deadline index has a separate range for log time and for each clock,
- * each with its earliest deadline first.
+ * When a key expires, or a wait ends. A deadline is one number, which also identifies its clock:
+ *
+ *     0                        never
+ *     below `FIRST_TTL_MS`     a log time, for the TTL of a lock or a claim
+ *     from `FIRST_TTL_MS` on   a reading of one of the `TTL_CLOCKS`, for any other TTL
+ *     negative                 a negated reading of one of the `CLOCKS`, for a date or a delay
+ *
+ * Encoded floats sort by sign and then by magnitude, so the deadline index has a separate range for
+ * log time and for each clock, each with its earliest deadline first.
  */
 
 import { DATE_MS_MAX } from '../../../api/write-options.js';
@@ -13,8 +18,10 @@ import { supports } from '../state-format.js';
 import {
   NO_CORRECTIONS,
   STOPWATCHES_MAX,
+  TTL_STOPWATCHES_MAX,
   chooseStopwatch,
   reserveStopwatch,
+  wouldRewind,
   type ClockState,
   type Corrections,
 } from './corrections.js';
@@ -40,6 +47,8 @@ export interface Expiry {
  * range, `first` to `last`, so a deadline identifies its clock.
  */
 export interface DeadlineClock {
+  /** A deadline is a reading with this sign. */
+  readonly sign: 1 | -1;
   readonly first: number;
   readonly last: number;
   /** The total of the time-of-day steps that this clock has skipped. */
@@ -51,12 +60,14 @@ const SPAN_MS = 1e13;
 
 /** The clock for dates. While the time of day is uncertain, it shows the earliest possible time. */
 const CALENDAR: DeadlineClock = {
+  sign: -1,
   first: 0,
   last: DATE_MS_MAX,
   skippedMs: ({ doubtMs = 0 }) => doubtMs,
 };
-/** The clocks for deadlines that were given as durations (`corrections.ts`). */
+/** The clocks for delays and waits (`corrections.ts`). */
 const STOPWATCHES = Array.from({ length: STOPWATCHES_MAX }, (_, at): DeadlineClock => ({
+  sign: -1,
   first: CALENDAR.last + at * SPAN_MS + 1,
   last: CALENDAR.last + (at + 1) * SPAN_MS,
   skippedMs: ({ stopwatches }) => stopwatches[at]?.skippedMs ?? 0,
@@ -64,17 +75,49 @@ const STOPWATCHES = Array.from({ length: STOPWATCHES_MAX }, (_, at): DeadlineClo
 
 const CLOCKS: readonly DeadlineClock[] = [CALENDAR, ...STOPWATCHES];
 
-/** The clocks that have been used so far. New stopwatches are added at the end of the list. */
+/** Log time would take 30,000 years to get here. */
+export const FIRST_TTL_MS = 1e15;
+
+/**
+ * The clocks for TTLs. Deleting a key can't be undone, so while the time of day is in doubt, each
+ * shows the time that it would be rewound to.
+ */
+const TTL_CLOCKS = Array.from({ length: TTL_STOPWATCHES_MAX }, (_, at): DeadlineClock => ({
+  sign: 1,
+  first: FIRST_TTL_MS + at * SPAN_MS,
+  last: FIRST_TTL_MS + (at + 1) * SPAN_MS - 1,
+  skippedMs({ ttls, doubtMs = 0 }) {
+    const stopwatch = ttls?.stopwatches[at];
+    return stopwatch === undefined ? 0 : stopwatch.skippedMs + (wouldRewind(stopwatch, doubtMs) ? doubtMs : 0);
+  },
+}));
+
+/** The clocks for dates and delays that have been used so far. */
 export function listClocks({ corrections = NO_CORRECTIONS }: ClusterTime): readonly DeadlineClock[] {
   return CLOCKS.slice(0, 1 + corrections.stopwatches.length);
 }
 
-export const TTL_ROWS: RowBounds = { gte: EXPIRY_ROWS.gte, lt: expiryRow(-0, '') };
-/** The rows of the deadlines on all `CLOCKS`. */
-export const DATE_ROWS: RowBounds = { gte: TTL_ROWS.lt, lt: EXPIRY_ROWS.lt };
+/** The clocks for TTLs that have been used so far. */
+export function listTtlClocks({ corrections }: ClusterTime): readonly DeadlineClock[] {
+  return TTL_CLOCKS.slice(0, corrections?.ttls?.stopwatches.length ?? 0);
+}
 
-export function clockRows({ first, last }: DeadlineClock): RowBounds {
-  return { gte: expiryRow(-first, ''), lt: expiryRow(-(last + 1), '') };
+export const LOG_TIME_ROWS: RowBounds = { gte: EXPIRY_ROWS.gte, lt: expiryRow(FIRST_TTL_MS, '') };
+/** The rows of the deadlines on all other clocks. */
+export const DATE_ROWS: RowBounds = { gte: LOG_TIME_ROWS.lt, lt: EXPIRY_ROWS.lt };
+
+export function clockRows({ sign, first, last }: DeadlineClock): RowBounds {
+  return { gte: expiryRow(sign * first, ''), lt: expiryRow(sign * (last + 1), '') };
+}
+
+/** The ranges of the deadline index that may hold keys which end at their deadlines. */
+export function listKeyIndexes(now: ClusterTime): RowBounds[] {
+  return [LOG_TIME_ROWS, ...[...listTtlClocks(now), CALENDAR].map(clockRows)];
+}
+
+/** The ranges of the deadline index that have been used so far, in the order of their rows. */
+export function listIndexes(now: ClusterTime): RowBounds[] {
+  return [LOG_TIME_ROWS, ...[...listTtlClocks(now), ...listClocks(now)].map(clockRows)];
 }
 
 /** In ms since 1970. */
@@ -99,14 +142,21 @@ export function offsetOfClock(clock: DeadlineClock, { corrections = NO_CORRECTIO
     : clock.first - clock.skippedMs(corrections) + CALENDAR.skippedMs(corrections);
 }
 
-function findClock(deadlineMs: number): DeadlineClock {
-  return CLOCKS.find(({ last }) => -deadlineMs <= last) ?? CALENDAR;
+/** Undefined for a deadline in log time. */
+export function findClock(deadlineMs: number): DeadlineClock | undefined {
+  if (deadlineMs >= FIRST_TTL_MS) return TTL_CLOCKS[Math.floor((deadlineMs - FIRST_TTL_MS) / SPAN_MS)];
+  return deadlineMs >= 0 ? undefined : (CLOCKS.find(({ last }) => -deadlineMs <= last) ?? CALENDAR);
 }
 
-export function toDeadline({ ttlMs, expiresAt, deadlineMs }: Expiry, logTimeMs: number): number {
-  if (deadlineMs !== undefined) return deadlineMs;
-  if (expiresAt !== undefined) return deadlineAt(expiresAt);
-  return ttlMs === undefined ? 0 : logTimeMs + ttlMs;
+/** The deadline of a TTL that begins now, and also elapses while the cluster is down. */
+export function deadlineOfTtl(ttlMs: number, workingSet: ClockState): number {
+  if (!supports(workingSet.format, 'realTimeTtls')) return workingSet.logTimeMs + ttlMs;
+  const at = chooseStopwatch(workingSet, 'ttls');
+  // Not `readClock`, whose reading leaps forward when a doubt is withdrawn.
+  const skippedMs = workingSet.corrections.ttls?.stopwatches[at]?.skippedMs ?? 0;
+  const endMs = Math.min(Math.max(0, Math.floor(timeOfDayMs(workingSet)) - skippedMs) + ttlMs, SPAN_MS - 1);
+  reserveStopwatch(workingSet, 'ttls', at, endMs);
+  return FIRST_TTL_MS + at * SPAN_MS + endMs;
 }
 
 export function deadlineAt(date: number): number {
@@ -114,14 +164,11 @@ export function deadlineAt(date: number): number {
   return -Math.max(1, date);
 }
 
-/**
- * The deadline of a wait that begins now. Unlike a time to live, the wait also elapses while the
- * cluster is down.
- */
+/** The deadline of a wait that begins now, and also elapses while the cluster is down. */
 export function deadlineAfter(durationMs: number, workingSet: ClockState): number {
   if (durationMs === Infinity) return 0;
   const stopwatch = supports(workingSet.format, 'corrections')
-    ? STOPWATCHES[chooseStopwatch(workingSet)]
+    ? STOPWATCHES[chooseStopwatch(workingSet, 'delays')]
     : undefined;
   const clock = stopwatch ?? CALENDAR;
   const deadlineMs = -Math.max(1, Math.min(readClock(clock, workingSet) + durationMs, clock.last));
@@ -132,24 +179,24 @@ export function deadlineAfter(durationMs: number, workingSet: ClockState): numbe
 /** Prevents the deadline's stopwatch from being reused before the deadline. */
 export function reserveClock(deadlineMs: number, workingSet: ClockState): void {
   const clock = findClock(deadlineMs);
-  if (clock !== CALENDAR) reserveStopwatch(workingSet, STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
+  if (clock?.sign === -1 && clock !== CALENDAR) reserveStopwatch(workingSet, 'delays', STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
 }
 
 /**
- * Converts a deadline to a date; undefined for a time to live. A deadline on a stopwatch can only
+ * Converts a deadline to a date; undefined for one in log time. A deadline on a stopwatch can only
  * be converted with `now`, since clock corrections move its date.
  */
 export function dateOfDeadline(deadlineMs: number, now?: ClusterTime): number | undefined {
-  if (deadlineMs >= 0) return undefined;
   const clock = findClock(deadlineMs);
-  return clock === CALENDAR ? -deadlineMs : now && Math.max(1, -deadlineMs - offsetOfClock(clock, now));
+  if (clock === CALENDAR) return -deadlineMs;
+  return clock && now && Math.max(1, Math.abs(deadlineMs) - offsetOfClock(clock, now));
 }
 
 /** In whole ms: 0 once the deadline has passed, and undefined if there is none. */
 export function timeLeftMs(deadlineMs: number, now: ClusterTime): number | undefined {
   if (deadlineMs === 0) return undefined;
-  const leftMs =
-    deadlineMs < 0 ? -deadlineMs - readClock(findClock(deadlineMs), now) : deadlineMs - now.logTimeMs;
+  const clock = findClock(deadlineMs);
+  const leftMs = Math.abs(deadlineMs) - (clock === undefined ? now.logTimeMs : readClock(clock, now));
   return Math.max(0, Math.ceil(leftMs));
 }
 
@@ -159,7 +206,9 @@ export function hasPassed(deadlineMs: number, now: ClusterTime): boolean {
 
 /** Narrows one clock's range of the deadline index to the rows whose deadlines have passed. */
 export function dueRows({ gte }: RowBounds, now: ClusterTime): RowBounds {
-  const deadlineMs = gte === TTL_ROWS.gte ? now.logTimeMs : -readClock(findClock(deadlineOfRow(gte)), now);
+  // The calendar's range begins at -0, which as a deadline would mean never.
+  const clock = gte === LOG_TIME_ROWS.gte ? undefined : findClock(deadlineOfRow(gte) || -1);
+  const deadlineMs = clock === undefined ? now.logTimeMs : clock.sign * readClock(clock, now);
   return { gte, lt: rowsUnder(expiryRow(deadlineMs, '')).lt };
 }
 

@@ -106,8 +106,9 @@ function putCounter(
   const deadlineMs = record === undefined ? 0 : decodeHeader(record).deadlineMs;
   putKey(workingSet, found, {
     value,
-    // `keepTtl` would be simpler, but this subtraction may round the deadline's last bit, and the
-    // hash chain depends on that bit.
+    deadlineMs: deadlineMs !== 0 && supports(workingSet.format, 'realTimeTtls') ? deadlineMs : undefined,
+    // In earlier formats, this subtraction may round the deadline's last bit, and the hash chain
+    // depends on that bit.
     ttlMs: deadlineMs === 0 ? ttlMs : deadlineMs - workingSet.logTimeMs,
     expiresAt: deadlineMs === 0 ? expiresAt : dateOfDeadline(deadlineMs, workingSet),
     lease: record && leaseOf(record),

@@ -81,7 +81,7 @@ for (const skewMs of [-3_600_000, 3_600_000])
     }
   });
 
-test.serial('a shorter window applies to a client that was counted in the longer one', async (t) => {
+test.serial('limiters with different windows count the same client separately', async (t) => {
   const { kv, run, pass } = await startWorld(t);
   const [hourly, perSecond] = [rateLimitStore(kv), rateLimitStore(kv)];
   hourly.init({ windowMs: 3_600_000 });

@@ -2,6 +2,7 @@
 
 import './v8-flags.js';
 import test from 'ava';
+import { encodeLockValue } from '../../../api/types/locks.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../apps/testing/cluster/host.js';
@@ -14,7 +15,10 @@ const COUNTED_MS_MAX = 2500;
 /** An election, and a search of the sweeper. */
 const LATE_MS = 1200;
 
-/** A cluster with a key on a lease, a key with a ttl and a session, which all last `TTL_MS`. */
+/** The SDK renews a lock with a plain set. */
+const LOCK = { op: 'set', key: 'lock', value: Buffer.from(encodeLockValue('id', 'me')) } as const;
+
+/** A cluster with a key on a lease, a lock and a session, which all last `TTL_MS`. */
 async function begin(nodes: number) {
   const cluster = new SimulatedCluster(nodes, new Random(1), { sessions: { ttlMs: TTL_MS, max: 8 } });
   const { world } = cluster;
@@ -31,7 +35,7 @@ async function begin(nodes: number) {
   const set = (key: string) => ({ op: 'set', key, value: Buffer.from(key) }) as const;
   const { id: lease } = await call((service) => service.grantLease(TTL_MS));
   await call((service) => service.update({ ...set('leased'), lease }));
-  await call((service) => service.update({ ...set('expiring'), ttlMs: TTL_MS }));
+  await call((service) => service.update({ ...LOCK, ttlMs: TTL_MS }));
   const clientId = await call((service) => service.openSession());
   const sinceMs = world.nowMs;
   const session = { clientId, seq: 0, lowestPending: 0 };
@@ -84,7 +88,22 @@ const OUTAGES: Record<string, readonly [nodes: number, start: (run: Run) => void
 };
 
 for (const [outage, [nodes, start]] of Object.entries(OUTAGES))
-  test(`leases, keys and sessions do not age while ${outage}`, async (t) => {
+  test(`a key's TTL counts the time while ${outage}`, async (t) => {
+    const run = await begin(nodes);
+    for (const [key, ttlMs] of Object.entries({ short: TTL_MS, long: 60_000 }))
+      await run.call((service) => service.update({ op: 'set', key, value: Buffer.from(key), ttlMs }));
+    const { world } = run.cluster;
+    const endMs = world.nowMs + 60_000;
+    start(run);
+    await run.pass(OUTAGE_MS + 2000);
+    t.is(run.keyCount(), 3);
+    const { entries } = await run.call((service) => service.read(['short', 'long'], 'linearizable'));
+    t.is(entries[0], undefined);
+    t.true(Math.abs(world.nowMs + entries[1]!.ttlMs! - endMs) < 200, `ttlMs is ${entries[1]?.ttlMs}`);
+  });
+
+for (const [outage, [nodes, start]] of Object.entries(OUTAGES))
+  test(`leases, locks and sessions do not age while ${outage}`, async (t) => {
     const run = await begin(nodes);
     start(run);
     await run.reach(OUTAGE_MS + TTL_MS - COUNTED_MS_MAX);
@@ -94,7 +113,7 @@ for (const [outage, [nodes, start]] of Object.entries(OUTAGES))
     t.is(run.keyCount(), 0);
   });
 
-test('a key does not age while the only node is paused, which had been resting before', async (t) => {
+test('a lock does not age while the only node is paused, which had been resting before', async (t) => {
   const cluster = new SimulatedCluster(1, new Random(1));
   const { world } = cluster;
   await cluster.run(5000);
@@ -102,7 +121,7 @@ test('a key does not age while the only node is paused, which had been resting b
   const ticksBefore = host.node!.state.now;
   await cluster.run(10_000);
   t.is(host.node!.state.now, ticksBefore);
-  void host.service!.update({ op: 'set', key: 'k', value: Buffer.from('v'), ttlMs: TTL_MS });
+  void host.service!.update({ ...LOCK, ttlMs: TTL_MS });
   await cluster.run(world.nowMs + 1000, () => host.node!.keyCount === 1);
   pause(host);
   await cluster.run(10_000 + OUTAGE_MS + TTL_MS - COUNTED_MS_MAX);
@@ -128,7 +147,7 @@ for (const pauseMs of [0, 400])
     await run.pass(200);
     await t.throwsAsync(read('dated'), { code: 'no-quorum' });
     await run.reach(TTL_MS + 2000);
-    t.deepEqual([await read('leased'), await read('expiring')], ['leased', 'expiring']);
+    t.deepEqual([await read('leased'), await read('lock')], ['leased', String(LOCK.value)]);
     await run.reach(OUTAGE_MS + 1000);
     t.deepEqual([await read('leased'), await read('dated')], ['leased', undefined]);
     const { store } = run.leader.node!;

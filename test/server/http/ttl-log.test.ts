@@ -17,11 +17,12 @@ test('every form of a set accepts a ttl, and every form of a read returns the re
     [1, 2, 3, 4, undefined],
   );
   const get = async (path: string): Promise<unknown> => (await fetch(`${url}${path}`)).json();
-  t.deepEqual(await get('/get?key=a'), { key: 'a', value: 'v', revision: '4', ttlMs: 1 });
+  const a = (await get('/get?key=a')) as { expiresAt: number };
+  t.deepEqual(a as object, { key: 'a', value: 'v', revision: '4', ttlMs: 1, expiresAt: a.expiresAt });
   t.like(await get('/kv/b'), { ttlMs: 2 });
   t.like(await get('/kv?prefix=c'), { entries: [{ key: 'c', value: 'v', ttlMs: 3 }] });
   t.deepEqual(await get('/kv?prefix=d&keysOnly'), {
-    entries: [{ key: 'd', revision: '7', ttlMs: 4 }],
+    entries: [{ key: 'd', revision: '7', ttlMs: 4, expiresAt: a.expiresAt + 3 }],
     cursor: null,
     revision: '8',
   });

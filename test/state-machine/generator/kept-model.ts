@@ -1,6 +1,7 @@
 /** A model of what the rules must keep, from the changes of keys and the results of commands. */
 
 import assert from 'node:assert/strict';
+import { findClock } from '../../../state-machine/kv/layout/deadlines.js';
 import { isUsedByQueue } from '../../../api/queues.js';
 import { decode } from '../../../state-machine/kv/codec/fields.js';
 import { keyOfRow } from '../../../state-machine/kv/key-order.js';
@@ -159,7 +160,8 @@ export class KeptModel {
 function isRenewal(before: KeyChange | undefined, { record, value }: KeyChange): boolean {
   if (before?.record === undefined || record === undefined || isBlob(value!.length)) return false;
   const { deadlineMs } = decodeHeader(before.record);
-  const isLater = deadlineMs > 0 && decodeHeader(record).deadlineMs >= deadlineMs;
+  const nextMs = decodeHeader(record).deadlineMs;
+  const isLater = deadlineMs > 0 && nextMs >= deadlineMs && findClock(nextMs) === findClock(deadlineMs);
   return isLater && leaseOf(record) === leaseOf(before.record) && Buffer.compare(before.value!, value!) === 0;
 }
 

@@ -4,6 +4,7 @@
 
 import { EMPTY_JOURNAL } from '../../../state-machine/queues/steps/journal.js';
 import { JOB_DEFAULTS, JOB_STATES, endsKey } from '../../../api/queues.js';
+import { encodeLockValue } from '../../../api/types/locks.js';
 import { slotAt } from '../../../state-machine/queues/older-formats/records.js';
 import { encodeJson } from '../../../state-machine/queues/checks.js';
 import { keyIn } from '../../../state-machine/queues/layout.js';
@@ -95,6 +96,7 @@ function drawOlderRecord(draw: Draw): PlainWrite {
 
 export const PLAIN_WRITES: Record<string, (draw: Draw) => PlainWrite> = {
   anything: (draw) => ({ key: drawKey(draw), value: draw.value() }),
+  lock: (draw) => ({ key: drawKey(draw), value: Buffer.from(encodeLockValue('id', 'holder')) }),
   record: drawRecord,
   olderRecord: drawOlderRecord,
   jobValue: (draw) => ({ key: keyIn(draw.queue(), 'jobs', draw.newId()), value: draw.value() }),

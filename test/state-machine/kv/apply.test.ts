@@ -10,7 +10,7 @@ import {
 } from '../../../state-machine/command.js';
 import type { TxnOpResult, KeyOp } from '../../../state-machine/operation.js';
 import { formatOf } from '../../../state-machine/commands.js';
-import { expiryRow } from '../../../state-machine/kv/layout/deadlines.js';
+import { FIRST_TTL_MS, expiryRow } from '../../../state-machine/kv/layout/deadlines.js';
 import { DATA_BYTES_ROW, KEY_COUNT_ROW } from '../../../state-machine/kv/rows.js';
 import { fewKeys, updates } from '../arbitraries.js';
 import { FIRST_FORMAT, STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
@@ -162,7 +162,7 @@ const step = fc.record({
 });
 /** A state format, and steps with the commands that it supports. */
 const histories = fc
-  .tuple(fc.constantFrom(1, FIRST_FORMAT.dates - 1, STATE_FORMAT), fc.array(step, { maxLength: 8 }))
+  .tuple(fc.constantFrom(1, FIRST_FORMAT.dates - 1, FIRST_FORMAT.realTimeTtls - 1, STATE_FORMAT), fc.array(step, { maxLength: 8 }))
   .map(([format, steps]) => ({
     format,
     steps: steps.map((one) => ({
@@ -181,9 +181,10 @@ test('commands match a naive model after every batch: results, keys, counters an
         nowMs += passMs;
         const first = machine.index + 1;
         const results = machine.apply(nowMs, ...commands);
+        const readingMs = nowMs + (format >= FIRST_FORMAT.realTimeTtls ? FIRST_TTL_MS : 0);
         t.deepEqual(
           results,
-          commands.map((command, at) => model.apply(command, first + at, nowMs)),
+          commands.map((command, at) => model.apply(command, first + at, readingMs)),
         );
         t.deepEqual(machine.entries() as object[], model.entries());
         t.is(machine.count(KEY_COUNT_ROW), model.known.size);
@@ -248,7 +249,7 @@ test('a key that was rewritten, with or without a TTL, survives an outdated expi
     machine.entries().map(({ key, deadlineMs }) => [key, deadlineMs]),
     [
       ['a', 0],
-      ['b', 15],
+      ['b', FIRST_TTL_MS + 15],
     ],
   );
   t.deepEqual(machine.apply(15, { op: 'expire-keys', keys }), [{ status: 'expired', count: 1 }]);
@@ -260,7 +261,7 @@ test('keepTtl treats a key that is due as missing, whether or not the leader has
     machine.apply(0, { op: 'set', key: 'a', value, ttlMs: 10 });
     machine.apply(10, { op: 'expire-keys', keys: [{ key: swept, revision: 1 }] });
     machine.apply(11, { op: 'set', key: 'a', value, keepTtl: true, ttlMs: 5 });
-    t.deepEqual(machine.rowsOf('x'), [expiryRow(16, 'a')]);
+    t.deepEqual(machine.rowsOf('x'), [expiryRow(FIRST_TTL_MS + 16, 'a')]);
     t.deepEqual(machine.apply(16, { op: 'set', key: 'a', value, keepTtl: true, ifExists: true }), [
       { status: 'revision-mismatch', currentRevision: 0 },
     ]);

@@ -6,6 +6,7 @@ import type { ExpireCommand } from '../../../state-machine/kv/commands/command.j
 import { keyRow } from '../../../state-machine/kv/key-order.js';
 import { decodeMetadata, leaseOf } from '../../../state-machine/kv/layout/records.js';
 import { FIRST_FORMAT } from '../../../state-machine/kv/state-format.js';
+import { FIRST_TTL_MS } from '../../../state-machine/kv/layout/deadlines.js';
 import { Machine } from '../machine.js';
 
 const SET = { op: 'set', key: 'k', value: Buffer.from('v') } as const;
@@ -30,7 +31,7 @@ test('an expiry that the leader has proposed already spares a key that got more 
   machine.apply(0, { ...SET, ttlMs: 100 });
   machine.apply(99, expire({ ttlMs: 100 }));
   t.like(machine.apply(100, { op: 'expire-keys', keys: [{ key: 'k', revision: 1 }] }), [{ count: 0 }]);
-  t.like(machine.entries(), [{ deadlineMs: 199 }]);
+  t.like(machine.entries(), [{ deadlineMs: FIRST_TTL_MS + 199 }]);
 });
 
 test('expire does not bring back a key whose time is up', (t) => {
@@ -46,7 +47,7 @@ test('a repeated expire of a session does not move the deadline again', (t) => {
   machine.apply(0, SET);
   const first = machine.apply(10, expire({ ttlMs: 100, session }));
   t.deepEqual(machine.apply(50, expire({ ttlMs: 100, session })), first);
-  t.like(machine.entries(), [{ deadlineMs: 110, revision: 3 }]);
+  t.like(machine.entries(), [{ deadlineMs: FIRST_TTL_MS + 110, revision: 3 }]);
   t.deepEqual(machine.apply(50, expire({ session })), [{ status: 'session-conflict' }]);
 });
 

@@ -5,6 +5,7 @@ import type { IncrementCommand } from '../../../state-machine/kv/commands/comman
 import { keyRow } from '../../../state-machine/kv/key-order.js';
 import { leaseOf } from '../../../state-machine/kv/layout/records.js';
 import { decodeCounter, encodeCounter } from '../../../state-machine/kv/operations/increment.js';
+import { FIRST_TTL_MS } from '../../../state-machine/kv/layout/deadlines.js';
 import { Machine } from '../machine.js';
 
 const set = (value: string, key = 'n') => ({ op: 'set', key, value: Buffer.from(value) }) as const;
@@ -59,10 +60,10 @@ test('a counter keeps its deadline and its lease, and starts over once the deadl
   machine.apply(0, { op: 'grant-lease', id: 7, ttlMs: 5000 }, { ...set('1'), lease: 7 });
   machine.apply(100, add(1, { ttlMs: 1000 }));
   machine.apply(1099, add(1, { ttlMs: 1000 }), add(1));
-  t.like(machine.entries(), [{ deadlineMs: 1100 }]);
+  t.like(machine.entries(), [{ deadlineMs: FIRST_TTL_MS + 1100 }]);
   t.is(leaseOf(machine.rows.get(keyRow('n'))!), 7);
   t.like(machine.apply(1100, add(1, { ttlMs: 1000 })), [{ value: 1 }]);
-  t.like(machine.entries(), [{ deadlineMs: 2100 }]);
+  t.like(machine.entries(), [{ deadlineMs: FIRST_TTL_MS + 2100 }]);
   t.is(machine.rowsOf('x').length, 1);
 });
 

@@ -28,6 +28,7 @@ export class Ledger {
   readonly #dates = new Map<string, number>();
   readonly #requested = new Map<string, Delay>();
   readonly #delayed = new Map<string, Delay>();
+  readonly #ttlKeys = new Set<string>();
   readonly #scheduled = new Map<string, number>();
   readonly #rows: Rows = new Map();
   readonly #trueMs: () => number;
@@ -45,6 +46,16 @@ export class Ledger {
       });
   }
 
+  /** A key's TTL must behave like a job's delay. */
+  requestTtl(key: string, ttlMs: number): void {
+    this.request([key], ttlMs);
+    this.#ttlKeys.add(key);
+  }
+
+  listTtlKeys(): string[] {
+    return [...this.#ttlKeys];
+  }
+
   noteDeception(): void {
     for (const delay of this.#requested.values()) delay.isDeceived = true;
   }
@@ -59,9 +70,12 @@ export class Ledger {
       for (const op of command.ops) if (op.op === 'enqueue') this.#schedule(op.id ?? '', op.dueAt ?? 0);
     }
     for (const { kind, key, value, previous } of changes) {
-      const id = splitKey(key)?.name ?? '';
+      const id = splitKey(key)?.name ?? key;
       const delay = this.#requested.get(id);
-      if (delay !== undefined && value !== undefined) {
+      if (delay !== undefined && this.#ttlKeys.has(key)) {
+        if (value === undefined) this.#endDelay(key, delay);
+        else this.#delayed.set(key, delay);
+      } else if (delay !== undefined && value !== undefined) {
         if (decodeStoredJob(id, value)?.state === 'delayed') this.#delayed.set(id, delay);
         else this.#endDelay(id, delay);
       } else if (kind === 'expired' && previous !== undefined)
@@ -69,7 +83,7 @@ export class Ledger {
     }
   }
 
-  /** Once the clocks have been right for a while. Takes the time that each delayed job has left. */
+  /** Once the clocks have been right for a while. Takes the time that each job or key has left. */
   checkSettled(leftMs: ReadonlyMap<string, number>): void {
     const nowMs = this.#trueMs();
     for (const [id, { endMs }] of this.#delayed) {

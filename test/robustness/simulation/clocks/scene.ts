@@ -79,17 +79,27 @@ export class Scene {
     await until(this.cluster, 'the schedule on time', CATCH_UP_MS, () => this.ledger.isScheduleOnTime());
     const query = { key: QUEUE, state: 'delayed', limit: 1000 } as const;
     const page = await this.#ask((service) => service.jobPage(query, 'linearizable'));
-    this.ledger.checkSettled(new Map(page?.jobs.map(({ id, ttlMs = Infinity }) => [id, ttlMs])));
+    const leftMs = new Map(page?.jobs.map(({ id, ttlMs = Infinity }) => [id, ttlMs]));
+    const found = await this.#ask((service) => service.read(this.ledger.listTtlKeys(), 'linearizable'));
+    for (const entry of found?.entries ?? []) if (entry) leftMs.set(entry.key, entry.ttlMs ?? Infinity);
+    this.ledger.checkSettled(leftMs);
   }
 
   async #write(): Promise<void> {
     const { random } = this;
     const delayMs = random.pick([random.integer(1, 5000), 2 * HOUR_MS, 30 * DAY_MS, 500 * DAY_MS]);
     const name = `w${this.operations}`;
-    if (random.chance(0.4)) {
+    if (random.chance(0.3)) {
       const expiresAt = Math.ceil(this.cluster.world.wallMs + delayMs);
       await this.#ask((service) =>
         service.update({ op: 'set', key: name, value: this.#nextValue(), expiresAt }),
+      );
+      return;
+    }
+    if (random.chance(0.4)) {
+      this.ledger.requestTtl(name, delayMs);
+      await this.#ask((service) =>
+        service.update({ op: 'set', key: name, value: this.#nextValue(), ttlMs: delayMs }),
       );
       return;
     }

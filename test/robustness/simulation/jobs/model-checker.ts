@@ -11,6 +11,7 @@ import { decodeJob, decodeStoredJob, type StoredJob } from '../../../../state-ma
 import { decodeSteps, pageKey } from '../../../../state-machine/queues/steps/step-records.js';
 import { decodeSummary } from '../../../../state-machine/queues/indexes/summary.js';
 import { CLOCK_ROW, WALL_CLOCK_ROW, decodeTime } from '../../../../state-machine/kv/rows.js';
+import { FORMAT_ROW, decodeFormat } from '../../../../state-machine/kv/state-format.js';
 import type { Entry } from '../../../../raft/entry.js';
 import { invariant } from '../../../../raft/invariant.js';
 import { applyEntry, type Rows } from '../../../../apps/testing/invariants/replay.js';
@@ -72,7 +73,8 @@ export class ModelChecker {
     const { applied, changes } = applyEntry(this.#rows, entry);
     const logTimeMs = decodeTime(this.#rows.get(CLOCK_ROW));
     const date = logTimeMs + decodeTime(this.#rows.get(WALL_CLOCK_ROW));
-    this.model.now = { revision: entry.index, logTimeMs, date };
+    const format = decodeFormat(this.#rows.get(FORMAT_ROW));
+    this.model.now = { revision: entry.index, logTimeMs, date, format };
     const records = `${this.#queue}records/`;
     const ends: JobEnd[] = [];
     this.#called = [];

@@ -13,6 +13,7 @@ import type {
   JobInput,
   StepOp,
 } from '../../../../state-machine/queues/command.js';
+import { supports } from '../../../../state-machine/kv/state-format.js';
 import { invariant } from '../../../../raft/invariant.js';
 
 /** The share of a backoff that jitter may take off, and of `perMs` by which a start may linger. */
@@ -62,8 +63,9 @@ export interface Job {
   needsRoom?: boolean;
   /** Its claims that have run out in a row. The one before its last attempt counts twice. */
   losses: number;
-  /** When its state ends: a date if it is delayed, and otherwise a log time. */
+  /** When its state ends: a date if it is delayed or `isKeptByDate`, and otherwise a log time. */
   deadline: number;
+  isKeptByDate?: boolean;
   idFreeAtMs?: number;
   /** When its result goes, if its id is kept for longer. */
   resultUntilMs?: number | undefined;
@@ -98,7 +100,7 @@ function mustPrecede(a: Job, b: Job): boolean {
 }
 
 export class QueueModel {
-  now = { revision: 0, logTimeMs: 0, date: 0 };
+  now = { revision: 0, logTimeMs: 0, date: 0, format: 0 };
   readonly jobs = new Map<string, Job>();
   /** Cancelled jobs whose handlers may still run. They keep their groups and their slots. */
   readonly stopping = new Set<Job>();
@@ -156,9 +158,9 @@ export class QueueModel {
     const isFree =
       old === undefined ||
       old.state === 'cancelled' ||
-      (hasEnded(old) && (input.replace === true || (old.idFreeAtMs ?? 0) <= this.now.logTimeMs));
+      (hasEnded(old) && (input.replace === true || (old.idFreeAtMs ?? 0) <= this.#readClock(old)));
     if (!isFree && !isReplaced) return 'duplicate';
-    if (old?.state === 'completed' && old.deadline > this.now.logTimeMs)
+    if (old?.state === 'completed' && old.deadline > this.#readClock(old))
       this.#reached('reused the id of a result');
     if (isReplaced) {
       this.#reached(old.claim > 0 && old.state !== 'dead' ? 'replaced a job that had run' : 'replaced a job');
@@ -312,7 +314,7 @@ export class QueueModel {
     const job = this.jobs.get(id);
     invariant(job !== undefined && job.state !== 'waiting', `${id} had no deadline`);
     const deadline = job.resultUntilMs ?? job.deadline;
-    const earlyMs = deadline - (job.state === 'delayed' ? this.now.date : this.now.logTimeMs);
+    const earlyMs = deadline - (job.state === 'delayed' ? this.now.date : this.#readClock(job));
     invariant(earlyMs <= ROUNDING_MS, `${id} should have been ${job.state} for another ${earlyMs} ms`);
     if (job.resultUntilMs !== undefined) job.resultUntilMs = undefined;
     else if (hasEnded(job) || job.state === 'dead') this.jobs.delete(id);
@@ -423,6 +425,7 @@ export class QueueModel {
     job.ttlMs = ttlMs;
     job.ranMs = 0;
     job.needsRoom = false;
+    job.isKeptByDate = false;
     job.deadline = logTimeMs + ttlMs;
     if (this.#settings.rate !== undefined) this.#starts.push(logTimeMs);
   }
@@ -452,7 +455,7 @@ export class QueueModel {
       this.#leaveGroup(job);
       this.ends.push(`dead ${job.id}`);
       job.onEnd?.('dead');
-      job.deadline = this.now.logTimeMs + (job.input.keepDeadMs ?? Infinity);
+      job.deadline = this.#beginKeeping(job) + (job.input.keepDeadMs ?? Infinity);
       return (job.state = 'dead');
     }
     const pauseMs = Math.min(backoffMs * 2 ** (job.attempt - 1), backoffMaxMs) * (1 - JITTER);
@@ -463,12 +466,22 @@ export class QueueModel {
     const { id, keepIdMs, keepResultMs = 0 } = job.input;
     const keepMs = Math.max(keepResultMs, id === undefined ? 0 : keepIdMs);
     this.#leaveGroup(job);
-    job.deadline = this.now.logTimeMs + keepMs;
-    job.idFreeAtMs = this.now.logTimeMs + keepIdMs;
-    if (keepResultMs > 0 && keepResultMs < keepMs) job.resultUntilMs = this.now.logTimeMs + keepResultMs;
+    const nowMs = this.#beginKeeping(job);
+    job.deadline = nowMs + keepMs;
+    job.idFreeAtMs = nowMs + keepIdMs;
+    if (keepResultMs > 0 && keepResultMs < keepMs) job.resultUntilMs = nowMs + keepResultMs;
     this.ends.push(`${state} ${job.id}`);
     if (keepMs === 0) this.jobs.delete(job.id);
     return (job.state = state);
+  }
+
+  #beginKeeping(job: Job): number {
+    job.isKeptByDate = supports(this.now.format, 'realTimeTtls');
+    return this.#readClock(job);
+  }
+
+  #readClock({ isKeptByDate }: Job): number {
+    return isKeptByDate === true ? Math.floor(this.now.date) : this.now.logTimeMs;
   }
 
   /** The next job of the group joins the end of the queue, so that groups take turns. */

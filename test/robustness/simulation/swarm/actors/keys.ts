@@ -71,7 +71,7 @@ class Keys {
     const expiry = isDate ? { expiresAt: Date.now() + ttlMs } : ttlMs < Infinity && { ttlMs };
     // A date goes by the clocks of the nodes, which may be wrong.
     if (keepTtl !== true && !isDate)
-      this.#deadlinesMs.set(write.value, context.nowMs - 1 + ttlMs / CLOCK_RATE_MAX);
+      this.#deadlinesMs.set(write.value, this.#readClock() - 1 + ttlMs / CLOCK_RATE_MAX);
     const { condition, check } = this.#drawCondition(key, ['none', 'ifAbsent', 'ifExists', 'ifRevision']);
     const result = await context.call(
       'set',
@@ -204,7 +204,13 @@ class Keys {
       .findLast(({ value, revision }) => value !== undefined && revision < context.swarm.ledger.revision);
     const deadlineMs = this.#deadlinesMs.get(last?.value ?? '');
     if (deadlineMs === undefined) return;
-    invariant(context.nowMs >= deadlineMs, `a key expires early: by ${deadlineMs - context.nowMs} ms`);
+    const earlyMs = deadlineMs - this.#readClock();
+    invariant(earlyMs <= 0, `a key expires early: by ${earlyMs} ms`);
     context.reached('a key expired in time');
+  }
+
+  /** A TTL also counts the steps by which the cluster catches up with its wall clocks. */
+  #readClock(): number {
+    return this.#context.nowMs + this.#context.swarm.cluster.oracle.replay.steppedMs;
   }
 }
