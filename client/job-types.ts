@@ -33,8 +33,8 @@ export interface JobOptions extends RunOptions {
    */
   id?: string | undefined;
   /**
-   * Replaces the job with the same `id`, unless that job is active or between steps. Use it to
-   * debounce, or to move a reminder. Default: false.
+   * Replaces the job with the same `id`. If that job is running, the new one runs after it. Use it
+   * to debounce, or to move a reminder. Default: false.
    */
   replace?: boolean | undefined;
   /**
@@ -55,7 +55,7 @@ export interface EnqueuedJob {
   readonly id: string;
   /** True if the id was taken, so that no job was added. */
   readonly duplicate: boolean;
-  /** True if the job replaced a waiting, delayed or dead job. */
+  /** True if the job replaced another, or will once that has run. */
   readonly replaced?: boolean;
 }
 

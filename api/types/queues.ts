@@ -92,7 +92,7 @@ export interface EnqueuedJob {
   readonly id: string;
   /** The id was taken, so no job was added. */
   readonly duplicate: boolean;
-  /** Whether the job replaced a waiting, delayed or dead job. */
+  /** Whether the job replaced another, or will once that has run. */
   readonly replaced?: boolean;
 }
 

@@ -178,6 +178,8 @@ export const FIRST_FORMAT = {
   headerSession: 12,
   /** A time to live counts outages, unless it belongs to a lock or a claim. */
   realTimeTtls: 12,
+  /** The replacement of a job that is under way waits for it (`queues/replacements.ts`). */
+  replacements: 12,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

@@ -18,6 +18,7 @@ import {
   findUnpurged,
   type QueueSummary,
 } from './indexes/summary.js';
+import { valueKey } from './layout.js';
 import { convertNextJobs } from './older-formats/conversion.js';
 import { batchOf } from './queue-batch.js';
 import { Queue, measureJson } from './queue.js';
@@ -93,7 +94,7 @@ function* findClaimable(queue: Queue, { limit, busy, passSuspects }: ClaimComman
     jobs = passes ? ready.filter(({ suspect }) => suspect !== true).slice(0, count) : ready;
     if (jobs.length === count || ready.length < count + ahead || ahead === JOBS_MAX) break;
   }
-  const keys = jobs.flatMap(({ id, value }) => (value === undefined ? queue.keyIn('jobs', id) : []));
+  const keys = jobs.flatMap((job) => (job.value === undefined ? valueKey(queue.key, job) : []));
   const keysMax = supports(queue.workingSet.format, 'boundedWork') ? CLAIM_STEP_KEYS_MAX : Infinity;
   let taken = 0;
   let named = 0;
@@ -153,7 +154,7 @@ function* measureWhole(queue: Queue, job: StoredJob): RowReads<number | undefine
 }
 
 function* measureValue(queue: Queue, job: StoredJob): RowReads<number | undefined> {
-  return job.value?.length ?? (yield* queue.find(queue.keyIn('jobs', job.id))).header?.valueBytes;
+  return job.value?.length ?? (yield* queue.find(valueKey(queue.key, job))).header?.valueBytes;
 }
 
 function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): RowReads<StoredJob> {
@@ -174,7 +175,7 @@ function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): 
 }
 
 function* readClaimed(queue: Queue, job: StoredJob): RowReads<ClaimedJob> {
-  const value = job.value ?? (yield* queue.valueOf(yield* queue.find(queue.keyIn('jobs', job.id))));
+  const value = job.value ?? (yield* queue.valueOf(yield* queue.find(valueKey(queue.key, job))));
   const journal = usesJournal(queue.workingSet.format, job) ? (job.journal ?? EMPTY_JOURNAL) : undefined;
   const record = encodeJob({ ...job, journal });
   batchOf(queue.workingSet).claimedIds.set(record, job.id);

@@ -10,10 +10,11 @@ import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
 import type { EnqueueOp, JobInput, EnqueueCommand, JobOutcome, EnqueueResult, JobOp } from './command.js';
-import { chooseId, keyIn } from './layout.js';
+import { chooseId, keyIn, replacementKey, valueKey } from './layout.js';
 import { batchOf } from './queue-batch.js';
 import type { Queue } from './queue.js';
-import { JOB_INLINE_BYTES_MAX, encodeStoredJob, hasEnded, shapeJob, type StoredJob } from './records.js';
+import { JOB_INLINE_BYTES_MAX, decodeStoredJob, encodeStoredJob, hasEnded, shapeJob, type StoredJob } from './records.js';
+import { START_BYTES_MAX, encodeReplacement, isUnderWay, needsSpareKey } from './replacements.js';
 import { hashToFraction } from './steps/step-records.js';
 
 type NewJob = JobInput & Pick<StoredJob, 'parent'>;
@@ -53,6 +54,8 @@ export function* enqueueJob(queue: Queue, input: NewJob): RowReads<EnqueuedJob> 
     return yield* enqueueDeduped(queue, input, input.dedupe);
   const id = input.id ?? (yield* takeId(queue));
   const other = input.id === undefined ? undefined : yield* queue.findJob(id);
+  const replacesLater = input.replace === true && supports(queue.format, 'replacements');
+  if (replacesLater && other !== undefined && isUnderWay(other)) return yield* addReplacement(queue, input, other);
   if (input.id !== undefined && (yield* isIdTaken(queue, id, other, input.replace === true)))
     return { id, duplicate: true };
   return yield* addJob(queue, input, id, other);
@@ -113,6 +116,22 @@ function* addJob(
   return isReplacing ? { id, duplicate: false, replaced: true } : { id, duplicate: false };
 }
 
+/** Overwrites any earlier replacement of the job. */
+function* addReplacement(queue: Queue, input: NewJob, other: StoredJob): RowReads<EnqueuedJob> {
+  const { id } = other;
+  const usesSpareKey = needsSpareKey(other);
+  const key = valueKey(queue.key, { id, usesSpareKey });
+  let job = createJob(input, id, queue.nowMs);
+  if (job.hasValueKey === true) {
+    job = { ...job, usesSpareKey };
+    yield* queue.put(key, input.value);
+  } else if (other.hasReplacement === true) yield* queue.remove(key);
+  const deadline = queue.beginDelay(input.delayMs, input.runAt);
+  yield* queue.put(replacementKey(queue.key, id), encodeReplacement({ job, deadline, lifo: input.lifo }));
+  if (other.hasReplacement !== true) yield* queue.save({ ...other, hasReplacement: true }, { keepTtl: true });
+  return { id, duplicate: false, replaced: true };
+}
+
 /** An entry that has chosen or passed over so many ids leaps over the next. Part of the format. */
 const ADJACENT_IDS_MAX = 4096;
 
@@ -156,11 +175,6 @@ function* isIdTaken(
   return keepResultMs > 0 ? Math.max(0, keepResultMs - leftMs) < keepIdMs : leftMs > 0;
 }
 
-/** Whether the job runs, or has stored steps that belong to its present value. */
-function isUnderWay(job: StoredJob): boolean {
-  return job.state === 'active' || (job.startedAt !== undefined && job.steps !== undefined);
-}
-
 function createJob(input: NewJob, id: string, enqueuedAt: number): StoredJob {
   const isInline = input.value.length <= JOB_INLINE_BYTES_MAX;
   const { maxAttempts, backoffMs, backoffMaxMs, schedule, dueAt } = input;
@@ -192,6 +206,15 @@ const NEW_RECORD_BYTES = 512;
 /** A time in the year 2286. No real one has more digits. */
 export const LONGEST_TIME = 10 ** 13 - 1;
 
+/** Whether the new job may have to wait beside the one that it replaces, and so frees no space. */
+function mayWait({ key, replace }: EnqueueOp, id: string, known: KnownKeys | undefined): boolean {
+  if (replace !== true || known === undefined || !supports(known.format, 'replacements')) return false;
+  const bytes = known.valueOf(keyIn(key, 'records', id));
+  const job = bytes && decodeStoredJob(id, bytes);
+  // The leader doesn't read long records, which are those of jobs with steps.
+  return bytes !== undefined && (job === undefined || isUnderWay(job));
+}
+
 /** The most that a job writes, for limits and quotas. Each counts, though jobs share these keys. */
 export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
   const { key: queue, value, schedule = '', group = '', traceparent = '' } = op;
@@ -207,12 +230,17 @@ export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
     job === undefined
       ? NEW_RECORD_BYTES + 2 * Buffer.byteLength(id + schedule + group + traceparent + dedupeKey.repeat(2))
       : encodeStoredJob(job).length - inline.length;
+  // The leader hasn't read a replacement's keys, so it counts them as new.
+  const waits = mayWait(op, id, known);
+  const record = waits
+    ? { key: replacementKey(queue, id), extraBytes: extraBytes + START_BYTES_MAX }
+    : { key: keyIn(queue, 'records', id), extraBytes };
   const planned: PlannedOp[] = [
     { op: 'set', key: queue },
-    { op: 'set', key: keyIn(queue, 'records', id), value: inline, extraBytes, isOptional: true },
+    { op: 'set', ...record, value: inline, isOptional: true },
   ];
   if (job?.value === undefined)
-    planned.push({ op: 'set', key: keyIn(queue, 'jobs', id), value, isOptional: true });
+    planned.push({ op: 'set', key: valueKey(queue, { id, usesSpareKey: waits }), value, isOptional: true });
   if (dedupeKey !== '')
     planned.push({
       op: 'set',

@@ -4,6 +4,8 @@
  * - nothing more: its settings, or an empty value. The queue is listed by this key.
  * - `records/<id>`: a job, with its value, result and steps if these are short; or a hold
  * - `jobs/<id>` and `results/<id>`: a longer value or result, which is written once
+ * - `jobs/<id>%next`: the job that will replace one under way (`replacements.ts`)
+ * - `jobs/<id>%spare`: a longer value that was written while `jobs/<id>` was in use
  * - `failures/<id>`: the latest failed attempts of a job
  * - `steps/p<number>-<id>` and `steps/i<number>-<id>`: the pages and the index of its journal
  * - `dedupe/<key>`: the id of the latest job with that key
@@ -38,6 +40,18 @@ export function keyIn(queue: string, folder: Folder, name: string): string {
     folderPrefix(queue, folder) +
     (/[%/]/.test(name) ? name.replaceAll('%', '%25').replaceAll('/', '%2F') : name)
   );
+}
+
+/** The key of a long value. No escaped id contains `%s` or `%n`, so no other job has these keys. */
+export function valueKey(
+  queue: string,
+  { id, usesSpareKey }: { readonly id: string; readonly usesSpareKey?: boolean | undefined },
+): string {
+  return keyIn(queue, 'jobs', id) + (usesSpareKey === true ? '%spare' : '');
+}
+
+export function replacementKey(queue: string, id: string): string {
+  return `${keyIn(queue, 'jobs', id)}%next`;
 }
 
 export interface KeyParts {

@@ -29,12 +29,14 @@ import { chooseHoldId } from './holds.js';
 import { minutesRow } from './indexes/index-rows.js';
 import { loadSummary, readStoredJob } from './indexes/job-indexes.js';
 import { MINUTE_MS, decodeMinutes, type QueueSummary } from './indexes/summary.js';
+import { replacementKey, valueKey } from './layout.js';
 import { convertJob, previewJob } from './older-formats/conversion.js';
 import { batchOf } from './queue-batch.js';
 import { QueueKeys, type Deadline } from './queue-keys.js';
 import {
   FAILURES_BYTES_MAX,
   JOB_INLINE_BYTES_MAX,
+  JOB_RECORD_BYTES_MAX,
   SEQUENCE_MAX,
   decodeFailures,
   decodeSettings,
@@ -44,6 +46,7 @@ import {
   isValidJob,
   type StoredJob,
 } from './records.js';
+import { decodeReplacement, isUnderWay, listReplacementKeys } from './replacements.js';
 import { hashToFraction } from './steps/step-records.js';
 import { findFirstStepKeys, scheduleSweep } from './steps/stored-steps.js';
 
@@ -99,10 +102,26 @@ export class Queue extends QueueKeys {
   }
 
   *save(job: StoredJob, deadline?: Deadline): RowReads<JobStatus> {
+    if (job.hasReplacement === true && !isUnderWay(job)) {
+      if (yield* this.#replace(job)) return job.state;
+      return yield* this.save({ ...job, hasReplacement: undefined }, deadline);
+    }
     const found = yield* this.find(this.keyIn('records', job.id));
     putKey(this.workingSet, found, { value: encodeStoredJob(job), ...deadline });
     if (isValidJob(job)) batchOf(this.workingSet).jobs.set(recordOf(this.workingSet, found.row), job);
     return job.state;
+  }
+
+  /** Gives the job's id to its replacement. Returns false if a client has deleted or damaged that. */
+  *#replace(job: StoredJob): RowReads<boolean> {
+    const key = replacementKey(this.key, job.id);
+    const bytes = yield* this.read(key, JOB_RECORD_BYTES_MAX);
+    const next = bytes && decodeReplacement(job.id, bytes);
+    if (next === undefined) return false;
+    yield* this.remove(key);
+    yield* this.removeParts({ ...job, hasReplacement: undefined });
+    yield* next.lifo === true ? this.prepend(next.job) : this.appendAt(next.job, next.deadline);
+    return true;
   }
 
   /** How long a field of the job's record may become, which has this value now. */
@@ -121,8 +140,13 @@ export class Queue extends QueueKeys {
 
   /** Puts a job at the end of the queue: at that date, or else after that delay. */
   append(job: StoredJob, delayMs = 0, runAt?: number): RowReads<JobStatus> {
-    if (runAt !== undefined) return this.appendAt(job, runAt > 0 ? deadlineAt(runAt) : undefined);
-    return this.appendAt(job, delayMs > 0 ? deadlineAfter(delayMs, this.workingSet) : undefined);
+    return this.appendAt(job, this.beginDelay(delayMs, runAt));
+  }
+
+  /** Returns the deadline of the date or the delay; undefined if there is neither. */
+  beginDelay(delayMs: number, runAt: number | undefined): number | undefined {
+    if (runAt !== undefined) return runAt > 0 ? deadlineAt(runAt) : undefined;
+    return delayMs > 0 ? deadlineAfter(delayMs, this.workingSet) : undefined;
   }
 
   /**
@@ -252,7 +276,8 @@ export class Queue extends QueueKeys {
     if (job === undefined || hasEnded(job)) return 'missing';
     const { header } = yield* this.find(this.keyIn('records', id));
     noteChildEnd(this, job, 'cancelled');
-    yield* this.#end(job, 'cancelled');
+    for (const key of listReplacementKeys(this.key, job)) yield* this.remove(key);
+    yield* this.#end({ ...job, hasReplacement: undefined }, 'cancelled');
     if (job.state === 'active')
       yield* this.#hold(job, timeLeftMs(header?.deadlineMs ?? 0, this.workingSet) ?? 0);
     return 'cancelled';
@@ -273,6 +298,7 @@ export class Queue extends QueueKeys {
   *#end(job: StoredJob, state: 'completed' | 'cancelled'): RowReads<JobStatus> {
     invariant(!hasEnded(job), 'a job finished twice');
     noteEnd(this, { id: job.id, state });
+    if (job.hasReplacement === true && (yield* this.#replace(job))) return state;
     if (keepsResult(job)) {
       const cleared = {
         ...UNCLAIMED,
@@ -363,9 +389,10 @@ export function shortenJob({
 /** The keys that are deleted together with the record of a job. */
 export function* findPartKeys(queue: QueueKeys, job: StoredJob): RowReads<string[]> {
   const keys = yield* findFirstStepKeys(queue, job);
-  if (job.hasValueKey === true) keys.push(queue.keyIn('jobs', job.id));
+  if (job.hasValueKey === true) keys.push(valueKey(queue.key, job));
   if (job.hasResultKey === true) keys.push(queue.keyIn('results', job.id));
   if (job.hasFailures === true) keys.push(queue.keyIn('failures', job.id));
+  keys.push(...listReplacementKeys(queue.key, job));
   return keys;
 }
 

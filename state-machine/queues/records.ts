@@ -136,6 +136,10 @@ interface JobFields extends RunOptions {
   hasValueKey: boolean;
   hasResultKey: boolean;
   hasFailures: boolean;
+  /** Its value is in the spare key (`layout.ts`), so that no replacement has to copy a value. */
+  usesSpareKey: boolean;
+  /** See `replacements.ts`. */
+  hasReplacement: boolean;
   /** There was no room for its result. */
   resultDropped: boolean;
   /** The lengths of the value, the result and the steps that follow the record in its key. */
@@ -266,6 +270,9 @@ const JOB = listChecks<JobRecord>({
   hasValueKey: FLAG,
   hasResultKey: FLAG,
   hasFailures: FLAG,
+  // Any values, as before state format 12. `shapeJob` keeps only `true`.
+  usesSpareKey: () => true,
+  hasReplacement: () => true,
   resultDropped: FLAG,
   valueBytes: optional(between(0, JOB_INLINE_BYTES_MAX)),
   resultBytes: optional(between(0, JOB_INLINE_BYTES_MAX)),
@@ -330,6 +337,8 @@ export function shapeJob<Job extends JobRecord>(
     hasValueKey: job.hasValueKey,
     hasResultKey: job.hasResultKey,
     hasFailures: job.hasFailures,
+    usesSpareKey: job.usesSpareKey === true ? true : undefined,
+    hasReplacement: job.hasReplacement === true ? true : undefined,
     resultDropped: job.resultDropped,
     valueBytes: undefined,
     resultBytes: undefined,

@@ -11,7 +11,7 @@ import type { ClaimRef, JobAction, SettleCommand, SettleResult } from './command
 import { noteEnd } from './ends.js';
 import { LONGEST_TIME } from './enqueue.js';
 import { HOLD_BYTES, chooseHoldId } from './holds.js';
-import { keyIn, type Folder } from './layout.js';
+import { keyIn, valueKey, type Folder } from './layout.js';
 import {
   Queue,
   UNCLAIMED,
@@ -256,7 +256,7 @@ export function planRemoval(
   const planned: PlannedOp[] = [
     job.keepIdMs > 0 ? { op: 'set', key, value: EMPTY, extraBytes } : { op: 'delete', key },
   ];
-  if (job.hasValueKey === true) planned.push({ op: 'delete', key: keyIn(queue, 'jobs', id) });
+  if (job.hasValueKey === true) planned.push({ op: 'delete', key: valueKey(queue, job) });
   if (job.hasFailures === true) planned.push({ op: 'delete', key: keyIn(queue, 'failures', id) });
   return planned;
 }

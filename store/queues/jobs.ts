@@ -4,7 +4,7 @@ import { keyRow } from '../../state-machine/kv/key-order.js';
 import { dateOfDeadline, timeLeftMs } from '../../state-machine/kv/layout/deadlines.js';
 import { listDelayedParts, takeFirst } from '../../state-machine/queues/indexes/delayed-rows.js';
 import { decodeListed, listRows } from '../../state-machine/queues/indexes/index-rows.js';
-import { keyIn } from '../../state-machine/queues/layout.js';
+import { keyIn, valueKey } from '../../state-machine/queues/layout.js';
 import { decodeFailures, decodeStoredJob, hasEnded } from '../../state-machine/queues/records.js';
 import type {
   StoredEntry,
@@ -48,7 +48,8 @@ async function readRecords(reader: Reader, queue: string, ids: readonly string[]
 export async function readJob(reader: Reader, { key, id }: JobQuery): Promise<JobWithFailures | undefined> {
   const { hasOlderKeys } = await readSummary(reader, key);
   const keys = (['records', 'jobs', 'results', 'failures'] as const).map((folder) => keyIn(key, folder, id));
-  const [record, value, result, failures] = (await reader.get(keys)).entries;
+  keys.push(valueKey(key, { id, usesSpareKey: true }));
+  const [record, value, result, failures, spare] = (await reader.get(keys)).entries;
   if (hasOlderKeys && record === undefined && value !== undefined)
     throw new ServiceError(
       'upgrade-pending',
@@ -58,7 +59,7 @@ export async function readJob(reader: Reader, { key, id }: JobQuery): Promise<Jo
   return (
     job && {
       ...job,
-      ...(job.hasValueKey === true && { value: value?.value }),
+      ...(job.hasValueKey === true && { value: (job.usesSpareKey === true ? spare : value)?.value }),
       ...(job.hasResultKey === true && { result: result?.value }),
       failures: job.hasFailures === true ? decodeFailures(failures?.value) : [],
     }
@@ -165,7 +166,7 @@ async function scanDelayed(reader: Reader, { key, limit }: JobPageQuery, after: 
 /** A dead job whose value is missing is still listed, so that somebody can remove it. */
 async function addValues(reader: Reader, queue: string, jobs: readonly FoundJob[]): Promise<FoundJob[]> {
   const large = jobs.filter(({ hasValueKey }) => hasValueKey === true);
-  const { entries } = await reader.get(large.map(({ id }) => keyIn(queue, 'jobs', id)));
+  const { entries } = await reader.get(large.map((job) => valueKey(queue, job)));
   return jobs
     .map((job) => ({ ...job, value: job.value ?? entries[large.indexOf(job)]?.value }))
     .filter(({ value, state }) => value !== undefined || state === 'dead');

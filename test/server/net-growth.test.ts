@@ -86,6 +86,16 @@ test('at its quota, each job of a queue can enqueue one successor, but not two',
   }
 });
 
+test('at its quota, a waiting job can be replaced, but a running one cannot', async (t) => {
+  const { run, claim, fillQuota } = await start();
+  const replace = txn({ ...SUCCESSOR, id: 'a', replace: true });
+  await run(replace);
+  await fillQuota(50);
+  t.is(await run(replace), 'txn');
+  await claim();
+  t.is(await run(replace), 'disk-full');
+});
+
 test('a completion frees nothing if its transaction deletes the record first', async (t) => {
   const { run, claim, fillQuota } = await start();
   await run(txn(SUCCESSOR));

@@ -85,7 +85,7 @@ function addJobCommands(group: KVCommand): void {
       '--keep-last',
       "with --dedupe: update the existing job's value, or add one more job if it has started",
     )
-    .option('--replace', 'replace the job with this id, unless it is active or between steps');
+    .option('--replace', 'replace the job with this id; if it is running, run after it');
   addRunOptions(add);
   group
     .add('jobs <queue>', 'Print the jobs in one state.', jobs.jobs)

@@ -123,7 +123,7 @@ const newJob = {
   keepIdMs: duration('How long an explicit id stays reserved after the job completes').default(
     JOB_DEFAULTS.keepIdMs,
   ),
-  replace: flag('Replace the job with the same id, unless that job is active or between steps'),
+  replace: flag('Replace the job with the same id. If that job is running, the new one runs after it'),
   dedupe: optional(
     object({
       key: label('No job is added while the latest job with this key is waiting, delayed or active'),

@@ -36,6 +36,7 @@ export function formatOfValue({ key, value }: { readonly key: string; readonly v
   if (parts?.folder !== 'records' || value === undefined) return FIRST_FORMAT.base;
   const older = dropNewerFields(value);
   if (older === value || !decodeStoredJob(parts.name, older)) return FIRST_FORMAT.base;
-  const hasRank = decodeStoredJob(parts.name, value)?.rank !== undefined;
-  return hasRank ? FIRST_FORMAT.lowPriorities : FIRST_FORMAT.checkedRecords;
+  const job = decodeStoredJob(parts.name, value);
+  if ((job?.hasReplacement ?? job?.usesSpareKey) === true) return FIRST_FORMAT.replacements;
+  return job?.rank === undefined ? FIRST_FORMAT.checkedRecords : FIRST_FORMAT.lowPriorities;
 }

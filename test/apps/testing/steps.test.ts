@@ -244,7 +244,7 @@ test('what a run defers is done before the next one, after a wait as after an er
   t.deepEqual([errors, (await get())?.state], [['stuck', 'once', 'stuck', 'stuck'], 'completed']);
 });
 
-test('replace takes a job in its backoff, but not one that has stored a step', async (t) => {
+test('replace takes a job in its backoff, but follows one that has stored a step', async (t) => {
   const { cluster, queue, log, work, note } = await setUpJob();
   const replace = (value: string) => cluster.until(() => queue.enqueue(value, { id: 'a', replace: true }));
   work(async (job) => {
@@ -255,9 +255,9 @@ test('replace takes a job in its backoff, but not one that has stored a step', a
   await cluster.run(300);
   t.like(await replace('b'), { replaced: true });
   await cluster.run(300);
-  t.like(await replace('c'), { duplicate: true });
-  await cluster.run(2000);
-  t.deepEqual(log, ['a', 'b', 'step', 'b']);
+  t.like(await replace('c'), { replaced: true });
+  await cluster.run(3000);
+  t.deepEqual(log, ['a', 'b', 'step', 'b', 'c', 'c']);
 });
 
 test('other work beside a wait is not left behind', async (t) => {

@@ -7,7 +7,7 @@ import { JOB_DEFAULTS, JOB_STATES, endsKey } from '../../../api/queues.js';
 import { encodeLockValue } from '../../../api/types/locks.js';
 import { slotAt } from '../../../state-machine/queues/older-formats/records.js';
 import { encodeJson } from '../../../state-machine/queues/checks.js';
-import { keyIn } from '../../../state-machine/queues/layout.js';
+import { keyIn, replacementKey } from '../../../state-machine/queues/layout.js';
 import {
   SEQUENCE_MAX,
   encodeStoredJob,
@@ -39,6 +39,7 @@ export function drawKey(draw: Draw): string {
     endsKey(queue),
     `${queue}records/l%2F%`,
     keyIn(queue, folder, draw.newId()),
+    replacementKey(queue, draw.newId()),
   );
 }
 

@@ -24,6 +24,7 @@ import { drawCommand, drawEdit } from './commands.js';
 import { checkDerivedRows } from './derived-rows.js';
 import { Draw, QUEUES } from './draw.js';
 import { drawLongJournal } from './long-journals.js';
+import { drawAction, drawJob } from './operations.js';
 import { FILLER, Replica } from './replica.js';
 import { KeptModel, userOf } from './kept-model.js';
 
@@ -82,6 +83,7 @@ export class Run {
       if (this.state.format >= FIRST_FORMAT.keptChanges && draw.uses('edits')) this.#append([drawEdit(draw)]);
       if (round === largeDeleteAt) this.#deleteManyKeys();
       if (round === familyAt) this.#startFamily();
+      if (round === ROUNDS - 1 - (familyAt % 50)) this.#replaceRunningJobs();
       if (round === journalAt) for (const command of drawLongJournal(draw)) this.#append([command]);
       this.#append(this.#drawEntry());
       if (round % 5 === 4) inspect?.(this.state);
@@ -202,6 +204,21 @@ export class Run {
             : { action: 'retry', id },
         );
       this.#append([draw.chance(0.7) ? { op: 'settle', key, jobs } : claim]);
+    }
+  }
+
+  /** Single commands seldom replace a running job, and then end its run. */
+  #replaceRunningJobs(): void {
+    const draw = this.#draw;
+    if (this.state.format < FIRST_FORMAT.replacements) return;
+    const key = QUEUES[0];
+    const replace = (id: string) => ({ ...drawJob(draw), id, replace: true });
+    for (let round = 0; round < 4; round += 1) {
+      this.#append([{ op: 'enqueue', key, jobs: [replace(draw.newId())] }]);
+      this.#append([{ op: 'claim', key, limit: 3, ttlMs: draw.duration() }]);
+      const jobs = draw.jobs(key).flatMap(({ id, state }) => (state === 'active' ? replace(id) : []));
+      if (jobs.length > 0) this.#append([{ op: 'enqueue', key, jobs }]);
+      this.#append([{ op: 'settle', key, jobs: draw.many(3, () => drawAction(draw, key)) }]);
     }
   }
 

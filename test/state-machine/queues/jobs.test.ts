@@ -180,7 +180,7 @@ test('replace and remove take a job that has not started, and cancel forbids a c
   t.deepEqual(queue.settle({ action: 'remove', id: 'b' }), ['removed']);
   t.deepEqual(queue.folders(), ['records']);
   const claim = queue.take();
-  t.like(replace('third'), [{ duplicate: true }]);
+  t.like(replace('third'), [{ replaced: true }]);
   t.deepEqual(queue.settle({ action: 'remove', id: 'a' }), ['missing']);
   t.like(queue.commit({ op: 'cancel', key, id: 'a' }), { results: [{ state: 'cancelled' }] });
   t.is(queue.commit({ op: 'complete', key, ...claim }).status, 'job-lost');

@@ -34,7 +34,7 @@ const stored = {
 const enqueued = z.strictObject({
   id,
   duplicate: z.boolean().describe('True if the id was in use, so no job was added'),
-  replaced: flag('True if the job replaced a waiting, delayed or dead job'),
+  replaced: flag('True if the job replaced another, or will once that has run'),
 });
 
 const settled = z.strictObject({

@@ -34,6 +34,7 @@ export const MODEL_CASES = [
   'refused a finished step',
   'replaced a job',
   'replaced a job that had run',
+  'replaced a job after its run',
   'gave up a cancelled job',
   'timed out',
   'kept the last value',
@@ -81,6 +82,8 @@ export interface Job {
   hasSteps: boolean;
   /** When the wait of each step ends. */
   readonly timers: Map<string, number>;
+  /** Takes over the id once this job is no longer under way. */
+  replacement?: JobInput | undefined;
   /** Called with each of its ends. */
   onEnd?: (end: ChildEnd, value?: string) => void;
 }
@@ -154,6 +157,11 @@ export class QueueModel {
 
   #add(id: string, input: JobInput): 'added' | 'replaced' | 'duplicate' {
     const old = this.jobs.get(id);
+    const mayWait = input.replace === true && supports(this.now.format, 'replacements');
+    if (mayWait && old !== undefined && !hasEnded(old) && isUnderWay(old)) {
+      old.replacement = { ...input, runAt: input.runAt ?? Math.floor(this.now.date) + input.delayMs };
+      return 'replaced';
+    }
     const isReplaced = input.replace === true && old !== undefined && !hasEnded(old) && !isUnderWay(old);
     const isFree =
       old === undefined ||
@@ -256,7 +264,10 @@ export class QueueModel {
         this.#reached('gave up a cancelled job');
         this.#stop(stopped);
       }
-      return job === undefined ? 'lost' : this.#settleClaimed(job, action);
+      if (job === undefined) return 'lost';
+      const state = this.#settleClaimed(job, action);
+      this.#replaceIfIdle(job);
+      return state;
     }
     const job = this.jobs.get(action.id);
     if (job === undefined || hasEnded(job)) return 'missing';
@@ -324,7 +335,16 @@ export class QueueModel {
       if (job.attempt >= job.input.maxAttempts) this.#fail(job, {});
       else this.#giveBack(job);
       job.losses = losses + (job.attempt + 1 < job.input.maxAttempts ? 1 : 2);
+      this.#replaceIfIdle(job);
     }
+  }
+
+  #replaceIfIdle(job: Job): void {
+    if (job.replacement === undefined || (!hasEnded(job) && isUnderWay(job))) return;
+    this.#reached('replaced a job after its run');
+    if (this.#members.includes(job)) this.#leaveGroup(job);
+    this.jobs.delete(job.id);
+    this.#add(job.id, job.replacement);
   }
 
   /** The cluster has noticed that the claim of a cancelled job has run out. */
