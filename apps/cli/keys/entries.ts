@@ -44,8 +44,9 @@ export async function get(
 }
 
 function describeExpiry({ expiresAt, ttlMs, lease }: KVKey): string {
-  if (expiresAt !== undefined) return new Date(expiresAt).toISOString();
-  if (ttlMs !== undefined) return `in ${formatDuration(ttlMs)}`;
+  const date = expiresAt === undefined ? undefined : new Date(expiresAt).toISOString();
+  if (ttlMs !== undefined) return `in ${formatDuration(ttlMs)}${date === undefined ? '' : ` (${date})`}`;
+  if (date !== undefined) return date;
   return lease === undefined ? 'never' : 'with its lease';
 }
 

@@ -19,10 +19,10 @@ needs(BROWSER).serial('a key that is changed in the console keeps its lease and 
   await page.goto(`${url}/ui/#/keys?key=edited`);
   await page.getByRole('button', { name: 'Change' }).click();
   await page.getByLabel('Value').fill('after');
-  const shownMs = 1000 * Number(await page.getByLabel('Expiry in seconds').inputValue());
+  const { expiresAt } = (await client.getEntry('edited'))!;
   const request = page.waitForRequest('**/set');
   await page.getByRole('button', { name: 'Save' }).click();
   await page.locator('pre', { hasText: 'after' }).waitFor();
   t.like(await client.getEntry('edited', { verbose: true }), { value: 'after', lease });
-  t.true(((await request).postDataJSON() as { ttlMs: number }).ttlMs < shownMs);
+  t.true(Math.abs(((await request).postDataJSON() as { expiresAt: number }).expiresAt - expiresAt!) < 100);
 });

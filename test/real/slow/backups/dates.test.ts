@@ -3,6 +3,7 @@
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
+import { encodeLockValue } from '../../../../api/types/locks.js';
 import { temporaryTarget } from '../../../backup/archive.js';
 import { kv as runKv } from '../../../apps/cli/kv.js';
 import { waitFor } from '../../../support/wait-for.js';
@@ -34,7 +35,7 @@ async function listDates(kv: KVClient, prefix = ''): Promise<(number | undefined
 
 for (const event of ['an outage', 'a restore'])
   test.serial(
-    `dates have passed at the first answer after ${event}, and a time to live has not`,
+    `dates and TTLs have passed at the first answer after ${event}, and a lease has not`,
     async (t) => {
       const clock = takeClock(t);
       const { node, kv, connect, expiresAt } = await start(t);
@@ -48,7 +49,8 @@ for (const event of ['an outage', 'a restore'])
       const raw = { method: 'PUT', body: 'v', headers: { 'content-type': 'application/octet-stream' } };
       await fetch(`http://${node.address}/kv/d/7?expiresAt=${expiresAt.getTime()}`, raw);
       t.deepEqual(await listDates(kv), Array(7).fill(expiresAt.getTime()));
-      await kv.set('ttl', 'v', { ttlMs: HOUR_MS });
+      await kv.set('d/ttl', 'v', { ttlMs: HOUR_MS });
+      await kv.set('leased', 'v', { lease: await kv.leases.grant(HOUR_MS) });
       const queue = kv.queue('mail');
       await queue.enqueue('just past', { runAt: Date.now() - 1000 });
       await queue.enqueue('later', { runAt: Date.now() + 9 * HOUR_MS });
@@ -60,7 +62,7 @@ for (const event of ['an outage', 'a restore'])
       clock.offsetMs = 2 * HOUR_MS;
       node.start();
       const after = connect();
-      const first = await Promise.all([after.get('d/1'), listDates(after, 'd/'), after.get('ttl')]);
+      const first = await Promise.all([after.get('d/1'), listDates(after, 'd/'), after.get('leased')]);
       t.deepEqual(first, [undefined, [], 'v']);
       await waitFor('the job', async () => (await after.queue('mail').stats()).waiting === 2);
       t.like(await after.queue('mail').stats(), { delayed: 1 });
@@ -68,9 +70,9 @@ for (const event of ['an outage', 'a restore'])
     },
   );
 
-test.serial('a quiet node that is stopped and restored gives no key its time back', async (t) => {
+test.serial('a quiet node that is stopped and restored gives no lock its time back', async (t) => {
   const { node, target } = await start(t);
-  await node.request('/set', { key: 'a', value: 'v', ttlMs: HOUR_MS });
+  await node.request('/set', { key: 'a', value: encodeLockValue('id', 'me'), ttlMs: HOUR_MS });
   const leftMs = async () => (await get<{ ttlMs: number }>(node, '/get?key=a')).ttlMs;
   await waitFor('the key to age', async () => (await leftMs()) < HOUR_MS - 2000);
   const stoppedMs = Date.now();

@@ -77,7 +77,7 @@ async function newPrefixFor(route: Route, hasKey = true): Promise<string> {
 /** What differs between two runs of the same request. */
 const INCIDENTAL = new Set([
   ...['revision', 'createRevision', 'currentRevision', 'token', 'time', 'ttlMs', 'ttlLeftMs'],
-  ...['claim', 'enqueuedAt', 'startedAt', 'finishedAt', 'at', 'oldestAgeMs'],
+  ...['claim', 'expiresAt', 'enqueuedAt', 'startedAt', 'finishedAt', 'at', 'oldestAgeMs'],
   ...['id', 'clientId', 'requestId', 'leader'],
 ]);
 
