@@ -34,8 +34,7 @@ const ifExists = { kind: 'flag', feature: 'base', description: 'Only if the key 
 const expiresAt = {
   kind: 'date',
   feature: 'dates',
-  description:
-    'The expiry date in milliseconds since 1970, instead of ttlMs',
+  description: 'The expiry date in milliseconds since 1970, instead of ttlMs',
 } as const;
 
 /** The latest time that a `Date` can hold. */

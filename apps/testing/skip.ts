@@ -82,7 +82,9 @@ function findTimeToDeadline(leader: Node, { rows }: MemoryStateDisk): number {
     schedule === undefined ? Infinity : decodeScheduleRow(schedule).nextAt - timeOfDayMs(now),
     ...listClocks(now).map(clockRows).map(findTimeLeft),
     // Only half the way, since clients may renew keys, locks, leases and claims.
-    ...[LOG_TIME_ROWS, LEASE_DEADLINE_ROWS, ...listTtlClocks(now).map(clockRows)].map((rows) => findTimeLeft(rows) / 2),
+    ...[LOG_TIME_ROWS, LEASE_DEADLINE_ROWS, ...listTtlClocks(now).map(clockRows)].map(
+      (rows) => findTimeLeft(rows) / 2,
+    ),
   );
 }
 

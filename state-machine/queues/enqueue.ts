@@ -13,7 +13,13 @@ import type { EnqueueOp, JobInput, EnqueueCommand, JobOutcome, EnqueueResult, Jo
 import { chooseId, keyIn, replacementKey, valueKey } from './layout.js';
 import { batchOf } from './queue-batch.js';
 import type { Queue } from './queue.js';
-import { JOB_INLINE_BYTES_MAX, decodeStoredJob, encodeStoredJob, hasEnded, shapeJob, type StoredJob } from './records.js';
+import {
+  JOB_INLINE_BYTES_MAX,
+  encodeStoredJob,
+  hasEnded,
+  shapeJob,
+  type StoredJob,
+} from './records.js';
 import { START_BYTES_MAX, encodeReplacement, isUnderWay, needsSpareKey } from './replacements.js';
 import { hashToFraction } from './steps/step-records.js';
 
@@ -55,7 +61,8 @@ export function* enqueueJob(queue: Queue, input: NewJob): RowReads<EnqueuedJob> 
   const id = input.id ?? (yield* takeId(queue));
   const other = input.id === undefined ? undefined : yield* queue.findJob(id);
   const replacesLater = input.replace === true && supports(queue.format, 'replacements');
-  if (replacesLater && other !== undefined && isUnderWay(other)) return yield* addReplacement(queue, input, other);
+  if (replacesLater && other !== undefined && isUnderWay(other))
+    return yield* addReplacement(queue, input, other);
   if (input.id !== undefined && (yield* isIdTaken(queue, id, other, input.replace === true)))
     return { id, duplicate: true };
   return yield* addJob(queue, input, id, other);
@@ -206,15 +213,6 @@ const NEW_RECORD_BYTES = 512;
 /** A time in the year 2286. No real one has more digits. */
 export const LONGEST_TIME = 10 ** 13 - 1;
 
-/** Whether the new job may have to wait beside the one that it replaces, and so frees no space. */
-function mayWait({ key, replace }: EnqueueOp, id: string, known: KnownKeys | undefined): boolean {
-  if (replace !== true || known === undefined || !supports(known.format, 'replacements')) return false;
-  const bytes = known.valueOf(keyIn(key, 'records', id));
-  const job = bytes && decodeStoredJob(id, bytes);
-  // The leader doesn't read long records, which are those of jobs with steps.
-  return bytes !== undefined && (job === undefined || isUnderWay(job));
-}
-
 /** The most that a job writes, for limits and quotas. Each counts, though jobs share these keys. */
 export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
   const { key: queue, value, schedule = '', group = '', traceparent = '' } = op;
@@ -230,8 +228,8 @@ export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
     job === undefined
       ? NEW_RECORD_BYTES + 2 * Buffer.byteLength(id + schedule + group + traceparent + dedupeKey.repeat(2))
       : encodeStoredJob(job).length - inline.length;
-  // The leader hasn't read a replacement's keys, so it counts them as new.
-  const waits = mayWait(op, id, known);
+  // A replacement may have to wait beside the old job, so it must not count on that job's space.
+  const waits = op.replace === true && known?.valueOf(keyIn(queue, 'records', id)) !== undefined;
   const record = waits
     ? { key: replacementKey(queue, id), extraBytes: extraBytes + START_BYTES_MAX }
     : { key: keyIn(queue, 'records', id), extraBytes };

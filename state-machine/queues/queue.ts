@@ -15,7 +15,14 @@ import { invariant } from '../kv/invariant.js';
 import { putKey, recordOf } from '../kv/keys/keys.js';
 import { findRoom } from '../kv/keys/quotas.js';
 import { fetchRows } from '../kv/keys/reads.js';
-import { deadlineAfter, deadlineAt, deadlineOfTtl, hasPassed, reserveClock, timeLeftMs } from '../kv/layout/deadlines.js';
+import {
+  deadlineAfter,
+  deadlineAt,
+  deadlineOfTtl,
+  hasPassed,
+  reserveClock,
+  timeLeftMs,
+} from '../kv/layout/deadlines.js';
 import { INLINE_BYTES_MAX } from '../kv/layout/records.js';
 import type { PlanningView } from '../kv/operations/txn-view.js';
 import type { RowReads } from '../kv/row-reads.js';
@@ -112,7 +119,7 @@ export class Queue extends QueueKeys {
     return job.state;
   }
 
-  /** Gives the job's id to its replacement. Returns false if a client has deleted or damaged that. */
+  /** Gives the job's id to its replacement. Returns false if that was deleted or damaged. */
   *#replace(job: StoredJob): RowReads<boolean> {
     const key = replacementKey(this.key, job.id);
     const bytes = yield* this.read(key, JOB_RECORD_BYTES_MAX);
@@ -307,7 +314,10 @@ export class Queue extends QueueKeys {
         wakeOn: undefined,
         suspect: undefined,
       };
-      yield* this.save({ ...job, ...cleared, state, finishedAt: this.nowMs }, this.#keepFor(job.keepResultMs));
+      yield* this.save(
+        { ...job, ...cleared, state, finishedAt: this.nowMs },
+        this.#keepFor(job.keepResultMs),
+      );
     } else yield* this.keepOnlyId({ ...job, state, finishedAt: this.nowMs }, job.keepIdMs);
     return state;
   }
@@ -315,7 +325,9 @@ export class Queue extends QueueKeys {
   /** Deletes all of a job that has ended, but for a short record that lasts for `ttlMs`. */
   *keepOnlyId(job: StoredJob, ttlMs: number): RowReads {
     yield* this.removeParts(job);
-    yield* ttlMs > 0 ? this.save(shortenJob(job), this.#keepFor(ttlMs)) : this.remove(this.keyIn('records', job.id));
+    yield* ttlMs > 0
+      ? this.save(shortenJob(job), this.#keepFor(ttlMs))
+      : this.remove(this.keyIn('records', job.id));
   }
 
   *removeParts(job: StoredJob): RowReads {

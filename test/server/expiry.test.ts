@@ -125,7 +125,10 @@ longTest('restarts delay no expiry: neither one after the other, nor of all at o
 test('without a leader, a lock keeps its time, but a key expires', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const leader = await cluster.leader();
-  await cluster.clock.until(leader.service.update({ op: 'lock', key: 'lock', id: 'id', ttlMs: 2000 }), 'a lock');
+  await cluster.clock.until(
+    leader.service.update({ op: 'lock', key: 'lock', id: 'id', ttlMs: 2000 }),
+    'a lock',
+  );
   await setFor(cluster, leader, 'a', 2000);
   cluster.partition(...cluster.nodes.map((node) => [node]));
   await cluster.clock.when(

@@ -86,14 +86,15 @@ test('at its quota, each job of a queue can enqueue one successor, but not two',
   }
 });
 
-test('at its quota, a waiting job can be replaced, but a running one cannot', async (t) => {
+test('at its quota, a running job has room for a replacement only once it completes', async (t) => {
   const { run, claim, fillQuota } = await start();
-  const replace = txn({ ...SUCCESSOR, id: 'a', replace: true });
-  await run(replace);
-  await fillQuota(50);
-  t.is(await run(replace), 'txn');
-  await claim();
-  t.is(await run(replace), 'disk-full');
+  const replace = { ...SUCCESSOR, id: 'a', replace: true, keepIdMs: 0 };
+  await run(txn(replace));
+  const job = (await claim())[0]!;
+  await fillQuota(100);
+  t.is(await run(txn(replace)), 'disk-full');
+  t.is(await run(txn({ op: 'get', key: `${QUEUE}records/a` }, replace)), 'disk-full');
+  t.is(await run(txn({ op: 'complete', key: QUEUE, ...job }, replace)), 'txn');
 });
 
 test('a completion frees nothing if its transaction deletes the record first', async (t) => {

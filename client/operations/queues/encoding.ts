@@ -130,9 +130,12 @@ function encodeRate(rate: NonNullable<QueueLimits['rate']>) {
   throw invalidArgument('rate', "rate needs max and perMs, as in { max: 5, perMs: '1s' }");
 }
 
-/** Until all nodes run 0.16.0, a cluster reports the replacement of a running job as a duplicate. */
-export function findReplaceError(job: { readonly replace?: unknown }, { id, duplicate }: EnqueuedJob): KVError | undefined {
-  if (job.replace !== true || !duplicate) return undefined;
+/** Until all nodes run 0.16.0, the replacement of a running job is reported as a duplicate. */
+export function findReplaceError(
+  replace: unknown,
+  { id, duplicate }: EnqueuedJob,
+): KVError | undefined {
+  if (replace !== true || !duplicate) return undefined;
   const message = `job ${JSON.stringify(id)} was not replaced, because it is running; enqueue it again, or finish upgrading all nodes`;
   return createError({ code: 'upgrade-pending', message, retryable: true });
 }

@@ -1,12 +1,6 @@
 /** Deletes keys whose time is up. */
 
-import {
-  deadlineOfRow,
-  dueRows,
-  hasPassed,
-  keyOfExpiryRow,
-  listIndexes,
-} from '../layout/deadlines.js';
+import { deadlineOfRow, dueRows, hasPassed, keyOfExpiryRow, listIndexes } from '../layout/deadlines.js';
 import { overlaps } from '../layout/pending-deletes.js';
 import { decodeHeader } from '../layout/records.js';
 import type { RowReads } from '../row-reads.js';

@@ -1,5 +1,5 @@
 /**
- * Keeps durations, such as delays and TTLs, correct when the time of day jumps. A jump, or **step**,
+ * Keeps durations, such as TTLs, correct when the time of day jumps. A jump, or **step**,
  * is either time that really passed, as in an outage or a sleep, or the correction of a wrong
  * clock. Which steps a duration must count depends on when it began. So all durations that begin
  * between two steps share a **stopwatch**: the time of day minus the steps that the stopwatch has
@@ -62,9 +62,8 @@ export interface ClockState {
   putUnchained(row: Row, record: Buffer): void;
 }
 
+/** In each pool. */
 export const STOPWATCHES_MAX = 32;
-/** Fewer, since each stopwatch in use costs the sweeper and every count of keys another scan. */
-export const TTL_STOPWATCHES_MAX = 8;
 const SET_BACKS_MAX = 8;
 /**
  * A stopwatch accepts new durations until its counted steps reach this sum, so the small steps
@@ -115,7 +114,9 @@ export function setWallClock(
   const takeStep = stepMs < 0 ? stepBack : stepForward;
   const update = (pool: Pool): Pool => {
     const after = Math.abs(stepMs) < JUMP_MS_MIN ? pool : takeStep(pool, Math.abs(stepMs));
-    const stopwatches = after.stopwatches.map((one) => (doubtMs === undefined ? { ...one, behindMs: 0 } : one));
+    const stopwatches = after.stopwatches.map((one) =>
+      doubtMs === undefined ? { ...one, behindMs: 0 } : one,
+    );
     const current = isSameUncertainty(before, command, JUMP_MS_MIN) ? after.current : undefined;
     return { stopwatches, current, setBacks: after.setBacks };
   };
@@ -214,8 +215,7 @@ export function chooseStopwatch(workingSet: ClockState, name: PoolName): number 
   const { doubtMs, behindMs } = corrections;
   const skippedMs = (doubtMs ?? 0) - (behindMs ?? 0);
   const nowMs = workingSet.logTimeMs + workingSet.wallClockOffsetMs;
-  const size = name === 'delays' ? STOPWATCHES_MAX : TTL_STOPWATCHES_MAX;
-  const candidates = [...pool.stopwatches, UNUSED].slice(0, size);
+  const candidates = [...pool.stopwatches, UNUSED].slice(0, STOPWATCHES_MAX);
   const leftMs = candidates.map((one) => Math.max(0, one.endMs + Math.max(one.skippedMs, skippedMs) - nowMs));
   const at = leftMs.indexOf(Math.min(...leftMs));
   const stopwatches = pool.stopwatches.toSpliced(at, 1, {

@@ -18,7 +18,6 @@ import { supports } from '../state-format.js';
 import {
   NO_CORRECTIONS,
   STOPWATCHES_MAX,
-  TTL_STOPWATCHES_MAX,
   chooseStopwatch,
   reserveStopwatch,
   wouldRewind,
@@ -82,13 +81,15 @@ export const FIRST_TTL_MS = 1e15;
  * The clocks for TTLs. Deleting a key can't be undone, so while the time of day is in doubt, each
  * shows the time that it would be rewound to.
  */
-const TTL_CLOCKS = Array.from({ length: TTL_STOPWATCHES_MAX }, (_, at): DeadlineClock => ({
+const TTL_CLOCKS = Array.from({ length: STOPWATCHES_MAX }, (_, at): DeadlineClock => ({
   sign: 1,
   first: FIRST_TTL_MS + at * SPAN_MS,
   last: FIRST_TTL_MS + (at + 1) * SPAN_MS - 1,
   skippedMs({ ttls, doubtMs = 0 }) {
     const stopwatch = ttls?.stopwatches[at];
-    return stopwatch === undefined ? 0 : stopwatch.skippedMs + (wouldRewind(stopwatch, doubtMs) ? doubtMs : 0);
+    return stopwatch === undefined
+      ? 0
+      : stopwatch.skippedMs + (wouldRewind(stopwatch, doubtMs) ? doubtMs : 0);
   },
 }));
 
@@ -179,7 +180,8 @@ export function deadlineAfter(durationMs: number, workingSet: ClockState): numbe
 /** Prevents the deadline's stopwatch from being reused before the deadline. */
 export function reserveClock(deadlineMs: number, workingSet: ClockState): void {
   const clock = findClock(deadlineMs);
-  if (clock?.sign === -1 && clock !== CALENDAR) reserveStopwatch(workingSet, 'delays', STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
+  if (clock?.sign === -1 && clock !== CALENDAR)
+    reserveStopwatch(workingSet, 'delays', STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
 }
 
 /**

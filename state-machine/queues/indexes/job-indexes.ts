@@ -81,7 +81,11 @@ export function* readStoredJob(
     decodeStoredJob(id, supports(workingSet.format, 'checkedRecords') ? bytes : dropNewerFields(bytes));
   if (job?.rank !== undefined && !supports(workingSet.format, 'lowPriorities'))
     job = { ...job, rank: undefined };
-  if (job !== undefined && (job.hasReplacement ?? job.usesSpareKey) === true && !supports(workingSet.format, 'replacements'))
+  if (
+    job !== undefined &&
+    (job.hasReplacement ?? job.usesSpareKey) === true &&
+    !supports(workingSet.format, 'replacements')
+  )
     job = { ...job, hasReplacement: undefined, usesSpareKey: undefined };
   batchOf(workingSet).jobs.set(record, job);
   return job;

@@ -113,7 +113,8 @@ export function* convertKey(queue: QueueKeys, state: JobState, key: string): Row
   // If the id already belongs to a job, drop this record. If the id is only kept after its job has
   // ended, this job replaces it, as in an import.
   if (other !== undefined && (other.hasValueKey === true || other.value !== undefined)) {
-    if (other.hasValueKey !== true && other.hasReplacement !== true) yield* queue.remove(queue.keyIn('jobs', job.id));
+    if (other.hasValueKey !== true && other.hasReplacement !== true)
+      yield* queue.remove(queue.keyIn('jobs', job.id));
     return false;
   }
   const ttlMs = timeLeftMs(deadlineMs, queue.workingSet);

@@ -162,7 +162,10 @@ const step = fc.record({
 });
 /** A state format, and steps with the commands that it supports. */
 const histories = fc
-  .tuple(fc.constantFrom(1, FIRST_FORMAT.dates - 1, FIRST_FORMAT.realTimeTtls - 1, STATE_FORMAT), fc.array(step, { maxLength: 8 }))
+  .tuple(
+    fc.constantFrom(1, FIRST_FORMAT.dates - 1, FIRST_FORMAT.realTimeTtls - 1, STATE_FORMAT),
+    fc.array(step, { maxLength: 8 }),
+  )
   .map(([format, steps]) => ({
     format,
     steps: steps.map((one) => ({

@@ -22,7 +22,8 @@ class RunningJob extends TestQueue {
 }
 
 const ENDS: Record<string, (queue: RunningJob) => unknown> = {
-  completes: (queue) => queue.settle({ action: 'complete', ...queue.running, result: Buffer.from(long('r')) }),
+  completes: (queue) =>
+    queue.settle({ action: 'complete', ...queue.running, result: Buffer.from(long('r')) }),
   commits: (queue) => queue.commit({ op: 'complete', key, ...queue.running }),
   fails: (queue) => queue.settle({ action: 'fail', ...queue.running, error: 'no' }),
   dies: (queue) => queue.settle({ action: 'fail', ...queue.running, isFinal: true }),

@@ -93,8 +93,14 @@ const MODEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'dead-job-expires-early',
     breaks: 'a dead job stays for keepDeadMs',
-    original: '{ ttlMs: keepDeadMs }',
-    replacement: '{ ttlMs: keepDeadMs && 1 }',
+    original: 'this.#keepFor(keepDeadMs)',
+    replacement: 'this.#keepFor(keepDeadMs && 1)',
+  },
+  {
+    name: 'replacement-dropped',
+    breaks: 'the replacement of a running job runs afterwards',
+    original: 'bytes && decodeReplacement(job.id, bytes)',
+    replacement: 'undefined',
   },
   {
     name: 'result-holds-id',

@@ -161,8 +161,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expires-at-half-its-time',
     breaks: 'a key never expires early',
-    original: 'logTimeMs + ttlMs',
-    replacement: 'logTimeMs + ttlMs / 2',
+    original: 'deadlineOfTtl(ttlMs, workingSet);',
+    replacement: 'deadlineOfTtl(Math.ceil(ttlMs / 2), workingSet);',
   },
   {
     name: 'log-time-jumps-with-a-leader',
