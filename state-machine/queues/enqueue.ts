@@ -13,13 +13,7 @@ import type { EnqueueOp, JobInput, EnqueueCommand, JobOutcome, EnqueueResult, Jo
 import { chooseId, keyIn, replacementKey, valueKey } from './layout.js';
 import { batchOf } from './queue-batch.js';
 import type { Queue } from './queue.js';
-import {
-  JOB_INLINE_BYTES_MAX,
-  encodeStoredJob,
-  hasEnded,
-  shapeJob,
-  type StoredJob,
-} from './records.js';
+import { JOB_INLINE_BYTES_MAX, encodeStoredJob, hasEnded, shapeJob, type StoredJob } from './records.js';
 import { START_BYTES_MAX, encodeReplacement, isUnderWay, needsSpareKey } from './replacements.js';
 import { hashToFraction } from './steps/step-records.js';
 

@@ -131,10 +131,7 @@ function encodeRate(rate: NonNullable<QueueLimits['rate']>) {
 }
 
 /** Until all nodes run 0.16.0, the replacement of a running job is reported as a duplicate. */
-export function findReplaceError(
-  replace: unknown,
-  { id, duplicate }: EnqueuedJob,
-): KVError | undefined {
+export function findReplaceError(replace: unknown, { id, duplicate }: EnqueuedJob): KVError | undefined {
   if (replace !== true || !duplicate) return undefined;
   const message = `job ${JSON.stringify(id)} was not replaced, because it is running; enqueue it again, or finish upgrading all nodes`;
   return createError({ code: 'upgrade-pending', message, retryable: true });
