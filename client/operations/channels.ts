@@ -9,7 +9,7 @@ import { stopError } from '../calls/stop-error.js';
 import type { WatchOptions } from '../options.js';
 import { checkDuration, checkKnownOptions, checkOptions, toMs } from '../settings.js';
 import { linkedController } from '../transport/signals.js';
-import { fullKey, nonEmptyString, tryDecode } from './encoding.js';
+import { fullKey, nonEmptyString, refuseWildcard, tryDecode } from './encoding.js';
 import { interruptible } from './watches/watch.js';
 import { parsePosition, type WatchSource, type WatchTarget } from './watches/watch-source.js';
 
@@ -50,6 +50,7 @@ export async function subscribe<V>(
   checkDuration('timeoutMs', options.timeoutMs, 0);
   const source = unpinned.pinned();
   const target = findTarget(source.prefix, channels);
+  if (typeof channels === 'object') refuseWildcard(source, channels.prefix);
   const ended = new AbortController();
   const messages = interruptible(follow(source, target, options, ended.signal), () => ended.abort());
   await messages.next();

@@ -28,8 +28,18 @@ export function fullKey(prefix: string, key: unknown, field = 'key'): string {
 }
 
 /** Like `fullKey`, but in a namespace the prefix may be empty, and then stands for all its keys. */
-export function fullPrefix(namespace: string, prefix: unknown): string {
-  return prefix === '' && namespace !== '' ? namespace : fullKey(namespace, prefix, 'prefix');
+export function fullPrefix({ prefix: own, settings }: Namespace<unknown>, prefix: unknown): string {
+  refuseWildcard(settings, prefix);
+  return prefix === '' && own !== '' ? own : fullKey(own, prefix, 'prefix');
+}
+
+/** `users/*`, as one would write for Redis, would silently match nothing. */
+export function refuseWildcard(client: { readonly literalPrefixes: boolean }, prefix: unknown): void {
+  if (client.literalPrefixes || typeof prefix !== 'string' || !prefix.endsWith('*')) return;
+  throw invalidArgument(
+    'prefix',
+    `prefixes don't support wildcards; pass ${JSON.stringify(prefix.slice(0, -1))}, or set the client's literalPrefixes if the * is part of the keys`,
+  );
 }
 
 /** Whether the name of another namespace may begin with this one, as `tenant10` with `tenant1`. */
@@ -42,7 +52,7 @@ export function mayOverlap(prefix: string): boolean {
  * accident must not turn "all keys of this tenant" into all keys of the parent.
  */
 export function resolvePrefixToDelete(namespace: Namespace<unknown>, prefix: unknown): string {
-  const full = fullPrefix(namespace.prefix, prefix);
+  const full = fullPrefix(namespace, prefix);
   if (prefix !== '' || namespace.settings.hasOwnPrefix) return full;
   throw invalidArgument(
     'prefix',

@@ -17,7 +17,7 @@ export async function keepHistory<V>(
   checkOptions('keepHistory', options);
   const { changesMax, bytesMax } = options;
   const body = {
-    prefix: fullPrefix(namespace.prefix, prefix),
+    prefix: fullPrefix(namespace, prefix),
     changesMax: checkCount('changesMax', changesMax),
     bytesMax: bytesMax === undefined ? undefined : checkCount('bytesMax', toBytes('bytesMax', bytesMax)),
   };

@@ -12,7 +12,7 @@ import { checkOptions, checkCount, checkFlag } from '../../settings.js';
 import type { ResponseBody } from '../../transport/response.js';
 import type { ResponseHeaders } from '../../transport/transport.js';
 import type { KVFolder, KVKey, ListPage } from '../../types.js';
-import { checkRevision, entryOf, fullKey, innerKey, keyOf, tryDecode } from '../encoding.js';
+import { checkRevision, entryOf, fullKey, innerKey, keyOf, refuseWildcard, tryDecode } from '../encoding.js';
 import { isRecord } from '../../json.js';
 
 /** A value that is a string needs no decoding. */
@@ -47,6 +47,8 @@ export async function listPage<V>(
 interface ListingTraits {
   /** The listing does not wait for the earlier writes of its client. */
   readonly isUnordered?: boolean | undefined;
+  /** The prefix may be a whole key, which can end in `*`. */
+  readonly isLiteral?: boolean;
   /** Gets the headers of each page. */
   readonly onHeaders?: (headers: ResponseHeaders | undefined) => void;
 }
@@ -54,9 +56,10 @@ interface ListingTraits {
 export async function* listPages<V>(
   namespace: Namespace<V>,
   options: WithKeysOnly<ListPageOptions>,
-  { isUnordered = false, onHeaders }: ListingTraits = {},
+  { isUnordered = false, isLiteral = false, onHeaders }: ListingTraits = {},
 ): AsyncGenerator<ListPage<KVKey>, void> {
   checkOptions('listPages', options);
+  if (!isLiteral) refuseWildcard(namespace.settings, options.prefix);
   const { delimiter } = options;
   const flag = (name: 'reverse' | 'verbose' | 'keysOnly' | 'latest') =>
     checkFlag(name, options[name], false) ? 'true' : undefined;
@@ -113,6 +116,7 @@ export async function* listPages<V>(
 
 export async function countKeys<V>(namespace: Namespace<V>, options: CountOptions): Promise<number> {
   checkOptions('count', options);
+  refuseWildcard(namespace.settings, options.prefix);
   const query = { ...encodeRange(namespace, options), countOnly: 'true' };
   const read = ({ count }: ResponseBody): number => {
     if (typeof count !== 'number') throw new Error('the count is missing');

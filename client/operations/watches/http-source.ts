@@ -40,6 +40,7 @@ export function createWatchSource<V>(
     codec,
     closed,
     prefix: namespace.prefix,
+    literalPrefixes: namespace.settings.literalPrefixes,
     endpoints: namespace.settings.endpoints,
     clock: context.clock,
     timeoutMs: namespace.settings.timeoutMs,
@@ -62,7 +63,7 @@ export function createWatchSource<V>(
     },
     async readPage({ isUnordered, ...query }, limits) {
       const options = { ...query, ...limits, consistency: limits.consistency ?? 'linearizable' };
-      const first = await listPages(raw, options, { isUnordered, onHeaders }).next();
+      const first = await listPages(raw, options, { isUnordered, isLiteral: true, onHeaders }).next();
       // Every listing has a page, and without `keysOnly` its entries have values.
       return first.value as unknown as RawPage;
     },

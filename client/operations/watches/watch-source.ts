@@ -61,6 +61,7 @@ export interface WatchSource<V> {
   readonly codec: Codec<V>;
   /** The prefix of its namespace. Targets and results are relative to it. */
   readonly prefix: string;
+  readonly literalPrefixes: boolean;
   readonly endpoints: readonly string[];
   /** Aborted when the client or the namespace is closed. */
   readonly closed: readonly AbortSignal[];

@@ -7,7 +7,7 @@ import type { WatchOptions } from '../../options.js';
 import { checkDuration, checkFlag, checkOptions, toMs } from '../../settings.js';
 import { linkedController } from '../../transport/signals.js';
 import type { KeyWatch, Put, WatchEvent } from '../../types.js';
-import { tryDecode } from '../encoding.js';
+import { refuseWildcard, tryDecode } from '../encoding.js';
 import {
   fullTarget,
   parsePosition,
@@ -33,7 +33,9 @@ export function watch<V>(
   checkWatchOptions(options);
   const source = unpinned.pinned();
   const position = parsePosition(options);
-  const watcher = new Watcher(source, innerTarget(source.prefix, given), { ...options }, position);
+  const target = innerTarget(source.prefix, given);
+  if ('prefix' in target) refuseWildcard(source, target.prefix);
+  const watcher = new Watcher(source, target, { ...options }, position);
   const end = (): void => watcher.end();
   const hasEntries = options.initial === true || position?.lastKey !== undefined;
   const entries = hasEntries ? interruptible(watcher.entries(), end) : undefined;

@@ -161,6 +161,7 @@ const KVClientOptions = {
   endpoints: 'The settings `gateway` and `proxy` choose the way.',
   discovery: 'It is off behind the gateway and the proxy.',
   followReplacement: flag,
+  literalPrefixes: NO_TIMING,
   // From a few round trips on. Calls and the actor `contenders` have shorter ones.
   timeoutMs: within(100, TIMER_MS_MAX, 300, 1000, 1000, 3000),
   failFast: sometimes(0.3, oneOf(true)),
