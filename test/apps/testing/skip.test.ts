@@ -54,17 +54,18 @@ longTest('a lock stays held through a skip', async (t) => {
   t.true(await cluster.until(() => lock.release()));
 });
 
-test('a skip while all nodes are down is an outage: delays count it, and times to live do not', async (t) => {
+test('a skip while all nodes are down is an outage: delays and TTLs count it, and leases do not', async (t) => {
   const cluster = simulateCluster({ seed: 3 });
   const kv = cluster.client();
   await cluster.until(() =>
     Promise.all([kv.set('k', 'v', { ttlMs: '1h' }), kv.queue('q').enqueue('', { delayMs: '1d' })]),
   );
+  await cluster.until(async () => kv.set('leased', 'v', { lease: await kv.leases.grant('1h') }));
   for (const node of cluster.nodes) cluster.crash(node);
   await cluster.skip('2d');
   cluster.heal();
   await cluster.skip('1m');
-  t.is(await cluster.until(() => kv.get('k')), 'v');
+  t.deepEqual(await cluster.until(() => kv.getMany(['k', 'leased'])), [undefined, 'v']);
   t.like(await cluster.until(() => kv.queue('q').stats()), { waiting: 1, delayed: 0 });
 });
 

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { startCluster, type ClusterOptions } from '../cluster.js';
-import { read, setOf, write } from '../requests.js';
+import { read, write } from '../requests.js';
 
 /** A cluster that has had a write, and then time for all its tasks to fall asleep. */
 async function startIdle(options: ClusterOptions = {}) {
@@ -35,9 +35,9 @@ test('a single node in which nothing expires never wakes, and its log time goes 
   t.like(leader.node, { logClockStarts: 1, raftStatus: { role: 'leader', term: leader.node.state.term } });
 });
 
-test('a single node ticks while a key expires, and rests again afterwards', async (t) => {
+test('a single node ticks while a lock expires, and rests again afterwards', async (t) => {
   const { clock, leader, countWakeUps } = await startIdle({ size: 1 });
-  await clock.until(leader.service.update({ ...setOf('b', 'v'), ttlMs: 1000 }), 'a write');
+  await clock.until(leader.service.update({ op: 'lock', key: 'b', id: 'id', ttlMs: 1000 }), 'a lock');
   const { now } = leader.node.state;
   await clock.run(900);
   t.true(leader.node.state.now - now >= 85);
