@@ -47,6 +47,9 @@ export const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$/;
 export const TXN_CHECKS_MAX = 1000;
 export const TXN_OPS_MAX = 1000;
 
+/** The keys that one run of `transact` may list or count. Other writes wait for their check. */
+export const TXN_LISTED_KEYS_MAX = 10_000;
+
 /** Operations of one pipeline. */
 export const PIPELINE_OPS_MAX = 1000;
 

@@ -41,7 +41,7 @@ import {
   type Update,
   type TxnCommand,
 } from './command.js';
-import { comparesOf, opsOf, partsOf, type Branches } from './compare-txn.js';
+import { comparesCount, comparesOf, opsOf, partsOf, type Branches } from './compare-txn.js';
 import { findFirstLayout } from './first-layouts.js';
 import type { KeyOp, TxnRefusal } from './operation.js';
 import {
@@ -138,6 +138,8 @@ export const COMMANDS: Definitions = {
     code: 22,
     feature: 'operations',
     codec: concat(TAGGED, COMPARE_TXN),
+    formatOfOptions: (txn) =>
+      Math.max(formatOfOps(opsOf(txn)), FIRST_FORMAT[comparesCount(txn) ? 'countCompare' : 'base']),
     keys: (txn, format) => partsOf(txn).flatMap((part) => ('key' in part ? keysOfPart(part, format) : [])),
     rows: (txn, at) => [REVISION_ROW, ...rowsOfOps(opsOf(txn), at)],
     inspects: (txn) =>

@@ -56,6 +56,11 @@ export function comparesOf(txn: Branches): readonly Compare[] {
   return partsOf(txn).filter((part): part is Compare => !('op' in part));
 }
 
+/** Whether it needs the feature `countCompare`. */
+export function comparesCount(txn: Branches): boolean {
+  return comparesOf(txn).some(({ target }) => target === 'count');
+}
+
 export type CompareTxnResult =
   | {
       readonly status: 'compared';

@@ -35,7 +35,7 @@ import type { DeleteOp, ExpireOp, GetOp, Increment, SetOp } from './kv/operation
 import { FIRST_FORMAT } from './kv/state-format.js';
 import type { ClaimRef, CompleteOp, EnqueueOp, JobInput } from './queues/command.js';
 import type { Command, TxnCommand } from './command.js';
-import { opsOf, partsOf, type NestedTxn, type TxnPart } from './compare-txn.js';
+import { comparesCount, opsOf, partsOf, type NestedTxn, type TxnPart } from './compare-txn.js';
 import type { KeyOp } from './operation.js';
 import { branchesField } from './transactions/compare-txn-codec.js';
 
@@ -234,7 +234,7 @@ export const FIRST_LAYOUTS: { readonly [C in Command as C['op']]?: FirstLayout<C
   'compare-txn': {
     feature: 'compareTxn',
     codec: concat(TAGGED, BRANCHES),
-    fits: (txn) => opsOf(txn).every((op) => FITS_BRANCH[op.op]?.(op) === true),
+    fits: (txn) => !comparesCount(txn) && opsOf(txn).every((op) => FITS_BRANCH[op.op]?.(op) === true),
     formatOfOptions: (txn) => Math.max(...partsOf(txn).map(formatOfPart)),
   },
 };

@@ -1,19 +1,23 @@
 /**
- * The checks of `atomic()`. Each renewal gives a lock a new revision, so a transaction that checks
- * a lock is sent with compares, which can test more than that.
+ * The checks of `atomic()` and `transact`. A revision can't identify a lock, which gets a new one
+ * with each renewal, or a range. So a transaction that checks either is sent with compares.
  */
 
-import { invalidArgument } from '../errors.js';
+import type { OrderingKey } from '../calls/ordering/ordering-keys.js';
+import { TimeLimit } from '../calls/time-limit.js';
+import { CompactedError, invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
-import type { ResponseBody } from '../transport/response.js';
+import type { CallOptions } from '../options.js';
+import { stringField, type ResponseBody } from '../transport/response.js';
 import type { Hold } from './hold.js';
 
-/** A condition on one key, which has the prefix of its namespace. */
+/** A condition on one key or on a range. */
 export interface Check {
+  /** The key with the prefix of its namespace, or a name for the range. */
   readonly key: string;
-  readonly compares: readonly object[];
-  /** Whether the compares hold for this entry. A node tells only whether all of them did. */
-  readonly holdsFor: (entry: ResponseBody | undefined) => boolean;
+  readonly compares: readonly ResponseBody[];
+  /** For a key: whether the compares hold for its entry. A node tells only if all of them did. */
+  readonly holdsFor?: (entry: ResponseBody | undefined) => boolean;
   /** The lock, permit or leadership that is lost if the compares fail. */
   readonly hold?: Hold;
 }
@@ -27,7 +31,7 @@ export const LOCK_RULE = 'lock must be a lock, a permit or a leadership acquired
 
 const holds = new WeakMap<object, HoldCheck>();
 
-/** Lets `atomic().check` take this object. */
+/** Lets a transaction's `check` take this object. */
 export function registerHold(handle: object, check: HoldCheck): void {
   holds.set(handle, check);
 }
@@ -59,29 +63,65 @@ export function createLockCheck(key: string, value: string, token: number): Chec
   };
 }
 
-/** A transaction with compares. `convert` gives its response the form of one with checks. */
-export function toCompareTxn(checks: readonly Check[], ops: readonly ResponseBody[]) {
-  const body = {
-    compares: checks.flatMap(({ compares }) => compares),
-    then: ops,
-    else: checks.map(({ key }) => ({ op: 'get', key })),
-  };
-  const convert = (response: ResponseBody): ResponseBody => {
+/**
+ * Sends the operations if all checks hold, and reads the response in the form of a transaction with
+ * checks. It has no `else` branch, since a transaction that returns values can't be batched.
+ */
+export async function commitWithCompares<T>(
+  namespace: Namespace<unknown>,
+  checks: readonly Check[],
+  ops: readonly ResponseBody[],
+  claims: readonly OrderingKey[],
+  read: (response: ResponseBody) => T,
+  options: CallOptions = {},
+): Promise<T> {
+  const pinned = namespace.pinned();
+  // The key of a lock may also exist in a cluster that was restored from a backup.
+  if (pinned.settings.pin !== undefined) pinned.settings.pin.cluster ??= namespace.cluster;
+  const body = { compares: checks.flatMap(({ compares }) => compares), then: ops };
+  const startMs = namespace.clock.nowMs();
+  const readResponse = (response: ResponseBody): { result: T } | { refusedAt: string } => {
     // The condition of a write has failed.
-    if (Array.isArray(response['failed'])) return response;
-    const results = response['results'] as readonly { readonly entries: readonly ResponseBody[] }[];
-    if (response['succeeded'] !== true) {
-      const failed = checks.filter(({ holdsFor }, at) => !holdsFor(results[at]?.entries[0]));
-      for (const { hold } of failed)
-        hold?.lose('a transaction found its key deleted or changed', 'revision-mismatch');
-      return { failed: [...new Set(failed.map(({ key }) => key))] };
-    }
-    return {
-      revision: response['revision'],
-      results: results.map((result, at) =>
-        ops[at]?.['op'] === 'increment' ? { counter: Number(result.entries[0]?.['value']) } : result,
-      ),
-    };
+    if (Array.isArray(response['failed'])) return { result: read(response) };
+    const revision = stringField(response, 'revision');
+    if (response['succeeded'] !== true) return { refusedAt: revision };
+    const results = (response['results'] as readonly Found[]).map((result, at) =>
+      ops[at]?.['op'] === 'increment' ? { counter: Number(result.entries[0]?.['value']) } : result,
+    );
+    return { result: read({ revision, results }) };
   };
-  return { body, convert };
+  const outcome = await pinned.request('txn', { body, claims }, readResponse, options);
+  if ('result' in outcome) return outcome.result;
+  const { timeoutMs, isDefault } = namespace.limitsFor(options, undefined);
+  const limit = new TimeLimit(namespace.context, timeoutMs - (namespace.clock.nowMs() - startMs), isDefault);
+  const failed = await findFailed(pinned, checks, outcome.refusedAt, () =>
+    limit.takeCallOptions(options.signal),
+  );
+  for (const { hold } of failed)
+    hold?.lose('a transaction found its key deleted or changed', 'revision-mismatch');
+  return read({ failed: [...new Set(failed.map(({ key }) => key))] });
+}
+
+interface Found {
+  readonly entries: readonly ResponseBody[];
+}
+
+/** Reads the keys as the transaction found them. If all their checks hold, a range has changed. */
+async function findFailed(
+  namespace: Namespace<unknown>,
+  checks: readonly Check[],
+  refusedAt: string,
+  limits: () => CallOptions,
+): Promise<readonly Check[]> {
+  const ofKeys = checks.filter(({ holdsFor }) => holdsFor !== undefined);
+  if (checks.length === 1 || ofKeys.length === 0) return checks;
+  const body = { then: ofKeys.map(({ key }) => ({ op: 'get', key })) };
+  const read = ({ results }: ResponseBody) =>
+    ofKeys.filter(({ holdsFor }, at) => holdsFor?.((results as readonly Found[])[at]?.entries[0]) === false);
+  const get = (revision?: string) => namespace.request('txn', { body, query: { revision } }, read, limits());
+  const failed = await get(refusedAt).catch((error: unknown) => {
+    if (error instanceof CompactedError) return get();
+    throw error;
+  });
+  return failed.length > 0 ? failed : checks.filter(({ holdsFor }) => holdsFor === undefined);
 }

@@ -110,6 +110,10 @@ const KEYS: readonly Limit[] = [
 
 const BATCHES: readonly Limit[] = [
   {
+    calls: ['kv.transact'],
+    text: `One run of \`transact\` reads at most ${count(api.TXN_CHECKS_MAX)} keys, where each \`list\`, \`count\` or \`check\` counts as two. It lists or counts at most ${count(api.TXN_LISTED_KEYS_MAX)} keys, and makes at most ${count(api.TXN_OPS_MAX)} writes. Beyond that it fails with \`invalid-argument\`, and changes nothing.`,
+  },
+  {
     ...TRANSACTIONS,
     text: `A transaction has at most ${count(api.TXN_CHECKS_MAX)} checks or compares, and ${count(api.TXN_OPS_MAX)} operations in each branch. A longer one is invalid.`,
   },

@@ -174,6 +174,8 @@ export const FIRST_FORMAT = {
   /** Rules keep the changes of prefixes (`kept/`), and a command may name its author. */
   keptChanges: 11,
 
+  /** A transaction may compare the number of keys in a range. */
+  countCompare: 12,
   /** Any command may name a session in its header, with the fingerprint of the client's request. */
   headerSession: 12,
   /** A time to live counts outages, unless it belongs to a lock or a claim. */

@@ -22,7 +22,7 @@ import { OP_CODECS } from '../operations.js';
 
 type CompareHead = Pick<Compare, 'target' | 'operator'>;
 const COMPARE_HEAD = concat<CompareHead, KeyOrRange>(
-  struct({ target: oneOf(['value', ...NUMBER_TARGETS]), operator: oneOf(OPERATORS) }),
+  struct({ target: oneOf(['value', ...NUMBER_TARGETS, 'count']), operator: oneOf(OPERATORS) }),
   KEYS,
 );
 

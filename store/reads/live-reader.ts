@@ -53,6 +53,11 @@ export class LiveReader {
    * instead.
    */
   async list(query: ListQuery, expire?: Expire): Promise<ListResult> {
+    if (query.at !== undefined && query.forTxn === true) {
+      const page = await unlessCompacted(this.#reader.list({ ...query, isCurrent: true }));
+      if (page?.entries.some(isExpired) === false) return { ...page, revision: query.at.revision };
+      return this.list({ ...query, at: undefined, preferredRevision: undefined }, expire);
+    }
     if (query.at !== undefined && query.isCurrent !== true) return this.#reader.list(query);
     // Counts, folders and offsets cover keys that are never read, so look up the expired ones
     // first.

@@ -96,7 +96,7 @@ for (const [key, acquire] of Object.entries(HOLDS))
     const locks = kv.namespace('locks/');
     const write = (held: Awaited<ReturnType<typeof acquire>>, value: string) =>
       kv.atomic().check(held).set('data', value).commit();
-    const refusal = { ok: false, failed: [key] };
+    const refusal = { ok: false, failed: [`locks/${key}`] };
     const released = await acquire(locks);
     t.like(await write(released, 'first'), { ok: true });
     const waiting = acquire(locks);

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import test from 'ava';
 import { ServiceError } from '../../api/service-error.js';
+import { FIRST_FORMAT } from '../../state-machine/kv/state-format.js';
 import { startNode } from '../server/http/harness.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -65,6 +66,40 @@ test.serial('a token that may only read can read in a transaction, and write not
   t.is(await post(`?revision=${revision}`, { op: 'delete', key: 'k' }), 400);
   t.is(await post(`?revision=${revision}`, { op: 'get', prefix: 'k' }), 400);
   t.is(service.revision(), revision);
+});
+
+test.serial('a listing is refused until every node can check its range', async (t) => {
+  const node = await startProxiedNode(t);
+  const count = (address: string) =>
+    clientOf(t, address, { retry: { attemptsMax: 1 } }).transact((tx) => tx.count());
+  node.service.stateFormat = () => FIRST_FORMAT.countCompare - 1;
+  await t.throwsAsync(count((await node.serve()).address), { code: 'upgrade-pending', message: /format 12/ });
+  // A node of 0.15.0 refuses the parameter.
+  node.service.failure = new ServiceError('bad-request', 'unknown field', { field: 'forTxn' });
+  await t.throwsAsync(count((await node.serve()).address), { code: 'upgrade-pending', message: /0\.16\.0/ });
+});
+
+test.serial('a listing is refused if the client may not read a part of its range', async (t) => {
+  const token = 'a'.repeat(32);
+  const sha256 = createHash('sha256').update(token).digest('hex');
+  const { url } = await startNode(t, { auth: { clients: [{ name: 'admin', sha256, rights: 'admin' }] } });
+  const admin = clientOf(t, url, { auth: { token } });
+  await admin.atomic().set('r/open/1', '').set('r/secret/1', '').commit();
+  const rules = [
+    { prefix: 'r/', right: 'write' },
+    { prefix: 'r/secret/', right: 'deny' },
+  ] as const;
+  await admin.auth.setRole('tenant', { rules });
+  await admin.auth.setUser('ann', { roles: ['tenant'] });
+  const kv = clientOf(t, url, { auth: { token: (await admin.auth.createToken('ann')).token } });
+  const clear = (prefix: string) =>
+    kv.transact(async (tx) => {
+      for await (const { key } of tx.list({ prefix })) tx.delete(key);
+    });
+  await t.throwsAsync(clear('r/'), { code: 'forbidden', message: /every key with the prefix "r\/"/ });
+  t.is(await admin.count(), 2);
+  await clear('r/open/');
+  t.is(await admin.count(), 1);
 });
 
 test.serial('an expired key is missing, and costs a run only if an earlier read is outdated', async (t) => {

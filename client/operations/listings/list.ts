@@ -126,7 +126,7 @@ export async function countKeys<V>(namespace: Namespace<V>, options: CountOption
   return namespace.call(createOperation('list', { query, isSlow: true, claims }, read), options);
 }
 
-function encodeRange<V>(namespace: Namespace<V>, options: CountOptions) {
+export function encodeRange<V>(namespace: Namespace<V>, options: CountOptions) {
   const { revision } = options;
   checkRevision(revision, 'revision');
   const bound = (name: 'prefix' | 'start' | 'end'): string | undefined =>
@@ -152,7 +152,7 @@ function readTextEntry(namespace: string, entry: unknown): RawEntry | undefined 
   return Object.assign(entry as unknown as RawEntry, { key: innerKey(namespace, entry['key']) });
 }
 
-function decodePage(
+export function decodePage(
   namespace: string,
   body: ResponseBody,
   readEntry: (entry: unknown) => RawEntry,

@@ -1,16 +1,29 @@
 /** One run of the function of `transact`: what it has read, and the writes that it has added. */
 
+import { LIST_LIMIT_MAX, TXN_LISTED_KEYS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import { type Codec, codecs } from '../../codec.js';
 import { createError, invalidArgument } from '../../errors.js';
+import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
-import { checkOptions } from '../../settings.js';
+import { checkCount, checkFlag, checkKnownOptions, checkOptions } from '../../settings.js';
 import type { Atomic, CommitResult } from '../../types.js';
 import { channelKey } from '../channels.js';
+import { type Check, findHold, type HoldCheck, LOCK_RULE } from '../checks.js';
 import { checkKeys, decodeValue, encodeValue, fullKey } from '../encoding.js';
+import { encodeRange } from '../listings/list.js';
 import { createAtomic, findNamespace, type SendCommit } from '../transaction.js';
+import {
+  compareKeys,
+  createRangeCheck,
+  isInRange,
+  type Listed,
+  type PageQuery,
+  type Range,
+  splitRange,
+} from './ranges.js';
 import type { Snapshot } from './snapshot.js';
-import type { Tx } from './types.js';
+import type { Tx, TxListOptions } from './types.js';
 
 /** What the run's own writes make of a key. */
 interface Pending {
@@ -20,8 +33,23 @@ interface Pending {
   readonly added?: number;
 }
 
+/** How far a loop has read. */
+interface Listing {
+  range: Range | undefined;
+  /** The stored entries of that range, including those that the run has overwritten or deleted. */
+  readonly entries: Listed[];
+}
+
+const RANGE_OPTIONS = ['prefix', 'start', 'end'];
+const LIST_OPTIONS = [...RANGE_OPTIONS, 'limit', 'reverse', 'keysOnly'];
+
 export class Run {
-  hasWrites = false;
+  readonly holds = new Set<HoldCheck>();
+  readonly #listings: Listing[] = [];
+  readonly #compared: Check[] = [];
+  readonly #completes: boolean;
+  #writeCount = 0;
+  #listedCount = 0;
   readonly #snapshot: Snapshot;
   readonly #atomic: Atomic<Uint8Array>;
   readonly #pending = new Map<string, Pending>();
@@ -38,12 +66,33 @@ export class Run {
     commit?: (send: SendCommit) => Promise<CommitResult>,
   ) {
     this.#snapshot = snapshot;
-    this.#atomic = createAtomic(root, commit && { onWrite: () => undefined, commit });
+    this.#atomic = createAtomic(root, commit && { onWrite: () => undefined, commit }, this.#compared);
+    this.#completes = commit !== undefined;
   }
 
-  /** The keys that it has both read and written. */
+  /** Whether it has any effect. Otherwise it took place at its snapshot. */
+  get hasWrites(): boolean {
+    return this.#writeCount > 0 || this.#completes;
+  }
+
+  /** The keys, and the names of the ranges, that it has both read and written. */
   get updatedKeys(): string[] {
-    return [...this.#pending.keys()].filter((key) => this.#snapshot.revisions.has(key));
+    const written = [...this.#pending.keys()];
+    const ranges = this.#listings.flatMap(({ range }) =>
+      range !== undefined && written.some((key) => isInRange(range, key))
+        ? createRangeCheck(range, []).key
+        : [],
+    );
+    return [...written.filter((key) => this.#snapshot.revisions.has(key)), ...ranges];
+  }
+
+  /** Throws if a hold that it has checked has ended. */
+  checkHolds(): void {
+    for (const { hold } of this.holds) {
+      if (hold.isHeld()) continue;
+      const message = `${hold.name} is no longer held, so the transaction has changed nothing`;
+      throw createError({ code: 'check-failed', message, retryable: false, cause: hold.signal.reason });
+    }
   }
 
   async execute<V, R>(namespace: Namespace<V>, body: (tx: Tx<V>) => R | Promise<R>): Promise<R> {
@@ -55,7 +104,12 @@ export class Run {
   }
 
   commit(options: CallOptions): Promise<CommitResult> {
-    for (const [key, revision] of this.#snapshot.revisions) this.#atomic.check(key, revision);
+    this.#compared.push(...this.holds);
+    if (this.hasWrites) {
+      for (const [key, revision] of this.#snapshot.revisions) this.#atomic.check(key, revision);
+      for (const { range, entries } of this.#listings)
+        if (range !== undefined) this.#compared.push(createRangeCheck(range, entries));
+    }
     return this.#atomic.commit(options);
   }
 
@@ -65,8 +119,13 @@ export class Run {
     this.#codecs.set(own, codec);
     const write = (add: () => unknown, key?: string, pending: Pending = {}): Tx<V, I> => {
       this.#checkRunning();
+      if (this.#writeCount === TXN_OPS_MAX)
+        throw invalidArgument(
+          'ops',
+          `a transaction can make at most ${TXN_OPS_MAX} writes; split it, for example by listing with a limit`,
+        );
       add();
-      this.hasWrites = true;
+      this.#writeCount += 1;
       if (key !== undefined) this.#pending.set(key, pending);
       return tx;
     };
@@ -75,6 +134,17 @@ export class Run {
       get: async (key) => (await this.#read(prefix, codec, [key]))[0],
       getMany: (keys) => this.#read(prefix, codec, keys),
       has: (key) => this.#has(prefix, key),
+      list: (options: TxListOptions = {}) => this.#list(namespace, codec, options),
+      count: (range = {}) => this.#count(namespace, range),
+      check: (lock) => {
+        this.#checkRunning();
+        if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
+        const check = findHold(lock, namespace);
+        if (!this.holds.has(check)) this.#snapshot.reserveCompares(2);
+        this.holds.add(check);
+        this.checkHolds();
+        return tx;
+      },
       set: (key, given, options = {}) => {
         checkOptions('txSet', options);
         const full = fullKey(prefix, key);
@@ -117,12 +187,86 @@ export class Run {
     const reads = keys.map((key) => ({ key, ...this.#pending.get(fullKey(prefix, key)) }));
     const unwritten = reads.filter(({ value }) => value === undefined);
     const entries = await this.#snapshot.read(unwritten.map(({ key }) => prefix + key));
-    return reads.map(({ key, value = entries.get(prefix + key)?.value ?? null, added }) => {
-      // A copy, since `codecs.bytes` hands it to the caller.
-      const bytes = added === undefined ? value?.slice() : addToCounter(key, value, added);
-      this.#lastRead.set(prefix + key, bytes);
-      return bytes && decodeValue(codec, key, bytes);
-    });
+    return reads.map(({ key, ...pending }) =>
+      this.#decode(prefix, codec, key, { value: entries.get(prefix + key)?.value ?? null, ...pending }),
+    );
+  }
+
+  #decode<V>(prefix: string, codec: Codec<V>, key: string, { value = null, added }: Pending): V | undefined {
+    // A copy, since `codecs.bytes` hands it to the caller.
+    const bytes = added === undefined ? value?.slice() : addToCounter(key, value, added);
+    this.#lastRead.set(prefix + key, bytes);
+    return bytes && decodeValue(codec, key, bytes);
+  }
+
+  async #count<V>(namespace: Namespace<V>, range: TxListOptions): Promise<number> {
+    checkKnownOptions(range, RANGE_OPTIONS, '');
+    const keys = this.#list(namespace, namespace.codec, { ...range, keysOnly: true });
+    let count = 0;
+    while ((await keys.next()).done !== true) count += 1;
+    return count;
+  }
+
+  async *#list<V>(
+    namespace: Namespace<V>,
+    codec: Codec<V>,
+    options: TxListOptions & { keysOnly?: boolean },
+  ): AsyncGenerator<{ key: string; value: V }, void> {
+    checkKnownOptions(options, LIST_OPTIONS, '');
+    const { prefix = '', start, end } = encodeRange(namespace, options);
+    const reverse = checkFlag('reverse', options.reverse, false);
+    const keysOnly = checkFlag('keysOnly', options.keysOnly, false);
+    let left = checkCount('limit', options.limit) ?? Infinity;
+    for await (const stored of this.#walk({ prefix, start, end, reverse, keysOnly, limit: left })) {
+      // The loop's body may have written this key since the listing began.
+      const pending = { value: stored.value as Uint8Array, ...this.#pending.get(stored.key) };
+      if (pending.value === null && pending.added === undefined) continue;
+      const key = stored.key.slice(namespace.prefix.length);
+      const entry = keysOnly ? { key } : { key, value: this.#decode(namespace.prefix, codec, key, pending) };
+      yield entry as { key: string; value: V };
+      left -= 1;
+      if (left === 0) return;
+    }
+  }
+
+  /** Yields the stored keys merged with those that the run has written, and records how far. */
+  async *#walk(query: PageQuery): AsyncGenerator<Omit<Listed, 'revision'>, void> {
+    this.#checkRunning();
+    this.#snapshot.reserveCompares(2);
+    const listing: Listing = { range: undefined, entries: [] };
+    this.#listings.push(listing);
+    const compare = (one: string, other: string): number =>
+      compareKeys(one, other) * (query.reverse ? -1 : 1);
+    const written = [...this.#pending.keys()].filter((key) => isInRange(query, key)).sort(compare);
+    let rest = { ...query, limit: Math.min(query.limit + written.length, LIST_LIMIT_MAX) };
+    for (let more = true; more;) {
+      this.#checkRunning();
+      const page = await this.#snapshot.readPage(rest);
+      ({ more } = page);
+      // After the last page, the remaining written keys follow.
+      for (const stored of more ? page.entries : [...page.entries, undefined]) {
+        for (let key = written[0]; key !== undefined; key = written[0]) {
+          const order = stored === undefined ? -1 : compare(key, stored.key);
+          if (order > 0) break;
+          written.shift();
+          if (order === 0) continue;
+          listing.range = splitRange(query, key).passed;
+          yield { key };
+        }
+        if (stored === undefined) break;
+        this.#listedCount += 1;
+        if (this.#listedCount > TXN_LISTED_KEYS_MAX)
+          throw invalidArgument(
+            'limit',
+            `a transaction can list or count at most ${TXN_LISTED_KEYS_MAX} keys; pass a limit, or keep a counter with increment`,
+          );
+        listing.entries.push(stored);
+        listing.range = splitRange(query, stored.key).passed;
+        ({ rest } = splitRange(rest, stored.key));
+        yield stored;
+      }
+    }
+    listing.range = query;
   }
 
   /**

@@ -5,8 +5,10 @@ import { isTimedJobKey } from '../../../api/queues.js';
 import { CompactedError, createError, invalidArgument, KVError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
-import type { KVEntry, Transaction } from '../../types.js';
-import { runTransaction } from '../transaction.js';
+import type { KVEntry } from '../../types.js';
+import type { ResponseBody } from '../../transport/response.js';
+import { readTransactionResult } from '../transaction.js';
+import { createRangeCheck, fetchPage, type Page, type PageQuery, splitRange } from './ranges.js';
 
 type Found = ReadonlyMap<string, KVEntry<Uint8Array> | undefined>;
 
@@ -26,10 +28,11 @@ export class Snapshot {
   readonly #answers = new Map<string, Promise<Found>>();
   /** The keys that are asked for before the next request leaves share that request. */
   #batch: { readonly keys: string[]; readonly answer: Promise<Found> } | undefined;
-  /** The revisions of all keys that have arrived, read or not. */
-  readonly #fetched: { readonly key: string; readonly revision: string | null }[] = [];
+  /** The compares for all keys and pages that have arrived, read or not. */
+  readonly #fetched: ResponseBody[] = [];
   #previous: Promise<unknown> = Promise.resolve();
   #revision: string | undefined;
+  #otherCompares = 0;
 
   /**
    * @param root has no prefix
@@ -43,8 +46,7 @@ export class Snapshot {
 
   async read(keys: readonly string[]): Promise<Found> {
     for (const key of keys) this.keys.add(key);
-    if (this.keys.size > TXN_CHECKS_MAX)
-      throw invalidArgument('keys', `a transaction can read at most ${TXN_CHECKS_MAX} keys; split it`);
+    this.reserveCompares(0);
     for (const key of keys) if (!this.#answers.has(key)) this.#request(key);
     const found = new Map<string, KVEntry<Uint8Array> | undefined>();
     for (const key of keys) {
@@ -55,16 +57,41 @@ export class Snapshot {
     return found;
   }
 
+  /** Makes room in the commit for compares besides those of `keys`, or throws. */
+  reserveCompares(count: number): void {
+    this.#otherCompares += count;
+    if (this.keys.size + this.#otherCompares <= TXN_CHECKS_MAX) return;
+    const rule = `a transaction can read at most ${TXN_CHECKS_MAX} keys, where each list, count or check counts as two`;
+    throw invalidArgument('keys', `${rule}; split it`);
+  }
+
+  readPage(query: PageQuery): Promise<Page> {
+    return this.#enqueue(async () => {
+      const page = await this.#send((limits) => fetchPage(this.#root, query, this.#revision, limits));
+      const { entries, more, revision } = page;
+      const last = entries.at(-1);
+      const range = more && last !== undefined ? splitRange(query, last.key).passed : query;
+      if (!more || last !== undefined) this.#fetched.push(...createRangeCheck(range, entries).compares);
+      if (revision !== (this.#revision ??= revision)) await this.#advance([]);
+      return page;
+    });
+  }
+
+  /** One request at a time, so that none sees an older state than the first. */
+  #enqueue<T>(fetch: () => Promise<T>): Promise<T> {
+    const answer = this.#previous.then(fetch);
+    // Only a run that awaits the answer gets the error.
+    this.#previous = answer.catch(() => undefined);
+    return answer;
+  }
+
   #request(key: string): void {
     if (this.#batch === undefined || this.#batch.keys.length === TXN_CHECKS_MAX) {
       const keys: string[] = [];
-      // One request at a time, so that none sees an older state than the first.
-      const answer = this.#previous.then(() => {
+      const answer = this.#enqueue(() => {
         if (this.#batch?.keys === keys) this.#batch = undefined;
         return this.#fetch(keys);
       });
-      // Only a run that reads one of the keys gets the error.
-      this.#previous = answer.catch(() => undefined);
       this.#batch = { keys, answer };
     }
     this.#batch.keys.push(key);
@@ -112,11 +139,15 @@ export class Snapshot {
     throw createError({ code: 'check-failed', message, retryable: true });
   }
 
-  async #get(keys: readonly string[], compares: Transaction<Uint8Array>['compares'] = [], at?: string) {
-    const then = keys.map((key) => ({ op: 'get', key }) as const);
-    const { results, ...answer } = await this.#send((limits) =>
-      runTransaction(this.#root, { compares, then }, limits, at),
+  #get(keys: readonly string[], compares: readonly object[] = [], revision?: string) {
+    const body = { compares, then: keys.map((key) => ({ op: 'get', key })) };
+    const claims = keys.map((key) => ({ access: 'read', key }) as const);
+    const read = (response: ResponseBody) => {
+      const { results, ...answer } = readTransactionResult(this.#root, response);
+      return { ...answer, found: new Map(keys.map((key, index) => [key, results[index]?.entries[0]])) };
+    };
+    return this.#send((limits) =>
+      this.#root.request('txn', { body, claims, query: { revision } }, read, limits),
     );
-    return { ...answer, found: new Map(keys.map((key, index) => [key, results[index]?.entries[0]])) };
   }
 }

@@ -1,6 +1,7 @@
 /**
  * `transact`: optimistic concurrency control. A run that writes takes effect at its commit, which
- * checks every key that it has read. A run that only reads, or throws, took place at its snapshot.
+ * checks every key and range that it has read. A run that only reads, or throws, took place at its
+ * snapshot.
  */
 
 import { describeOutage } from '../../calls/describe-outage.js';
@@ -50,24 +51,24 @@ export async function transact<V, R>(
     const run = new Run(root, snapshot, complete && (async (send) => complete(send, await result)));
     const result: Promise<R> = run.execute(namespace, body);
     const [outcome] = await Promise.allSettled([result]);
+    if (snapshot.isOutdated || outcome.status === 'fulfilled') run.checkHolds();
     if (snapshot.isOutdated) return { failed: [] };
     if (outcome.status === 'rejected') {
       // A callback that refuses its input, as when an item is sold out, also moves the line along.
       if (!(outcome.reason instanceof KVError)) ticket.recordProgress();
       throw outcome.reason;
     }
-    if (!run.hasWrites && complete === undefined) return { result: outcome.value };
+    if (!run.hasWrites && run.holds.size === 0) return { result: outcome.value };
     // A newcomer that overtook those who wait for their turn could starve them.
     const failed = run.updatedKeys.filter((key) => ticket.isTakenByOther(key));
     if (failed.length > 0) return { failed };
     const commit = await limit.count(ticket.track(run.commit(limits())));
-    return commit.ok ? { result: outcome.value } : commit;
-  };
-  const checkStopped = (): void => {
-    if ([signal, ...closed].some((one) => one?.aborted === true)) throw stopError({ closed, signal });
+    if (commit.ok) return { result: outcome.value };
+    run.checkHolds();
+    return commit;
   };
 
-  checkStopped();
+  checkStopped(closed, signal);
   try {
     for (let runs = 1, likelyKeys: string[] = []; ; runs += 1) {
       const startMs = limit.nowMs();
@@ -91,7 +92,7 @@ export async function transact<V, R>(
       const waitStartMs = ticket.nowMs();
       const isReady = (await ready) !== false;
       stop.abort();
-      checkStopped();
+      checkStopped(closed, signal);
       const silentMs = Math.min(ticket.silentMs, ticket.nowMs() - waitStartMs);
       limit.recordIdleWait(silentMs);
       if (isReady && limit.leftMs() - neededMs >= 1) continue;
@@ -102,6 +103,10 @@ export async function transact<V, R>(
   } finally {
     ticket.end();
   }
+}
+
+function checkStopped(closed: readonly AbortSignal[], signal: CallOptions['signal']): void {
+  if ([signal, ...closed].some((one) => one?.aborted === true)) throw stopError({ closed, signal });
 }
 
 /**

@@ -1,8 +1,15 @@
 /** The public types of `transact`. */
 
-import type { CallOptions, CounterOptions, SetOptions } from '../../options.js';
-import type { NamespaceFor } from '../../types.js';
+import type { Lock } from '../../lock-types.js';
+import type { CallOptions, CounterOptions, ListOptions, SetOptions } from '../../options.js';
+import type { Leadership, NamespaceFor } from '../../types.js';
 import type { JobOptions, QueueFor } from '../../job-types.js';
+
+/** The keys that `Tx.count` counts. */
+export type TxRange = Pick<ListOptions, 'prefix' | 'start' | 'end'>;
+
+/** Options of `Tx.list`. */
+export type TxListOptions = TxRange & Pick<ListOptions, 'limit' | 'reverse'>;
 
 /**
  * The transaction passed to the `KVClient.transact` callback. Reads see the store at one revision,
@@ -17,6 +24,22 @@ export interface Tx<V = string, I = never> {
   getMany(keys: readonly string[]): Promise<(V | undefined)[]>;
   /** Resolves with true if the key exists. It counts as a read, but doesn't decode the value. */
   has(key: string): Promise<boolean>;
+  /**
+   * Lists keys and their values, like `KVClient.list`. The function runs again if a key appears,
+   * changes or disappears in the part of the range that it has read, which ends at a `limit` or a
+   * `break`. Keys that the function creates during the loop aren't listed.
+   *
+   * @throws {ForbiddenError} the client may not read every key of the range.
+   */
+  list(options: TxListOptions & { keysOnly: true }): AsyncIterableIterator<{ readonly key: string }>;
+  list(options?: TxListOptions): AsyncIterableIterator<{ readonly key: string; readonly value: V }>;
+  /** Counts the keys in a range. It conflicts like a listing of the whole range. */
+  count(range?: TxRange): Promise<number>;
+  /**
+   * Requires a lock, a permit or a leadership to be held when the transaction ends, even if it
+   * writes nothing. Otherwise `transact` rejects with a `ConflictError`, and doesn't retry.
+   */
+  check(lock: Lock | Leadership): this;
   /** Sets a key, like `Atomic.set`. To make the write conditional, read the key first. */
   set(key: string, value: V | I, options?: Omit<SetOptions, keyof CallOptions | `if${string}`>): this;
   /** Deletes a key, if it exists. */

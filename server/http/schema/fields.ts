@@ -79,7 +79,10 @@ export const keyField = text(keyError).meta({
 });
 
 /** A bound of a range; an empty one means no bound. */
-export const boundaryField = text((bound) => (bound === '' ? undefined : keyError(bound))).meta({
+/** A key followed by NUL is the bound just after that key, so that NUL may exceed the limit. */
+export const boundaryField = text((bound) =>
+  bound === '' ? undefined : keyError(bound.replace(/(?<=.)\0$/s, '')),
+).meta({
   description: `At most ${KEY_BYTES_MAX} bytes in UTF-8`,
 });
 

@@ -19,9 +19,14 @@ export const NUMBER_TARGETS = [
 ] as const;
 export type NumberTarget = (typeof NUMBER_TARGETS)[number];
 
-/** A compare on a range must hold for every key in it. An empty range counts as a missing key. */
-export type Compare = KeyOrRange & { readonly operator: Operator } & (
-    | { readonly target: NumberTarget; readonly operand: Int64 }
+/**
+ * A compare on a range must hold for every key in it, except for `count`. An empty range counts as
+ * a missing key.
+ */
+export type Compare = KeyOrRange & { readonly operator: Operator } &
+  /** `count` is the number of keys. No other target notices a deletion or an expiry in a range. */
+  (
+    | { readonly target: NumberTarget | 'count'; readonly operand: Int64 }
     /** Never holds for a missing key. Values are ordered by their bytes. */
     | { readonly target: 'value'; readonly operand: Uint8Array }
   );

@@ -34,7 +34,7 @@ export function* findFailedTxns(
   for (const [txn, { compares }] of txns.entries())
     for (const compare of compares) {
       // In an older state format, every key of every compare counts against the entry's limits.
-      if (!('key' in compare) && supports(format, 'largeReads'))
+      if (!('key' in compare) && compare.target !== 'count' && supports(format, 'largeReads'))
         ranges.push({ compare, txn, ...order.rangeRows(compare) });
       else if (!(yield* holdsAlone(view, compare, budget))) failed.add(txn);
       if (isTooLarge()) return undefined;
@@ -56,6 +56,7 @@ export function* findFailedTxns(
 
 function* holdsAlone(view: PlanningView, compare: Compare, budget: ValueBudget): RowReads<boolean> {
   const { workingSet } = view;
+  if (compare.target === 'count') return holdsFor(compare, (yield* view.findFirst(compare, 0)).count);
   if (compare.target === 'value') {
     const { rows } = yield* view.findFirst(compare);
     for (const row of rows) budget.bytes -= decodeHeader(recordOf(workingSet, row)).valueBytes;
@@ -63,9 +64,10 @@ function* holdsAlone(view: PlanningView, compare: Compare, budget: ValueBudget):
     yield* view.fetchValues(rows);
     return rows.length > 0 && rows.every((row) => holdsFor(compare, valueOf(workingSet, row)));
   }
+  const read = NUMBER_READERS[compare.target];
   let holds: boolean | undefined;
   const visit = (_row: Row, record: Buffer): boolean => {
-    holds = holds !== false && holdsFor(compare, NUMBER_READERS[compare.target](record));
+    holds = holds !== false && holdsFor(compare, read(record));
     return true;
   };
   if ('key' in compare)

@@ -24,7 +24,7 @@ test('a transaction changes over to other namespaces, also that of a job', async
     atomic.in(names).set('1', 'tea').in(kv).enqueue(stock.queue('sales'), 2);
     t.like(await atomic.increment('tea', 5).commit(), { counters: [5] });
     const refused = await stock.atomic().check('tea', null).in(names).check('1', null).commit();
-    t.deepEqual(refused, { ok: false, failed: ['tea', '1'] });
+    t.deepEqual(refused, { ok: false, failed: ['tea', 'names/1'] });
     await new Promise((resolve) => {
       stock
         .queue('sales')

@@ -149,6 +149,23 @@ for (const kind of ['update', 'transact'])
     t.deepEqual(await readValues(next), { k: 'next' });
   });
 
+test('transact trusts no listing and no lock of the old cluster', async (t) => {
+  for (const isFenced of [false, true]) {
+    const { old, next, replace, kv } = await setUp(t);
+    const lock = await kv.lock('lock', { ttlMs: '1h' });
+    // The backup has the lock too.
+    await next.service.put('lock', (await readValues(old))['lock']!);
+    const call = kv.transact(async (tx) => {
+      if (isFenced) tx.check(lock);
+      else await tx.count({ prefix: 'r/' });
+      replace();
+      tx.set('k', 'v');
+    });
+    await t.throwsAsync(call, { code: 'wrong-cluster' });
+    t.deepEqual(Object.keys(await readValues(next)), ['lock']);
+  }
+});
+
 test('a worker does not complete the job with the same claim, and goes on with new ones', async (t) => {
   const { replace, kv, newcomer } = await setUp(t);
   const [started, errors]: [string[], KVError[]] = [[], []];

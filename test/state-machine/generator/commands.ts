@@ -17,7 +17,7 @@ function drawCompare(draw: Draw): Compare {
   const head = { ...drawKeys(draw), operator: draw.pick(OPERATORS) };
   return draw.chance(0.3)
     ? { ...head, target: 'value', operand: draw.value() }
-    : { ...head, target: draw.pick(NUMBER_TARGETS), operand: draw.revision() };
+    : { ...head, target: draw.pick([...NUMBER_TARGETS, 'count'] as const), operand: draw.revision() };
 }
 
 function drawBranches(draw: Draw): Branches {

@@ -2,8 +2,10 @@
 
 import { LIST_LIMIT_MAX } from '../../../../api/limits.js';
 import { HEADERS, type ListResponse } from '../../../../api/types.js';
+import { FIRST_FORMAT, supports } from '../../../../state-machine/kv/state-format.js';
 import type { ListQuery } from '../../../../store/queries.js';
 import { digestReadable } from '../../../access/principal.js';
+import { upgradePending } from '../../../service/upgrade-error.js';
 import { answerBody, answerValues, wireEntry, wireMetadata } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
@@ -26,6 +28,7 @@ export const listRoute = route('list', {
   async answer(
     ctx,
     { consistency, cursor = '', revision: at, verbose, countOnly, previewBytes, latest, ...bounds },
+    { service },
   ) {
     const { limit = LIST_LIMIT_MAX, reverse = false, keysOnly = false, end, delimiter } = bounds;
     if (countOnly === true && delimiter !== undefined)
@@ -36,6 +39,8 @@ export const listRoute = route('list', {
       throw badField('offset', "can't be combined with cursor or delimiter; leave it out");
     if (keysOnly && previewBytes !== undefined)
       throw badField('previewBytes', "can't be combined with keysOnly; use only one of them");
+    if (bounds.forTxn === true && (countOnly === true || (delimiter ?? bounds.offset) !== undefined))
+      throw badField('forTxn', "can't be combined with countOnly, delimiter or offset");
     if (latest === true && at !== undefined)
       throw badField('latest', "can't be combined with revision; use only one of them");
     const range = { prefix: bounds.prefix, start: bounds.start, end: end === '' ? undefined : end, reverse };
@@ -44,6 +49,7 @@ export const listRoute = route('list', {
       ...range,
       ...(cursor !== '' && decodeCursor(cursor, range)),
       ...(latest === true && { preferredRevision: undefined }),
+      requiresFullAccess: bounds.forTxn === true,
       limit: countOnly === true ? 0 : limit,
       count: countOnly === true,
       keysOnly: keysOnly || previewBytes !== undefined,
@@ -56,6 +62,8 @@ export const listRoute = route('list', {
       query,
       consistency,
     );
+    if (query.forTxn === true && !supports(service.stateFormat() ?? 0, 'countCompare'))
+      throw upgradePending(FIRST_FORMAT.countCompare, (await service.leaderMembers())?.members ?? []);
     ctx.set(HEADERS.readable, digestReadable(ctx.state.permit?.principal));
     const previews =
       previewBytes === undefined

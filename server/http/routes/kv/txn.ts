@@ -108,7 +108,7 @@ function parseWithCompares(
 function toCompare(fields: z.output<typeof compare>, { valueBytesMax }: ParseOptions): Compare {
   const { operator = '=', value, valueBase64 } = fields;
   const base = { ...keysOf(fields), operator };
-  const numbers = (['version', 'revision', 'createRevision', 'lease'] as const).flatMap((target) => {
+  const numbers = (['version', 'revision', 'createRevision', 'lease', 'count'] as const).flatMap((target) => {
     const operand = fields[target];
     return operand === undefined ? [] : [{ ...base, target, operand: operand ?? 0 }];
   });
@@ -117,7 +117,7 @@ function toCompare(fields: z.output<typeof compare>, { valueBytesMax }: ParseOpt
   if (numbers.length + Number(isValue) !== 1)
     throw badField(
       'value',
-      'or exactly one of version, revision, createRevision and lease is required, but not both',
+      'or exactly one of version, revision, createRevision, lease and count is required, but not both',
     );
   if (first !== undefined) return first;
   return { ...base, target: 'value', operand: valueOfBody(fields, valueBytesMax) };

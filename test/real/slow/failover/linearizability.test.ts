@@ -1,4 +1,5 @@
 import test from 'ava';
+import { KVClient, KVError } from 'quorumkv-client';
 import { checkHistory } from '../../../robustness/linearizability/checker.js';
 import type { Action, Condition, Operation, Outcome } from '../../../robustness/linearizability/history.js';
 import { random, type Random } from '../../../robustness/linearizability/simulate.js';
@@ -7,7 +8,7 @@ import { startCluster, type Cluster } from '../../../support/cluster.js';
 import { EtcdClient } from '../../../support/etcd-client.js';
 import { rest } from '../../../support/wait-for.js';
 
-const CLIENTS = 10;
+const CLIENTS = 12;
 const KEYS = ['a', 'b/c', 'ключ'];
 const KILLS = 4;
 /** Answered operations between two kills. */
@@ -58,6 +59,28 @@ async function pauseLeader(cluster: Cluster, history: Operation[]): Promise<void
   await Promise.all(reads);
 }
 
+/** Reads with `tx.list`, and writes on a condition only if that listing meets it. */
+function createTransactApi(kv: KVClient): Api['client'] {
+  const perform: Api['client']['perform'] = (_base, key, action) =>
+    kv.transact(async (tx): Promise<Outcome> => {
+      const { value: entry } = (await tx.list({ prefix: key }).next()) as { value?: { value: string } };
+      if (action.type === 'get')
+        return entry === undefined ? { type: 'missing' } : { type: 'value', value: entry.value };
+      // It learns no revisions, so its only condition is that the key is absent.
+      if (action.condition !== undefined && entry !== undefined) return { type: 'mismatch' };
+      if (action.type === 'set') tx.set(key, action.value);
+      else tx.delete(key);
+      return { type: action.type === 'set' ? 'written' : entry === undefined ? 'not-found' : 'deleted' };
+    });
+  return {
+    perform: (...args) =>
+      perform(...args).catch((error: unknown): Outcome => {
+        if (error instanceof KVError && error.retryable) return { type: error.outcome };
+        throw error;
+      }),
+  };
+}
+
 /** One client's operations, one after the other, each through the next node. */
 async function runClient(
   api: Api,
@@ -99,11 +122,14 @@ test.serial(
       settings: { etcd: { addr: '${ETCD_ADDR}' } },
       env: (id) => ({ ETCD_ADDR: etcd[Number(id.slice(1)) - 1]! }),
     });
-    /** Every other client uses the etcd API. */
-    const apiOf = (at: number): Api =>
-      at % 2 === 0
-        ? { urls: cluster.urls, client: cluster.http }
-        : { urls: etcd.map((address) => `http://${address}`), client: new EtcdClient(cluster.http) };
+    const kv = new KVClient([...cluster.urls]);
+    t.teardown(() => kv.close());
+    // The transactions share a client, so that their reads are batched.
+    const apis: readonly Api[] = [
+      { urls: cluster.urls, client: cluster.http },
+      { urls: etcd.map((address) => `http://${address}`), client: new EtcdClient(cluster.http) },
+      { urls: cluster.urls, client: createTransactApi(kv) },
+    ];
     const history: Operation[] = [];
     const answered = (): number =>
       history.reduce(
@@ -115,7 +141,7 @@ test.serial(
     t.log(`seed ${seed}`);
     const clients = Promise.all(
       Array.from({ length: CLIENTS }, (_, at) =>
-        runClient(apiOf(at), `c${at}`, random(seed + at), history, () => over),
+        runClient(apis[at % apis.length]!, `c${at}`, random(seed + at), history, () => over),
       ),
     );
     const progress = (): Promise<true> => {

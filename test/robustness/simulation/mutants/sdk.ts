@@ -54,6 +54,27 @@ const MUTANTS: readonly Mutant[] = [
     features: ['holder'],
   },
   {
+    name: 'listing-misses-a-phantom',
+    breaks: 'a transaction runs again if a key appears in a range that it has listed',
+    original: 'this.#compared.push(createRangeCheck(range, entries));',
+    replacement: 'for (const { key, revision } of entries) this.#atomic.check(key, revision);',
+    features: ['shards'],
+  },
+  {
+    name: 'listing-misses-a-deletion',
+    breaks: 'a transaction runs again if a key that it has listed is deleted or expires',
+    original: '{ ...bounds, count: entries.length },',
+    replacement: '',
+    features: ['shards'],
+  },
+  {
+    name: 'stale-leader-commits',
+    breaks: 'the commit of a transaction checks its holds, since a leader may have missed its loss',
+    original: 'this.#compared.push(...this.holds);',
+    replacement: 'if (!this.hasWrites) this.#compared.push(...this.holds);',
+    features: ['shards'],
+  },
+  {
     name: 'mirror-keeps-deleted-key',
     breaks: 'a mirror keeps the last valid value only of a key that exists',
     original: 'entry === undefined && super.has(key)',

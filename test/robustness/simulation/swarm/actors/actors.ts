@@ -29,6 +29,7 @@ import { refusedConnections } from './refused-connections.js';
 import { results } from './results.js';
 import { schedules } from './schedules.js';
 import { services } from './services.js';
+import { shards } from './shards.js';
 import { silentNode } from './silent-node.js';
 import { socketIo } from './socket-io.js';
 import { tickets } from './tickets.js';
@@ -74,4 +75,5 @@ export const ACTORS: readonly Actor[] = [
   plainHttp,
   burst,
   services,
+  shards,
 ];

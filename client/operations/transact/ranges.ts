@@ -1,0 +1,94 @@
+/** The ranges that `transact` lists: their pages, their order and their checks. */
+
+import { orderByRange } from '../../calls/ordering/ordering-keys.js';
+import { createError, InvalidArgumentError } from '../../errors.js';
+import type { Namespace } from '../../namespace.js';
+import type { CallOptions } from '../../options.js';
+import type { ResponseBody } from '../../transport/response.js';
+import type { KVKey } from '../../types.js';
+import type { Check } from '../checks.js';
+import { entryOf, keyOf } from '../encoding.js';
+import { decodePage } from '../listings/list.js';
+
+/** Its bounds include the prefix of their namespace. */
+export interface Range {
+  readonly prefix: string;
+  readonly start: string | undefined;
+  readonly end: string | undefined;
+  readonly reverse: boolean;
+}
+
+export interface PageQuery extends Range {
+  readonly limit: number;
+  readonly keysOnly: boolean;
+}
+
+export type Listed = KVKey & { readonly value?: Uint8Array | string };
+
+export interface Page {
+  readonly entries: readonly Listed[];
+  readonly more: boolean;
+  readonly revision: string;
+}
+
+/** The page has a later revision than `revision` if the node can no longer serve that one. */
+export async function fetchPage(
+  root: Namespace<Uint8Array>,
+  { limit, reverse, keysOnly, ...bounds }: PageQuery,
+  revision: string | undefined,
+  options: CallOptions,
+): Promise<Page> {
+  const flags = { reverse: String(reverse), keysOnly: String(keysOnly), forTxn: 'true' };
+  const query = { ...bounds, ...flags, limit: String(limit), revision };
+  const read = (body: ResponseBody): Page => {
+    const page = decodePage('', body, (entry) => (keysOnly ? keyOf('', entry) : entryOf(root, entry)));
+    return { ...page, more: page.cursor !== null };
+  };
+  try {
+    return await root.request('list', { query, claims: [orderByRange('follow', bounds)] }, read, options);
+  } catch (cause) {
+    // A node of 0.15.0 doesn't know the parameter.
+    if (!(cause instanceof InvalidArgumentError) || cause.field !== 'forTxn') throw cause;
+    const message = 'tx.list and tx.count require 0.16.0 on every node; finish the upgrade';
+    throw createError({ code: 'upgrade-pending', message, retryable: true, cause });
+  }
+}
+
+/** The part of a range that a listing has passed once it has read `key`, and the rest. */
+export function splitRange<R extends Range>(range: R, key: string): { passed: R; rest: R } {
+  const cut = range.reverse ? key : `${key}\0`;
+  const [lower, upper] = [
+    { ...range, end: cut },
+    { ...range, start: cut },
+  ];
+  return range.reverse ? { passed: upper, rest: lower } : { passed: lower, rest: upper };
+}
+
+/**
+ * Holds while the range has exactly these entries. A key that is written gets a later revision than
+ * all of them. If no key was written, the count falls with each deletion or expiry.
+ */
+export function createRangeCheck({ prefix, start, end }: Range, entries: readonly Listed[]): Check {
+  const bounds = { prefix, start, end };
+  const newest = entries.reduce((max, { revision }) => Math.max(max, Number(revision)), 0);
+  return {
+    key: `${orderByRange('read', bounds).key}*`,
+    compares: [
+      { ...bounds, operator: '<', revision: String(newest + 1) },
+      { ...bounds, count: entries.length },
+    ],
+  };
+}
+
+export function isInRange({ prefix, start = '', end }: Range, key: string): boolean {
+  return (
+    key.startsWith(prefix) && compareKeys(start, key) <= 0 && (end === undefined || compareKeys(key, end) < 0)
+  );
+}
+
+/** In the order of their UTF-8 bytes. That differs from JavaScript's order for surrogate pairs. */
+export function compareKeys(one: string, other: string): number {
+  let at = 0;
+  while (at < one.length && one[at] === other[at]) at += 1;
+  return (one.codePointAt(at) ?? -1) - (other.codePointAt(at) ?? -1);
+}
