@@ -53,8 +53,12 @@ export const TXN_LISTED_KEYS_MAX = 10_000;
 /** Operations of one pipeline. */
 export const PIPELINE_OPS_MAX = 1000;
 
-/** In a pipeline, a transaction of up to this many `get`s is one of the pipeline's reads. */
+/** In a pipeline, a transaction that only gets or compares this many single keys is a read. */
 export const PIPELINE_TXN_READS_MAX = 64;
+
+/** In a pipeline, a page of a listing ends at this many entries, or at this size. */
+export const PIPELINE_LIST_LIMIT_MAX = 64;
+export const PIPELINE_LIST_BYTES_MAX = 64 * 1024;
 
 /** Bytes of the values that the reads of one pipeline return; only the last one may exceed it. */
 export const PIPELINE_READ_BYTES_MAX = 8 * 1024 * 1024;

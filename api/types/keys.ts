@@ -161,6 +161,8 @@ export type PipelineOutput =
   | IncrementResponse
   | DeleteResponse
   | GetResponse
+  | ListResponse
+  | PreviewListResponse
   | EnqueueResponse
   | ClaimResponse
   | SettleResponse

@@ -1,30 +1,37 @@
 /** Transactions and jobs as operations of a pipeline. */
 
+import { PIPELINE_TXN_READS_MAX } from '../../api/limits.js';
 import { OPERATIONS } from '../../api/operations/table.js';
 import { OP_KINDS } from '../../api/pipeline-codec.js';
 import { isPriorityCall } from '../../api/priority-lane.js';
+import { BATCHED_READS_FORMAT } from '../../api/served-format.js';
 import type { ResponseBody } from '../transport/response.js';
 import type { Operation, PipelineOperation } from './operation.js';
 import type { OrderingKey } from './ordering/ordering-keys.js';
 import { isRecord } from '../json.js';
 
 /**
- * Returns undefined for a transaction that should be sent alone. A transaction with a range or with
- * returned values may take long, and would hold up the rest of its pipeline.
+ * Returns undefined for a transaction that should be sent alone. One that has a range, reads many
+ * keys, or both writes and returns values may take long, and would hold up its pipeline.
+ *
+ * @param format the state format of the cluster
  */
-export function pipelineTransaction({
-  body,
-  retry,
-  pipelined,
-}: Operation<unknown>): PipelineOperation | undefined {
-  if (retry !== 'session' || !isRecord(body)) return pipelined;
+export function pipelineTransaction(
+  { body, retry, pipelined, path, isPriority }: Operation<unknown>,
+  format: number,
+): PipelineOperation | undefined {
+  const isRead = retry !== 'session';
+  if (pipelined !== undefined || !isRecord(body)) return pipelined;
+  // A query names a revision or a consistency.
+  if (isRead && (format < BATCHED_READS_FORMAT || path.includes('?') || isPriority || !('compares' in body)))
+    return undefined;
   const keys: string[] = [];
   for (const parts of Object.values(body) as (readonly ResponseBody[])[])
     for (const { op, key, previous } of parts) {
-      if (typeof key !== 'string' || op === 'get' || previous === true) return undefined;
+      if (typeof key !== 'string' || (op === 'get' && !isRead) || previous === true) return undefined;
       keys.push(key);
     }
-  const text = tryStringify(body);
+  const text = isRead && keys.length > PIPELINE_TXN_READS_MAX ? undefined : tryStringify(body);
   if (text === undefined) return undefined;
   return {
     name: 'txn',
@@ -33,7 +40,8 @@ export function pipelineTransaction({
     value: '',
     keys,
     length: text.length,
-    json: (session = '') => `{"op":"txn","session":"${session}",${text.slice(1)}`,
+    consistency: isRead ? 'linearizable' : undefined,
+    json: (session = '') => `{"op":"txn",${isRead ? '' : `"session":"${session}",`}${text.slice(1)}`,
   };
 }
 

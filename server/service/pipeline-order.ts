@@ -2,6 +2,7 @@
 
 import type { OrderKeys } from '../../api/failed-keys.js';
 import { PIPELINE_TXN_READS_MAX } from '../../api/limits.js';
+import { isReadOnly } from '../../state-machine/any-txn.js';
 import type { PipelineOp } from './service.js';
 
 export function orderKeysOf(op: PipelineOp): OrderKeys {
@@ -16,9 +17,10 @@ export function orderKeysOf(op: PipelineOp): OrderKeys {
 
 /** Whether `op` only reads a few keys, and so needs no log entry. */
 export function isKeyRead(op: PipelineOp): boolean {
-  if (op.op !== 'txn') return op.op === 'get';
-  if (op.session !== undefined || op.checks.length > 0) return false;
-  return op.ops.length <= PIPELINE_TXN_READS_MAX && op.ops.every((one) => one.op === 'get' && 'key' in one);
+  if (op.op !== 'txn' && op.op !== 'compare-txn') return op.op === 'get';
+  if (!isReadOnly(op) || (op.op === 'txn' && op.checks.length > 0)) return false;
+  const parts = partsOf(op);
+  return parts.length <= PIPELINE_TXN_READS_MAX && parts.every((part) => 'key' in part);
 }
 
 /** Whether `op` is a transaction whose result may contain values. */
@@ -31,7 +33,7 @@ export function returnsValues(op: PipelineOp): boolean {
   );
 }
 
-function partsOf(op: PipelineOp): readonly object[] {
+export function partsOf(op: PipelineOp): readonly object[] {
   if (op.op === 'txn') return [...op.checks, ...op.ops];
   return op.op === 'compare-txn' ? [...op.compares, ...op.then, ...op.else] : [op];
 }
@@ -50,7 +52,7 @@ export interface PlacedOp {
 export function splitIntoRounds(ops: readonly PipelineOp[]): PlacedOp[][] {
   const isAlone = (op: PipelineOp): boolean =>
     !('key' in op) && (orderKeysOf(op) === 'all' || returnsValues(op));
-  if (ops.every(isKeyRead) || ops.every((op) => op.op !== 'get' && !isAlone(op)))
+  if (ops.every(isKeyRead) || ops.every((op) => !isKeyRead(op) && !isAlone(op)))
     return [ops.map((op, at) => ({ op, at }))];
   const rounds: PlacedOp[][] = [];
   const last = new Map<string, { readonly round: number; readonly isRead: boolean }>();

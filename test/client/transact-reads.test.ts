@@ -96,6 +96,10 @@ test.serial('a listing is refused if the client may not read a part of its range
     kv.transact(async (tx) => {
       for await (const { key } of tx.list({ prefix })) tx.delete(key);
     });
+  // A listing in a batch has the same rights.
+  await kv.has('r/open/1');
+  const [refused, allowed] = await Promise.allSettled([clear('r/'), clear('r/none/')]);
+  t.like([refused, allowed], [{ reason: { code: 'forbidden' } }, { status: 'fulfilled' }]);
   await t.throwsAsync(clear('r/'), { code: 'forbidden', message: /every key with the prefix "r\/"/ });
   t.is(await admin.count(), 2);
   await clear('r/open/');

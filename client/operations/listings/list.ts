@@ -1,13 +1,17 @@
 /** Lists entries and folders page by page, and counts keys. */
 
-import { LIST_LIMIT_MAX } from '../../../api/limits.js';
+import { LIST_LIMIT_MAX, PIPELINE_LIST_LIMIT_MAX } from '../../../api/limits.js';
+import { OP_KINDS } from '../../../api/pipeline-codec.js';
+import { BATCHED_READS_FORMAT } from '../../../api/served-format.js';
+import type { Consistency } from '../../../api/types.js';
+import type { ClientContext } from '../../calls/context.js';
 import { stopError } from '../../calls/stop-error.js';
 import { orderByRange } from '../../calls/ordering/ordering-keys.js';
-import { createOperation } from '../../calls/operation.js';
+import { createOperation, encodeQuery, type Operation } from '../../calls/operation.js';
 import { codecs } from '../../codec.js';
 import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
-import type { CountOptions, ListOptions, ListPageOptions } from '../../options.js';
+import type { CallOptions, CountOptions, ListOptions, ListPageOptions } from '../../options.js';
 import { checkOptions, checkCount, checkFlag } from '../../settings.js';
 import type { ResponseBody } from '../../transport/response.js';
 import type { ResponseHeaders } from '../../transport/transport.js';
@@ -26,7 +30,7 @@ export async function* listEntries<V>(
 ): AsyncGenerator<KVKey, void> {
   checkOptions('list', options);
   const { signal } = options;
-  for await (const { entries } of listPages(namespace, options))
+  for await (const { entries } of listPages(namespace, options, { mayBatch: true }))
     for (const entry of entries) {
       if (signal?.aborted === true) throw stopError({ signal, closed: [] });
       yield entry;
@@ -49,6 +53,8 @@ interface ListingTraits {
   readonly isUnordered?: boolean | undefined;
   /** The prefix may be a whole key, which can end in `*`. */
   readonly isLiteral?: boolean;
+  /** The caller doesn't see pages, so the first one may be a short one in a batch. */
+  readonly mayBatch?: boolean;
   /** Gets the headers of each page. */
   readonly onHeaders?: (headers: ResponseHeaders | undefined) => void;
 }
@@ -56,7 +62,7 @@ interface ListingTraits {
 export async function* listPages<V>(
   namespace: Namespace<V>,
   options: WithKeysOnly<ListPageOptions>,
-  { isUnordered = false, isLiteral = false, onHeaders }: ListingTraits = {},
+  { isUnordered = false, isLiteral = false, mayBatch = false, onHeaders }: ListingTraits = {},
 ): AsyncGenerator<ListPage<KVKey>, void> {
   checkOptions('listPages', options);
   if (!isLiteral) refuseWildcard(namespace.settings, options.prefix);
@@ -101,7 +107,10 @@ export async function* listPages<V>(
     const claims =
       (cursor === null || isLatest) && !isUnordered ? [orderByRange('follow', common)] : undefined;
     const operation = createOperation('list', { query, isSlow, preferred, claims }, read);
-    const page = await raw.call(operation, options);
+    const isPlain = cursor === null && offset === undefined && !isSlow;
+    const page = await (mayBatch && isPlain
+      ? callBatched(raw, operation, query, options)
+      : raw.call(operation, options));
     ({ cursor } = page);
     offset = undefined;
     const entries = page.entries.flatMap((entry): KVKey | [] => {
@@ -112,6 +121,49 @@ export async function* listPages<V>(
     remaining -= entries.length + page.folders.length;
     yield { ...page, entries };
   } while (cursor !== null && remaining > 0);
+}
+
+/** The clients whose latest listing was too long for a batch. Their next one probably is too. */
+const longListers = new WeakSet<ClientContext>();
+
+/**
+ * Fetches a page in a batch if it is likely to be short. A long listing would take an extra round
+ * trip there, since its page ends early.
+ */
+export async function callBatched<Page extends ListPage<KVKey>>(
+  namespace: Namespace<unknown>,
+  operation: Operation<Page>,
+  {
+    consistency = 'linearizable',
+    ...query
+  }: Record<string, string | undefined> & { consistency?: Consistency },
+  options: CallOptions,
+): Promise<Page> {
+  const { context, cluster, settings } = namespace;
+  const mayBeLong = Number(query['limit']) > PIPELINE_LIST_LIMIT_MAX;
+  if (
+    settings.autoPipeline &&
+    cluster.format >= BATCHED_READS_FORMAT &&
+    !(mayBeLong && longListers.has(context))
+  ) {
+    const text = JSON.stringify({ op: 'list', query: encodeQuery(query).slice(1) });
+    const { length } = text;
+    operation.pipelined = {
+      name: 'list',
+      kind: OP_KINDS.json,
+      key: '',
+      value: '',
+      keys: [],
+      length,
+      consistency,
+      json: () => text,
+    };
+  }
+  const page = await namespace.call(operation, options);
+  if (!mayBeLong) return page;
+  if (page.cursor !== null || page.entries.length > PIPELINE_LIST_LIMIT_MAX) longListers.add(context);
+  else longListers.delete(context);
+  return page;
 }
 
 export async function countKeys<V>(namespace: Namespace<V>, options: CountOptions): Promise<number> {

@@ -1,5 +1,6 @@
 /** The ranges that `transact` lists: their pages, their order and their checks. */
 
+import { createOperation } from '../../calls/operation.js';
 import { orderByRange } from '../../calls/ordering/ordering-keys.js';
 import { createError, InvalidArgumentError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
@@ -8,7 +9,7 @@ import type { ResponseBody } from '../../transport/response.js';
 import type { KVKey } from '../../types.js';
 import type { Check } from '../checks.js';
 import { entryOf, keyOf } from '../encoding.js';
-import { decodePage } from '../listings/list.js';
+import { callBatched, decodePage } from '../listings/list.js';
 
 /** Its bounds include the prefix of their namespace. */
 export interface Range {
@@ -40,12 +41,12 @@ export async function fetchPage(
 ): Promise<Page> {
   const flags = { reverse: String(reverse), keysOnly: String(keysOnly), forTxn: 'true' };
   const query = { ...bounds, ...flags, limit: String(limit), revision };
-  const read = (body: ResponseBody): Page => {
-    const page = decodePage('', body, (entry) => (keysOnly ? keyOf('', entry) : entryOf(root, entry)));
-    return { ...page, more: page.cursor !== null };
-  };
+  const read = (body: ResponseBody) =>
+    decodePage('', body, (entry) => (keysOnly ? keyOf('', entry) : entryOf(root, entry)));
+  const operation = createOperation('list', { query, claims: [orderByRange('follow', bounds)] }, read);
   try {
-    return await root.request('list', { query, claims: [orderByRange('follow', bounds)] }, read, options);
+    const page = await callBatched(root, operation, query, options);
+    return { ...page, more: page.cursor !== null };
   } catch (cause) {
     // A node of 0.15.0 doesn't know the parameter.
     if (!(cause instanceof InvalidArgumentError) || cause.field !== 'forTxn') throw cause;

@@ -23,6 +23,7 @@ import { badField } from '../../errors.js';
 import { pipelineList, pipelineSchemas } from '../../schema/requests.js';
 import { validate } from '../../schema/validate.js';
 import { validateKey, validateLength, parseTag } from '../request.js';
+import { type CheckedList, checkList } from './pipeline-lists.js';
 import type { ParseOptions } from './txn.js';
 import { isUpdateName, type ParsedUpdate, parseUpdate, toParsedWrite, UPDATE_BODIES } from './updates.js';
 
@@ -37,7 +38,7 @@ export interface CheckedOp {
 
 export interface UncheckedOp {
   /** Throws a `ServiceError`. */
-  readonly check: () => CheckedOp;
+  readonly check: () => CheckedOp | CheckedList;
   /** After `check` has thrown: the keys that it seems to name. */
   readonly keys: () => OrderKeys;
 }
@@ -48,8 +49,9 @@ export function jsonOps(body: Buffer, options: ParseOptions): UncheckedOp[] {
   return ops.map((op) => ({ check: () => checkJsonOp(op, options), keys: () => findKeys(op) }));
 }
 
-function checkJsonOp(raw: unknown, options: ParseOptions): CheckedOp {
+function checkJsonOp(raw: unknown, options: ParseOptions): CheckedOp | CheckedList {
   const { op: name, session, ...fields } = isPlainObject(raw) ? raw : {};
+  if (name === 'list') return checkList(raw);
   if (!isUpdateName(name)) return { op: validate(readOp, raw) };
   const update = parseUpdate(name, fields, options);
   if (session === undefined || session === null) return { op: update.command, update };
@@ -78,7 +80,7 @@ export function binaryOps(body: Buffer, options: ParseOptions): UncheckedOp[] {
   return ops.map((op) => {
     const { kind, key, value } = op;
     let fields: JsonObject | undefined;
-    const check = (): CheckedOp => {
+    const check = (): CheckedOp | CheckedList => {
       if (key === undefined) throw badField('key', 'is not UTF-8');
       if (kind !== OP_KINDS.json) return checkBinaryOp(request, op, validateKey(key), options);
       fields = parseJsonObject(value);

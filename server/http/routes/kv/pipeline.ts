@@ -3,17 +3,24 @@
 import { FailedKeys } from '../../../../api/failed-keys.js';
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { BinaryWriter, RESULT_KINDS } from '../../../../api/pipeline-codec.js';
-import { HEADERS, type PipelineOpResponse } from '../../../../api/types.js';
+import {
+  type Consistency,
+  HEADERS,
+  type ListResponse,
+  type PipelineOpResponse,
+} from '../../../../api/types.js';
 import { returnedBytes } from '../../../service/pipeline.js';
 import { isKeyRead, orderKeysOf } from '../../../service/pipeline-order.js';
 import { ServiceError } from '../../../../api/service-error.js';
 import type { PipelineOutcome } from '../../../service/service.js';
 import { ANSWERED, answerBody, answerValues } from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
+import type { Context } from '../../context.js';
 import { badField, problemFor, errorWithinField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
 import { type TimeSlicer, timeSliced, timeSlicedIfLarge, isLarge } from '../../time-slices.js';
 import { refuseConditions } from './conditions.js';
+import { type CheckedList, readLists } from './pipeline-lists.js';
 import {
   type CheckedOp,
   type UncheckedOp,
@@ -23,7 +30,7 @@ import {
   pipelineBody,
   writeOutcome,
 } from './pipeline-ops.js';
-import { isRedirected } from '../request.js';
+import { isRedirected, type RouteOptions } from '../request.js';
 import { route } from '../route.js';
 
 /** To check this many operations takes about a millisecond. */
@@ -34,7 +41,7 @@ const BINARY_FORMAT = [
   'With application/octet-stream, request and response are binary. Integers are big-endian, text is UTF-8.',
   'The body begins with the session of its writes: client id (8 bytes), lowest pending number (8).',
   'Each operation: kind (1), number above the lowest pending one (2), length of the key (2), length of the value (4), key, value.',
-  'Kinds: 1 get, 2 set, 3 delete; 0 for everything else: its value is the operation in JSON without its key, and has a session of its own. The key of a txn or deletePrefix is empty.',
+  'Kinds: 1 get, 2 set, 3 delete; 0 for everything else: its value is the operation in JSON without its key, and has a session of its own. The key of a txn, list or deletePrefix is empty.',
   'Each result: kind (1), revision (8), length (4), bytes.',
   'Kinds: 1 set, 2 deleted, 3 there was nothing to delete, 4 the bytes are the value, 5 there is no such key; 0: the bytes are the result in JSON.',
 ].join(' ');
@@ -60,22 +67,11 @@ export const pipelineRoute = route('pipeline', {
     const parse = isBinary ? binaryOps : jsonOps;
     const ops = await timeSlicedIfLarge(body.length, () => parse(body, { valueBytesMax }), state.timeSliced);
     const opsOrErrors = await checkAll(ops, body.length, state.timeSliced);
-    const valid = opsOrErrors
-      .filter((op): op is CheckedOp => !(op instanceof ServiceError))
-      .map(({ op }) => op);
+    const valid = opsOrErrors.filter(isCheckedOp).map(({ op }) => op);
     if (mayBeLocal && !valid.every(isKeyRead) && isRedirected(ctx, options, redirect)) return ANSWERED;
-    const { outcomes, revision } =
-      valid.length === 0
-        ? { outcomes: [], revision: undefined }
-        : await state.service.pipeline(valid, consistency);
-    state.revision = revision;
-    const remaining = outcomes.values();
-    const results = opsOrErrors.map((op): Result => {
-      if (op instanceof ServiceError) return { checked: undefined, outcome: { op: 'failed', error: op } };
-      return { checked: op, outcome: remaining.next().value as PipelineOutcome };
-    });
-    const responseOf = ({ checked, outcome }: Result): PipelineOpResponse => {
-      const result = answerOf(outcome, checked);
+    const { results, bytes } = await runAll(ctx, service, opsOrErrors, consistency);
+    const responseOf = (one: Result): PipelineOpResponse => {
+      const result = 'page' in one ? one.page : answerOf(one.outcome, one.checked);
       if (!(result instanceof ServiceError)) return { status: 200, result };
       const { problem } = problemFor(result, state.requestId, service.leader());
       return { status: problem.status, error: problem };
@@ -83,12 +79,11 @@ export const pipelineRoute = route('pipeline', {
     if (isBinary) {
       const writer = new BinaryWriter();
       for (const result of results)
-        if (!writeOutcome(writer, result.outcome))
+        if ('page' in result || !writeOutcome(writer, result.outcome))
           writer.result(RESULT_KINDS.json, 0, JSON.stringify(responseOf(result)));
       const { buffer, length } = writer.end();
       return answerBody(ctx, 200, Buffer.from(buffer, 0, length), 'application/octet-stream');
     }
-    const bytes = outcomes.reduce((sum, outcome) => sum + returnedBytes(outcome), 0);
     const responses = (function* () {
       for (const result of results) yield responseOf(result);
     })();
@@ -100,6 +95,37 @@ export const pipelineRoute = route('pipeline', {
   },
 });
 
+type Checked = CheckedOp | CheckedList | ServiceError;
+
+const isCheckedOp = (one: Checked): one is CheckedOp => 'op' in one;
+const isCheckedList = (one: Checked): one is CheckedList => 'list' in one;
+
+/** Resolves with a result for each operation, and the size of their values. */
+async function runAll(ctx: Context, service: RouteOptions['service'], all: readonly Checked[], consistency: Consistency) {
+  const ops = all.filter(isCheckedOp).map(({ op }) => op);
+  const running =
+    ops.length === 0
+      ? Promise.resolve({ outcomes: [], revision: undefined })
+      : ctx.state.service.pipeline(ops, consistency);
+  // A listing must see the pipeline's earlier writes.
+  const beforeLists = all.slice(0, all.findLastIndex(isCheckedList) + 1);
+  if (beforeLists.some((one) => isCheckedOp(one) && !isKeyRead(one.op))) await running;
+  const [{ outcomes, revision }, lists] = await Promise.all([
+    running,
+    readLists(ctx, service, all.filter(isCheckedList), consistency),
+  ]);
+  ctx.state.revision = revision;
+  const [remaining, pages] = [outcomes.values(), lists.pages.values()];
+  const results = all.map((one): Result => {
+    if (one instanceof ServiceError) return { checked: undefined, outcome: { op: 'failed', error: one } };
+    if ('list' in one) return { page: pages.next().value as ListResponse | ServiceError };
+    return { checked: one, outcome: remaining.next().value as PipelineOutcome };
+  });
+  let { bytes } = lists;
+  for (const outcome of outcomes) bytes += returnedBytes(outcome);
+  return { results, bytes };
+}
+
 /**
  * An invalid operation fails, and so do later ones on the same key, which would otherwise run out
  * of order. The others are not affected.
@@ -108,13 +134,13 @@ async function checkAll(
   ops: readonly UncheckedOp[],
   bodyBytes: number,
   queue: TimeSlicer = timeSliced,
-): Promise<(CheckedOp | ServiceError)[]> {
+): Promise<Checked[]> {
   const failed = new FailedKeys<ServiceError>();
-  const checkOne = (op: UncheckedOp, at: number): CheckedOp | ServiceError => {
-    let checked: CheckedOp | ServiceError;
+  const checkOne = (op: UncheckedOp, at: number): Checked => {
+    let checked: Checked;
     try {
       checked = op.check();
-      if (failed.isEmpty) return checked;
+      if (failed.isEmpty || 'list' in checked) return checked;
     } catch (error) {
       checked = errorWithinField(`ops.${at}`, error);
     }
@@ -126,7 +152,7 @@ async function checkAll(
     return new ServiceError(before.code, message, { field: `ops.${at}.key` });
   };
   if (ops.length <= STEP_OPS && !isLarge(bodyBytes)) return ops.map(checkOne);
-  const all: (CheckedOp | ServiceError)[] = [];
+  const all: Checked[] = [];
   const step = (): void => {
     for (const op of ops.slice(all.length, all.length + STEP_OPS)) all.push(checkOne(op, all.length));
   };
@@ -134,7 +160,6 @@ async function checkAll(
   return all;
 }
 
-interface Result {
-  readonly checked: CheckedOp | undefined;
-  readonly outcome: PipelineOutcome;
-}
+type Result =
+  | { readonly checked: CheckedOp | undefined; readonly outcome: PipelineOutcome }
+  | { readonly page: ListResponse | ServiceError };

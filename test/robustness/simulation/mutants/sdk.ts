@@ -75,6 +75,21 @@ const MUTANTS: readonly Mutant[] = [
     features: ['shards'],
   },
   {
+    name: 'batched-listing-is-stale',
+    breaks: 'a listing in a pipeline has the consistency of the pipeline',
+    original: '{ ...list, consistency }',
+    replacement: "{ ...list, consistency: 'stale' }",
+    features: ['shards'],
+  },
+  {
+    name: 'batched-transaction-is-stale',
+    breaks: "a transaction that only reads waits for its pipeline's read index",
+    original:
+      "this.#consistency === 'stale';\n        try {\n            await this.#reads.applied(await this.#askForIndex(), this.#deadline);",
+    replacement: "this.#consistency === 'stale';\n        try {",
+    features: ['shards'],
+  },
+  {
     name: 'mirror-keeps-deleted-key',
     breaks: 'a mirror keeps the last valid value only of a key that exists',
     original: 'entry === undefined && super.has(key)',
