@@ -162,7 +162,6 @@ export type PipelineOutput =
   | DeleteResponse
   | GetResponse
   | ListResponse
-  | PreviewListResponse
   | EnqueueResponse
   | ClaimResponse
   | SettleResponse

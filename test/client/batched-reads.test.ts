@@ -23,7 +23,7 @@ async function setUp(t: ExecutionContext, format = BATCHED_READS_FORMAT) {
   node.pageSize = Infinity;
   node.service.stateFormat = () => format;
   const server = await node.serve();
-  const kv = clientOf(t, server.address);
+  const kv = clientOf(t, server.address, { autoPipeline: true });
   await times(100, (at) => kv.set(`k/${at}/`, `v${at}`));
   const countRequests = async (work: () => Promise<unknown>): Promise<number> => {
     const before = server.seen.length;

@@ -91,7 +91,10 @@ test.serial('a listing is refused if the client may not read a part of its range
   ] as const;
   await admin.auth.setRole('tenant', { rules });
   await admin.auth.setUser('ann', { roles: ['tenant'] });
-  const kv = clientOf(t, url, { auth: { token: (await admin.auth.createToken('ann')).token } });
+  const kv = clientOf(t, url, {
+    autoPipeline: true,
+    auth: { token: (await admin.auth.createToken('ann')).token },
+  });
   const clear = (prefix: string) =>
     kv.transact(async (tx) => {
       for await (const { key } of tx.list({ prefix })) tx.delete(key);

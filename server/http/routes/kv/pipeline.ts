@@ -101,7 +101,12 @@ const isCheckedOp = (one: Checked): one is CheckedOp => 'op' in one;
 const isCheckedList = (one: Checked): one is CheckedList => 'list' in one;
 
 /** Resolves with a result for each operation, and the size of their values. */
-async function runAll(ctx: Context, service: RouteOptions['service'], all: readonly Checked[], consistency: Consistency) {
+async function runAll(
+  ctx: Context,
+  service: RouteOptions['service'],
+  all: readonly Checked[],
+  consistency: Consistency,
+) {
   const ops = all.filter(isCheckedOp).map(({ op }) => op);
   const running =
     ops.length === 0
