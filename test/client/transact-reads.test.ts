@@ -3,7 +3,6 @@
 import { createHash } from 'node:crypto';
 import test from 'ava';
 import { ServiceError } from '../../api/service-error.js';
-import { FIRST_FORMAT } from '../../state-machine/kv/state-format.js';
 import { startNode } from '../server/http/harness.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -68,15 +67,13 @@ test.serial('a token that may only read can read in a transaction, and write not
   t.is(service.revision(), revision);
 });
 
-test.serial('a listing is refused until every node can check its range', async (t) => {
-  const node = await startProxiedNode(t);
-  const count = (address: string) =>
-    clientOf(t, address, { retry: { attemptsMax: 1 } }).transact((tx) => tx.count());
-  node.service.stateFormat = () => FIRST_FORMAT.countCompare - 1;
-  await t.throwsAsync(count((await node.serve()).address), { code: 'upgrade-pending', message: /format 12/ });
-  // A node of 0.15.0 refuses the parameter.
-  node.service.failure = new ServiceError('bad-request', 'unknown field', { field: 'forTxn' });
-  await t.throwsAsync(count((await node.serve()).address), { code: 'upgrade-pending', message: /0\.16\.0/ });
+test.serial('a node of 0.15.0 refuses a listing with upgrade-pending', async (t) => {
+  const { service, url } = await startNode(t);
+  service.failure = new ServiceError('bad-request', 'is unknown here', { field: 'forTxn' });
+  await t.throwsAsync(
+    clientOf(t, url).transact((tx) => tx.count()),
+    { code: 'upgrade-pending', message: /0\.16\.0/ },
+  );
 });
 
 test.serial('a listing is refused if the client may not read a part of its range', async (t) => {

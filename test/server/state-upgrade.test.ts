@@ -6,7 +6,7 @@ import test from 'ava';
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import { encodeCommand } from '../../state-machine/codec/commands.js';
 import { restoreFilter } from '../../state-machine/kv/restore.js';
-import { FORMAT_ROW, STATE_FORMAT } from '../../state-machine/kv/state-format.js';
+import { FIRST_FORMAT, FORMAT_ROW, STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { encodeCount } from '../../state-machine/kv/rows.js';
 import type { NodeId } from '../../membership/configuration.js';
 import { appliedAt, written } from '../support/contracts/state-store.js';
@@ -217,4 +217,22 @@ test('a directory names the format of its state before the state has it, and a b
   await closed(await openOn(dataDir, 'classic-level'));
   t.is(named(), 6);
   t.true(restoreFilter()(upgrade));
+});
+
+test('a transaction can list and count only once every member can check that', async (t) => {
+  const formats = new Map([['n3', FIRST_FORMAT.countCompare - 1]]);
+  const cluster = await startCluster({ formats });
+  const { service } = await cluster.leader();
+  await settled(cluster);
+  const query = { limit: 1, bytesMax: 1, reverse: false, keysOnly: false, forTxn: true };
+  const compares = [{ target: 'count', operator: '=', operand: 0 }] as const;
+  const then = [{ op: 'delete', key: 'k' }] as const;
+  for (const call of [
+    () => service.list(query, 'linearizable'),
+    () => service.update({ op: 'compare-txn', compares, then, else: [] }),
+  ])
+    await t.throwsAsync(cluster.clock.until<unknown>(call(), 'a refusal'), {
+      code: 'upgrade-pending',
+      message: /state format 12/,
+    });
 });

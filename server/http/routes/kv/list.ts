@@ -3,17 +3,15 @@
 import type { z } from 'zod';
 import { LIST_LIMIT_MAX } from '../../../../api/limits.js';
 import { HEADERS, type ListResponse } from '../../../../api/types.js';
-import { FIRST_FORMAT, supports } from '../../../../state-machine/kv/state-format.js';
 import type { ListQuery } from '../../../../store/queries.js';
 import { digestReadable } from '../../../access/principal.js';
-import { upgradePending } from '../../../service/upgrade-error.js';
 import { answerBody, answerValues, wireEntry, wireMetadata } from '../../answer.js';
 import type { Context } from '../../context.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
 import { timeSlicedIfLarge, isLarge } from '../../time-slices.js';
 import { previewEntries } from '../inspection/previews.js';
-import { disconnectSignal, type RouteOptions } from '../request.js';
+import { disconnectSignal } from '../request.js';
 import { route } from '../route.js';
 import { decodeCursor, encodeCursor } from './list-cursor.js';
 
@@ -27,8 +25,8 @@ export const listRoute = route('list', {
     'With the revision parameter, every page is read at that revision or fails.',
   query: params.list,
   answers: 'ListAnswer',
-  async answer(ctx, given, { service }) {
-    const { entries, revision, bytes, body } = await readPage(ctx, service, given, PAGE_BYTES_MAX);
+  async answer(ctx, given) {
+    const { entries, revision, bytes, body } = await readPage(ctx, given, PAGE_BYTES_MAX);
     ctx.set(HEADERS.readable, digestReadable(ctx.state.permit?.principal));
     ctx.state.revision = revision;
     // Only a long value takes a page beyond what one step can serialize, which is much faster.
@@ -46,7 +44,6 @@ export type ListParams = z.output<typeof params.list>;
 /** The one way to read a page, for its own request and for a pipeline. */
 export async function readPage(
   ctx: Context,
-  service: RouteOptions['service'],
   { consistency, cursor = '', revision: at, verbose, countOnly, previewBytes, latest, ...bounds }: ListParams,
   bytesMax: number,
 ) {
@@ -82,8 +79,6 @@ export async function readPage(
     query,
     consistency,
   );
-  if (query.forTxn === true && !supports(service.stateFormat() ?? 0, 'countCompare'))
-    throw upgradePending(FIRST_FORMAT.countCompare, (await service.leaderMembers())?.members ?? []);
   const previews =
     previewBytes === undefined
       ? undefined

@@ -13,7 +13,6 @@ import { badField } from '../../errors.js';
 import { listOp, params } from '../../schema/requests.js';
 import { validate } from '../../schema/validate.js';
 import { parseParams } from '../../target.js';
-import type { RouteOptions } from '../request.js';
 import { type ListParams, readPage } from './list.js';
 
 /** Pages that are read at once, to limit the values in memory before their size is known. */
@@ -38,7 +37,6 @@ export function checkList(raw: unknown): CheckedList {
 /** Concurrent pages share their read index, like all concurrent reads. */
 export async function readLists(
   ctx: Context,
-  service: RouteOptions['service'],
   lists: readonly CheckedList[],
   consistency: Consistency,
 ): Promise<{ readonly pages: readonly (ListResponse | ServiceError)[]; readonly bytes: number }> {
@@ -47,7 +45,7 @@ export async function readLists(
   const read = async ({ list }: CheckedList): Promise<ListResponse | ServiceError> => {
     try {
       if (bytes >= PIPELINE_READ_BYTES_MAX) return new ServiceError('too-large', TOO_MUCH);
-      const page = await readPage(ctx, service, { ...list, consistency }, PIPELINE_LIST_BYTES_MAX);
+      const page = await readPage(ctx, { ...list, consistency }, PIPELINE_LIST_BYTES_MAX);
       if (bytes >= PIPELINE_READ_BYTES_MAX) return new ServiceError('too-large', TOO_MUCH);
       bytes += page.bytes;
       return page.body();

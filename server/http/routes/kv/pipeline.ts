@@ -30,7 +30,7 @@ import {
   pipelineBody,
   writeOutcome,
 } from './pipeline-ops.js';
-import { isRedirected, type RouteOptions } from '../request.js';
+import { isRedirected } from '../request.js';
 import { route } from '../route.js';
 
 /** To check this many operations takes about a millisecond. */
@@ -69,7 +69,7 @@ export const pipelineRoute = route('pipeline', {
     const opsOrErrors = await checkAll(ops, body.length, state.timeSliced);
     const valid = opsOrErrors.filter(isCheckedOp).map(({ op }) => op);
     if (mayBeLocal && !valid.every(isKeyRead) && isRedirected(ctx, options, redirect)) return ANSWERED;
-    const { results, bytes } = await runAll(ctx, service, opsOrErrors, consistency);
+    const { results, bytes } = await runAll(ctx, opsOrErrors, consistency);
     const responseOf = (one: Result): PipelineOpResponse => {
       const result = 'page' in one ? one.page : answerOf(one.outcome, one.checked);
       if (!(result instanceof ServiceError)) return { status: 200, result };
@@ -101,12 +101,7 @@ const isCheckedOp = (one: Checked): one is CheckedOp => 'op' in one;
 const isCheckedList = (one: Checked): one is CheckedList => 'list' in one;
 
 /** Resolves with a result for each operation, and the size of their values. */
-async function runAll(
-  ctx: Context,
-  service: RouteOptions['service'],
-  all: readonly Checked[],
-  consistency: Consistency,
-) {
+async function runAll(ctx: Context, all: readonly Checked[], consistency: Consistency) {
   const ops = all.filter(isCheckedOp).map(({ op }) => op);
   const running =
     ops.length === 0
@@ -117,7 +112,7 @@ async function runAll(
   if (beforeLists.some((one) => isCheckedOp(one) && !isKeyRead(one.op))) await running;
   const [{ outcomes, revision }, lists] = await Promise.all([
     running,
-    readLists(ctx, service, all.filter(isCheckedList), consistency),
+    readLists(ctx, all.filter(isCheckedList), consistency),
   ]);
   ctx.state.revision = revision;
   const [remaining, pages] = [outcomes.values(), lists.pages.values()];
