@@ -10,7 +10,7 @@ import { checkCount, checkFlag, checkKnownOptions, checkOptions } from '../../se
 import type { Atomic, CommitResult } from '../../types.js';
 import { channelKey } from '../channels.js';
 import { type Check, findHold, type HoldCheck, LOCK_RULE } from '../checks.js';
-import { checkKeys, decodeValue, encodeValue, fullKey } from '../encoding.js';
+import { checkKeys, decodeValue, encodeValue, fullKey, refuseWildcard } from '../encoding.js';
 import { encodeRange } from '../listings/list.js';
 import { createAtomic, findNamespace, type SendCommit } from '../transaction.js';
 import {
@@ -213,6 +213,7 @@ export class Run {
     options: TxListOptions & { keysOnly?: boolean },
   ): AsyncGenerator<{ key: string; value: V }, void> {
     checkKnownOptions(options, LIST_OPTIONS, '');
+    refuseWildcard(namespace.settings, options.prefix);
     const { prefix = '', start, end } = encodeRange(namespace, options);
     const reverse = checkFlag('reverse', options.reverse, false);
     const keysOnly = checkFlag('keysOnly', options.keysOnly, false);

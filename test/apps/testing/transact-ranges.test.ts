@@ -310,6 +310,7 @@ test('transaction() points a function to transact, and tx refuses invalid argume
     await t.throwsAsync(kv.transaction((() => undefined) as never), { message: /call transact\(\)/ });
     for (const body of [
       (tx: Tx) => tx.check('key' as never),
+      (tx: Tx) => tx.count({ prefix: 'r/*' }),
       (tx: Tx) => tx.count({ limit: 1 } as never),
       (tx: Tx) => tx.list('r/' as never).next(),
       (tx: Tx) => tx.list({ revision: '1' } as never).next(),
