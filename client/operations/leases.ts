@@ -160,15 +160,27 @@ export async function acquireLease<V>(
   const ttlMs = ttlMsOf(options);
   const { signal, timeoutMs } = options;
   const namespace = unpinned.pinned();
-  const leases = createLeases(namespace);
-  let sentMs = namespace.clock.nowMs();
-  const id = await grantOrRevoke(namespace, ttlMs, { signal, timeoutMs });
-  // After a long wait, as for a limit, nothing tells how much of the lease's time is left.
-  if (namespace.clock.nowMs() - sentMs > ttlMs / 2) {
-    const renewedMs = namespace.clock.nowMs();
-    await ignoreKVError(leases.keepAlive(id, { signal, timeoutMs: ttlMs }).then(() => (sentMs = renewedMs)));
-  }
+  const grant = () => grantAndConfirm(namespace, ttlMs, { signal, timeoutMs });
+  const first = await grant();
+  // A retry gets the lease of the first attempt, which may have expired since.
+  const { id, sentMs } = first.hasExpired ? await grant() : first;
   return holdLease(unpinned, namespace, { id, ttlMs }, sentMs, name);
+}
+
+/** Resolves with a new lease, and with the time from which its `ttlMs` counts at the earliest. */
+async function grantAndConfirm(namespace: Namespace<unknown>, ttlMs: number, options: CallOptions) {
+  const sentMs = namespace.clock.nowMs();
+  const id = await grantOrRevoke(namespace, ttlMs, options);
+  const grantedMs = namespace.clock.nowMs();
+  if (grantedMs - sentMs <= ttlMs / 2) return { id, sentMs, hasExpired: false };
+  // After a long wait, as for a limit, nothing tells how much of the lease's time is left.
+  try {
+    await createLeases(namespace).keepAlive(id, { signal: options.signal, timeoutMs: ttlMs });
+    return { id, sentMs: grantedMs, hasExpired: false };
+  } catch (error) {
+    if (!(error instanceof KVError)) throw error;
+    return { id, sentMs, hasExpired: isLeaseNotFound(error) };
+  }
 }
 
 /**

@@ -254,6 +254,15 @@ test('a grant whose first response is lost returns the same lease', async (t) =>
   t.deepEqual((await network.run(listLeases(kv))).value, ids);
 });
 
+test('a lease that has expired before the retry of its grant is replaced', async (t) => {
+  const { network, kv } = await startFaultyNetwork();
+  network.loseNextResponse();
+  const { value: lease, ms } = await network.run(kv.lease({ ttlMs: 1000 }));
+  t.true(ms > 1000, `${ms} ms`);
+  t.true(lease.isAlive());
+  t.deepEqual((await network.run(listLeases(kv))).value, [lease.id]);
+});
+
 test('a lease is revoked even if the session has expired, and a response is lost', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const { value: lease } = await network.run(kv.lease({ ttlMs: 600_000 }));
