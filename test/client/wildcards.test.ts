@@ -10,6 +10,7 @@ test('a prefix that ends in * is rejected, with the remedy', async (t) => {
   const calls: (() => unknown)[] = [
     () => kv.deletePrefix(prefix),
     () => kv.atomic().deletePrefix(prefix),
+    () => kv.transaction({ compares: [], then: [{ op: 'delete', prefix }] }),
     () => kv.list({ prefix }).next(),
     () => kv.listPage({ prefix }),
     () => kv.count({ prefix }),
