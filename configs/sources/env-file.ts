@@ -101,9 +101,12 @@ export function findDotEnv(directory: string, names: readonly string[]): string 
   const path = join(directory, '.env');
   // A directory of that name is usually a Python virtual environment.
   if (!existsSync(path) || statSync(path).isDirectory()) return undefined;
-  const text = decodeText(readFileSync(path));
+  const bytes = readFileSync(path);
+  const decoded = decodeText(bytes);
+  // The names are ASCII in any encoding. If the file is ours, reading it then reports its encoding.
+  const text = decoded.ok ? decoded.value : bytes.toString().replaceAll('\0', '');
   const line = new RegExp(`^[^\\S\\r\\n]*(?:export\\s+)?(?:${names.join('|')})\\s*=`, 'm');
-  return text.ok && line.test(text.value) ? path : undefined;
+  return line.test(text) ? path : undefined;
 }
 
 /** The `.env` of a directory if it is for a node. */

@@ -91,6 +91,16 @@ test('a .env is used if it names a node and nothing else configures one', (t) =>
   t.false(configuresNode({}, `${directory}/none`));
 });
 
+test("a node's .env in an unknown encoding is refused, and another program's is ignored", (t) => {
+  const directory = dirname(fileWith(t, ''));
+  for (const encoding of ['latin1', 'utf16le'] as const) {
+    writeFileSync(`${directory}/.env`, `# Zürich\n${FILE}`, encoding);
+    t.throws(() => loadNodeConfig({ id: '1' }, {}, directory), { message: /\.env.*save it as UTF-8/ });
+    writeFileSync(`${directory}/.env`, '# Zürich\nPORT=3000\n', encoding);
+    t.false(configuresNode({}, directory));
+  }
+});
+
 test('a directory named .env, such as a virtual environment of Python, is ignored', (t) => {
   const directory = dirname(fileWith(t, ''));
   mkdirSync(`${directory}/.env`);
