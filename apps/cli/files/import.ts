@@ -7,6 +7,7 @@ import { ConflictError, SessionExpiredError } from 'quorumkv-client';
 import { isTimedJobKey } from '../../../api/queues.js';
 import { decodeLockHolder } from '../../../api/types/locks.js';
 import { messageOf } from '../../../configs/problem.js';
+import { nameKeys } from '../config/plan.js';
 import { openStdin, type Context } from '../context.js';
 import { checkEntries } from './check.js';
 import { LineError, type Entry, type EntryWithLine, type OnIgnored } from './entry.js';
@@ -91,8 +92,10 @@ export async function importFile(
       },
     );
   } catch (error) {
+    const created = liveQueues.list(false);
+    const how = created.length > 0 ? `, with --queues restore to complete ${nameKeys(created)}` : '';
     if (tally.entries > 0)
-      warn(`stopped after ${tally.entries} entries; fix the cause and run the import again`);
+      warn(`stopped after ${tally.entries} entries; fix the cause and run the import again${how}`);
     context.signal.throwIfAborted();
     if (!(error instanceof LineError)) throw error;
     throw new Error(`${name}:${error.line}: ${error.message}`, { cause: error });
@@ -102,6 +105,8 @@ export async function importFile(
   }
   for (const warning of [repeatedKeys.describe(name), encodedValues.describe(name)])
     if (warning !== undefined) warn(warning);
+  const skipped = liveQueues.list(true);
+  if (skipped.length > 0) warn(`skipped the queues that the cluster already has: ${nameKeys(skipped)}`);
   await printTally(context, tally, Math.round(performance.now() - started));
 }
 

@@ -30,9 +30,15 @@ export class LiveQueues {
         throw new LineError(
           read.line,
           `the cluster already has the queue ${queue}, whose completed jobs would run again; add ` +
-            '--queues skip to leave existing queues unchanged, or --queues restore to import them anyway',
+            '--queues skip to leave existing queues unchanged, or --queues restore to import them ' +
+            'anyway, as when you repeat an import that has stopped',
         );
     }
+  }
+
+  /** The file's queues that the cluster had, or lacked, before the import. */
+  list(exists: boolean): string[] {
+    return [...this.#existsByQueue].filter(([, found]) => found === exists).map(([queue]) => queue);
   }
 
   async #exists(queue: string, line: number): Promise<boolean> {

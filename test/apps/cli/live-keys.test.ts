@@ -70,6 +70,17 @@ test('an import brings jobs back into an existing queue only on request', async 
   t.is(await countWaiting(), 1);
 });
 
+test('an import that stops says how to finish its queues, and one that skips queues says so', async (t) => {
+  const { client, run, file } = await start(t);
+  await run('queue add mail one', 'queue add mail two', `export '${file}'`, 'queue delete mail');
+  writeFileSync(`${file}.cut`, `${readFileSync(file, 'utf8').split('\n')[0]}\n{"key":1}\n`);
+  const stopped = await run(`import '${file}.cut' --no-check`);
+  t.regex(stopped.stderr, /stopped after 1 entries.*again, with --queues restore/);
+  t.regex((await run(`import '${file}' --queues skip`)).stderr, /skipped .*queues\/mail\//);
+  t.like(await run(`import '${file}' --queues restore`), { code: 0, stderr: '' });
+  t.like(await client.queue('mail').stats(), { waiting: 2 });
+});
+
 test('an export fails if its revision is compacted, and keeps the old file', async (t) => {
   const node = await startProxiedNode(t);
   for (let at = 0; at < 10; at += 1) await node.put(`k/${at}`, 'old');
