@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { hideSecrets } from '../../../../api/secrets.js';
 import { numericId } from '../../../../api/etcd/numeric-id.js';
 import { PATHS } from '../../../../api/paths.js';
-import { readTlsOptions, type Context } from '../../context.js';
+import { EXIT, readTlsOptions, type Context } from '../../context.js';
 import { getFrom, tryEndpoints, urlOf } from '../../http.js';
 import { printable, printLine, warn } from '../../output.js';
 import { checkSource } from './check-source.js';
@@ -41,7 +41,7 @@ export interface FromEtcdFlags extends MoveFlags {
 
 type Outcome = Moved & Partial<CopiedUsers> & Pick<CopiedUsers, 'todo'>;
 
-export function importFromEtcd(given: Context, from: string, flags: FromEtcdFlags): Promise<void> {
+export function importFromEtcd(given: Context, from: string, flags: FromEtcdFlags): Promise<number> {
   return withSignal(given, flags, async (context) => {
     const startedMs = performance.now();
     const source = await openSource(context, from, flags);
@@ -53,6 +53,7 @@ export function importFromEtcd(given: Context, from: string, flags: FromEtcdFlag
       const text = `imported ${keys} entries (${rest.bytes} bytes) in ${(elapsedMs / 1000).toFixed(1)} s, ${perSecond} per second`;
       const verdict = 'revision' in result ? `\n${describe(result, source.name)}` : '';
       await printLine(context.format, { imported: keys, ...rest, elapsedMs, perSecond }, text + verdict);
+      return 'revision' in result && !result.isComplete ? EXIT.error : EXIT.done;
     } finally {
       await source.close();
     }
@@ -116,7 +117,7 @@ async function copyAccess(
   return { ...copied, todo };
 }
 
-export function exportToEtcd(given: Context, to: string, flags: MoveFlags): Promise<void> {
+export function exportToEtcd(given: Context, to: string, flags: MoveFlags): Promise<number> {
   return withSignal(given, flags, async (context) => {
     const connection = connectToEtcd(context, to, flags);
     const source = new EtcdSource('the cluster', await connectToCluster(context));
@@ -140,6 +141,7 @@ export function exportToEtcd(given: Context, to: string, flags: MoveFlags): Prom
         { exported: keys, ...rest },
         `exported ${keys} entries\n${describe(moved, source.name)}`,
       );
+      return moved.isComplete ? EXIT.done : EXIT.error;
     } finally {
       connection.close();
       await source.close();
@@ -151,13 +153,13 @@ export function exportToEtcd(given: Context, to: string, flags: MoveFlags): Prom
 async function withSignal(
   context: Context,
   { follow }: MoveFlags,
-  command: (context: Context) => Promise<void>,
-): Promise<void> {
+  command: (context: Context) => Promise<number>,
+): Promise<number> {
   if (follow === true && context.isPrompt)
     throw new Error('--follow waits for Enter; run it in a shell, not at the kv prompt');
   const end = new AbortController();
   try {
-    await command({ ...context, signal: AbortSignal.any([context.signal, end.signal]) });
+    return await command({ ...context, signal: AbortSignal.any([context.signal, end.signal]) });
   } finally {
     end.abort();
   }

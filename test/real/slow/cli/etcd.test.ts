@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createSecureServer } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { pipeline } from 'node:stream';
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { LOOPBACK_HOST, freeAddresses, freePort } from '../../../../scripts/launcher/loopback.js';
@@ -196,3 +197,26 @@ test.serial(
     );
   },
 );
+
+test.serial('--from-etcd fails if the copy lacks writes that etcd accepted meanwhile', async (t) => {
+  const { source, target } = await nodes();
+  const { hostname, port } = new URL(source.etcdUrl);
+  const writeBeforeEachRequest = async function* (chunks: AsyncIterable<Buffer>) {
+    for await (const chunk of chunks) {
+      await source.client.set('busy', '');
+      yield chunk;
+    }
+  };
+  const relay = createServer((client) => {
+    const server = connect(Number(port), hostname);
+    pipeline(client, writeBeforeEachRequest, server, client, () => undefined);
+  }).listen(0, LOOPBACK_HOST);
+  t.teardown(() => void relay.close());
+  await once(relay, 'listening');
+  const from = `http://${LOOPBACK_HOST}:${(relay.address() as AddressInfo).port}`;
+  const command = ['import', '--from-etcd', from, '--token', ADMIN, '--replace'];
+  const { code, stdout, stderr } = await kv(t, target.url, command);
+  t.regex(stdout.toString(), /don't switch: etcd changed during the copy/);
+  t.deepEqual([code, stderr], [1, '']);
+  t.like(await kv(t, target.url, command.with(2, source.etcdUrl)), { code: 0 });
+});
