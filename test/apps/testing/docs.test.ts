@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { transformSync } from 'esbuild';
@@ -12,10 +12,11 @@ const GUIDE = path.join(ROOT, 'docs/applications/testing-your-application.md');
 
 test('the examples of the guide print what their comments say', (t) => {
   const examples = blocksOf(readFileSync(GUIDE, 'utf8')).filter(({ language }) => language === 'ts');
-  t.is(examples.length, 4);
+  t.is(examples.length, 5);
   // Within the package, so that it finds itself by its name.
   const directory = mkdtempSync(path.join(ROOT, 'dist', 'example-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
+  copyFileSync(path.join(ROOT, 'examples/shard-leader.mjs'), path.join(directory, 'shard-leader.mjs'));
   const file = path.join(directory, 'example.mjs');
   for (const { text } of thinOut(examples, 4)) {
     writeFileSync(file, transformSync(text, { loader: 'ts', target: 'es2022' }).code);

@@ -83,3 +83,16 @@ test.serial('the job queue example retries jobs, and takes over that of a killed
   t.deepEqual(await kv.getMany(['done/a', 'done/b', 'done/flaky']), ['1', '1', '1']);
   t.like((await tasks.jobs('dead').next()).value, { value: 'broken', attempt: 3 });
 });
+
+test.serial('the shard leader example assigns shards to a service that starts later', async (t) => {
+  const { kv, start, killLeader } = await setUp(t);
+  start('service', 'web-1');
+  const leader = start('shard-leader', 'a');
+  await leader.printed(/moved 4 shards; the workers are web-1\n/);
+  await killLeader();
+  start('service', 'web-2');
+  await leader.printed(/moved 2 shards; the workers are web-1 web-2\n/);
+  t.deepEqual(await kv.getMany(['shards/0', 'shards/1']), ['web-1', 'web-2']);
+  leader.child.kill('SIGINT');
+  t.deepEqual(await leader.closed, [0, null]);
+});
