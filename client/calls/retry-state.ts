@@ -144,7 +144,7 @@ export class RetryState {
     const { nodes, retry } = this.#channel;
     if (this.#operation.retry === 'at-most-once' && this.outcome === 'unknown') return undefined;
     if (failure.isBatchRefusal === true) this.batchRefusals += 1;
-    if (isThrottle(failure)) this.#uncountedThrottles += 1;
+    if (isThrottle(failure) && failure.field !== undefined) this.#uncountedThrottles += 1;
     const uncounted = this.#renewals + this.#uncountedThrottles + this.batchRefusals;
     if (this.#attempts - uncounted >= retry.attemptsMax) return undefined;
     if (isThrottle(failure)) {

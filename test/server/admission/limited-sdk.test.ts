@@ -33,6 +33,12 @@ function repeatNext(kv: KVClient, refusal: Exchange): void {
   });
 }
 
+test('a burst outlasts the time limit under a limit of requests', async (t) => {
+  const { clientOf, run } = await start(t, { limits: { requestsPerSecond: 2 } });
+  const kv = clientOf('ann');
+  await t.notThrowsAsync(run(times(40, () => kv.count())));
+});
+
 for (const count of [1, 5])
   test(`${count} writes whose repetition by a proxy is refused by a limit are applied once`, async (t) => {
     const { clientOf, run } = await start(t);
