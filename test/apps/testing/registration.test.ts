@@ -160,6 +160,16 @@ test('a refused update leaves the old value registered, and undoes no other upda
   t.deepEqual(await readHistory(), ['a', 'b', 'c', 'deleted', 'c']);
 });
 
+test('an update that fails in an outage has an unknown outcome, and is written afterwards', async (t) => {
+  const { cluster, register, readHistory } = setUp();
+  const { registration } = await register('a');
+  cluster.crash('n1');
+  t.like(await cluster.until(() => t.throwsAsync(registration.update('b'))), { outcome: 'unknown' });
+  cluster.heal();
+  await cluster.run('8s');
+  t.is((await readHistory()).at(-1), 'b');
+});
+
 test('an update that is refused after an outage emits a warning', async (t) => {
   const { cluster, register } = setUp();
   const readWarnings = collectWarnings(t, /keeps its previous value/);
