@@ -32,6 +32,10 @@ export class Session {
   readonly #pending = new Set<number>();
   /** Those from `lowest` on, so the window bounds this list. */
   #abandoned: AbandonedWrite[] = [];
+  /** The highest number of an abandoned write that may change a key. */
+  #lastAbandoned = -1;
+  /** The cluster is known to refuse all numbers below this one. */
+  #fencedBelow = 0;
   /** Called when a number may be free, or the session has ended. */
   readonly #onChange: () => void;
 
@@ -50,8 +54,10 @@ export class Session {
     return this.#hasEnded || this.cluster.isReplaced();
   }
 
-  recordUse(sentMs: number): void {
+  /** @param sequence the number of the write that has got a result */
+  recordUse(sentMs: number, sequence?: SequenceNumber): void {
     this.#usedMs = Math.max(this.#usedMs, sentMs);
+    this.#fencedBelow = Math.max(this.#fencedBelow, sequence?.firstLowest ?? 0);
   }
 
   /**
@@ -83,6 +89,11 @@ export class Session {
     return this.#abandoned.length > 0;
   }
 
+  /** Whether the cluster may still apply an abandoned write, until it gets a later one. */
+  get hasUnfenced(): boolean {
+    return this.#lastAbandoned >= this.#fencedBelow && !this.hasEnded;
+  }
+
   /**
    * Say write 1 is pending, and write 2 is abandoned. Write 3 would tell the cluster that 1 is the
    * lowest pending number, so a late request could still apply write 2 after it. If the two share a
@@ -90,6 +101,7 @@ export class Session {
    */
   abandon(number: number, keys: readonly OrderingKey[]): void {
     this.#abandoned.push({ number, keys, onFenced: [] });
+    if (keys.length > 0) this.#lastAbandoned = Math.max(this.#lastAbandoned, number);
   }
 
   /** An abandoned write that could undo the write with this number, if that were sent now. */
@@ -119,12 +131,15 @@ export class SequenceNumber {
   readonly number: number;
   /** True if the number belongs to an earlier write; see `reuse`. */
   readonly isReused: boolean;
+  /** Each attempt tells the cluster that no lower number is pending. */
+  readonly firstLowest: number;
   #holders = 1;
 
   constructor(session: Session, number: number, isReused = false) {
     this.session = session;
     this.number = number;
     this.isReused = isReused;
+    this.firstLowest = Math.min(session.lowest, number);
   }
 
   /**

@@ -66,6 +66,10 @@ export class Sessions {
     return this.#session?.hasEnded === false;
   }
 
+  get hasUnfenced(): boolean {
+    return this.#session?.hasUnfenced === true;
+  }
+
   /**
    * Takes the next sequence number, if one is free and nobody waits for it. With `clientId`, only
    * from that session.

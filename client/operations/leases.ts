@@ -48,7 +48,7 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
       const claims = [orderByLease('follow', id)];
       return namespace.request('keepAlive', { params: paramsOf(id), query, claims }, read, options);
     },
-    revoke: (id, options) => revokeLease(namespace, id, 'session', options),
+    revoke: (id, options) => revokeLease(namespace, id, 'by-id', options),
     list: async (options) => {
       const read = fieldOf<{ leases: readonly LeaseResponse[] }, 'leases'>('leases');
       return namespace.request('leases', {}, read, options);
@@ -59,15 +59,16 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
 }
 
 /**
- * A revocation needs no session if nobody reads its count, and the cluster has chosen the id, which
- * no later lease has.
+ * - `by-id`: the id may be granted again, so a late request must be refused.
+ * - `counted`: the holder revokes its lease, and reads the number of deleted keys.
+ * - `plain`: the same without the count. It needs a session only to rule out an abandoned write.
  */
-type RevokeRetry = 'session' | 'idempotent';
+type Revocation = 'by-id' | 'counted' | 'plain';
 
 async function revokeLease(
   namespace: Namespace<unknown>,
   id: string,
-  retry: RevokeRetry,
+  kind: Revocation,
   options: CallOptions = {},
 ): Promise<number> {
   const input = { params: paramsOf(id), claims: [orderByLease('write', id)] };
@@ -77,8 +78,10 @@ async function revokeLease(
     input,
     fieldOf<DeletePrefixResponse, 'deleted'>('deleted'),
   );
+  const needsSession = kind !== 'plain' || namespace.context.lanes.ordinary.sessions.hasUnfenced;
+  const retry = needsSession ? 'session' : 'idempotent';
   try {
-    return await namespace.call({ ...operation, retry }, options);
+    return await namespace.call({ ...operation, retry, isRelease: kind !== 'by-id' }, options);
   } catch (error) {
     // Without a session, an attempt whose response was lost has ended the lease.
     if (error instanceof KVError && error.code === 'lease-not-found' && error.outcome === 'unknown') return 0;
@@ -94,7 +97,7 @@ async function revokeOwnLease(...args: Required<Parameters<typeof revokeLease>>)
     if (!(error instanceof KVError) || error.code !== 'session-expired') throw error;
   }
   const [namespace, id, , limits] = args;
-  return revokeLease(namespace, id, 'idempotent', limits).catch((error: unknown) => {
+  return revokeLease(namespace, id, 'plain', limits).catch((error: unknown) => {
     if (isLeaseNotFound(error)) return 0;
     throw error;
   });
@@ -118,7 +121,7 @@ async function grantOrRevoke(namespace: Namespace<unknown>, ttlMs: number, optio
   const granted = createLeases(unclosed).grant(ttlMs, { timeoutMs });
   const isAwaited = settlesBefore(granted, [signal, ...closed]);
   namespace.addCleanup(
-    isAwaited.then(async (isKept) => isKept || revokeLease(unclosed, await granted, 'idempotent')),
+    isAwaited.then(async (isKept) => isKept || revokeLease(unclosed, await granted, 'plain')),
   );
   if (await isAwaited) return granted;
   throw stopError({ closed, signal }, 'unknown');
@@ -128,7 +131,7 @@ async function grantOrRevoke(namespace: Namespace<unknown>, ttlMs: number, optio
 export function abandonLease<V>(namespace: Namespace<V>, lease: Lease<V>): Promise<unknown> {
   const revoked = lease.revoke().catch(async (error: unknown) => {
     if (error instanceof KVError && error.code === 'closed')
-      await ignoreKVError(revokeLease(withoutClose(namespace), lease.id, 'idempotent'));
+      await ignoreKVError(revokeLease(withoutClose(namespace), lease.id, 'plain'));
   });
   namespace.addCleanup(revoked);
   return revoked;
@@ -218,8 +221,7 @@ function holdLease<V>(
   sentMs: number,
   name = `the lease ${id}`,
 ): OwnLease<V> {
-  const revokeAtClose = (open: Namespace<V>, limits: CallOptions) =>
-    revokeLease(open, id, 'idempotent', limits);
+  const revokeAtClose = (open: Namespace<V>, limits: CallOptions) => revokeLease(open, id, 'plain', limits);
   let isRevoked = false;
   const hold = new Hold(namespace, {
     name,
@@ -241,14 +243,14 @@ function holdLease<V>(
   const revokeLater = (): void => {
     deletedLater = 0;
     releaseInBackground(unpinned, name, async (limits) => {
-      deletedLater = await revokeLease(withoutClose(unpinned), id, 'idempotent', limits);
+      deletedLater = await revokeLease(withoutClose(unpinned), id, 'plain', limits);
     });
   };
-  const sendRevocation = async (limits: CallOptions, retry: RevokeRetry): Promise<number> => {
+  const sendRevocation = async (limits: CallOptions, kind: Revocation): Promise<number> => {
     isRevoked = true;
     // The revocation isn't pinned to a cluster, because a cluster restored from a backup may have
     // this lease too. Lease ids are random, so it can't hit another lease.
-    const revoked = revokeOwnLease(unpinned, id, retry, limits);
+    const revoked = revokeOwnLease(unpinned, id, kind, limits);
     unpinned.followRelease(revoked, revokeAtClose);
     try {
       return await revoked;
@@ -263,8 +265,8 @@ function holdLease<V>(
       void hold.renewer.stop();
     }
   };
-  const revoke = (options?: CallOptions, retry: RevokeRetry = 'idempotent') =>
-    hold.release(options, (limits) => sendRevocation(limits, retry));
+  const revoke = (options?: CallOptions, kind: Revocation = 'plain') =>
+    hold.release(options, (limits) => sendRevocation(limits, kind));
   const dispose = async (): Promise<void> => {
     if (deletedLater === undefined) await waitUnlessLost(namespace.clock, hold.renewer.lost, revoke);
   };
@@ -274,7 +276,7 @@ function holdLease<V>(
     hold,
     signal: hold.signal,
     revoke: (options) => revoke(options),
-    revokeAndCount: (options) => revoke(options, 'session'),
+    revokeAndCount: (options) => revoke(options, 'counted'),
     isAlive: () => hold.isHeld(),
     async set(key, value, options = {}) {
       try {

@@ -206,6 +206,28 @@ test('a write that has timed out holds up only later writes of its key', async (
   await network.run(other);
 });
 
+const HOLDS: Record<string, (kv: KVClient) => Promise<AsyncDisposable>> = {
+  lock: (kv) => kv.lock('held'),
+  leadership: (kv) => kv.election('held').campaign('me'),
+  lease: (kv) => kv.lease(),
+};
+
+for (const [kind, acquire] of Object.entries(HOLDS))
+  test(`a write that was given up under a ${kind} can't arrive after its release`, async (t) => {
+    const { network } = await startFaultyNetwork();
+    const [kv, next] = [network.connect({}), network.connect({})];
+    // As the first write, this opens the session of renewals and releases.
+    await network.run(grant(kv));
+    const { value: held } = await network.run(acquire(kv));
+    const deliver = network.holdNextWrite();
+    await t.throwsAsync(network.run(kv.set('k', 'older', { timeoutMs: 100 })), { code: 'timeout' });
+    await network.run(Promise.resolve(held[Symbol.asyncDispose]()));
+    await network.run(next.lock('held', { waitMs: 0 }));
+    await network.run(next.set('k', 'newer'));
+    await deliver();
+    t.is((await network.run(next.get('k'))).value, 'newer');
+  });
+
 test('a revocation whose first response is lost returns its count', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const { value: lease } = await network.run(kv.lease({ ttlMs: 60_000 }));

@@ -195,6 +195,7 @@ export class LockRequests {
     const read = fieldOf<UnlockResponse, 'released'>('released');
     const unlock = keyUpdateOperation(namespace, 'unlock', body, read, sending);
     unlock.undoes = undoes;
+    unlock.isRelease = true;
     const released = namespace.call(unlock, limits);
     if (sending === 'at-once') findOwnLocks(namespace.context).addRelease(namespace.prefix + key, released);
     return released;
