@@ -25,13 +25,19 @@ export const shards: Actor = {
     const { swarm, prefix, tenant } = context;
     const plans: Change[] = [];
     swarm.ledger.follow((_, changes) => plans.push(...changes.filter(({ key }) => key === `${prefix}plan`)));
+    let onChange = (): void => undefined;
+    swarm.ledger.follow((_, changes) => changes.some(({ key }) => key.startsWith(prefix)) && onChange());
     context.process.ttlsMs.add(TTL_MS);
     await Promise.all([
       ...[context.kv, tenant.client(2).namespace(prefix)].map((kv) =>
         context.repeat(4, () => lead(context, kv)),
       ),
       context.repeat(10, () => changeMember(context)),
-      context.repeat(5, () => Promise.all([audit(context), audit(context), audit(context)])),
+      context.repeat(10, async () => {
+        // Right after a commit, a node is most likely to be behind.
+        await Promise.race([new Promise<void>((resolve) => (onChange = resolve)), context.sleepUpTo(0.1)]);
+        await Promise.all([audit(context), audit(context), audit(context)]);
+      }),
     ]);
     for (const plan of plans) checkPlan(context, plan);
   },
