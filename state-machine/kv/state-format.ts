@@ -182,6 +182,8 @@ export const FIRST_FORMAT = {
   realTimeTtls: 12,
   /** The replacement of a job that is under way waits for it (`queues/replacements.ts`). */
   replacements: 12,
+  /** An erasure also hides the key's versions in the history (`layout/erasure-rows.ts`). */
+  erasures: 12,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

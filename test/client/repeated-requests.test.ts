@@ -1,6 +1,7 @@
 /** `KV-Session` on the routes whose commands the node builds. */
 
 import test from 'ava';
+import { ERRORS } from '../../api/errors.js';
 import type { Method } from '../../api/operations/operation.js';
 import { PATHS } from '../../api/paths.js';
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
@@ -184,6 +185,12 @@ test('until the format is raised, these requests are served without their sessio
       t.true((await send(request, `${seq}/0${suffix}`)).status < 300, request[1]);
     }
   t.is(network.cluster.leader()?.node?.stateFormat, OLDEST_SERVED_FORMAT);
+});
+
+test('until the format is raised, an erasure is refused, since older members would keep the values', async (t) => {
+  const send = await openSession(await startBeforeUpgrade());
+  const { status } = await send(['DELETE', `${PATHS.history}?key=k`], '0/0');
+  t.is(status, ERRORS['upgrade-pending'].status);
 });
 
 test("a node that hasn't applied the upgrade yet recognizes a repeat", async (t) => {

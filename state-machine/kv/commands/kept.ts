@@ -22,6 +22,7 @@ import {
 import { identifyRecord } from '../layout/records.js';
 import type { RowReads } from '../row-reads.js';
 import { encodeCount } from '../rows.js';
+import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import { AUTH_REVISION_ROW } from './auth-rows.js';
 
@@ -95,7 +96,7 @@ function appendErasure(workingSet: WorkingSet, key: string): void {
 
 /** Deletes a key's kept values, and records in each affected change who erased the value. */
 export function* eraseKept(workingSet: WorkingSet, key: string): RowReads<RemovalResult> {
-  appendErasure(workingSet, key);
+  if (supports(workingSet.format, 'erasures')) appendErasure(workingSet, key);
   const rule = findKeepRule(workingSet.keepRules, keyRow(key));
   if (rule === undefined) return { status: 'expired', count: 0 };
   // If the key had expired or was waiting to be purged, this entry has just removed it. Store that

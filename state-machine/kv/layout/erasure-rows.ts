@@ -1,7 +1,7 @@
 /**
  * The erasures in a node's history (`docs/internals/kept-changes.md`). Like the rest of the
  * history, they are outside the hash chain. Each is stored as a deletion mark of the empty key,
- * which has no versions, so a release that doesn't know erasures ignores them in a snapshot.
+ * which has no versions.
  */
 
 import { INTEGER, KEY, decode, encode, struct } from '../codec/fields.js';
