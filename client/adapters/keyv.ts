@@ -6,7 +6,7 @@ import { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
 import { invalidArgument } from '../errors.js';
 import type { KVClientOptions } from '../options.js';
-import { EventEmitter } from '../platform.js';
+import { EventEmitter, warn } from '../platform.js';
 import { checkKnownOptions, optionsOf } from '../settings.js';
 
 /** The default prefix of all entries. */
@@ -201,10 +201,11 @@ export class KeyvQuorum extends EventEmitter {
       const names = [...others, namespace]
         .map((name) => (name === undefined ? 'none' : `"${name}"`))
         .join(', ');
-      throw invalidArgument(
-        'namespace',
-        `several namespaces share this KeyvQuorum (${names}), and Keyv 5 does not say which one to clear; give each Keyv its own KeyvQuorum`,
-      );
+      const message = `several namespaces share this KeyvQuorum (${names}), and Keyv 5 does not say which one to clear; give each Keyv its own KeyvQuorum`;
+      const error = invalidArgument('namespace', message);
+      // Keyv 5 resolves anyway, and drops the error unless the program listens for it.
+      warn(error);
+      throw error;
     }
     for (const prefix of prefixesOf(namespace)) await this.#entries.deletePrefix(prefix);
   }

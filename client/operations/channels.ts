@@ -6,6 +6,7 @@
  */
 
 import { stopError } from '../calls/stop-error.js';
+import { invalidArgument } from '../errors.js';
 import type { WatchOptions } from '../options.js';
 import { checkDuration, checkKnownOptions, checkOptions, toMs } from '../settings.js';
 import { linkedController } from '../transport/signals.js';
@@ -51,6 +52,11 @@ export async function subscribe<V>(
   const source = unpinned.pinned();
   const target = findTarget(source.prefix, channels);
   if (typeof channels === 'object') refuseWildcard(source, channels.prefix);
+  else if (channels.endsWith('*') && !source.literalPrefixes)
+    throw invalidArgument(
+      'channel',
+      `channels don't support wildcards; pass { prefix: ${JSON.stringify(channels.slice(0, -1))} }, or set the client's literalPrefixes if the * is part of the name`,
+    );
   const ended = new AbortController();
   const messages = interruptible(follow(source, target, options, ended.signal), () => ended.abort());
   await messages.next();

@@ -42,6 +42,12 @@ export function refuseWildcard(client: { readonly literalPrefixes: boolean }, pr
   );
 }
 
+/** `{ prefix: user.folder }` must not cover all keys when the user has no folder. */
+export function checkPrefixDefined(range: object): void {
+  if ('prefix' in range && range.prefix === undefined)
+    throw invalidArgument('prefix', "prefix is undefined; for all keys, omit it or pass ''");
+}
+
 /** Whether the name of another namespace may begin with this one, as `tenant10` with `tenant1`. */
 export function mayOverlap(prefix: string): boolean {
   return /[\p{L}\p{M}\p{N}]$/u.test(prefix);

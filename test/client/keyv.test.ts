@@ -8,6 +8,7 @@ import { simulateCluster } from '../../apps/testing/index.js';
 import { longTest } from '../support/size.js';
 import { entriesOf, setUp, testKeyvContract } from './keyv-contract.js';
 import { shareClock } from './proxied-node.js';
+import { collectWarnings } from './warnings.js';
 
 test('Keyv accepts it as a store', (t) => {
   const adapter: KeyvStoreAdapter = new KeyvQuorum('localhost:1');
@@ -37,6 +38,9 @@ test('Keyv 5: on a shared store, clear refuses to guess the namespace', async (t
   const store = adapter();
   const [a, b] = ['a', 'b'].map((namespace) => new Keyv5({ store, namespace }));
   for (const keyv of [a!, b!]) await keyv.set('k', 'v');
+  const warnings = collectWarnings(t, /"a", "b".*its own KeyvQuorum/);
+  await b!.clear();
+  t.is((await warnings()).length, 1, 'without a listener, Keyv drops the error');
   const errors: Error[] = [];
   a!.on('error', (error: Error) => errors.push(error));
   await a!.clear();

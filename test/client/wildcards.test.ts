@@ -24,6 +24,15 @@ test('a prefix that ends in * is rejected, with the remedy', async (t) => {
     await t.throwsAsync(async () => await call(), { code: 'invalid-argument', message: /pass "users\/"/ });
 });
 
+test('a channel that ends in * is rejected, unless the * is literal', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const kv = clientOf(t, address);
+  await t.throwsAsync(kv.subscribe('room.*'), { message: /pass \{ prefix: "room\." \}/ });
+  await using literal = await clientOf(t, address, { literalPrefixes: true }).subscribe('room.*');
+  await kv.publish('room.*', 'hi');
+  t.like((await literal.next()).value, { channel: 'room.*', value: 'hi' });
+});
+
 test('a key may end in *, and so may a prefix with literalPrefixes', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const kv = clientOf(t, address);

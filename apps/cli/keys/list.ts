@@ -23,7 +23,7 @@ export async function list(
   { null: isNullEnded = false, count: isCount = false, ...flags }: ListFlags,
 ): Promise<void> {
   if (isNullEnded && flags.keysOnly !== true) throw new Error('-0 needs --keys-only');
-  const options = { ...flags, prefix, consistency, signal };
+  const options = { ...flags, prefix: prefix ?? '', consistency, signal };
   if (isCount) {
     const count = await client.count(options);
     return printLine(format, { count }, count);

@@ -16,7 +16,16 @@ import { checkOptions, checkCount, checkFlag } from '../../settings.js';
 import type { ResponseBody } from '../../transport/response.js';
 import type { ResponseHeaders } from '../../transport/transport.js';
 import type { KVFolder, KVKey, ListPage } from '../../types.js';
-import { checkRevision, entryOf, fullKey, innerKey, keyOf, refuseWildcard, tryDecode } from '../encoding.js';
+import {
+  checkPrefixDefined,
+  checkRevision,
+  entryOf,
+  fullKey,
+  innerKey,
+  keyOf,
+  refuseWildcard,
+  tryDecode,
+} from '../encoding.js';
 import { isRecord } from '../../json.js';
 
 /** A value that is a string needs no decoding. */
@@ -180,6 +189,7 @@ export async function countKeys<V>(namespace: Namespace<V>, options: CountOption
 
 export function encodeRange<V>(namespace: Namespace<V>, options: CountOptions) {
   const { revision } = options;
+  checkPrefixDefined(options);
   checkRevision(revision, 'revision');
   const bound = (name: 'prefix' | 'start' | 'end'): string | undefined =>
     options[name] === undefined || options[name] === ''

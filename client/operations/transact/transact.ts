@@ -139,6 +139,6 @@ function createOutageError(nodes: NodePool, silentMs: number): KVError {
 
 function createConflictError([key]: readonly string[], runs: number): KVError {
   const what = key === undefined ? 'its keys' : JSON.stringify(key);
-  const message = `the transaction ran out of time after attempt ${runs} because other writers kept changing ${what}; increase timeoutMs, or use increment or a lock`;
+  const message = `the transaction ran out of time after attempt ${runs} because writes outside it kept changing ${what}; in the callback, write only through tx; if other clients write there, increase timeoutMs, or use increment or a lock`;
   return createError({ code: 'check-failed', message, retryable: true });
 }

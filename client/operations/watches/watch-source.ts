@@ -4,6 +4,7 @@ import type { TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
 import type { Codec } from '../../codec.js';
 import { invalidArgument, type KVError } from '../../errors.js';
+import { isRecord } from '../../json.js';
 import type { CallOptions, ReadOptions, WatchOptions } from '../../options.js';
 import { checkKnownOptions } from '../../settings.js';
 import type { KVEntry, ListPage, WatchEvent } from '../../types.js';
@@ -94,10 +95,13 @@ export interface WatchSource<V> {
 
 /** The target with the prefix of its namespace. Throws an `InvalidArgumentError`. */
 export function fullTarget(namespace: string, target: WatchTarget): WatchTarget {
-  checkKnownOptions(target, ['key', 'prefix'], '');
-  const { key, prefix }: { key?: unknown; prefix?: unknown } = target;
+  const { key, prefix }: { key?: unknown; prefix?: unknown } = isRecord(target) ? target : {};
   if ((key === undefined) === (prefix === undefined))
-    throw invalidArgument('key', 'a watch needs either { key } or { prefix }');
+    throw invalidArgument(
+      'key',
+      "a watch needs either one key or one prefix, as in { key: 'a' } or { prefix: 'a/' }",
+    );
+  checkKnownOptions(target, ['key', 'prefix'], '');
   if (key !== undefined) return { key: fullKey(namespace, key) };
   return { prefix: prefix === '' ? namespace : fullKey(namespace, prefix, 'prefix') };
 }
@@ -118,7 +122,8 @@ export function parsePosition(options: Pick<WatchOptions, 'after' | 'fromRevisio
   if (after === undefined)
     return fromRevision === undefined ? undefined : { fromRevision: BigInt(fromRevision), seen: 0 };
   const [, revision, seen, lastKey] = (typeof after === 'string' && CURSOR.exec(after)) || [];
-  if (revision === undefined) throw invalidArgument('after', 'after must be the cursor of an event');
+  if (revision === undefined)
+    throw invalidArgument('after', 'after must be the cursor of an event; pass a revision as fromRevision');
   return { fromRevision: BigInt(revision), seen: Number(seen), lastKey };
 }
 

@@ -115,7 +115,8 @@ class Keys {
   readonly list = async (): Promise<void> => {
     const context = this.#context;
     const { random, kv, swarm } = context;
-    const options = { ...drawOptions(OPTIONS.PageOptions, random), revision: String(this.#drawRevision()) };
+    const drawn = drawOptions(OPTIONS.PageOptions, random);
+    const options = { ...drawn, prefix: drawn.prefix ?? '', revision: String(this.#drawRevision()) };
     const keysOnly = random.chance(0.3);
     const read = async () => {
       const found = [];
@@ -126,7 +127,7 @@ class Keys {
       return found;
     };
     const { value } = await context.call('listPages', read, { isPatient: true, readsHistory: true });
-    const { prefix = '', start = '', end = '~', offset = 0, limit = Infinity, reverse = false } = options;
+    const { prefix, start = '', end = '~', offset = 0, limit = Infinity, reverse = false } = options;
     const all = swarm.ledger
       .list(context.prefix, Number(options.revision))
       .filter(([key]) => key.startsWith(prefix) && key >= start && key < end);
