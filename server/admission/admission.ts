@@ -4,14 +4,13 @@
  */
 
 import { BYTES_PER_WRITE, type NodeTenants, compareByLoad } from '../../api/inspection/tenants.js';
-import type { SessionTag } from '../../state-machine/kv/layout/session-rows.js';
 import type { Clock } from '../../configs/system/clock.js';
 import { Admitter, type AdmitterParts, type RequestSource } from './admitter.js';
 import { Contention, type ContentionOptions } from './contention.js';
 import { PAGE_ROWS, calculateScanCost } from './cost.js';
 import { FairQueue } from './fair-queue.js';
 import { SLOT_ROWS_MIN } from './read-meter.js';
-import { Repeats } from './repeats.js';
+import { type AppliedWrites, Repeats } from './repeats.js';
 import { READS_WAITING_MAX, Tenant } from './tenant.js';
 
 /** Up to this many writes of a tenant at a time wait for no turn. */
@@ -29,13 +28,11 @@ const PRESENT_MS = 60_000;
 /** How often absent tenants are looked for. There may be thousands, so not for every session. */
 const SWEEP_EVERY_MS = 1000;
 
-export interface AdmissionOptions extends Pick<ContentionOptions, 'askLeader'> {
+export interface AdmissionOptions extends Pick<ContentionOptions, 'askLeader'>, AppliedWrites {
   readonly clock: Pick<Clock, 'nowMs' | 'after' | 'busyMs'>;
   /** `limits.pendingRequests`. The windows of all members together stay within it. */
   readonly proposalsMax: number;
   readonly memberCount: () => number;
-  /** See `Repeats`. */
-  readonly mayBeApplied: (tags: readonly SessionTag[]) => Promise<boolean>;
 }
 
 export class Admission implements AdmitterParts {
@@ -54,10 +51,10 @@ export class Admission implements AdmitterParts {
   readonly #present = new Set<Tenant>();
   #sweptMs = -Infinity;
 
-  constructor({ clock, proposalsMax, memberCount, askLeader, mayBeApplied }: AdmissionOptions) {
+  constructor({ clock, proposalsMax, memberCount, askLeader, ...applied }: AdmissionOptions) {
     this.clock = clock;
     this.proposalsMax = proposalsMax;
-    this.repeats = new Repeats(mayBeApplied);
+    this.repeats = new Repeats(applied);
     this.contention = new Contention({
       clock,
       askLeader,

@@ -12,14 +12,20 @@ import type { Call } from './cost.js';
 /** A call, or a request whose command isn't built yet. */
 export type Repeatable = Call | HeaderSession;
 
+export interface AppliedWrites {
+  /** Resolves with false if the cluster has applied none of these writes. */
+  readonly mayBeApplied: (tags: readonly SessionTag[]) => Promise<boolean>;
+  /** Resolves with whether this node has the write's result. */
+  readonly hasResult: (tag: SessionTag) => Promise<boolean>;
+}
+
 export class Repeats {
-  readonly #mayBeApplied: (tags: readonly SessionTag[]) => Promise<boolean>;
+  readonly #applied: AppliedWrites;
   /** How many copies of each write have passed the limits, and are not answered yet. */
   readonly #inProgress = new Map<string, number>();
 
-  /** @param mayBeApplied resolves with false if the cluster has applied none of these writes */
-  constructor(mayBeApplied: (tags: readonly SessionTag[]) => Promise<boolean>) {
-    this.#mayBeApplied = mayBeApplied;
+  constructor(applied: AppliedWrites) {
+    this.#applied = applied;
   }
 
   /** Remembers these calls until their work has ended. */
@@ -44,10 +50,18 @@ export class Repeats {
     const tags = listTags(calls);
     if (tags.length === 0) return refusal;
     const isRepeat =
-      tags.some((tag) => this.#inProgress.has(nameTag(tag))) || (await this.#mayBeApplied(tags));
+      tags.some((tag) => this.#inProgress.has(nameTag(tag))) || (await this.#applied.mayBeApplied(tags));
     if (!isRepeat) return refusal;
     const message = `${refusal.message}; an earlier copy of this request may have been applied`;
     return new ServiceError(refusal.code, message, { ...refusal.details, outcome: 'unknown' });
+  }
+
+  /** Resolves with true if these calls would only fetch the results of their first copies. */
+  async areAllApplied(calls: readonly Repeatable[]): Promise<boolean> {
+    const tags = listTags(calls);
+    if (tags.length < calls.length) return false;
+    for (const tag of tags) if (!(await this.#applied.hasResult(tag))) return false;
+    return true;
   }
 }
 

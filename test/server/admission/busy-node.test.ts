@@ -78,6 +78,7 @@ test('a follower keeps its small window while a backlog of writes lasts, and goe
     memberCount: () => 1,
     askLeader: () => ((questions += 1), Promise.resolve({ isShared: true, isBusy: true })),
     mayBeApplied: () => Promise.resolve(false),
+    hasResult: () => Promise.resolve(false),
   });
   const limits = () => ({ requestsPerSecond: 0, operationsPerSecond: 0, bytesPerSecond: 0 });
   const admitter = admission.admitterFor({ user: 'ann', connection: {}, limits, isGone: () => false });
@@ -110,6 +111,7 @@ function startPayloads() {
     memberCount: () => 1,
     askLeader: () => undefined,
     mayBeApplied: () => Promise.resolve(false),
+    hasResult: () => Promise.resolve(false),
   });
   const steps: string[] = [];
   const compute = (user: string): Promise<unknown> => {

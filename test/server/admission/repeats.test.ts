@@ -27,8 +27,9 @@ for (const limit of ['requestsPerSecond', 'operationsPerSecond', 'bytesPerSecond
     const { follower, connect, run, send } = await startWithSession(limit);
     await run(connect('ann', follower).request().update(set('other')));
     t.is(await run(send(0)), 'done');
-    t.is(await run(send(0, follower)), 'rate-limited unknown');
-    t.is(await run(send(0)), 'rate-limited unknown');
+    const repeated = limit === 'requestsPerSecond' ? 'done' : 'rate-limited unknown';
+    t.is(await run(send(0, follower)), repeated);
+    t.is(await run(send(0)), repeated);
     t.is(await run(send(1)), 'rate-limited not-applied');
     t.is(await run(send(1)), 'rate-limited not-applied');
   });
@@ -38,6 +39,34 @@ for (const limit of ['requestsPerSecond', 'operationsPerSecond', 'bytesPerSecond
     t.deepEqual(await run(Promise.all([send(0), send(0)])), ['done', 'rate-limited unknown']);
   });
 }
+
+test('repeats pass a limit of requests only within the budget of the lane', async (t) => {
+  const { run, send } = await startWithSession('requestsPerSecond');
+  await run(send(0));
+  const results = await run(Promise.all(Array.from({ length: 2000 }, () => send(0))));
+  t.true(results.includes('done'));
+  t.is(results.at(-1), 'rate-limited unknown');
+});
+
+test('a repeat takes no other call past a limit of requests', async (t) => {
+  const { leader, connect, run } = await startSharedCluster(['ann'], {
+    size: 1,
+    limits: { requestsPerSecond: 0.01 },
+  });
+  const clientId = await run(leader.service.openSession());
+  const write = (seq: number): PipelineOp => ({ session: { clientId, seq, lowestPending: 0 }, ...set('k') });
+  const send = (...ops: PipelineOp[]) =>
+    run(
+      connect('ann')
+        .request()
+        .pipeline(ops, 'linearizable')
+        .then(() => 'done', describe),
+    );
+  t.is(await send(write(0), write(1)), 'done');
+  t.is(await send(write(0), write(1)), 'done');
+  t.is(await send(write(0), write(2)), 'rate-limited unknown');
+  t.is(await send(write(0), set('other')), 'rate-limited unknown');
+});
 
 test('the refused end of a repeated pipeline is not called not-applied', async (t) => {
   const { leader, connect, run } = await startSharedCluster(['ann'], {
