@@ -14,21 +14,33 @@ interface Held {
   release(): Promise<unknown>;
 }
 
-type Acquire = (kv: KVClient, key: string, ttlMs: number) => Promise<Held>;
+/** Calls `watch` as soon as it has the hold, since a loss is judged by the outages just before. */
+type Acquire = (
+  kv: KVClient,
+  key: string,
+  ttlMs: number,
+  watch: (signal: AbortSignal) => void,
+) => Promise<Held>;
 
 /** Each creates the key. */
 const KINDS: Readonly<Record<'lock' | 'leadership' | 'lease', Acquire>> = {
-  lock: (kv, key, ttlMs) => kv.lock(key, { ttlMs }),
-  async leadership(kv, key, ttlMs) {
+  async lock(kv, key, ttlMs, watch) {
+    const lock = await kv.lock(key, { ttlMs });
+    watch(lock.signal);
+    return lock;
+  },
+  async leadership(kv, key, ttlMs, watch) {
     const leadership = await kv.election(key).campaign('me', { ttlMs });
+    watch(leadership.signal);
     return {
       signal: leadership.signal,
       isHeld: () => leadership.isLeader(),
       release: () => leadership.resign(),
     };
   },
-  async lease(kv, key, ttlMs) {
+  async lease(kv, key, ttlMs, watch) {
     const lease = await kv.lease({ ttlMs });
+    watch(lease.signal);
     await lease.set(key, 'mine').catch(async (error: unknown) => {
       await lease[Symbol.asyncDispose]();
       throw error;
@@ -55,9 +67,9 @@ async function hold(context: ActorContext, ttlMs: number): Promise<void> {
   context.process.ttlsMs.add(ttlMs);
   const kind = random.choose(key, ['lock', 'lock', 'leadership', 'lease']);
   const rules = { isPatient: true, expected: ['lease-not-found'] } as const;
-  const { value: held } = await context.call(kind, () => KINDS[kind](kv, key, ttlMs), rules);
+  const watch = (signal: AbortSignal): void => context.checkKept(`a ${kind}`, signal, ttlMs);
+  const { value: held } = await context.call(kind, () => KINDS[kind](kv, key, ttlMs, watch), rules);
   if (held === undefined) return;
-  context.checkKept(`a ${kind}`, held.signal, ttlMs);
   const exists = (): boolean => swarm.ledger.get(prefix + key) !== undefined;
   await context.until('the end', () => {
     invariant(!held.isHeld() || exists(), `a holder has no key: its ${kind} has ended`);
