@@ -52,6 +52,8 @@ export interface CallRules {
   readonly expected?: readonly KVErrorCode[];
   /** It never gets a time limit or a signal. */
   readonly isPatient?: boolean;
+  /** Its own `waitMs`, which a limit or an outage may use up. */
+  readonly waitMs?: number;
   /** It starts over after a conflict, and reports that if its time runs out. */
   readonly isContended?: boolean;
   /** It fails if the nodes have lost that part of their history. */
@@ -172,6 +174,7 @@ export class ActorContext {
   ): Promise<CallResult<T>> {
     const { calls, ledger } = this.swarm;
     const limit = this.#drawLimit(rules);
+    const startMs = this.nowMs;
     calls.started += 1;
     const result = await this.waitFor(what, send(limit.options)).then(
       (value): CallResult<T> => ({ outcome: 'applied', value }),
@@ -187,7 +190,10 @@ export class ActorContext {
     for (const write of rules.writes ?? []) ledger.settle(write, result.outcome);
     // A call that starts over gives up as soon as it lacks the time for two more runs.
     const isOver = lateMs >= -EARLY_MS_MAX || (rules.isContended === true && lateMs > -Infinity);
-    if ('error' in result) this.#checkError(what, result.error, rules, isOver);
+    const mayHaveWaited =
+      rules.waitMs !== undefined &&
+      (EXCUSES.ownWait.applies(this.tenant) || mayHaveTimedOut(this.swarm, startMs, rules.waitMs));
+    if ('error' in result) this.#checkError(what, result.error, rules, isOver || mayHaveWaited);
     return result;
   }
 

@@ -85,7 +85,7 @@ async function lead(context: ActorContext, kv: KVClient): Promise<void> {
   const isLock = random.choose('hold', [true, false]);
   const acquire = async () =>
     isLock ? kv.lock('leader', options) : kv.election('leader').campaign('me', options);
-  const { value: held } = await context.call('acquire', acquire, rules);
+  const { value: held } = await context.call('acquire', acquire, { ...rules, waitMs: TTL_MS });
   if (held === undefined) return;
   for (let round = 0; round < 3 && context.isActive && !held.signal.aborted; round += 1) {
     const order = { reverse: random.chance(0.3), limit: random.chance(0.3) ? 2 : undefined };

@@ -122,6 +122,11 @@ export const EXCUSES = {
     sentence: 'The client must retry it.',
     applies: (tenant: Tenant) => tenant.isLimited,
   },
+  ownWait: {
+    page: SHARING,
+    sentence: 'It only gives up if the call has its own `timeoutMs`, `waitMs` or `signal`.',
+    applies: (tenant: Tenant) => tenant.isLimited,
+  },
   heldProbe: {
     page: RULES,
     sentence: 'A rate-limited client may take longer to notice.',
