@@ -48,8 +48,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'doubted-time-deletes',
     breaks: 'nothing is deleted by a time that is in doubt',
-    original: '=> doubtMs',
-    replacement: '=> 0',
+    original: '({ doubtMs = 0 }) => doubtMs',
+    replacement: '() => 0',
   },
   {
     name: 'write-before-the-doubt',

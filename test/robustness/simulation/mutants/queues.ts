@@ -30,8 +30,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'id-free-after-completion',
     breaks: 'the id of a completed job stays taken',
-    original: 'ttlMs > 0 ? this.save(shortenJob(job)',
-    replacement: 'false ? this.save(shortenJob(job)',
+    original: 'this.save(shortenJob(job), this.#keepFor(ttlMs))',
+    replacement: "this.remove(this.keyIn('records', job.id))",
   },
   {
     name: 'schedule-stays-due',
@@ -177,14 +177,15 @@ const MODEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'cancel-spares-active-job',
     breaks: 'a cancel forbids the commit of a running job',
-    original: "yield* this.#end(job, 'cancelled');",
-    replacement: "if (job.state !== 'active') yield* this.#end(job, 'cancelled');",
+    original: "yield* this.#end({ ...job, hasReplacement: undefined }, 'cancelled');",
+    replacement:
+      "if (job.state !== 'active') yield* this.#end({ ...job, hasReplacement: undefined }, 'cancelled');",
   },
   {
     name: 'started-job-replaced',
     breaks: 'a job between its steps is not replaced',
-    original: 'job.startedAt !== undefined && job.steps',
-    replacement: 'false && job.steps',
+    original: 'isQueued && startedAt !== undefined && steps',
+    replacement: 'false && steps',
   },
   {
     name: 'cancel-frees-group',
