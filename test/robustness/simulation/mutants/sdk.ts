@@ -134,7 +134,7 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'aborted-grant-stays',
     breaks: 'a lease whose caller has stopped waiting is revoked',
-    original: "isKept || revokeLease(unclosed, await granted, 'idempotent')",
+    original: "isKept || revokeLease(unclosed, await granted, 'plain')",
     replacement: 'isKept',
     features: ['quitters'],
   },
