@@ -189,8 +189,7 @@ function all<Code extends KVErrorCode>(type: ErrorClass, codes: readonly Code[])
 const CLASSES: Readonly<Record<KVErrorCode, ErrorClass>> = {
   ...all(ConflictError, ['check-failed', 'revision-mismatch', 'membership-conflict', 'auth-conflict']),
   ...all(ConflictError, ['lease-exists', 'lease-not-found', 'not-an-integer', 'out-of-bounds', 'job-lost']),
-  ...all(ConflictError, ['job-not-found']),
-  ...all(ConflictError, ['job-dead', 'job-cancelled']),
+  ...all(ConflictError, ['job-not-found', 'job-dead', 'job-cancelled']),
   ...all(TimeoutError, ['timeout', 'request-timeout']),
   ...all(NoLeaderError, ['no-leader', 'no-quorum']),
   ...all(UnavailableError, [

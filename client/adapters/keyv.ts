@@ -50,17 +50,13 @@ export class KeyvQuorum extends EventEmitter {
   readonly #ownClient: KVClient | undefined;
   readonly #entries: KVClient;
 
-  /**
-   * @param kv a `KVClient` with any codec, such as an embedded node's client.
-   * @throws {InvalidArgumentError} names the invalid option.
-   */
+  /** @param kv a `KVClient` with any codec, such as an embedded node's client. */
   constructor(kv: AnyClient, options?: Pick<KeyvQuorumOptions, 'prefix'>);
   /**
    * Creates a store with its own client.
    *
    * @param endpoints one or more nodes, or an options object.
    * @param options the other options, if the first argument is not an options object.
-   * @throws {InvalidArgumentError} names the invalid option.
    */
   constructor(
     endpoints: string | readonly string[] | KeyvQuorumOptions,

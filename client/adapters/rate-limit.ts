@@ -47,11 +47,7 @@ export interface RateLimitStore {
   resetAll(): Promise<void>;
 }
 
-/**
- * Creates a store for `express-rate-limit`: `rateLimit({ store: rateLimitStore(kv) })`.
- *
- * @throws {InvalidArgumentError} names the invalid argument.
- */
+/** Creates a store for `express-rate-limit`: `rateLimit({ store: rateLimitStore(kv) })`. */
 export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOptions = {}): RateLimitStore {
   checkClient(kv);
   checkKnownOptions(options, ['prefix'], '');

@@ -51,7 +51,6 @@ export interface FastifySessionStore extends SessionStore {
  * Creates a store for `express-session`: `session({ store: expressSessionStore(kv, session) })`.
  *
  * @param session the `express-session` module, whose `Store` class every store must extend.
- * @throws {InvalidArgumentError} names the invalid argument.
  */
 export function expressSessionStore<V, Store extends object>(
   kv: KVClient<V>,
@@ -64,11 +63,7 @@ export function expressSessionStore<V, Store extends object>(
   return Object.assign(new (Base as new () => Store)(), createStore(openSessions(kv, options, true)));
 }
 
-/**
- * Creates a store for `@fastify/session`.
- *
- * @throws {InvalidArgumentError} names the invalid argument.
- */
+/** Creates a store for `@fastify/session`. */
 export function fastifySessionStore<V>(
   kv: KVClient<V>,
   options: SessionStoreOptions = {},

@@ -21,11 +21,7 @@ export interface SocketIoAdapterOptions {
   onError?: ((error: unknown) => void) | undefined;
 }
 
-/**
- * Creates the adapter for `new Server({ adapter })`.
- *
- * @throws {InvalidArgumentError} an option is invalid; `field` names it.
- */
+/** Creates the adapter for `new Server({ adapter })`. */
 export function createAdapter<V>(kv: KVClient<V>, options: SocketIoAdapterOptions = {}): typeof Adapter {
   checkClient(kv);
   checkKnownOptions(options, ['prefix', 'heartbeatMs', 'onError'], '');

@@ -33,16 +33,19 @@ export function pipelineTransaction(
     }
   const text = isRead && keys.length > PIPELINE_TXN_READS_MAX ? undefined : tryStringify(body);
   if (text === undefined) return undefined;
-  return {
-    name: 'txn',
-    kind: OP_KINDS.json,
-    key: '',
-    value: '',
-    keys,
-    length: text.length,
-    consistency: isRead ? 'linearizable' : undefined,
-    json: (session = '') => `{"op":"txn",${isRead ? '' : `"session":"${session}",`}${text.slice(1)}`,
-  };
+  const json = (session = '') => `{"op":"txn",${isRead ? '' : `"session":"${session}",`}${text.slice(1)}`;
+  return pipelineJson('txn', keys, text.length, isRead ? 'linearizable' : undefined, json);
+}
+
+/** An operation that has no single key, and travels as JSON. */
+export function pipelineJson(
+  name: 'txn' | 'list',
+  keys: readonly string[],
+  length: number,
+  consistency: PipelineOperation['consistency'],
+  json: PipelineOperation['json'],
+): PipelineOperation {
+  return { name, kind: OP_KINDS.json, key: '', value: '', keys, length, consistency, json };
 }
 
 /** A body that isn't valid JSON must fail only its own call, not the whole batch. */

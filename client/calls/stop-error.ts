@@ -32,3 +32,7 @@ export function stopError({ closed, signal, key }: Stoppable, outcome: Outcome =
     cause,
   });
 }
+
+export function throwIfStopped(signal: AbortSignalLike | undefined, closed: Stoppable['closed'] = []): void {
+  if (signal?.aborted === true || closed.some(({ aborted }) => aborted)) throw stopError({ closed, signal });
+}

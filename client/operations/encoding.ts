@@ -247,3 +247,7 @@ export function bytesOf({ value, valueBase64 }: ResponseBody): Uint8Array {
   if (value instanceof Uint8Array) return new Uint8Array(value);
   throw new Error('an entry has no value');
 }
+
+export function areEqual(one: Uint8Array, other: Uint8Array): boolean {
+  return one.length === other.length && one.every((byte, at) => byte === other[at]);
+}

@@ -1,8 +1,8 @@
 /** `getMany`: read-only transactions, of which the first sets the revision for the others. */
 
 import { PIPELINE_TXN_READS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
-import { OP_KINDS } from '../../api/pipeline-codec.js';
 import { createOperation, type Operation } from '../calls/operation.js';
+import { pipelineJson } from '../calls/pipelined.js';
 import { TimeLimit } from '../calls/time-limit.js';
 import { codecs } from '../codec.js';
 import type { Namespace } from '../namespace.js';
@@ -75,18 +75,8 @@ function createRead(
   });
   operation.shrink = () => ops.length > 1 && ops.splice(ops.length >> 1).length > 0;
   if (query.revision !== undefined || keys.length > PIPELINE_TXN_READS_MAX) return operation;
-  const { consistency } = query;
   const json = () => JSON.stringify({ op: 'txn', ops });
   const length = keys.reduce((sum, key) => sum + key.length, 0);
-  operation.pipelined = {
-    name: 'txn',
-    kind: OP_KINDS.json,
-    key: '',
-    value: '',
-    keys,
-    length,
-    consistency,
-    json,
-  };
+  operation.pipelined = pipelineJson('txn', keys, length, query.consistency, json);
   return operation;
 }

@@ -7,7 +7,7 @@ import { createError, invalidArgument, type KVError } from '../errors.js';
 import type { HistoryPage, RevertOptions, RevertResult } from '../history-types.js';
 import type { Namespace } from '../namespace.js';
 import { checkOptions } from '../settings.js';
-import { checkRevision, fullKey } from './encoding.js';
+import { areEqual, checkRevision, fullKey } from './encoding.js';
 import { deleteOperation, setOperation } from './keys.js';
 import { historyOperation, type PagePosition, type RawHistoryPage } from './listings/history.js';
 
@@ -84,10 +84,6 @@ async function revertInSlot(
 
 function isExpiring(version: Version): boolean {
   return version.type === 'put' && version.isExpiring === true;
-}
-
-function areEqual(one: Uint8Array, other: Uint8Array): boolean {
-  return one.length === other.length && one.every((byte, at) => byte === other[at]);
 }
 
 /** Without a `target`, the last change has created the key. */

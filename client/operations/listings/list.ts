@@ -1,13 +1,13 @@
 /** Lists entries and folders page by page, and counts keys. */
 
 import { LIST_LIMIT_MAX, PIPELINE_LIST_LIMIT_MAX } from '../../../api/limits.js';
-import { OP_KINDS } from '../../../api/pipeline-codec.js';
 import { BATCHED_READS_FORMAT } from '../../../api/served-format.js';
 import type { Consistency } from '../../../api/types.js';
 import type { ClientContext } from '../../calls/context.js';
-import { stopError } from '../../calls/stop-error.js';
+import { throwIfStopped } from '../../calls/stop-error.js';
 import { orderByRange } from '../../calls/ordering/ordering-keys.js';
 import { createOperation, encodeQuery, type Operation } from '../../calls/operation.js';
+import { pipelineJson } from '../../calls/pipelined.js';
 import { codecs } from '../../codec.js';
 import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
@@ -38,10 +38,9 @@ export async function* listEntries<V>(
   options: WithKeysOnly<ListOptions>,
 ): AsyncGenerator<KVKey, void> {
   checkOptions('list', options);
-  const { signal } = options;
   for await (const { entries } of listPages(namespace, options, { mayBatch: true }))
     for (const entry of entries) {
-      if (signal?.aborted === true) throw stopError({ signal, closed: [] });
+      throwIfStopped(options.signal);
       yield entry;
     }
 }
@@ -156,17 +155,7 @@ export async function callBatched<Page extends ListPage<KVKey>>(
     !(mayBeLong && longListers.has(context))
   ) {
     const text = JSON.stringify({ op: 'list', query: encodeQuery(query).slice(1) });
-    const { length } = text;
-    operation.pipelined = {
-      name: 'list',
-      kind: OP_KINDS.json,
-      key: '',
-      value: '',
-      keys: [],
-      length,
-      consistency,
-      json: () => text,
-    };
+    operation.pipelined = pipelineJson('list', [], text.length, consistency, () => text);
   }
   const page = await namespace.call(operation, options);
   if (!mayBeLong) return page;

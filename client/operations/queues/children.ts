@@ -10,7 +10,6 @@ import type { JobOptions, QueueFor } from '../../job-types.js';
 
 type Report = Pick<StepInfo, 'value' | 'valueBase64'>;
 
-/** Throws an `InvalidArgumentError`. */
 export function prepareCall<J>(
   name: string,
   queue: QueueFor<J>,

@@ -48,7 +48,6 @@ export function findQueueTarget<J>(queue: QueueFor<J>): QueueTarget<J> {
   return target as QueueTarget<J>;
 }
 
-/** Throws an `InvalidArgumentError`. */
 export function encodeJob<J>({ codec, defaults }: QueueTarget<J>, value: J, options: JobOptions): NewJob {
   const id = options.id === undefined ? undefined : checkJobId(options.id);
   const delayMs = checkDelay('delayMs', options.delayMs);
@@ -79,7 +78,6 @@ const RUN_CHECKS: Record<RunOptionKind, (name: string, value: unknown) => unknow
   delay: checkDelay,
 };
 
-/** Throws an `InvalidArgumentError`. */
 export function encodeRunOptions(options: RunOptions, defaults: RunOptions) {
   const maxAttempts = checkCount('maxAttempts', options.maxAttempts ?? defaults.maxAttempts);
   const backoffMs = checkDelay('backoffMs', options.backoffMs ?? defaults.backoffMs);
@@ -112,7 +110,6 @@ function checkPriority(name: string, priority: unknown): number {
   throw invalidArgument(name, `${name} must be an integer from ${-JOB_PRIORITY_MAX} to ${JOB_PRIORITY_MAX}`);
 }
 
-/** Throws an `InvalidArgumentError`. */
 export function encodeLimits(limits: QueueLimits): Omit<ConfigureRequest, 'key'> {
   checkOptions('queueLimits', limits);
   const concurrency = limits.concurrency === null ? null : checkCount('concurrency', limits.concurrency);
@@ -207,7 +204,6 @@ export function withDates(record: object): ResponseBody {
   );
 }
 
-/** Throws an `InvalidArgumentError`. */
 export function checkJobId(id: string): string {
   const fault = jobIdError(nonEmptyString('id', id));
   if (fault === undefined) return id;

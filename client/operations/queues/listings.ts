@@ -3,7 +3,7 @@
 import { type DeadJob, toDeadJob } from '../../../api/dead-jobs.js';
 import { queueKey } from '../../../api/queues.js';
 import type { StepInfo, JobStatus } from '../../../api/types/queues.js';
-import { stopError } from '../../calls/stop-error.js';
+import { throwIfStopped } from '../../calls/stop-error.js';
 import { createOperation, type Input } from '../../calls/operation.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
@@ -56,8 +56,7 @@ async function* flatten<T>(
 ): AsyncGenerator<T, void> {
   for await (const page of pages)
     for (const record of page) {
-      const { signal } = options;
-      if (signal?.aborted === true) throw stopError({ signal, closed: [] });
+      throwIfStopped(options.signal);
       yield record;
     }
 }

@@ -283,11 +283,7 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
    * requests and keep their order. To add a job together with other writes, use `Atomic.enqueue`.
    */
   enqueue(value: J | I, options?: EnqueueOptions): Promise<EnqueuedJob>;
-  /**
-   * Starts a worker, which claims jobs in order and calls the handler for each.
-   *
-   * @throws {InvalidArgumentError} names the invalid option.
-   */
+  /** Starts a worker, which claims jobs in order and calls the handler for each. */
   work(handler: JobHandler<J, V, R>, options?: WorkOptions): Worker;
   /** Reads a job. Resolves with undefined if there is none, or if it has ended and is not kept. */
   get(id: string, options?: QueueReadOptions): Promise<JobDetails<J, R> | undefined>;

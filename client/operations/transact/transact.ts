@@ -5,7 +5,7 @@
  */
 
 import { describeOutage } from '../../calls/describe-outage.js';
-import { stopError } from '../../calls/stop-error.js';
+import { throwIfStopped } from '../../calls/stop-error.js';
 import { ATTEMPT_MIN_MS, TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
 import { codecs } from '../../codec.js';
@@ -68,7 +68,7 @@ export async function transact<V, R>(
     return commit;
   };
 
-  checkStopped(closed, signal);
+  throwIfStopped(signal, closed);
   try {
     for (let runs = 1, likelyKeys: string[] = []; ; runs += 1) {
       const startMs = limit.nowMs();
@@ -92,7 +92,7 @@ export async function transact<V, R>(
       const waitStartMs = ticket.nowMs();
       const isReady = (await ready) !== false;
       stop.abort();
-      checkStopped(closed, signal);
+      throwIfStopped(signal, closed);
       const silentMs = Math.min(ticket.silentMs, ticket.nowMs() - waitStartMs);
       limit.recordIdleWait(silentMs);
       if (isReady && limit.leftMs() - neededMs >= 1) continue;
@@ -103,10 +103,6 @@ export async function transact<V, R>(
   } finally {
     ticket.end();
   }
-}
-
-function checkStopped(closed: readonly AbortSignal[], signal: CallOptions['signal']): void {
-  if ([signal, ...closed].some((one) => one?.aborted === true)) throw stopError({ closed, signal });
 }
 
 /**

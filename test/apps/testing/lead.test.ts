@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import test from 'ava';
-import { checkLock, type Election, type Leadership, type LeadOptions } from 'quorumkv-client';
+import { type Election, type Leadership, type LeadOptions } from 'quorumkv-client';
 import { simulateCluster } from '../../../apps/testing/index.js';
 
 function setUp() {
@@ -57,7 +57,7 @@ test('after its signal aborts, lead keeps the leadership until the work has stop
   const leading = lead(async (leadership) => {
     await untilAborted(leadership);
     await cluster.sleep('12s');
-    t.like(await checkLock(kv.atomic(), leadership).set('state', 'saved').commit(), { ok: true });
+    t.like(await kv.atomic().check(leadership).set('state', 'saved').commit(), { ok: true });
     leadership.signal.throwIfAborted();
   });
   await cluster.run('1s');

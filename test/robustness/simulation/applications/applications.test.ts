@@ -35,7 +35,7 @@ longTest.serial('the check finds a scheduler that campaigns only once', async (t
 });
 
 longTest.serial('the check finds a scheduler that writes without fencing', async (t) => {
-  const unfenced = replaceIn(SOURCES.scheduler, /checkLock\(kv.atomic\(\), leadership\)/, 'kv.atomic()');
+  const unfenced = replaceIn(SOURCES.scheduler, /\.check\(leadership\)/, '');
   const scheduler = unfenced.replaceAll('{ signal }', '{}');
   const freeze: Episode = { ...OUTAGE, trouble: 'the holders freeze' };
   await t.throwsAsync(runApplications(1, [freeze], { ...SOURCES, scheduler }), { message: /not fenced off/ });

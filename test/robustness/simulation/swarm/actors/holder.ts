@@ -2,7 +2,6 @@
 
 import type { KVClient } from '../../../../../client/client.js';
 import type { KVError } from '../../../../../client/errors.js';
-import { checkLock } from '../../../../../client/operations/check-lock.js';
 import { invariant } from '../../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 import { RANGES } from '../draws/options.js';
@@ -84,7 +83,7 @@ async function hold(context: ActorContext, ttlMs: number): Promise<void> {
   invariant(outcome !== 'applied' || isLost || !exists(), `a release has no effect: on a ${kind}`);
 }
 
-/** A write with `checkLock` must succeed while the lock is held, and never later. */
+/** A write with `check(lock)` must succeed while the lock is held, and never later. */
 async function writeFenced(context: ActorContext, key: string, ttlMs: number): Promise<void> {
   const { kv, random, swarm, prefix } = context;
   const rules = { isPatient: true, expected: ['lease-not-found'] } as const;
@@ -102,7 +101,7 @@ async function writeFenced(context: ActorContext, key: string, ttlMs: number): P
     // As an operator does who breaks a lock. The holder notices that only later.
     if (random.chance(0.3)) await context.call('delete', (options) => kv.delete(key, options));
     const { value: result } = await context.call('commit', (options) =>
-      checkLock(kv.atomic(), held).increment('writes').commit(options),
+      kv.atomic().check(held).increment('writes').commit(options),
     );
     if (result === undefined) continue;
     const end = findEnd()?.revision ?? Infinity;
