@@ -2,8 +2,8 @@
 
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
-import { formatDuration } from '../../api/format-duration.js';
-import { formatSize } from '../../api/format-size.js';
+import { formatDuration } from '../../api/format/format-duration.js';
+import { formatSize } from '../../api/format/format-size.js';
 import { formatRecords, formatTable } from './table.js';
 import type { Value } from './value.js';
 

@@ -35,7 +35,8 @@ const either =
     (seen.path === PATHS.members ? members : other)(response, seen, socket);
 
 const memberRequests = ({ seen }: Scripted) => seen.filter(({ path }) => path === PATHS.members).length;
-const calls = ({ seen }: Scripted) => seen.length - memberRequests({ seen } as Scripted);
+const calls = ({ seen }: Scripted) =>
+  seen.filter(({ path }) => path !== PATHS.members && path !== PATHS.livez).length;
 
 test('discovered members are used when the endpoint has failed', async (t) => {
   const newcomer = await scripted(t);

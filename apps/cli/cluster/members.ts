@@ -1,7 +1,7 @@
 /** `kv members …`, `kv node register`, `kv snapshot` and `kv log`. */
 
 import { type ChangeResult, type NewMember, NoLeaderError, TimeoutError } from 'quorumkv-client';
-import { formatSize } from '../../../api/format-size.js';
+import { formatSize } from '../../../api/format/format-size.js';
 import type { ManagerLogResponse } from '../../../api/observability.js';
 import { PATHS } from '../../../api/paths.js';
 import type { StatusResponse } from '../../../api/types.js';

@@ -1,7 +1,7 @@
 /** `kv reclaim`: lets the members give disk space back, one after the other. */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { formatSize } from '../../../api/format-size.js';
+import { formatSize } from '../../../api/format/format-size.js';
 import { OPERATIONS } from '../../../api/operations/table.js';
 import {
   RECLAIM_STEPS,

@@ -1,6 +1,6 @@
 /** `kv top`. */
 
-import { formatSize } from '../../../api/format-size.js';
+import { formatSize } from '../../../api/format/format-size.js';
 import {
   TENANTS_LIMIT,
   type LimitUse,

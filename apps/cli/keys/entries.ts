@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { CompactedError, ForbiddenError } from 'quorumkv-client';
 import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
-import { formatDuration } from '../../../api/format-duration.js';
+import { formatDuration } from '../../../api/format/format-duration.js';
 import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, print, printLine, printable, warn, write } from '../output.js';
 import { wireValue, type Value } from '../value.js';

@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LeaseResponse } from 'quorumkv-client';
-import { formatDuration } from '../../../api/format-duration.js';
+import { formatDuration } from '../../../api/format/format-duration.js';
 import type { KVCommand } from '../command.js';
 import type { Context } from '../context.js';
 import { parseTtl } from '../options.js';

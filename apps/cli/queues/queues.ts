@@ -1,7 +1,7 @@
 /** The commands of `kv queue` about whole queues. */
 
 import type { QueueLimits, QueueSettings, QueueSummary } from 'quorumkv-client';
-import { formatDuration } from '../../../api/format-duration.js';
+import { formatDuration } from '../../../api/format/format-duration.js';
 import { findTroubles, sortTroubledFirst } from '../../../api/queue-trouble.js';
 import { confirmOnTerminal, type Context, type YesFlag } from '../context.js';
 import { print, printFields, printLine, printable, type Cell } from '../output.js';

@@ -1,6 +1,6 @@
 /** Formats numbers and times. */
 
-import { formatDuration } from '../../../api/format-duration.js';
+import { formatDuration } from '../../../api/format/format-duration.js';
 
 const integerFormat = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { formatDuration } from '../../../api/format-duration.js';
+import { formatDuration } from '../../../api/format/format-duration.js';
 import { MEMBER_HEAD } from '../../../apps/cli/cluster/status.js';
 import { formatTable } from '../../../apps/cli/table.js';
 

@@ -133,13 +133,15 @@ test('a search for locks says when a limit has ended it', async (t) => {
   const { state, until, set, grant, lockBySdk } = await startNode();
   await grant(1, 'a/1', 'b/1');
   await lockBySdk('z', 'soon', 60_000);
+  await lockBySdk('zz', 'later', 120_000);
+  // Ordinary keys with a TTL have their own index, so they don't count toward the limit.
   await set('cached', '', { ttlMs: TTL_MS });
   const search = async (prefix: string, scannedMax: number, expiringMax: number) => {
     const found = await until(searchLocks(state, prefix, { scannedMax, expiringMax }));
     return [...found.etcd, ...found.sdk, found.isComplete];
   };
-  t.deepEqual(await search('', 2, 2), ['a/', 'b/', 'z', true]);
-  t.deepEqual(await search('', 1, 2), ['a/', 'z', false]);
+  t.deepEqual(await search('', 2, 2), ['a/', 'b/', 'z', 'zz', true]);
+  t.deepEqual(await search('', 1, 2), ['a/', 'z', 'zz', false]);
   t.deepEqual(await search('', 2, 1), ['a/', 'b/', 'z', false]);
   t.deepEqual(await search('b', 1, 1), ['b/', true]);
 });

@@ -1,8 +1,8 @@
 /** What the target of the backups holds. */
 
 import { useState } from 'preact/hooks';
-import { formatDuration } from '../../../../api/format-duration.js';
-import { formatSize } from '../../../../api/format-size.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import type { ArchiveInfo, BackupMoment } from '../../../../api/backups.js';
 import { age, count, dateTime } from '../format.js';
 

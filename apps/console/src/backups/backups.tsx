@@ -1,6 +1,6 @@
 import { quote } from 'shlex';
-import { formatDuration } from '../../../../api/format-duration.js';
-import { formatSize } from '../../../../api/format-size.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import { BACKUP_LAG_WARNING_MS, type BackupsResponse } from '../../../../api/backups.js';
 import { call, download } from '../api.js';
 import { Banner } from '../cluster/banners.js';

@@ -1,6 +1,6 @@
 import { useMemo } from 'preact/hooks';
-import { formatDuration } from '../../../../api/format-duration.js';
-import { formatSize } from '../../../../api/format-size.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import type { VitalsSample } from '../../../../api/observability.js';
 import { colourVariable } from '../cluster/node-name.js';
 import { count } from '../format.js';

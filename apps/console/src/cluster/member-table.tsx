@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact';
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import type { ClusterStatusResponse, MemberStatus } from '../../../../api/types.js';
 import { count } from '../format.js';
 import { CONDITION_TEXT, conditionOf } from './health.js';

@@ -1,5 +1,5 @@
 import { useRef } from 'preact/hooks';
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import type { ClusterEvent, EventsResponse } from '../../../../api/observability.js';
 import { call } from '../api.js';
 import { NodeName } from '../cluster/node-name.js';

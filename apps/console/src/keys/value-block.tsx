@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { formatSize } from '../../../../api/format-size.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import type { WireValue } from '../../../../api/types.js';
 import { CopyButton } from '../components.js';
 import { Concealed, Escaped } from './parts.js';

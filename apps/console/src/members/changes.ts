@@ -1,6 +1,6 @@
 /** What an administrator can do with the members. */
 
-import { formatSize } from '../../../../api/format-size.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import type {
   ChangeResponse,
   ClusterStatusResponse,

@@ -1,4 +1,4 @@
-import { formatSize } from '../../../../api/format-size.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import type { StatusResponse } from '../../../../api/types.js';
 import { useVitals } from '../charts/vitals.js';
 import { nodeStyle } from '../cluster/node-name.js';

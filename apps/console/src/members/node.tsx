@@ -1,5 +1,5 @@
-import { formatDuration } from '../../../../api/format-duration.js';
-import { formatSize } from '../../../../api/format-size.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import type { CallStats, EventsResponse } from '../../../../api/observability.js';
 import type { MemberStatus, SnapshotInfo } from '../../../../api/types.js';
 import { call } from '../api.js';

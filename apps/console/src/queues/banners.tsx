@@ -1,6 +1,6 @@
 /** One banner for each kind of trouble, with the queues that have it. */
 
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import { findTroubles, QUEUE_TROUBLES, type QueueTrouble } from '../../../../api/queue-trouble.js';
 import type { JobState, QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';

@@ -1,6 +1,6 @@
 /** The jobs of a queue in one state. */
 
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import type { JobInfo, JobsResponse, JobState } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { PolledAlert } from '../components.js';

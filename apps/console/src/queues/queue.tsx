@@ -1,7 +1,7 @@
 /** One queue: its figures, its workers, its schedules, and its jobs in one state. */
 
 import { useRef } from 'preact/hooks';
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import { findTroubles } from '../../../../api/queue-trouble.js';
 import type { JobState, QueueSettings, QueuesResponse, QueueStats } from '../../../../api/types/queues.js';
 import { call } from '../api.js';

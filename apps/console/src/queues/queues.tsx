@@ -1,6 +1,6 @@
 /** The queues, a page at a time, and the troubled ones first. */
 
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import { sortTroubledFirst } from '../../../../api/queue-trouble.js';
 import type { QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';

@@ -1,7 +1,7 @@
 /** The leases, a page at a time, and one lease with its keys. */
 
 import { useState } from 'preact/hooks';
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import type { LeasePageResponse, LeaseSummary } from '../../../../api/inspection/leases.js';
 import type { LeaseResponse } from '../../../../api/types.js';
 import { ApiError, call } from '../api.js';

@@ -1,6 +1,6 @@
 /** The quotas of prefixes, and how much of each is used. */
 
-import { formatSize } from '../../../../api/format-size.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import type { Alarm } from '../../../../api/observability.js';
 import type { QuotasResponse } from '../../../../api/types.js';
 import { call } from '../api.js';

@@ -1,7 +1,7 @@
 /** The parts of the pages that list locks, leases, quotas and watches. */
 
 import type { ComponentChildren } from 'preact';
-import { formatDuration } from '../../../../api/format-duration.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
 import { linkTo, useMediaQuery } from '../hooks.js';
 import './store.css';
 

@@ -1,7 +1,7 @@
 /** Who keeps the nodes busy. */
 
-import { formatDuration } from '../../../../api/format-duration.js';
-import { formatSize } from '../../../../api/format-size.js';
+import { formatDuration } from '../../../../api/format/format-duration.js';
+import { formatSize } from '../../../../api/format/format-size.js';
 import {
   type LimitUse,
   type NodeTenants,

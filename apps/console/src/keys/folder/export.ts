@@ -1,6 +1,6 @@
 /** Exports keys as JSON lines, as `kv export` writes and `kv import` reads them. */
 
-import { formatSize } from '../../../../../api/format-size.js';
+import { formatSize } from '../../../../../api/format/format-size.js';
 import { LIST_LIMIT_MAX } from '../../../../../api/limits.js';
 import type { GetResponse, LeaseResponse, ListResponse } from '../../../../../api/types.js';
 import { ApiError, call, withTimeout } from '../../api.js';

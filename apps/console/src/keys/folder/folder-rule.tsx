@@ -1,7 +1,7 @@
 /** Lets an administrator set and remove the rule that keeps the changes of a folder. */
 
 import { useState } from 'preact/hooks';
-import { formatSize } from '../../../../../api/format-size.js';
+import { formatSize } from '../../../../../api/format/format-size.js';
 import {
   HISTORY_RULE_DEFAULTS,
   KEPT_BYTES_MIN,

@@ -1,7 +1,7 @@
 /** The folders and keys below a prefix, with their sizes and the beginnings of their values. */
 
-import { formatDuration } from '../../../../../api/format-duration.js';
-import { formatSize } from '../../../../../api/format-size.js';
+import { formatDuration } from '../../../../../api/format/format-duration.js';
+import { formatSize } from '../../../../../api/format/format-size.js';
 import type { PreviewEntry } from '../../../../../api/inspection/previews.js';
 import { PolledAlert } from '../../components.js';
 import { linkTo } from '../../hooks.js';

@@ -1,7 +1,7 @@
 /** The versions of a key that the history has, what each one changed, and a way back to it. */
 
 import { useState } from 'preact/hooks';
-import { formatSize } from '../../../../../api/format-size.js';
+import { formatSize } from '../../../../../api/format/format-size.js';
 import type { HistoryResponse, HistoryVersion } from '../../../../../api/types/history.js';
 import type { WireValue } from '../../../../../api/types.js';
 import { ActionButton, PolledAlert } from '../../components.js';

@@ -1,7 +1,7 @@
 /** The attempts at a job, the latest first. */
 
 import type { ComponentChildren } from 'preact';
-import { formatDuration } from '../../../../../api/format-duration.js';
+import { formatDuration } from '../../../../../api/format/format-duration.js';
 import type { FailedAttempt, JobDetails } from '../../../../../api/types/queues.js';
 import { Escaped } from '../../keys/parts.js';
 import { ErrorText, formatDate } from '../parts.js';

@@ -1,6 +1,6 @@
 /** One job: its state, its steps, its attempts, its value and its result. */
 
-import { formatDuration } from '../../../../../api/format-duration.js';
+import { formatDuration } from '../../../../../api/format/format-duration.js';
 import type { JobDetails, JobStatus } from '../../../../../api/types/queues.js';
 import { ApiError, call } from '../../api.js';
 import { Fact } from '../../cluster/fact.js';

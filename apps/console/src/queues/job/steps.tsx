@@ -1,6 +1,6 @@
 /** The steps and messages of a job, each with a bar on a common axis of time. */
 
-import { formatDuration } from '../../../../../api/format-duration.js';
+import { formatDuration } from '../../../../../api/format/format-duration.js';
 import { findStepOutcome, type StepOutcome } from '../../../../../api/step-outcome.js';
 import type { JobDetails, StepInfo, StepsResponse } from '../../../../../api/types/queues.js';
 import { call } from '../../api.js';
