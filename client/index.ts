@@ -31,6 +31,7 @@ export { KVClient } from './client.js';
 export { codecs, type Codec } from './codec.js';
 export type { StandardSchema } from './schema/codec.js';
 export type { ChannelMessage, ChannelSubscription, SubscribeOptions } from './operations/channels.js';
+export { checkLock } from './operations/check-lock.js';
 export { DELETE } from './operations/update.js';
 export type { Tx, TxListOptions, TxRange } from './operations/transact/types.js';
 export {

@@ -1,7 +1,7 @@
 /** Conditions on a key that may be missing, and on a lock. */
 
 import test, { type ExecutionContext } from 'ava';
-import { codecs, type Atomic, type KVClient } from 'quorumkv-client';
+import { checkLock, codecs, type Atomic, type KVClient } from 'quorumkv-client';
 import { waitFor } from '../support/wait-for.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -118,12 +118,12 @@ test('the check of a lock outlasts a renewal, but no expiry that its holder has 
   const lock = await kv.lock('lock', { ttlMs: 60_000 });
   advance(21_000);
   await waitFor('it is renewed', async () => (await other.getEntry('lock'))?.revision !== String(lock.token));
-  t.like(await kv.atomic().check(lock).commit(), { ok: true });
-  t.throws(() => other.atomic().check(lock), { message: /acquired by this client/ });
+  t.like(await checkLock(kv.atomic(), lock).commit(), { ok: true });
+  t.throws(() => checkLock(other.atomic(), lock), { message: /acquired by this client/ });
   await store.pass(120_000);
   await waitFor('it has expired', async () => (await other.get('lock')) === undefined);
   t.true(lock.isHeld());
-  t.deepEqual(await kv.atomic().check(lock).set('k', 'v').commit(), { ok: false, failed: ['lock'] });
+  t.deepEqual(await checkLock(kv.atomic(), lock).set('k', 'v').commit(), { ok: false, failed: ['lock'] });
 });
 
 test('a transaction has the same results with the check of a lock, also after a lost answer', async (t) => {
@@ -153,18 +153,18 @@ test('a transaction has the same results with the check of a lock, also after a 
     }
     return results;
   };
-  const checked = await run(kv.namespace('a/'), (atomic) => atomic.check(lock));
+  const checked = await run(kv.namespace('a/'), (atomic) => checkLock(atomic, lock));
   t.like(checked, [{ failed: ['x'] }, { failed: ['old/k'] }, { counters: [-2, -1] }]);
   t.deepEqual(checked, await run(kv.namespace('b/'), (atomic) => atomic));
 });
 
-test('check refuses what is no lock', async (t) => {
+test('checkLock refuses what is no transaction or no lock', async (t) => {
   const { kv } = await setUp(t);
   const acquiring = kv.lock('lock', LONG);
   const lock = await acquiring;
-  for (const wrong of [undefined, acquiring])
-    t.throws(() => kv.atomic().check(wrong as never), { message: /lock must be a lock/ });
-  t.throws(() => kv.atomic().check(lock.key as never), { message: /must be a revision/ });
+  t.throws(() => checkLock(kv as never, lock), { message: /returned by atomic\(\)/ });
+  for (const wrong of [undefined, lock.key, acquiring])
+    t.throws(() => checkLock(kv.atomic(), wrong as never), { message: /lock must be a lock/ });
 });
 
 test('a step and the completion of a job can check a lock', async (t) => {
@@ -173,8 +173,10 @@ test('a step and the completion of a job can check a lock', async (t) => {
   const queue = kv.queue('q', { keepResultMs: '1m', maxAttempts: 1 });
   const worker = queue.work(
     async (job) => {
-      await job.step('count', ({ atomic }) => void atomic.check(lock).increment('n'));
-      await job.atomic({ result: 'done' }).check(lock).increment('n').commit();
+      await job.step('count', ({ atomic }) => void checkLock(atomic, lock).increment('n'));
+      await checkLock(job.atomic({ result: 'done' }), lock)
+        .increment('n')
+        .commit();
     },
     { onError: () => undefined },
   );
