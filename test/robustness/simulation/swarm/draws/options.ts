@@ -212,6 +212,13 @@ export const OPTIONS = {
   EntryOptions,
   CountOptions,
   ListOptions,
+  TxListOptions: {
+    prefix: CountOptions.prefix,
+    start: CountOptions.start,
+    end: CountOptions.end,
+    limit: ListOptions.limit,
+    reverse: flag,
+  } satisfies Table<Sdk.TxListOptions>,
   KeysOnlyOptions: {
     ...ListOptions,
     keysOnly: 'The actor `keys` lists with and without values.',
