@@ -6,7 +6,7 @@ import { PATHS } from '../../api/paths.js';
 import { systemClock } from '../../client/clock.js';
 import { countAddresses } from '../../client/transport/address-order.js';
 import { createAgents, Timeouts } from '../../client/transport/http.js';
-import { readFacts } from '../../client/transport/node-facts.js';
+import { readFacts } from '../../client/nodes/node-facts.js';
 import { chooseSender, type HttpResponse } from '../../client/transport/send.js';
 import { withTimeout } from '../../client/transport/signals.js';
 import type { Access, Context } from './context.js';

@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { PATHS } from '../../api/paths.js';
-import { readFacts } from '../../client/transport/node-facts.js';
+import { readFacts } from '../../client/nodes/node-facts.js';
 import type { Context } from './context.js';
 import { openStream, urlOf } from './http.js';
 

@@ -13,7 +13,7 @@ import { RetryState } from '../../client/calls/retry-state.js';
 import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { type Failure, isThrottle } from '../../client/transport/failure.js';
 import { interpret, isFailedCondition } from '../../client/transport/response.js';
-import { replacedFailure } from '../../client/transport/known-cluster.js';
+import { replacedFailure } from '../../client/nodes/known-cluster.js';
 import { calculateResponseMs, type Exchange, isLargeUpload } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
 import { createSequenceNumbers, waitForAbandoned } from './sequence-numbers.js';

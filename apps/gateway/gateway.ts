@@ -9,7 +9,7 @@ import type { Logger } from 'pino';
 import { formatAddress, listenProblem } from '../../configs/address.js';
 import { ConfigError } from '../../configs/problem.js';
 import { createChannel } from '../../client/calls/attempt.js';
-import { MemberDiscovery } from '../../client/calls/member-discovery.js';
+import { MemberDiscovery } from '../../client/background/member-discovery.js';
 import { createForwarder } from './forward.js';
 import { createListener, type LocalRoutes } from './listener.js';
 import { createMetrics } from './metrics.js';

@@ -12,7 +12,7 @@ import {
   type OutgoingRequest,
   Timeouts,
 } from '../../client/transport/http.js';
-import type { ClusterIdentity } from '../../client/transport/cluster-identity.js';
+import type { ClusterIdentity } from '../../client/nodes/cluster-identity.js';
 import { sendFast } from '../../client/transport/fast/send.js';
 import type { Exchange, RequestLimits } from '../../client/transport/transport.js';
 

@@ -3,16 +3,16 @@
 import { HEADERS } from '../../api/types.js';
 import { TRACEPARENT } from '../../api/types/trace-context.js';
 import type { Failure } from '../transport/failure.js';
-import { interpret, decodingFailure, type CallResponse } from '../transport/response.js';
-import { type ClusterHints, NodePool } from '../transport/nodes.js';
+import { type ClusterHints, interpret, decodingFailure, type CallResponse } from '../transport/response.js';
+import { NodePool } from '../nodes/pool.js';
 import type { Clock } from '../clock.js';
 import { messageOf } from '../errors.js';
 import { type Platform, systemPlatform } from '../platform.js';
 import type { AttemptResult, AttemptLimits, Operation } from './operation.js';
 import type { RetryPolicy, Settings } from '../settings.js';
 import { withCallerTimeout } from '../transport/caller-timeout.js';
-import { ClusterIdentity, withIdentity } from '../transport/cluster-identity.js';
-import { SilenceDetector, withSilenceDetector } from './silence-detector.js';
+import { ClusterIdentity, withIdentity } from '../nodes/cluster-identity.js';
+import { SilenceDetector, withSilenceDetector } from '../nodes/silence-detector.js';
 import {
   calculateResponseMs,
   isLargeUpload,

@@ -3,10 +3,10 @@
 import type { Outcome } from '../../api/errors.js';
 import { createError, type KVError } from '../errors.js';
 import type { Channel } from './attempt.js';
-import type { NodeRequest } from '../transport/nodes.js';
+import type { NodeRequest } from '../nodes/pool.js';
 import { type Failure, isThrottle } from '../transport/failure.js';
 import { isFailedCondition } from '../transport/response.js';
-import { describeOutage, isReported } from './describe-outage.js';
+import { describeOutage, isReported } from '../nodes/describe-outage.js';
 import type { FailedAttempt, Operation } from './operation.js';
 import type { Session } from './sequence-number.js';
 import { calculatePauseMs } from './throttle.js';

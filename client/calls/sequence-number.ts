@@ -1,7 +1,7 @@
 /** The numbers by which a session (`session.ts`) tells the writes of its client apart. */
 
 import { SESSION_WINDOW } from '../../api/limits.js';
-import type { KnownCluster } from '../transport/known-cluster.js';
+import type { KnownCluster } from '../nodes/known-cluster.js';
 import { mustWait, type OrderingKey } from './ordering/ordering-keys.js';
 
 /** A write whose caller has given up, but whose request may still arrive. */

@@ -6,7 +6,7 @@
 import { SESSION_WINDOW } from '../../api/limits.js';
 import { stringField } from '../transport/response.js';
 import { attempt, type Channel } from './attempt.js';
-import type { NodeRequest } from '../transport/nodes.js';
+import type { NodeRequest } from '../nodes/pool.js';
 import { LinkedList, type ListNode } from './linked-list.js';
 import {
   type AttemptLimits,

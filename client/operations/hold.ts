@@ -7,7 +7,7 @@ import type { CallOptions } from '../options.js';
 import { checkDuration, checkOptions } from '../settings.js';
 import { stopError } from '../calls/stop-error.js';
 import { linkedController, onAbort, settlesBefore, withTimeout } from '../transport/signals.js';
-import { calculateAttemptMs } from './background-retries.js';
+import { calculateAttemptMs } from '../background/retries.js';
 import { ignoreKVError, type Renewable, Renewer } from './renewer.js';
 
 export class Hold {

@@ -24,7 +24,7 @@ import type {
   SetOptions,
 } from '../options.js';
 import { checkOptions } from '../settings.js';
-import type { Route } from '../transport/nodes.js';
+import type { Route } from '../nodes/pool.js';
 import { bodyWith, stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
 import {

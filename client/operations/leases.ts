@@ -13,7 +13,7 @@ import { checkTtl, checkOptions, toMs } from '../settings.js';
 import type { Lease, Leases } from '../types.js';
 import { bodyWith, fieldOf } from '../transport/response.js';
 import { onAbort, settlesBefore } from '../transport/signals.js';
-import { isTransient, releaseInBackground } from './background-retries.js';
+import { isTransient, releaseInBackground } from '../background/retries.js';
 import { Hold } from './hold.js';
 import { ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';

@@ -8,7 +8,7 @@ import type { Clock } from '../clock.js';
 import { createError, invalidArgument, KVError, type KVErrorCode } from '../errors.js';
 import type { LeaseOptions } from '../options.js';
 import { checkDuration } from '../settings.js';
-import type { KnownCluster } from '../transport/known-cluster.js';
+import type { KnownCluster } from '../nodes/known-cluster.js';
 import { onAbort, sleep } from '../transport/signals.js';
 
 const TTL_MS_DEFAULT = 10_000;

@@ -9,9 +9,16 @@ import { HEADERS } from '../../api/types.js';
 import { KVError, messageOf, type KVErrorCode } from '../errors.js';
 import type { Failure } from './failure.js';
 import { createForeignCause } from './foreign-response.js';
-import type { ClusterHints } from './nodes.js';
 import type { Exchange, ResponseHeaders } from './transport.js';
 import { isRecord } from '../json.js';
+
+/** What a response reveals about the cluster. */
+export interface ClusterHints {
+  /** The leader's `host:port`; null: there is none; undefined: not mentioned. */
+  readonly leader?: string | null | undefined;
+  /** The header `KV-Members`; undefined without one. */
+  readonly membersIndex?: number | undefined;
+}
 
 /**
  * The body of a response. Two error responses also count as results: `key-not-found` of a read, and

@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { PATHS } from '../../api/paths.js';
 import { systemPlatform } from '../../client/platform.js';
-import { NodePool } from '../../client/transport/nodes.js';
+import { NodePool } from '../../client/nodes/pool.js';
 import { clientOf, SHORT_ATTEMPTS } from './helpers.js';
 import {
   broken,

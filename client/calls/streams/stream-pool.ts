@@ -3,7 +3,7 @@
  * connections.
  */
 
-import { isUnanswered } from '../silence-detector.js';
+import { isUnanswered } from '../../nodes/silence-detector.js';
 import type { Channel } from '../attempt.js';
 import { SharedStream } from './shared-stream.js';
 import type { Subscription } from './subscription.js';

@@ -7,7 +7,7 @@ import { warn } from '../../platform.js';
 import { checkFunction, checkOptions } from '../../settings.js';
 import { linkedController, onAbort, sleep } from '../../transport/signals.js';
 import type { Leadership } from '../../types.js';
-import { drawPauseMs, isTransient } from '../background-retries.js';
+import { drawPauseMs, isTransient } from '../../background/retries.js';
 import { findHold, registerHold } from '../checks.js';
 
 type Work = (leadership: Leadership) => unknown;

@@ -4,7 +4,7 @@
  * snapshot.
  */
 
-import { describeOutage } from '../../calls/describe-outage.js';
+import { describeOutage } from '../../nodes/describe-outage.js';
 import { throwIfStopped } from '../../calls/stop-error.js';
 import { ATTEMPT_MIN_MS, TimeLimit } from '../../calls/time-limit.js';
 import type { Clock } from '../../clock.js';
@@ -13,7 +13,7 @@ import { createError, KVError } from '../../errors.js';
 import { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { checkDuration, checkFunction, checkOptions } from '../../settings.js';
-import type { NodePool } from '../../transport/nodes.js';
+import type { NodePool } from '../../nodes/pool.js';
 import { linkedController, sleep, withTimeout } from '../../transport/signals.js';
 import type { CommitResult } from '../../types.js';
 import type { SendCommit } from '../transaction.js';

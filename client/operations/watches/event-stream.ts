@@ -3,12 +3,12 @@
 import type { EventSourceMessage } from 'eventsource-parser';
 import { OPERATIONS } from '../../../api/operations/table.js';
 import { ATTEMPT_MIN_MS } from '../../calls/time-limit.js';
-import { describeOutage } from '../../calls/describe-outage.js';
+import { describeOutage } from '../../nodes/describe-outage.js';
 import { stopError } from '../../calls/stop-error.js';
 import { RetryState } from '../../calls/retry-state.js';
 import { createError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
-import { replacedFailure } from '../../transport/known-cluster.js';
+import { replacedFailure } from '../../nodes/known-cluster.js';
 import { type Failure, isThrottle } from '../../transport/failure.js';
 import { decodingFailure } from '../../transport/response.js';
 import { onAbort, sleep } from '../../transport/signals.js';

@@ -10,7 +10,7 @@ import type { GatewayMetrics } from '../../../../../apps/gateway/metrics.js';
 import type { Upstream } from '../../../../../apps/gateway/upstream.js';
 import type { Response, Server } from '../../../../../apps/testing/http/server.js';
 import { type Channel, createChannel } from '../../../../../client/calls/attempt.js';
-import { MemberDiscovery } from '../../../../../client/calls/member-discovery.js';
+import { MemberDiscovery } from '../../../../../client/background/member-discovery.js';
 import type { KVClientOptions } from '../../../../../client/options.js';
 import type { Platform } from '../../../../../client/platform.js';
 import { DEFAULTS, settingsOf } from '../../../../../client/settings.js';

@@ -1,8 +1,8 @@
 /** What a response says about its sender: whether that is a node, and of which cluster. */
 
 import { HEADERS } from '../../api/types.js';
-import type { CallResponse } from './response.js';
-import type { ResponseHeaders } from './transport.js';
+import type { CallResponse } from '../transport/response.js';
+import type { ResponseHeaders } from '../transport/transport.js';
 
 export interface NodeFacts {
   /** The id of its cluster; undefined if it has none yet, or does not say. */

@@ -20,8 +20,7 @@ import { UNREACHABLE_CODES } from '../../api/unreachable-codes.js';
 import type { Clock } from '../clock.js';
 import { isRecord } from '../json.js';
 import { type Platform, runInBackground } from '../platform.js';
-import type { RetryPolicy } from '../settings.js';
-import type { NodePool } from '../transport/nodes.js';
+import type { NodePool } from './pool.js';
 import { hintsOf } from '../transport/response.js';
 import { afterRunning, RequestSignal } from '../transport/signals.js';
 import type { Exchange, Request, ResponseHeaders, Transport } from '../transport/transport.js';
@@ -61,11 +60,17 @@ interface NodeState {
   cancel?: (() => void) | undefined;
 }
 
+/** The client's retry settings that concern silent nodes. */
+interface ProbePolicy {
+  readonly attemptTimeoutMs: number;
+  readonly leavesSilentNodes: boolean;
+}
+
 export class SilenceDetector {
   readonly #pool: NodePool;
   readonly #transport: Transport;
   readonly #clock: Clock;
-  readonly #retry: RetryPolicy;
+  readonly #retry: ProbePolicy;
   readonly #connectionsMax: number;
   readonly #nodes = new Map<string, NodeState>();
   /** The repeatable requests to all nodes, and the callers of `probe`. */
@@ -73,7 +78,7 @@ export class SilenceDetector {
   #stopProbes: RequestSignal | undefined;
 
   /** @param transport sends the probes. With a token, a browser would need a preflight first. */
-  constructor(pool: NodePool, transport: Transport, platform: Platform, retry: RetryPolicy) {
+  constructor(pool: NodePool, transport: Transport, platform: Platform, retry: ProbePolicy) {
     this.#pool = pool;
     this.#transport = transport;
     this.#clock = platform.clock;

@@ -4,10 +4,10 @@
  * changed (`KV-Members`), when a node fails, and regularly.
  */
 
-import { attempt, type Channel } from './attempt.js';
-import { waitForTurn } from './background-turns.js';
+import { attempt, type Channel } from '../calls/attempt.js';
+import { waitForTurn } from './turns.js';
 import { sleep } from '../transport/signals.js';
-import { type AttemptResult, createOperation } from './operation.js';
+import { type AttemptResult, createOperation } from '../calls/operation.js';
 import { isRecord } from '../json.js';
 import { runInBackground } from '../platform.js';
 

@@ -1,6 +1,6 @@
 /** One cluster as a client knows it. A wipe or a restore makes another one. */
 
-import type { Failure } from './failure.js';
+import type { Failure } from '../transport/failure.js';
 
 /** Sessions, revisions, leases and claims mean something only in the cluster that gave them out. */
 export class KnownCluster {

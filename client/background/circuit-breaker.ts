@@ -1,10 +1,10 @@
 /** The option `failFast`: once the cluster is known to be down, calls don't wait for it. */
 
 import type { Outcome } from '../../api/errors.js';
-import { waitForTurn } from './background-turns.js';
-import type { Operation } from './operation.js';
-import { type InternalCallOptions, WAITED_MS } from './time-limit.js';
-import { outcomeNote } from './retry-state.js';
+import { waitForTurn } from './turns.js';
+import type { Operation } from '../calls/operation.js';
+import { type InternalCallOptions, WAITED_MS } from '../calls/time-limit.js';
+import { outcomeNote } from '../calls/retry-state.js';
 import type { Clock } from '../clock.js';
 import { createError, KVError } from '../errors.js';
 import type { CallOptions } from '../options.js';

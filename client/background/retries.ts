@@ -4,13 +4,13 @@
  * for a whole time to live after the cluster has returned.
  */
 
-import { waitForTurn } from '../calls/background-turns.js';
+import { waitForTurn } from './turns.js';
 import type { ClientContext } from '../calls/context.js';
 import { KVError, messageOf } from '../errors.js';
 import { isRecord } from '../json.js';
-import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
 import { runInBackground, warn } from '../platform.js';
+import type { Settings } from '../settings.js';
 import { isForeignOutage } from '../transport/foreign-response.js';
 import { onAbort } from '../transport/signals.js';
 
@@ -25,11 +25,20 @@ const PAUSE_MS_MAX = 600;
 const GONE_CODES: readonly unknown[] = ['lease-not-found', 'wrong-cluster', 'aborted', 'closed'];
 
 type Attempt = (limits: CallOptions) => Promise<unknown>;
+
+/** What the retries need of a `Namespace`. */
+interface Owner {
+  readonly settings: Settings<unknown>;
+  readonly context: ClientContext;
+  readonly closed: readonly AbortSignal[];
+  releaseIfAsked(release: (open: unknown, limits: CallOptions) => Promise<unknown>): void;
+}
+
 /** Resolves with false if the task has to be tried again. Never rejects. */
 type Task = (timeoutMs: number) => Promise<boolean>;
 
 /** Whether a call that has failed with this error may succeed once the cluster is back. */
-export function isTransient(error: unknown, { settings }: Namespace<unknown>): error is KVError {
+export function isTransient(error: unknown, { settings }: Owner): error is KVError {
   if (!(error instanceof KVError)) return false;
   // A pinned client, as with `followReplacement: false`, never moves to the new cluster.
   if (error.code === 'wrong-cluster' && !error.retryable) return settings.pin === undefined;
@@ -43,7 +52,7 @@ export function drawPauseMs({ platform }: ClientContext): number {
 }
 
 /** A pending call keeps the process alive, so a background call gets the time of one attempt. */
-export function calculateAttemptMs({ settings }: Namespace<unknown>): number {
+export function calculateAttemptMs({ settings }: Owner): number {
   return Math.min(settings.timeoutMs, settings.retry.attemptTimeoutMs);
 }
 
@@ -51,7 +60,7 @@ export function calculateAttemptMs({ settings }: Namespace<unknown>): number {
  * Repeats `attempt` until it succeeds, fails with an error that is not transient, or the client is
  * closed. Never rejects, but resolves with that error.
  */
-export function retryInBackground(namespace: Namespace<unknown>, attempt: Attempt): Promise<unknown> {
+export function retryInBackground(namespace: Owner, attempt: Attempt): Promise<unknown> {
   const { context } = namespace;
   const { signal } = context.destroyed;
   const queue = queues.get(context) ?? new RetryQueue(context, calculateAttemptMs(namespace));
@@ -75,7 +84,7 @@ export function retryInBackground(namespace: Namespace<unknown>, attempt: Attemp
  * Like `retryInBackground`, but `close({ release: true })` makes a last attempt. The release must
  * name one acquisition by its id, since others may have acquired the key by the time it arrives.
  */
-export function releaseInBackground(namespace: Namespace<unknown>, name: string, release: Attempt): void {
+export function releaseInBackground(namespace: Owner, name: string, release: Attempt): void {
   const onClose = () => namespace.releaseIfAsked((_open, limits) => release(limits));
   const removers = namespace.closed.map((signal) => onAbort(signal, onClose));
   void retryInBackground(namespace, release).then((cause) => {

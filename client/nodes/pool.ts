@@ -1,8 +1,9 @@
 /** The nodes that a client knows: its endpoints, and members that it has discovered. */
 
 import type { Clock } from '../clock.js';
-import type { Failure } from './failure.js';
-import { originOf, schemeOf } from './origin.js';
+import type { Failure } from '../transport/failure.js';
+import { originOf, schemeOf } from '../transport/origin.js';
+import type { ClusterHints } from '../transport/response.js';
 
 /** `leader`: the node that needs no forwarding. `any`: the endpoints in turn. */
 export type Route = 'leader' | 'any';
@@ -24,14 +25,6 @@ const PROBE_MS_MAX = 5_000;
 
 /** How many nodes are kept besides the endpoints; the oldest is dropped. */
 const OTHERS_MAX = 32;
-
-/** What a response reveals about the cluster. */
-export interface ClusterHints {
-  /** The leader's `host:port`; null: there is none; undefined: not mentioned. */
-  readonly leader?: string | null | undefined;
-  /** The header `KV-Members`; undefined without one. */
-  readonly membersIndex?: number | undefined;
-}
 
 /** The requirements of an attempt. */
 export interface NodeRequest {

@@ -23,11 +23,11 @@ import {
   readFormat,
   readStatusFacts,
 } from './node-facts.js';
-import type { NodePool } from './nodes.js';
-import type { Failure } from './failure.js';
-import { interpret } from './response.js';
-import { linkedController, withTimeout } from './signals.js';
-import type { Exchange, Rejected, Request, ResponseHeaders, Transport } from './transport.js';
+import type { NodePool } from './pool.js';
+import type { Failure } from '../transport/failure.js';
+import { interpret } from '../transport/response.js';
+import { linkedController, withTimeout } from '../transport/signals.js';
+import type { Exchange, Rejected, Request, ResponseHeaders, Transport } from '../transport/transport.js';
 
 /** How long an address counts as the cluster's after it has named it, unless a request fails. */
 const CONFIRMED_MS = 15_000;

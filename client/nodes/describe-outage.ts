@@ -3,7 +3,7 @@
  */
 
 import { type Failure, isCertificateFailure, isClusterDown } from '../transport/failure.js';
-import type { NodePool, NodeReport } from '../transport/nodes.js';
+import type { NodePool, NodeReport } from './pool.js';
 
 const LOOPBACK_HOST = /(?<=\/\/)(127\.0\.0\.1|\[::1\])(?![\w.])/g;
 
