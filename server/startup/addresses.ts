@@ -9,7 +9,7 @@ import type { Config } from '../../configs/config.js';
 export async function checkAddresses(config: Config): Promise<void> {
   const opened: Server[] = [];
   try {
-    // Each stays open until the end, which detects two spellings of the same address.
+    // Each server stays open until the end, so that two spellings of one address collide.
     for (const [address, names] of listAllAddresses(config)) {
       const server = createServer((socket) => socket.destroy());
       await listenOn(server, address, names, config.source);
@@ -45,7 +45,7 @@ export class ListenError extends Error {
   override readonly name = 'ListenError';
 }
 
-/** The error for a member of several nodes that is started without a port for the others. */
+/** The error for a member of a multi-node cluster that has no port for the other nodes. */
 export function missingAddresses({ source, raft }: Config): ListenError {
   return new ListenError(
     `${source}: ${raft.dataDir} belongs to a multi-node cluster, but this node has no addresses for the other nodes to reach; set cluster.peers, or rpcAddr and raft.bindAddr`,

@@ -1,7 +1,8 @@
 /**
- * A node without ports has only clients in its own process, until one writes through its handler.
- * While that holds, a file says so. If the next start finds the file, and that process has ended,
- * it releases the locks and claims of that run. In any doubt they are left to expire.
+ * All clients of a node without ports are in its own process, until a remote client writes through
+ * `node.handler`. A file records that there has been no such write. If the next start finds the
+ * file and the recorded process has ended, it releases that run's locks and claims. If in doubt, it
+ * leaves them to expire.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -20,19 +21,19 @@ const FILE = 'local-clients';
 const PAGE_LIMIT = 100;
 
 /**
- * How often one job is released. It may be what ends the process, so after that its claims expire,
- * and cost attempts. Supervisors give up after a few quick crashes, unlike `node --watch`, which
- * sets this variable.
+ * How often the same job is released at a start. The job may be what crashes the process, so beyond
+ * this count its claims expire and use up attempts. Supervisors give up after a few quick crashes,
+ * but `node --watch`, which sets this variable, does not.
  */
 const RELEASES_MAX = process.env['WATCH_REPORT_DEPENDENCIES'] === undefined ? 3 : 20;
 
 const runSchema = z.object({
   pid: z.int().positive(),
-  /** Every start has a new term, so this shows whether another run has followed, as with ports. */
+  /** Every start has a new term, which reveals a later run that didn't update this file. */
   term: z.int(),
   /** Locks and claims up to this revision are those of earlier runs. */
   since: z.int(),
-  /** The clients of locks from earlier runs. A waiter among them may get its lock in this one. */
+  /** The clients of locks from earlier runs, which may still be handed a lock in this run. */
   inherited: z.array(z.string()),
 });
 

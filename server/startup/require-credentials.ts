@@ -1,7 +1,7 @@
 /**
  * Stops a node that other machines need, but that protected mode would hide from them. Such a node
- * would split its cluster or lock out its clients, and a rolling upgrade must end at its first
- * node.
+ * would split its cluster or lock out its clients. Failing at the start halts a rolling upgrade at
+ * its first node.
  */
 
 import { existsSync } from 'node:fs';

@@ -114,7 +114,7 @@ export class Settings {
     });
   }
 
-  /** Nobody has said that the files are complete, so they must not be worse than those in use. */
+  /** Refuses TLS files that are worse than the current ones, since a renewal may be incomplete. */
   #refuseWorse(next: NodeTls): void {
     if ([next.cert, next.ca, next.clientCa].some((pem) => pem !== undefined && isCutOff(pem)))
       throw new Error('a TLS file ends in the middle of a certificate');

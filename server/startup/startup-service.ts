@@ -25,7 +25,7 @@ interface Stage {
   peersWarnings: () => readonly PeersWarning[];
 }
 
-/** @param clusterId that of the data directory, since the log may begin with an earlier one */
+/** @param clusterId the id in the data directory, since the log may begin with an earlier id */
 export function createStartupService(options: StartOptions, clusterId: Service['clusterId']) {
   const stage: Stage = { reason: 'the node is starting', peersWarnings: () => [] };
   const info = throttledWarn({ warn: (fields, message) => options.logger.info(fields, message) });

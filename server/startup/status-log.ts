@@ -53,7 +53,7 @@ export function warnAboutPeers(options: LogOptions, configuration: Configuration
   );
 }
 
-/** At every start, since nothing else tells three such nodes from a cluster of three. */
+/** Logs at every start, since three separate nodes are easily mistaken for a cluster of three. */
 export function logIfAlone(options: LogOptions, configuration: Configuration): void {
   const { config, logger } = options;
   if (configuredPeers(config).length > 0 || hasOthers(options, configuration)) return;

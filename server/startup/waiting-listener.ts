@@ -21,7 +21,7 @@ import type { StartOptions } from './options.js';
 const CONNECTIONS_MAX = 256;
 
 /**
- * Listens on `httpAddr` until `wait` has ended. It reports its reason to the function that it gets.
+ * Listens on `httpAddr` until `wait` has ended. `wait` passes its reason to `waitFor`.
  *
  * @param methods are served to other nodes, on `raft.bindAddr`
  * @throws ListenError if the address is not available

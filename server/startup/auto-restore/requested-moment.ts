@@ -18,8 +18,8 @@ export function readRequestedMoment(config: Config, nowMs: number): RequestedMom
 }
 
 /**
- * Whether a cluster was restored since the request, whose writes a repetition would drop. Only the
- * archive can tell, since the disks are empty again.
+ * Whether a cluster was already restored since the request. Restoring again would drop that
+ * cluster's writes. Only the archive can tell, since the disks are empty again.
  */
 export async function isFulfilled(
   { requestedMs }: RequestedMoment,

@@ -65,7 +65,10 @@ const helloSchema = z.object({
     .optional(),
 });
 
-/** Like `sendHello`, also for a node with the id of this one, which refuses calls under that id. */
+/**
+ * Like `sendHello`, but calls a node that has this node's id under a different id, since a node
+ * refuses calls that come with its own.
+ */
 export async function askNode(search: Search, { id, raft }: Peer): Promise<HelloResponse> {
   if (raft === '' || raft.endsWith(':0')) throw new Error('it has no address');
   const self = search.roster.self();
@@ -99,7 +102,7 @@ export async function sendHello(
   return helloSchema.parse(await control.callAddress(raft, HELLO_METHOD, params, ATTEMPT_TIMEOUT_MS));
 }
 
-/** How this node has left, if a member refuses it for that at any of its known addresses. */
+/** Asks a member, at all its known addresses, whether this node was removed or replaced. */
 export async function askDeparture(
   search: Search & { readonly addressBook: AddressBook },
   member: Member,

@@ -44,8 +44,8 @@ export class OtherClusters {
    * or because it is about to be added.
    */
   onCall(clusterId: string, { addresses }: Introduction, id: NodeId): void {
-    // While callers without the new secret are accepted, it must not be sent to an address that
-    // they provide.
+    // While callers without the new peer secret are accepted, ignore all callers: calling back
+    // would send the secret to an address that anybody could have provided.
     const { previous } = this.#credentials;
     if (previous !== undefined && previous.peerSecret === undefined) return;
     if (this.#callers.size < CALLERS_MAX) this.#callers.set(id, { id, clusterId, ...addresses });

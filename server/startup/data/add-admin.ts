@@ -67,7 +67,7 @@ export function watchAdminFile({ options, userAdmin }: NodeContext, { node, serv
     });
     return () => watcher.close();
   } catch {
-    // The system may have no watches left.
+    // The system's limit on file watchers may have been reached.
     return () => undefined;
   }
 }

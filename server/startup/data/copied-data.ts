@@ -16,8 +16,9 @@ import type { StartOptions } from '../options.js';
 const ARCHIVE_READ_MS = 30_000;
 
 /**
- * Resolves with the value that accepts this copy. It is random, so it fits no later copy. One that
- * was given in vain is replaced, or it would work on the day on which the original restarts.
+ * Resolves with the value of `cluster.acceptCopy` for this copy. The value is random, so it matches
+ * no later copy. A value that was set but refused is replaced, or it would take effect as soon as
+ * the original is down for a restart.
  */
 export async function noteCopy(
   { raft }: Config,

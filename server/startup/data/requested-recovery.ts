@@ -1,7 +1,8 @@
 /**
  * `recovery`: `--force-new-cluster` and `--rejoin` for nodes whose command can't be changed for one
- * start, such as pods. A setting stays where a flag does not. So a request acts only on the data
- * that a node had when it first saw the request, only once, and only within an hour.
+ * start, such as pods. Unlike a flag, a setting is still there at later starts. A request therefore
+ * acts only once, only within an hour, and only on the data that the node had when it first saw the
+ * request.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -25,7 +26,7 @@ const recordSchema = z.object({
   incarnation: z.string().nullable(),
 });
 
-/** @throws ConfigError for a request from the future, which would strike at some later restart */
+/** @throws ConfigError for a request dated in the future, which a later restart would carry out */
 export function isRecoveryDue({ recovery, source }: Config, nowMs: number): boolean {
   if (recovery.requestedAt === '') return false;
   const ageMs = nowMs - Date.parse(recovery.requestedAt);

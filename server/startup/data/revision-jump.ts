@@ -41,7 +41,7 @@ export async function readBump(dataDir: string): Promise<number | undefined> {
 export function calculateFirstRevision(backup: BackupContent, members: readonly Member[]): number {
   const { index } = backup.verified.header.applied;
   const first = backup.firstIndex ?? index + (backup.bump ?? calculateJump(backup, members));
-  // A cluster that is beyond the limit already loses nothing more by a restore.
+  // A backup that already exceeds the limit is accepted, since the jump makes nothing worse.
   if (index <= REVISION_MAX && first > REVISION_MAX)
     throw refusal(
       backup,

@@ -1,6 +1,6 @@
 /**
- * Whether a member under a new address may go on with its disk. That may be an old snapshot, which
- * has forgotten votes and entries, so it must never help to outvote a member that has them.
+ * Whether a member that has a new address may keep using its disk. The disk may be an old snapshot
+ * that lacks votes and entries, so it must never help to outvote a member that has them.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -41,7 +41,7 @@ export function confirmMove(config: Config, own: Seat, answers: readonly Seat[])
 
   const partners = seats.filter(({ movesWith }) => movesWith.includes(locate(config.cluster.peers, own)));
   const together = { status: 'confirmed', movedWith: others } as const;
-  // One that waits no longer has made the checks below.
+  // A partner that has stopped waiting reports no log, and has already passed the checks below.
   if (partners.some(({ log }) => log === undefined)) return together;
   const silent = others.find(({ id }) => !answers.some((seat) => seat.id === id));
   if (silent !== undefined) return unconfirmed(`${silent.id} is not responding at ${silent.to}`);
@@ -84,7 +84,7 @@ function isOverseen({ id: self, configuration }: Seat, seats: readonly Seat[]): 
   return others.every(hasStayed);
 }
 
-/** Disks that have really moved have every committed entry on a majority (§5.4). */
+/** Whether a majority of the disks has every committed entry, as after a real move (§5.4). */
 function holdsCommitted(configuration: Configuration, seats: readonly Seat[]): boolean {
   const findLastIndex = (id: NodeId): number => seats.find((seat) => seat.id === id)?.log?.lastIndex ?? 0;
   const held = quorumValue(configuration.outgoing ?? voters(configuration), findLastIndex);

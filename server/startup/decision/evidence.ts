@@ -2,14 +2,14 @@
 
 import type { Peer } from '../../../configs/config.js';
 
-/** About the data directory. An empty one that is kept leads on to `ClusterEvidence`. */
+/** About the data directory. For an empty directory, `ClusterEvidence` is gathered next. */
 export interface DiskEvidence {
   readonly about: 'disk';
   /** Who wants the data set aside: `--rejoin`, or the node, which served a cluster of its own. */
   readonly requestedBy: 'nobody' | 'operator' | 'node';
   /** The log has lost votes or entries, or the directory can't be opened. */
   readonly isDamaged: boolean;
-  /** Its files were copied. A snapshot of a whole disk does not show. */
+  /** The directory's files were copied. A snapshot of a whole disk can't be detected. */
   readonly isCopy: boolean;
   /** An earlier start has set the data aside, and ended before the node had rejoined. */
   readonly isRejoining: boolean;
@@ -19,7 +19,7 @@ export interface DiskEvidence {
   readonly others: 'none' | 'peers' | 'join';
   /** There is an address at which to ask for the cluster. */
   readonly knowsCluster: boolean;
-  /** A leader answers there. Asked only where it can matter. */
+  /** A leader answers at those addresses. This is checked only if it can affect the decision. */
   readonly hasLeader: boolean;
   /** Undefined if the node has the address that its data records. */
   readonly move: Move | undefined;
@@ -32,7 +32,7 @@ export interface DiskEvidence {
 export interface Move {
   /** `running`: the node answers at its recorded address too. `seen`: it did earlier. */
   readonly original: 'running' | 'seen' | 'silent';
-  /** What a copy could take from its original: its seat among others, or only its archive. */
+  /** What a copy could take over from its original: its cluster membership, or its archive. */
   readonly shares: 'seat' | 'archive' | 'nothing';
   /** A pod of a StatefulSet, whose address changes only with its namespace or release. */
   readonly isPod: boolean;
@@ -47,12 +47,12 @@ export interface ClusterEvidence {
   readonly mustJoin: boolean;
   /** `kv restore` has left a backup, so a new cluster is intended. */
   readonly hasBackupFile: boolean;
-  /** The ids of the nodes that it would join, and whose cluster did not begin with that backup. */
+  /** The ids of the nodes that this node would join, if their cluster began without the backup. */
   readonly lackingBackup: readonly string[];
   readonly isPod: boolean;
   /** The first voters of a new cluster, with this node. */
   readonly peers: readonly Peer[];
-  /** A peer has begun the very cluster that this disk has agreed to. */
+  /** A peer has already started the cluster that this node agreed to form. */
   readonly isFounder: boolean;
   /** Nodes of a cluster that have called or answered, and have not shown an empty disk since. */
   readonly holders: readonly Peer[];
@@ -62,7 +62,7 @@ export interface ClusterEvidence {
   readonly silent: readonly Unready[];
   /** The peers that don't offer to start from the same voters and backup. */
   readonly dissenting: readonly Unready[];
-  /** A cluster that misses this node has had the time to call it. */
+  /** The node has listened long enough for a cluster that has it as a member to call it. */
   readonly hasListened: boolean;
   /** Undefined if the backup target has no bearing on the start. */
   readonly archive: ArchiveEvidence | undefined;
@@ -97,6 +97,6 @@ export interface OwnerEvidence {
   readonly wasSeenAlive: boolean;
   /** The value of `backups.takeOver` that names this owner, and this end of its archive. */
   readonly takeOver: string;
-  /** The setting has that value, and the owner has shown no life since it was read. */
+  /** `backups.takeOver` has that value, and the owner has not been seen alive since it was read. */
   readonly isGivenUp: boolean;
 }

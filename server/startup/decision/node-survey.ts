@@ -21,7 +21,7 @@ export class NodeSurvey {
     this.#hello = hello;
   }
 
-  /** Silence removes none of them; only an answer with an empty disk does. */
+  /** A holder stays listed while it is unreachable, until it answers with an empty disk. */
   get holders(): readonly Holder[] {
     return [...this.#holders.values()];
   }

@@ -23,12 +23,12 @@ export class OriginSurvey {
   readonly #backup: BackupPorts;
   /** By cluster id. An answer still holds when its member has fallen silent. */
   readonly #hasBegunWithBackup = new Map<string, boolean>();
-  /** Why no member has answered the last round. One that is back a moment later is not known. */
+  /** Why no member answered in the last round. Undefined if any member did. */
   failure: string | undefined;
 
   constructor(backup: BackupPorts) {
     this.#backup = backup;
-    // No cluster began with a backup of itself, whichever release has formed it.
+    // The cluster that the backup was taken from can't have started from that backup.
     this.#hasBegunWithBackup.set(backup.clusterId, false);
   }
 

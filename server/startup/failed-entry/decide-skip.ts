@@ -1,7 +1,7 @@
 /**
- * Whether to skip an entry that stops every node. No member may be able to apply it. That alone is
- * not enough, since they may be replaying what an earlier run has acknowledged. So the leaders
- * must also have recorded that they ended before it (`persistence/log/ended-terms.ts`).
+ * Whether to skip an entry that stops every node. The first condition is that no member can apply
+ * it. The members may be replaying an entry that an earlier run acknowledged, so the leaders must
+ * also have recorded that they stopped before it (`persistence/log/ended-terms.ts`).
  *
  * The log can't carry this decision, since nothing after the entry is applied. So it is a two-phase
  * commit without a coordinator: a member prepares when all are blocked, and skips when all have
@@ -50,7 +50,10 @@ export function decideSkip(own: SkipReport, others: Reports): SkipStep {
   );
 }
 
-/** A later leader counts too: it may have acknowledged a retry, or a write that builds on it. */
+/**
+ * Waits unless every leader that could have acknowledged the entry is known to have stopped before
+ * it. Later leaders count too: they may have acknowledged a retry, or a write that builds on it.
+ */
 function awaitProof(entry: Position, reports: readonly (SkipReport | undefined)[]): SkipStep | undefined {
   const ended = reports.flatMap((report) => report?.endedTerms ?? []);
   const unproven = [entry.term, ...reports.flatMap((report) => report?.pendingTerms ?? [])].find(
@@ -61,7 +64,10 @@ function awaitProof(entry: Position, reports: readonly (SkipReport | undefined)[
   return { action: 'wait', why };
 }
 
-/** A node without a state can't lead, so it drops its own only for a member that gets its vote. */
+/**
+ * Whether `other` can become leader and send its state. A node that has dropped its state can't
+ * lead, so it drops the state only if it could vote for such a member.
+ */
 function canSendState(other: SkipReport | undefined, own: SkipReport, entry: Position): boolean {
   if (other?.mayLead !== true || other.last === undefined || own.last === undefined) return false;
   return other.applied >= entry.index && !endsBefore(other.last, own.last);

@@ -1,8 +1,8 @@
 /**
- * The end of a thread closes its databases. RocksDB then rewrites the manifest at its path, and
- * deletes the files that it does not know. If another data directory has taken that path, its state
- * would be destroyed. So an embedded node closes its own while the other has a different name.
- * That is needed only where the engine can't hold on to its own directory.
+ * When a thread ends, its databases are closed. RocksDB then rewrites the manifest at its path and
+ * deletes unknown files, which would destroy another data directory that has taken that path. An
+ * embedded node therefore renames the other directory's state folders while it closes its own
+ * state. This is needed only where the engine can't keep its own directory open.
  */
 
 import { rename } from 'node:fs/promises';
@@ -13,7 +13,7 @@ import { ifExists, syncDirectory } from '../../../persistence/files.js';
 import { deadlineAfter } from '../../common/deadline.js';
 import type { NodeContext } from '../context.js';
 
-/** Well within the time of a stop, after which nobody would give the folders their names back. */
+/** Well below the time limit of a stop, so that the folders are renamed back before the exit. */
 const CLOSE_MS_MAX = 3000;
 
 export async function closeDisplacedState({ data, clock }: NodeContext): Promise<void> {
@@ -23,7 +23,7 @@ export async function closeDisplacedState({ data, clock }: NodeContext): Promise
   if (folders.length === 0) return;
   try {
     for (const folder of folders) await rename(folder, `${folder}.aside`);
-    // Its last step fails, since that writes checksums to the path.
+    // The last step of `close` fails, since it writes checksums to the path that was renamed.
     await deadlineAfter(clock, CLOSE_MS_MAX).race(data.storage.state.close().catch(() => undefined));
   } finally {
     for (const folder of folders) await ifExists(rename(`${folder}.aside`, folder));

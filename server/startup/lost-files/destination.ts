@@ -46,7 +46,7 @@ export async function findDestination(
 ): Promise<Destination> {
   const { dataDir, identity } = own;
   const { status, directory } = await findBirthmark(own);
-  // A job that clears old files away takes the birthmark first, and the watermark last.
+  // A cleanup job that deletes files by age removes the birthmark first, and the watermark last.
   const hasAgedOut =
     !losses.some(({ part }) => part === 'watermark') &&
     (await statFile(path.join(dataDir, BIRTHMARK_FILE))) === undefined;

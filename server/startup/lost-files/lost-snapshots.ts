@@ -1,4 +1,4 @@
-/** A node needs its snapshot only if it also loses its state. So it replaces one, and goes on. */
+/** Replaces a lost snapshot without stopping: a node needs one only if it also loses its state. */
 
 import path from 'node:path';
 import { errorCode, makeDirectory } from '../../../persistence/files.js';

@@ -42,7 +42,7 @@ export async function checkSavedData(config: Config, rejoin: StartOptions['rejoi
     const where = places || `${noted.join(' and ')} (since moved or deleted)`;
     const hasData = [IDENTITY_FILE, RESTORE_FILE].some((name) => existsSync(path.join(dataDir, name)));
     const text = `an earlier run left its data in ${where}, and ${dataDir} has ${hasData ? 'different data' : 'none'}. To keep using that run's data, replace ${dataDir} with it while the node is stopped, or point raft.dataDir at it. To start without that data, delete ${note}`;
-    // Nobody can delete the note of a pod that does not start, or give that pod a flag.
+    // A pod that doesn't start can't get `--rejoin` or have its note deleted, so it uses a setting.
     const isRequested = config.recovery.rejoin.includes(nodeID) && isRecoveryDue(config, Date.now());
     if (!hasData && rejoin === false && !isRequested) throw new StorageError('unusable', text);
     if (places === '') await rm(note).catch(() => undefined);
