@@ -16,7 +16,7 @@ export interface Check {
   /** The key with the prefix of its namespace, or a name for the range. */
   readonly key: string;
   readonly compares: readonly ResponseBody[];
-  /** For a key: whether the compares hold for its entry. A node tells only if all of them did. */
+  /** Checks one key's entry locally, since a node reports only whether all compares held. */
   readonly holdsFor?: (entry: ResponseBody | undefined) => boolean;
   /** The lock, permit or leadership that is lost if the compares fail. */
   readonly hold?: Hold;
@@ -51,7 +51,7 @@ export function createRevisionCheck(key: string, revision: string | null): Check
   };
 }
 
-/** The value is not enough: an aborted request may have taken the lock anew, with a later token. */
+/** Also checks the token: an aborted request may have retaken the lock with the same value. */
 export function createLockCheck(key: string, value: string, token: number): Check {
   return {
     key,
@@ -106,7 +106,7 @@ interface Found {
   readonly entries: readonly ResponseBody[];
 }
 
-/** Reads the keys as the transaction found them. If all their checks hold, a range has changed. */
+/** Rereads the keys at `refusedAt`. If all their checks hold, a range check has failed. */
 async function findFailed(
   namespace: Namespace<unknown>,
   checks: readonly Check[],

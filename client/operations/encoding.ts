@@ -33,7 +33,7 @@ export function fullPrefix({ prefix: own, settings }: Namespace<unknown>, prefix
   return prefix === '' && own !== '' ? own : fullKey(own, prefix, 'prefix');
 }
 
-/** `users/*`, as one would write for Redis, would silently match nothing. */
+/** Refuses a Redis-style prefix such as `users/*`, which would silently match nothing. */
 export function refuseWildcard(client: { readonly literalPrefixes: boolean }, prefix: unknown): void {
   if (client.literalPrefixes || typeof prefix !== 'string' || !prefix.endsWith('*')) return;
   throw invalidArgument(
@@ -78,13 +78,11 @@ export function encodeExpiry(given: unknown) {
   );
 }
 
-/** Throws an `InvalidArgumentError` unless it is a non-empty string. */
 export function nonEmptyString(field: string, value: unknown): string {
   if (typeof value === 'string' && value !== '') return value;
   throw invalidArgument(field, `${field} must be a non-empty string`);
 }
 
-/** Throws an `InvalidArgumentError` unless it is an array. */
 export function checkKeys(keys: unknown): void {
   if (!Array.isArray(keys)) throw invalidArgument('keys', 'keys must be an array of strings');
 }
@@ -114,7 +112,7 @@ const OPTION_KINDS: Readonly<Record<OptionKind, (name: string, value: unknown) =
   },
 };
 
-/** A smaller number is rather a duration, or 0 for never. As a date, it would be due at once. */
+/** A smaller number is probably a duration, or 0 for never. As a date, it would be long past. */
 const DATE_NUMBER_MIN = 1e12;
 
 /** Returns it in milliseconds since 1970. */

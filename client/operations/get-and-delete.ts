@@ -86,7 +86,7 @@ async function takeInSlot<V>(
   }
 }
 
-/** For a key that others keep writing, such as a counter, where a condition might never hold. */
+/** Deletes the key and returns its entry in one transaction, for a key that keeps changing. */
 function takeAtOnce(
   namespace: Namespace<Uint8Array>,
   key: string,

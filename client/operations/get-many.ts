@@ -37,7 +37,7 @@ export async function getMany<V>(
   if (all.length === 0) return [];
   const { timeoutMs, isDefault } = namespace.limitsFor(options, undefined);
   const limit = new TimeLimit(namespace.context, timeoutMs, isDefault);
-  // The first read takes the place of all keys in the order of calls.
+  // Only the first read is ordered among the client's calls, so it names all the keys.
   const claims = all.map((key) => ({ access: 'read', key }) as const);
   const raw = namespace.withCodec(codecs.bytes);
   const first = createRead(raw, all.slice(0, TXN_OPS_MAX), options, { claims });

@@ -61,7 +61,7 @@ export class Hold {
    * the caller's next calls.
    */
   async release<T>(given: unknown, free: (limits: CallOptions) => Promise<T>): Promise<T> {
-    // As a listener, a release gets any argument, such as the name of a signal.
+    // When a release is used as a listener, its argument may be anything, such as a signal name.
     const options: CallOptions = isRecord(given) ? given : {};
     checkOptions('plain', options);
     const limitMs = checkDuration('timeoutMs', options.timeoutMs, Infinity);
@@ -79,8 +79,8 @@ export class Hold {
   }
 
   /**
-   * The signal must not abort pending writes that were given it, so it waits for them. The work may
-   * begin further writes until it sees the signal, so the release then waits once more.
+   * Aborts the signal only after the pending writes, which may be using it. The holder may begin
+   * more writes until it sees the abort, so the release then waits a second time.
    */
   #endAfterWrites(): Promise<unknown> | undefined {
     const end = (): Promise<unknown> | undefined => {

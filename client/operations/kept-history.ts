@@ -56,7 +56,7 @@ export async function eraseHistory<V>(
     if (typeof erased === 'number' && typeof notice === 'string') return { erased, notice };
     throw new Error('the number of erased values is missing');
   };
-  // It must not overtake the write that replaces the secret.
+  // The erasure must not overtake an earlier write that replaces the secret value.
   const claims = [{ access: 'follow', key: full }] as const;
   return namespace.request('eraseHistory', { query: { key: full }, claims }, read, options);
 }

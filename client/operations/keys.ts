@@ -50,7 +50,6 @@ function defaultSending({ settings }: Namespace<unknown>): Sending {
   return settings.autoPipeline ? 'batch' : 'alone';
 }
 
-/** Whether the response to a read has an entry. */
 export function isFound({ code }: ResponseBody): boolean {
   return code !== 'key-not-found';
 }

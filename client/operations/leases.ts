@@ -83,13 +83,13 @@ async function revokeLease(
   try {
     return await namespace.call({ ...operation, retry, isRelease: kind !== 'by-id' }, options);
   } catch (error) {
-    // Without a session, an attempt whose response was lost has ended the lease.
+    // Without a session, a retry finds no lease if an attempt with a lost response revoked it.
     if (error instanceof KVError && error.code === 'lease-not-found' && error.outcome === 'unknown') return 0;
     throw error;
   }
 }
 
-/** Keep-alives don't renew a session, so its end must not keep the holder from revoking. */
+/** Revokes without a session if the session has expired: keep-alives don't renew it. */
 async function revokeOwnLease(...args: Required<Parameters<typeof revokeLease>>): Promise<number> {
   try {
     return await revokeLease(...args);
@@ -137,12 +137,11 @@ export function abandonLease<V>(namespace: Namespace<V>, lease: Lease<V>): Promi
   return revoked;
 }
 
-/** Its calls go on for as long as `close` waits for them. */
+/** A namespace whose calls continue during `close`, for as long as `close` waits for them. */
 function withoutClose({ settings, context, prefix }: Namespace<unknown>): Namespace<unknown> {
   return new Namespace(settings, context, prefix, [context.destroyed.signal]);
 }
 
-/** `kv.lease`. */
 export async function acquireUserLease<V>(namespace: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
   const { hold, revokeAndCount, ...lease } = await acquireLease(namespace, options);
   hold.followWrites();
@@ -176,7 +175,7 @@ async function grantAndConfirm(namespace: Namespace<unknown>, ttlMs: number, opt
   const id = await grantOrRevoke(namespace, ttlMs, options);
   const grantedMs = namespace.clock.nowMs();
   if (grantedMs - sentMs <= ttlMs / 2) return { id, sentMs, hasExpired: false };
-  // After a long wait, as for a limit, nothing tells how much of the lease's time is left.
+  // After a long wait, such as for a rate limit, the lease's remaining time is unknown.
   try {
     await createLeases(namespace).keepAlive(id, { signal: options.signal, timeoutMs: ttlMs });
     return { id, sentMs: grantedMs, hasExpired: false };
@@ -255,7 +254,7 @@ function holdLease<V>(
     try {
       return await revoked;
     } catch (error) {
-      // A program that repeats a failed `revoke` must not fail because the background was faster.
+      // A repeated `revoke` must not fail because the background revocation came first.
       if (deletedLater !== undefined && isLeaseNotFound(error)) return deletedLater;
       if (deletedLater === undefined && (limits.signal?.aborted === true || isTransient(error, unpinned)))
         revokeLater();

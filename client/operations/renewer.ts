@@ -12,7 +12,7 @@ import type { KnownCluster } from '../nodes/known-cluster.js';
 import { onAbort, sleep } from '../transport/signals.js';
 
 const TTL_MS_DEFAULT = 10_000;
-/** With less, a slow round trip or a busy event loop would lose it. */
+/** With a shorter TTL, a slow round trip or a busy event loop would lose the lock or lease. */
 export const TTL_MS_MIN = 100;
 
 /**
@@ -39,7 +39,7 @@ export interface Renewable {
   readonly cluster: KnownCluster;
   /** Aborted when the client is closed. */
   readonly closed: readonly AbortSignal[];
-  /** Called when it is lost for that reason, after its holder has been told. */
+  /** Called when closing the client loses the lock or lease, after its holder has been told. */
   readonly onClose?: () => void;
   /**
    * Renews it. Resolves with false if that may have failed, and with a reason if it is lost. Never
@@ -49,8 +49,8 @@ export interface Renewable {
 }
 
 /**
- * Most locks are released before their first renewal. Until then it has only a timer, and no
- * signal: creating and aborting those would take a large part of a turn's CPU time.
+ * Most locks are released before their first renewal. Until then a renewer has only a timer and no
+ * signal, since creating and aborting a signal would take much of a lock's CPU time.
  */
 export class Renewer {
   readonly #clock: Clock;
@@ -99,7 +99,7 @@ export class Renewer {
       await new Promise<void>((resolve) => (this.#onRenewed = resolve));
   }
 
-  /** Calls the task when it is lost or `stop` is called. It must be held. */
+  /** Calls `task` on a loss or on `stop`. Use this only while the lock or lease is held. */
   onStop(task: () => void): void {
     this.#onStop.push(task);
   }

@@ -62,7 +62,7 @@ async function revertInSlot(
         'to',
         `the last write to ${JSON.stringify(key)} did not change its value, and a revert can't restore an earlier expiry; choose a revision from its history, or set the expiry`,
       );
-    // A value that was permanent must not end with the expiry of the write that is undone.
+    // A value that was permanent must not inherit the expiry of the write that is undone.
     const keepTtl = isExpiring(target) || !isExpiring(latest);
     const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, keepTtl };
     const { revision } = await call(setOperation(raw, key, target.value, condition, sending));

@@ -21,7 +21,7 @@ const POLL_MS_MIN = 25;
 const POLL_MS_MAX = 500;
 const POLL_MS_WHILE_WATCHING = 5_000;
 
-/** How long a deletion waits for the other changes of its write, which may concern other keys. */
+/** How long to wait after a deletion for the rest of its write, which may be on other keys. */
 const REST_OF_WRITE_MS = 50;
 
 /** The latest change of a key. */
@@ -37,7 +37,7 @@ export interface KeyChange {
 
 /** A place in the queue of a lock. */
 export interface Place {
-  /** What a key gets when it is this waiter's turn. */
+  /** The value that the lock's key gets when the lock is handed to this waiter. */
   readonly value: string;
   /** From 1; undefined if there is no queue, or it is full. */
   readonly position: number | undefined;
@@ -54,7 +54,7 @@ export class KeyWaiter {
   readonly #signal: LockOptions['signal'];
   #shared: SharedWatch | undefined;
   #polls = 0;
-  /** Ends the current wait if it is worth it, or if `isDue`. */
+  /** Ends the current wait if the lock is worth requesting again, or if `isDue` is set. */
   #check: (isDue?: boolean) => void = () => undefined;
   readonly #listener = (isDue: boolean): void => this.#check(isDue);
 
@@ -74,7 +74,7 @@ export class KeyWaiter {
     const own = place?.value;
     const isFirst = this.#shared === undefined;
     const shared = (this.#shared ??= joinWatch(this.#namespace, this.#target, seen + 1n, this.#listener));
-    // Another waiter has started the watch beyond what this one has seen.
+    // The shared watch started after `seen` and may have missed a release, so ask again.
     if (isFirst && shared.from > seen + 1n) return Promise.resolve(undefined);
     const { closed, context } = this.#namespace;
     const intervalMs = shared.isFailed
@@ -106,8 +106,8 @@ export class KeyWaiter {
   }
 
   /**
-   * The time limit of the next request, so that `waitMs` holds during an outage too. A request gets
-   * one attempt at least. The first gets the client's limit at most, lest a wrong address hang it.
+   * The next request's timeout, so that `waitMs` holds during an outage too. It allows at least one
+   * attempt. The first request gets at most the client's timeout, in case the address is wrong.
    */
   calculateTimeoutMs(options: LockOptions, limit: TimeLimit): Duration | undefined {
     if (options.timeoutMs !== undefined || limit.isDefault || waitMsOf(options, Infinity) === 0)
@@ -147,7 +147,7 @@ function joinWatch(namespace: Namespace<unknown>, inner: WatchTarget, from: bigi
   const name = JSON.stringify(target);
   const watches = sharedWatches.get(context) ?? new Map<string, SharedWatch>();
   sharedWatches.set(context, watches);
-  // It outlives the namespace of its first waiter.
+  // The watch uses the root namespace, since it outlives the namespace of its first waiter.
   const root = () => new Namespace({ ...settings, codec: codecs.bytes }, context);
   const shared = watches.get(name) ?? new SharedWatch(root(), target, from, () => watches.delete(name));
   watches.set(name, shared);
@@ -161,8 +161,8 @@ class SharedWatch {
   readonly latest = new Map<string, KeyChange>();
   readonly listeners = new Set<Listener>();
   /**
-   * By the value that they wait for, so that a handover costs the same for any number. `turn` is
-   * about what `releases` will be by then.
+   * The queued waiters, keyed by the value that each waits for, so that a handover takes constant
+   * time. `turn` estimates the value of `releases` when the waiter gets the lock.
    */
   readonly queued = new Map<string, { readonly listener: Listener; readonly turn: number }>();
   /** The deletions that it has seen. */
@@ -205,7 +205,7 @@ class SharedWatch {
           else this.#cancelDelay ??= namespace.clock.after(REST_OF_WRITE_MS, () => this.#notify(false), true);
         }
       } catch (error) {
-        // They may be those of a cluster that was replaced, whose revisions say nothing now.
+        // The recorded changes may be from a replaced cluster, whose revisions no longer apply.
         this.latest.clear();
         if (!(error instanceof CompactedError)) throw error;
         // The key was set before the history begins, and may have been deleted since.

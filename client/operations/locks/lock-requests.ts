@@ -88,7 +88,7 @@ export class LockRequests {
       isHandedOver ? 'at-once' : undefined,
     );
     lock.onUnknownOutcome = (sequence) => (this.#stray = sequence);
-    // A request that waits gets the lock whichever arrives first.
+    // A request that queues needn't await this client's releases: it gets the lock in either order.
     const releases = wait ? undefined : followReleases(this.#namespace, this.#spec.key, limits);
     const left = releases === undefined ? limits : { ...limits, timeoutMs: await releases };
     const { key, token, revision, currentRevision, position, holdsData } = await this.#namespace.call(
@@ -102,8 +102,8 @@ export class LockRequests {
   }
 
   /**
-   * Called when the last `ask` was aborted, since the lock was handed over to the place that an
-   * earlier one had taken.
+   * Call this when the last `ask` was aborted because the lock had already been handed to this
+   * waiter, which an earlier `ask` had queued.
    */
   recordOvertaken(): void {
     this.#namespace = this.#previous;
@@ -131,8 +131,8 @@ export class LockRequests {
   /** Resolves with whether it still held the lock. */
   release(limits: CallOptions): Promise<boolean> {
     const { context, prefix } = this.#namespace;
-    // In the order of the key, the release would wait for this client's other requests for the
-    // lock.
+    // If the release were ordered by its key, it would wait for this client's other requests for
+    // the lock.
     const isContended =
       this.#hasWaited ||
       context.orders.current.some(

@@ -30,15 +30,15 @@ import { findOwnLocks } from './own-locks.js';
 const ASK_FRACTION = 1 / 3;
 
 /**
- * A lock that is handed over lasts as long as the waiter's place would have. With less than this
- * fraction of `ttlMs` left, the waiter renews it before its caller gets it.
+ * A lock that is handed over expires when the waiter's place in the queue would have. With less
+ * than this fraction of `ttlMs` left, the waiter renews the lock before returning it.
  */
 const FRESH_FRACTION = 0.9;
 
 /**
- * If a waiter has to renew its lock, those behind it would have to as well. So those of its client
- * that have one of the next turns ask again at once, in one request, and their turns take only the
- * round trip of a release. Those further back would have to renew all the same.
+ * If a waiter has to renew the lock that it is handed, the waiters behind it would have to as well.
+ * This client's waiters within this many places therefore refresh their places early, in one
+ * request. Waiters further back would have to renew anyway.
  */
 const ASK_AHEAD = 16;
 
@@ -117,7 +117,7 @@ class Acquisition {
         if (lock !== undefined) return lock;
       }
     } catch (error) {
-      // Others need not wait until they expire.
+      // Gives up the place or the lock, so that other waiters need not wait until it expires.
       if (this.#mayBeQueued || (error instanceof KVError && error.outcome === 'unknown'))
         this.abandoned ??= this.#requests.abandon();
       throw error;
@@ -134,12 +134,12 @@ class Acquisition {
     const sentMs = clock.nowMs();
     const wait = this.#limit.leftMs() > 0;
     const answer = await this.#ask(wait);
-    // Nothing tells how long that key lasts, so it must be renewed.
+    // The remaining time of a lock that was handed over is unknown, so it must be renewed.
     if ('value' in answer) return this.#hold(this.#toGrant(answer), -Infinity);
     if ('token' in answer) return this.#hold(answer, sentMs);
     this.#mayBeQueued = wait;
-    // A request that does not wait has also given up the place. Data is waited for like a holder,
-    // since a client may take its lock by a plain `set`.
+    // A request that does not wait also leaves the queue. While waiting, a key with ordinary data
+    // counts as held, since a client may take a lock with a plain `set`.
     if (!wait && answer.holdsData === true) throw this.#occupied(answer.currentRevision);
     if (!wait) throw this.#conflict(answer.currentRevision);
     const placeMs = Math.min(ttlMs, PLACE_MS_MAX);
@@ -148,15 +148,15 @@ class Acquisition {
     const handover = await this.#waiter.wait(BigInt(answer.seen), waitMs, place);
     this.#isHandedOver = handover !== undefined;
     const isFresh = placeMs === ttlMs && clock.nowMs() - sentMs <= ttlMs * (1 - FRESH_FRACTION);
-    // Asking ahead is of no use to a lock that lasts longer than a place.
+    // Refreshing places early doesn't help if the lock's TTL is longer than a place lasts.
     if (handover !== undefined && !isFresh && placeMs === ttlMs) this.#waiter.wakeNext(ASK_AHEAD);
     if (handover === undefined || !isFresh || signal?.aborted === true) return undefined;
     return this.#hold(this.#toGrant(handover), sentMs);
   }
 
   /**
-   * A limit may hold the request back while the lock is handed over. Then this resolves with that
-   * change instead, since the lock would go unused, and a renewal waits for no limit.
+   * Requests the lock. If a rate limit delays the request while the lock is handed over, this
+   * resolves with the handover instead, so that the lock is used. Renewals aren't rate limited.
    */
   async #ask(wait: boolean): Promise<Grant | Refusal | KeyChange> {
     const { clock, context } = this.#namespace;
@@ -205,7 +205,7 @@ class Acquisition {
     const requests = this.#requests;
     requests.hold(grant);
     const { cluster } = requests;
-    // After a long wait for a limit, nothing tells how much of the lock's time is left.
+    // After a long wait for a rate limit, the lock's remaining time is unknown.
     const isUncertain = clock.nowMs() - askedMs > ttlMs / 2 && context.calls.wasThrottledSince(askedMs);
     const sentMs = isUncertain ? await this.#renewGrant(askedMs) : askedMs;
     const renew = (limits: Parameters<LockRequests['renew']>[0]) => requests.renew(limits);
@@ -221,7 +221,7 @@ class Acquisition {
     }
     const isGone = await abandoned;
     this.#mayBeQueued = false;
-    // With the same id, a release that is still under way would take the next lock away.
+    // Use a new id, or a release that is still in flight would release the next lock too.
     this.#requests = new LockRequests(this.#namespace, this.#spec);
     if (this.#limit.leftMs() > 0 || askedMs === -Infinity) return undefined;
     this.abandoned = abandoned;
@@ -287,7 +287,7 @@ function createLock(hold: Hold, name: string, { key, token }: Grant, requests: L
   };
   const release = (options?: CallOptions): Promise<boolean> => {
     const released = hold.release(options, unlock);
-    // A release that is waiting for writes has no place in the order of its key yet.
+    // A release that is waiting for writes is not yet ordered by its key, so track it here.
     if (renewer.isHeld()) own.addRelease(namespace.prefix + name, released);
     return released;
   };

@@ -8,7 +8,7 @@ import { waitWithin } from '../hold.js';
 export class OwnLocks {
   /** For each key, its locks, permits or leaderships that are held. */
   readonly #holds = new Map<string, Set<object>>();
-  /** The pending releases that have no place in the order of their key. */
+  /** The pending releases that the client's ordering of calls by key doesn't cover. */
   readonly #releases = new Map<string, Set<Promise<unknown>>>();
 
   /** Returns a function to call when the lock is no longer held. */
@@ -46,7 +46,7 @@ export function followReleases(
   const limitMs = namespace.limitsFor({ timeoutMs }, key).timeoutMs;
   const what = `this client's earlier release of ${JSON.stringify(key)}`;
   return waitWithin(namespace, releases, limitMs, { signal, key }, what).then(async (leftMs) => {
-    // As in a burst, the client's own time limit starts anew when an earlier call is answered.
+    // The client's default timeout restarts when an earlier call is answered, as in a burst.
     const isAnswered = (await releases).every(({ status }) => status === 'fulfilled');
     return timeoutMs === undefined && isAnswered ? undefined : leftMs;
   });

@@ -1,4 +1,4 @@
-/** `job.call` is a `receive` whose message comes from a child. This converts its two ends. */
+/** Encodes the child of a `job.call`, and decodes its result, which arrives as a message. */
 
 import type { ChildEnd, NewChild, StepInfo } from '../../../api/types/queues.js';
 import { createError, type KVError, type KVErrorCode } from '../../errors.js';

@@ -146,7 +146,7 @@ export function encodeCancel(queue: QueueFor<never>, id: string) {
 
 export function encodeSend(queue: QueueFor<never>, id: string, name: string, value: unknown) {
   const target = { key: findQueueTarget(queue).key, id: checkJobId(id), name: checkLabel('name', name) };
-  // Undefined is what `receive` returns without a message.
+  // Sends null instead of undefined, which `receive` returns if no message arrived.
   return {
     op: 'send',
     ...target,

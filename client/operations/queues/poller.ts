@@ -24,7 +24,7 @@ const REFUSAL_PAUSE_MS = 5000;
 export interface Subscriber {
   /** It waits for a job or a result, so the next poll must follow at once. */
   readonly isWaiting: boolean;
-  /** What the next poll asks for it. It may name one result, and `room` more. */
+  /** This subscriber's part of the next poll. It may name up to `room` + 1 results. */
   describe(room: number): PolledQueue;
   onUpdate(update: QueueUpdate): void;
   onFailure(error: KVError): void;
@@ -45,7 +45,7 @@ export class Poller {
   readonly #context: ClientContext;
   readonly #name: string;
   readonly #subscribers = new Set<Subscriber>();
-  /** They would end each poll at once, so they are left out until they ask again. */
+  /** Refused subscribers would end each poll at once, so they are left out until re-added. */
   readonly #forbidden = new WeakSet<Subscriber>();
   readonly #stop = new AbortController();
   /** At most two: a poll, and the one that ends it. */
@@ -78,7 +78,7 @@ export class Poller {
     this.#stop.abort();
   }
 
-  /** Replaces the pending poll, once this turn has made its changes. */
+  /** Replaces the pending poll after the current microtasks, which may make more changes. */
   refresh(): void {
     if (this.#isOutdated) return;
     this.#isOutdated = true;
@@ -113,7 +113,7 @@ export class Poller {
     this.#pollAgain(number === this.#sent, pauseMs);
   }
 
-  /** An older poll is no reason to wait: it may have overtaken the newest one, and ended it. */
+  /** Polls again even if an older poll is pending: it may have overtaken and ended the newest. */
   #pollAgain(wasNewest: boolean, pauseMs: number): void {
     if (this.#isOutdated) void this.#poll();
     else if (!wasNewest || this.size === 0) return;
@@ -122,7 +122,7 @@ export class Poller {
   }
 
   #send(subscribers: readonly Subscriber[]): Promise<readonly QueueUpdate[]> {
-    // Of the claims that don't fit, their renewals tell whether they have ended.
+    // Claims that don't fit into the poll learn from their renewals whether they have ended.
     let room = POLL_ITEMS_MAX - 2 * SUBSCRIBERS_MAX;
     const queues = subscribers.map((subscriber) => {
       const { claims: all = [], ...queue } = subscriber.describe(room);

@@ -1,7 +1,7 @@
 /**
- * The callers of one client that await results of one queue. A few are named in the client's poll.
- * More share a watch of the queue's ends, so that waiting costs the same however many they are.
- * The poll then names a few of them in turn, since a job that is deleted as a key has no event.
+ * The callers of one client that await results of one queue. A few jobs are named in the client's
+ * poll. With more, the callers share a watch of job endings, whose cost is constant. The poll still
+ * rotates through the jobs, since deleting a job's keys directly emits no event.
  */
 
 import { endsKey, queueKey } from '../../../api/queues.js';
@@ -13,7 +13,7 @@ import { createWatchSource } from '../watches/http-source.js';
 import type { QueueContext } from './context.js';
 import { subscribe, type Poller, type Subscriber } from './poller.js';
 
-/** The ids of one poll: beside a watch, and while there is none. */
+/** How many job ids one poll names while a watch is open, and while none is. */
 const POLLED_IDS = 25;
 const UNWATCHED_IDS = 1000;
 /** The pause after a watch was refused, or has failed. */
@@ -109,7 +109,7 @@ class ResultWaiters implements Subscriber {
     this.#watch = 'none';
     if (first === undefined || this.#open.size <= POLLED_IDS) return;
     this.#watch = 'opening';
-    // The poll takes over, and reports an error that concerns the callers.
+    // If the watch fails, the poll takes over and reports any error that affects the callers.
     await this.#watchEnds(first.queue).catch(() => undefined);
     this.#watch = 'opening';
     if (this.#stop.signal.aborted) return;

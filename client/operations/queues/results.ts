@@ -1,7 +1,7 @@
 /**
- * The results of steps and jobs. Their effects have happened, and `() => seen.add(id)` returns a
- * `Set` that nobody uses, so a result that can't be stored fails nothing. A marker is stored
- * instead of the part in question, and reading that part throws.
+ * The results of steps and jobs. A result that can't be stored fails nothing, since the work is
+ * done and the result is often unused, like the `Set` from `() => seen.add(id)`. A marker is stored
+ * instead of the unstorable part, and reading that part throws.
  */
 
 import { type Codec, codecs, isJsonCodec } from '../../codec.js';

@@ -80,8 +80,8 @@ export class RetryTicket {
   }
 
   /**
-   * Resolves when it has these keys too. It gives up those that it has, and lines up for all at
-   * once, so that no two transactions wait for each other.
+   * Resolves when this transaction has its turn on the added keys too. It gives up its current keys
+   * and queues for all of them at once, so that no two transactions wait for each other.
    */
   extend(added: readonly string[]): Promise<unknown> {
     this.end();

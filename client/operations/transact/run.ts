@@ -70,7 +70,7 @@ export class Run {
     this.#completes = commit !== undefined;
   }
 
-  /** Whether it has any effect. Otherwise it took place at its snapshot. */
+  /** Whether the run needs a commit. A read-only run takes effect at its snapshot's revision. */
   get hasWrites(): boolean {
     return this.#writeCount > 0 || this.#completes;
   }
@@ -86,7 +86,7 @@ export class Run {
     return [...written.filter((key) => this.#snapshot.revisions.has(key)), ...ranges];
   }
 
-  /** Throws if a hold that it has checked has ended. */
+  /** Throws if a lock, permit or leadership that the run has checked is no longer held. */
   checkHolds(): void {
     for (const { hold } of this.holds) {
       if (hold.isHeld()) continue;

@@ -20,7 +20,7 @@ export class Snapshot {
   readonly keys = new Set<string>();
   /** The revisions that the run has seen; null for a missing key. */
   readonly revisions = new Map<string, string | null>();
-  /** The run must start over: the history has lost its revision, or an expiry has overtaken it. */
+  /** The run must restart: its revision was compacted, or a key expired while others changed. */
   isOutdated = false;
   readonly #root: Namespace<Uint8Array>;
   readonly #send: SendRead;
@@ -125,8 +125,8 @@ export class Snapshot {
   }
 
   /**
-   * Moves to the current revision, if what has arrived is still true there. Just calling an expired
-   * key missing would mix two moments, since it may have outlived what was read before.
+   * Moves the snapshot to the current revision, if everything fetched so far is unchanged. Treating
+   * an expired key as missing would mix two revisions: it may have expired after other changes.
    */
   async #advance(keys: readonly string[]): Promise<Found> {
     const latest = this.#fetched.length > TXN_CHECKS_MAX ? undefined : await this.#get(keys, this.#fetched);

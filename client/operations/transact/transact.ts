@@ -54,12 +54,12 @@ export async function transact<V, R>(
     if (snapshot.isOutdated || outcome.status === 'fulfilled') run.checkHolds();
     if (snapshot.isOutdated) return { failed: [] };
     if (outcome.status === 'rejected') {
-      // A callback that refuses its input, as when an item is sold out, also moves the line along.
+      // A callback that throws its own error, such as "sold out", also counts as progress.
       if (!(outcome.reason instanceof KVError)) ticket.recordProgress();
       throw outcome.reason;
     }
     if (!run.hasWrites && run.holds.size === 0) return { result: outcome.value };
-    // A newcomer that overtook those who wait for their turn could starve them.
+    // A new transaction must not overtake those queued for these keys, or they could starve.
     const failed = run.updatedKeys.filter((key) => ticket.isTakenByOther(key));
     if (failed.length > 0) return { failed };
     const commit = await limit.count(ticket.track(run.commit(limits())));
@@ -85,7 +85,7 @@ export async function transact<V, R>(
       // A commit that the deadline cuts short would leave its outcome unknown.
       const neededMs = 2 * (runMs + ATTEMPT_MIN_MS);
       const stop = linkedController([signal, ...closed]);
-      // The pause does not grow, or the client that has won last would go on winning.
+      // The delay doesn't grow with each conflict, or the last winner would keep winning.
       const ready = outcome.failed.every((key) => ticket.has(key))
         ? sleep(clock, Math.min(context.platform.random() * runMs, limit.leftMs() - neededMs), stop.signal)
         : waitForTurn(clock, ticket, outcome.failed, limit, neededMs, stop.signal);

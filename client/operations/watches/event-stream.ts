@@ -93,7 +93,7 @@ export class EventStream {
       const failed = { origin, failure: { ...failure, retryAfterMs } };
       this.#retryState.recordFailure(failure);
       const nextMs = this.#retryState.nextAttemptMs(failed);
-      // An attempt that the deadline has cut short explains less than the one before it.
+      // Keep the previous failure if the deadline cut this attempt short: it explains more.
       const isCutShort = failure.code === 'timeout' && clock.nowMs() + ATTEMPT_MIN_MS > this.#deadlineMs;
       reported = (isCutShort ? reported : undefined) ?? failure;
       const error = createError({

@@ -54,7 +54,7 @@ export class MirrorCache {
     else this.#entries.set(key, [key, entry.revision, toBase64(entry.value)]);
   }
 
-  /** A refusal empties the copy until the mirror is connected again, and so has no error. */
+  /** After a refusal, saves an empty copy until the mirror reconnects and `error` is undefined. */
   recordError(error: KVError | undefined): void {
     if (error !== undefined && !isRefusal(error)) return;
     const wasRefused = this.#isRefused;

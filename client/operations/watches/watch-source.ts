@@ -57,7 +57,7 @@ export interface Summary {
   readonly count: number;
 }
 
-/** It delivers bytes, so that its users decide what a value means that can't be decoded. */
+/** Delivers raw bytes, so that each caller decides how to handle a value it can't decode. */
 export interface WatchSource<V> {
   readonly codec: Codec<V>;
   /** The prefix of its namespace. Targets and results are relative to it. */
@@ -81,8 +81,8 @@ export interface WatchSource<V> {
   /** The first revision that a watch returns if it starts now. */
   nextRevision(target: WatchTarget, limits: CallOptions): Promise<bigint>;
   /**
-   * Makes the client's later writes wait for this read, by which a stream begins. The read must
-   * wait for no other call: an earlier `update` ends only after a write that is held.
+   * Makes the client's later writes wait for the read that starts a stream. That read must not wait
+   * for other calls, or it would deadlock with an earlier `update` whose write is held back.
    */
   holdWrites<T>(read: Promise<T>, signal?: AbortSignal): Promise<T>;
   readPage(query: PageQuery, limits: PageLimits): Promise<RawPage>;

@@ -58,7 +58,7 @@ class Watcher<V> {
   readonly #timeoutMs: number | undefined;
   readonly #ended = new AbortController();
   #start: Promise<Start> | undefined;
-  /** Why the entries are incomplete. No change may follow a part of them. */
+  /** Why the initial entries are incomplete. No changes may be yielded after a partial set. */
   #failure: { readonly error: unknown } | undefined;
 
   constructor(

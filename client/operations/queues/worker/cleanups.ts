@@ -10,7 +10,7 @@ export class Cleanups {
   readonly #claim: Claim;
   readonly #hasEndedInTime: () => boolean;
   readonly #pending: (() => unknown)[] = [];
-  /** The calls that have begun. A handler that hung may still end, and must not overtake them. */
+  /** The cleanups in progress. A hung handler that ends later must wait for them. */
   #called: Promise<unknown> | undefined;
   #runningCount = 0;
   #cancelTimer: (() => void) | undefined;
@@ -42,8 +42,8 @@ export class Cleanups {
   }
 
   /**
-   * Calls the functions now, although the handler or one of them may hang. But after a handler that
-   * has ended in time they keep their order, so no unlock passes a slow flush. Never rejects.
+   * Calls the cleanups now, even if the handler or a cleanup hangs. If the handler ended in time,
+   * they still run in order, so that an unlock can't overtake a slow flush. Never rejects.
    */
   force(): Promise<unknown> {
     if (this.#hasEndedInTime()) return this.call();
@@ -75,7 +75,7 @@ export class Cleanups {
   restartTimer(): void {
     const claim = this.#claim;
     this.#cancelTimer?.();
-    // After a snooze, the job stays with its handler for as long as that takes.
+    // No timer runs while the handler holds the job, or is still running after a snooze.
     if (!this.hasPending || (claim.isRunning && (claim.isHeld || claim.isSnoozed))) return;
     this.#cancelTimer = claim.atAge(claim.ageMs + claim.ttlMs, () => void this.#onTime());
   }

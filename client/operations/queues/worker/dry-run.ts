@@ -1,6 +1,6 @@
 /**
- * JavaScript does not tell why a call is made. So a handler that has thrown runs once more on its
- * stored outcomes, without the failures in question. No step begins, and nothing is committed.
+ * Finds out whether a handler's calls were reactions to a failed step. The handler runs again on
+ * its stored outcomes, without those failures. No step begins, and nothing is committed.
  */
 
 import { onAbort } from '../../../transport/signals.js';
@@ -14,7 +14,7 @@ interface Question {
   /** The calls that the job has begun, and the failures among them that are withheld. */
   readonly calls: readonly string[];
   readonly withheld: readonly string[];
-  /** The handler must also get no further, as it would if they had only lost a race. */
+  /** Also require that the handler then blocks, which shows that it awaits the failed steps. */
   readonly mustWait: boolean;
 }
 
@@ -25,7 +25,7 @@ export async function runDry(
   start: StartHandler,
   { calls, withheld, mustWait }: Question,
 ): Promise<boolean> {
-  // For a plain `await`, which has taken no longer than the real run.
+  // Allows for a plain `await` in the handler, which took no longer than the real run.
   const holdMs = Math.min(DOUBT_MS + claim.ageMs, STRONG_DOUBT_MS);
   const promises = new Map<string, StepPromise<unknown>>();
   const outcomes = new Set(journal.listOutcomes(calls));

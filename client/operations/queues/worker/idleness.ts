@@ -8,16 +8,16 @@ import type { Claim } from './claim.js';
 import type { Slots } from './slots.js';
 import { DOUBT_MS } from './step-promise.js';
 
-/** How long a run waits to get its slot back. The holder may be waiting for one of its cleanups. */
+/** How long a run waits to get its slot back. The slot's holder may need this run's cleanups. */
 const REGAIN_MS = 60_000;
-/** A run that has lost more than this part of its `runTimeoutMs` is given back, and begins anew. */
+/** A run that has idled for this fraction of `runTimeoutMs` is released, and starts over. */
 const REGAIN_FRACTION = 0.1;
 const HOLDS_MAX = 1000;
 const HOLD_MS_MIN = 20;
 
 export interface IdlenessHost {
   readonly idleMs: number | undefined;
-  /** For how long a run keeps its slot at the wait with this name, where one was not idle. */
+  /** By wait name, how long runs keep their slot there, since an earlier run was still busy. */
   readonly holdsMs: Map<string, number>;
   readonly slots: Slots;
   /** The time of the clock from which no idle run is kept. Infinite until the worker closes. */
@@ -72,7 +72,7 @@ export class Idleness {
     this.#wait = undefined;
   }
 
-  /** If the run has given up its slot, that was too early. Later runs get twice the time. */
+  /** If the run had given up its slot, it was not idle, so later runs keep theirs twice as long. */
   onActivity(): void {
     const [claim, { holdsMs }, wait, sinceMs] = [this.#claim, this.#host, this.#wait, this.#sinceMs];
     this.onOutcome();
@@ -88,17 +88,17 @@ export class Idleness {
     return this.#claim.limitHold(this.#sinceMs, holdMs);
   }
 
-  /** The age until which the run keeps its slot at this wait, for declared or known work. */
+  /** The age until which the run keeps its slot at this wait, by `idleMs` or by earlier runs. */
   findSlotEnd(wait: string): number {
     const { idleMs = 0, holdsMs } = this.#host;
     return this.findEnd(Math.max(idleMs, holdsMs.get(wait) ?? 0, this.#claim.job.holdMs ?? 0));
   }
 
-  /** The age until which the run keeps its claim in doubt. `idleMs` leaves no doubt. */
+  /** The age until which a run that may still be busy keeps its claim. 0 if `idleMs` is set. */
   findDoubtEnd(doubtMs: number): number {
     if (this.#host.idleMs !== undefined) return 0;
     if (this.graceEndMs === Infinity || this.#run.hasCleanups()) return this.findEnd(doubtMs);
-    // A close waits only briefly for a run that has nothing to keep.
+    // A closing worker waits only briefly for a run that has no cleanups.
     return Math.min(this.findEnd(Math.min(doubtMs, DOUBT_MS)), this.graceEndMs);
   }
 
@@ -117,7 +117,7 @@ export class Idleness {
     return this.#host.slots.lend(this.#claim);
   }
 
-  /** Asks for the slot back. Returns the age until which to wait for it, unless it is there. */
+  /** Asks for the slot back. Returns undefined on success, or the age until which to wait. */
   regain(): number | undefined {
     const { ageMs, job } = this.#claim;
     const limitMs = REGAIN_FRACTION * (job.runTimeoutMs ?? Infinity);

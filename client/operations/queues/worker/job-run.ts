@@ -1,4 +1,4 @@
-/** One run of a handler: the `job` that it gets, and the result that its end stands for. */
+/** One run of a handler: builds its `job` argument, and settles the job when the handler ends. */
 
 import { JOB_PROGRESS_LENGTH_MAX } from '../../../../api/queues.js';
 import type { Snooze, StepKind } from '../../../../api/types/queues.js';
@@ -26,7 +26,7 @@ import type { WaitTime } from './waits.js';
 
 const SNOOZED: Snoozed = Object.freeze({ snoozed: true });
 
-/** For this part of `ttlMs`, the failure of a run that hangs waits for its cleanups. */
+/** The fraction of `ttlMs` for which a hung run's cleanups may delay reporting its failure. */
 const CLEANUP_FRACTION = 0.1;
 
 type TxBody = (tx: Tx<unknown>) => unknown;
@@ -142,14 +142,14 @@ export class JobRun {
       void this.#endOverdue();
     };
     const check = () => (claim.ageMs < claim.timeoutAtMs ? this.#startTimer() : expire());
-    // A commit that was sent in time decides by itself.
+    // A commit that was sent before the timeout may still complete the job, so wait for it.
     const onTime = () => void Promise.resolve(this.#commits).then(check);
     this.#cancelTimeout = claim.atAge(claim.timeoutAtMs, onTime);
   }
 
   /**
-   * The handler may still be running. As a cancelled job does, this one keeps its place in its
-   * group and in the concurrency of its queue, until the handler or the claim ends. So does a run
+   * Ends a run that has timed out. Its handler may still be running, so the job keeps its place in
+   * its group and in its queue's concurrency until the handler or the claim ends. So does a run
    * with cleanups, since the next attempt would fail on what it holds. Never rejects.
    */
   async #endOverdue(): Promise<void> {
@@ -269,8 +269,8 @@ export class JobRun {
   }
 
   /**
-   * Like a step, the last commit of a job with steps does not reject because its run has stopped.
-   * A job without steps begins anew in each run, so its handler may undo what it has done.
+   * In a job with steps, the final commit stays pending if the job continues in another run. A job
+   * without steps starts over in each run, so its commit rejects and its handler may undo its work.
    */
   #hideStop<T>(commit: Promise<T>): Promise<T> {
     const steps = this.#steps;
@@ -331,7 +331,7 @@ export class JobRun {
     throw invalidArgument('name', message);
   }
 
-  /** The handler was in an `await` of its own. Its next run gets the time for that. */
+  /** Wakes a job that was suspended during a plain `await`. Its next run gets `holdMs` for it. */
   async #wake(holdMs: number, idleSinceMs: number): Promise<void> {
     const { queue, job, ageMs } = this.claim;
     await this.ended;

@@ -19,10 +19,10 @@ import type { ErrorClass } from './types.js';
 
 /** A transaction's own refusals, which the handler may catch as the failure of its step. */
 const STEP_ERROR_CODES = ['not-an-integer', 'out-of-bounds', 'lease-not-found'];
-/** The records of one transaction. A few go one by one, which no quota of keys can refuse. */
+/** Up to this many records are written one by one, so that a key quota can't refuse them. */
 const BATCH_MIN = 20;
 const BATCH_MAX = 100;
-/** The characters of the values of children in a transaction that has several. */
+/** The maximum total length of the child jobs' values in one batch. */
 const BATCH_LENGTH_MAX = 256 * 1024;
 const DATE_GAP_MS = 2;
 
@@ -35,7 +35,7 @@ export interface Outcome {
   readonly position?: number | undefined;
 }
 
-/** With a child, it is the first record of a call. */
+/** A record with a `child` is the first record of a `job.call`. */
 export type NewRecord = NewStep & { readonly child?: NewChild };
 
 type Entry = Pick<StepInfo, 'name' | 'mark' | 'value'> & Pick<NewStep, 'pending'>;
@@ -53,7 +53,7 @@ export class Journal {
   readonly order: (Outcome | null | undefined)[];
   /** The failures that nothing has followed yet. They are stored before the next record. */
   readonly unstored = new Map<string, NewStep>();
-  /** For how long a run waits for the call of an outcome, before it takes its step for dropped. */
+  /** By step name, how long a run waits for the handler to call the step before skipping it. */
   readonly holdsMs = new Map<string, number>();
   readonly isNumbered: boolean;
   /** The age of the claim when `records` were read. */
@@ -66,7 +66,7 @@ export class Journal {
   #flushed = this.barrier;
   readonly #claim: Claim;
   readonly #classes: readonly ErrorClass[];
-  /** The number of each step, and by that the first message that came after its timer. */
+  /** Each step's number and, by that number, the first message that came after its timer. */
   readonly #numbers = new Map<string, number>();
   readonly #nextMessages = new Map<number | undefined, number>();
   /** The dates of the messages from before state format 9, which name no timers. */
@@ -88,7 +88,7 @@ export class Journal {
     this.#claim.checkHeld();
     if (!this.isNumbered) steps.sort((a, b) => (a.finishedAt ?? a.startedAt) - (b.finishedAt ?? b.startedAt));
     for (const step of steps.filter(({ kind }) => kind !== 'message')) {
-      // After a retry, the handler will not ask for what has followed the failure.
+      // After a reset, the handler won't call the steps that reacted to the failure.
       if (step.mark === 'reset') for (const name of this.listAfter([step.name])) this.holdsMs.delete(name);
       if (step.holdMs !== undefined) this.holdsMs.set(step.name, step.holdMs);
       this.records.delete(step.name);
@@ -98,7 +98,7 @@ export class Journal {
       this.#add({ ...step, pending: step.finishedAt === undefined }, step.position);
   }
 
-  /** The names of the records from the first of these on. */
+  /** The names of all records, starting at the earliest one that is in `names`. */
   listAfter(names: readonly string[]): string[] {
     const all = [...this.records.keys()];
     const first = all.findIndex((name) => names.includes(name));
@@ -236,7 +236,7 @@ export class Journal {
     const outcome = { name, value: this.#findValue(step), isFailure, position };
     this.outcomes.set(name, outcome);
     if (position === undefined) return;
-    // The failures that have ended the handler stay unstored, so others get their positions.
+    // Failures that ended the handler are never stored, so other outcomes reuse their positions.
     if (this.unstored.size > 0 && this.#claim.hasThrown) return void this.order.push(outcome);
     invariant(!this.order[position], `two step outcomes have the same position, ${position}`);
     this.order[position] = outcome;
@@ -248,7 +248,7 @@ export class Journal {
     return this.#claim.commitWithRoom(request).catch(this.#rethrow);
   };
 
-  /** A step that could not be stored has not failed, so no `catch` may go on as if it had. */
+  /** A storage error stops the run, so that no `catch` mistakes it for a failure of the step. */
   readonly #rethrow = (error: unknown): never => {
     if (error instanceof KVError && !STEP_ERROR_CODES.includes(error.code)) this.#claim.onStoreError(error);
     throw error;

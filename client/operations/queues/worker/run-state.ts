@@ -40,9 +40,9 @@ export const RUN_STATES: Readonly<Record<RunState, Row>> = {
   /** A transaction of the handler has completed the job, so there is nothing to settle. */
   completed: { may: [] },
   settled: { may: [] },
-  /** The handler seems to await nothing but waits. Its cleanups run. */
+  /** The handler seems to await only sleeps and messages. Its cleanups run. */
   suspending: { may: ['renew'], settle: 'suspended' },
-  /** The job is given back. If the handler stirs after all, the job is woken. */
+  /** The job is back in its queue. If the handler turns out to be active, the job is woken. */
   suspended: { may: [] },
 };
 

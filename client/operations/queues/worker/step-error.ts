@@ -11,7 +11,7 @@ import { isRecord } from '../../../json.js';
 
 const DEPTH_MAX = 5;
 const FIELDS_MAX = 32;
-/** Beyond it, the deepest level is left out. */
+/** If an error's JSON is longer than this, its deepest level is left out. */
 const LENGTH_MAX = 8192;
 /** HTTP clients attach their requests to errors, with the credentials. */
 const OMITTED = /^(_.*|stack|config|options|req|request|socket|.*authorization|.*cookie)$/i;
@@ -66,7 +66,7 @@ function copyFields(source: object, depth: number, path: readonly unknown[]): ob
   return lineage.length === 0 ? fields : { ...fields, [LINEAGE]: lineage };
 }
 
-/** It gets the nearest of its classes that is known. No constructor of the application runs. */
+/** Uses the error's most specific class among `classes`, without running its constructor. */
 export function decodeError(stored: unknown, classes: readonly ErrorClass[] = []): unknown {
   if (!isRecord(stored) || typeof stored['message'] !== 'string') return stored;
   const { [LINEAGE]: lineage, ...fields } = stored;

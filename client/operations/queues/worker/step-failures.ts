@@ -1,6 +1,6 @@
 /**
- * Decides which failed steps run again after a run. After "charge the card, or else send a bill",
- * no run may try the card: a failure is final once a step or a wait has begun in reaction to it.
+ * Decides which failed steps run again. A failure is final once a step or a wait has begun in
+ * reaction to it: after "charge the card, or else send a bill", no run may retry the card.
  */
 
 import { JOB_STEPS_MAX, RESET_STEPS_MAX } from '../../../../api/queues.js';
@@ -19,7 +19,7 @@ export interface Call {
   readonly name: string;
   readonly promise: StepPromise<unknown>;
   readonly body: StepBody | undefined;
-  /** The step within which it was made, and the call whose outcome has led to it at once. */
+  /** The enclosing step, and the call whose outcome directly led to this call. */
   readonly outer: string | undefined;
   readonly cause: Call | 'start' | undefined;
   readonly failuresBefore: number;
@@ -31,7 +31,7 @@ export interface Call {
   failure?: 'open' | 'ignored' | 'final';
 }
 
-/** No other wait can fail. */
+/** A failed call without a body is a `job.call`, since no other wait can fail. */
 const isChild = ({ body }: Call): boolean => body === undefined;
 const listNames = (calls: readonly Call[]): string[] => calls.map(({ name }) => name);
 
@@ -39,7 +39,7 @@ export class StepFailures {
   readonly delivered: Call[] = [];
   readonly #claim: Claim;
   readonly #journal: Journal;
-  /** The calls of this run that have begun, in it or before, and how many failures they follow. */
+  /** The calls of this run that have begun, now or earlier, and how many failures precede them. */
   readonly #begun = new Set<string>();
   #followedCount = 0;
 
@@ -73,7 +73,7 @@ export class StepFailures {
       }
       return false;
     }
-    // A pool begins its next step while an error is on its way out, which is no reaction to it.
+    // A step that begins after the handler has thrown, as in a pool, is not a reaction.
     if (this.#claim.hasThrown) return false;
     this.#begun.add(name);
     if (typeof cause === 'object' && cause.failure === 'open') cause.failure = 'final';
@@ -82,7 +82,7 @@ export class StepFailures {
     return isFirst;
   }
 
-  /** The failures within a step that has failed itself have had no reaction. */
+  /** Ignores failures nested in these steps, which failed too and so didn't handle them. */
   forgetWithin(steps: ReadonlySet<string | undefined>): void {
     for (const call of this.delivered)
       if (steps.has(call.outer) && call.failure === 'open') call.failure = 'ignored';
@@ -122,7 +122,7 @@ export class StepFailures {
     if (this.#claim.reason !== undefined) return settlement;
     // One settlement can't name the failures of all children.
     await this.#reset(followed, final ? causes.slice(RESET_STEPS_MAX).filter(isChild) : causes);
-    // A child has had attempts of its own.
+    // A child job has already used its own attempts, so its failure is final.
     if (final === undefined && found.slice(0, 1).some(isChild)) return { ...settlement, final: true };
     const { attempt, maxAttempts } = this.#claim.job;
     if (found.length + causes.length === 0 && latest.length > 0 && attempt >= maxAttempts) {
@@ -135,7 +135,7 @@ export class StepFailures {
     return { ...settlement, error, final: true, resetSteps: listNames(causes).slice(0, RESET_STEPS_MAX) };
   }
 
-  /** A handler that snoozes to try a final failure again would do so for ever, and in silence. */
+  /** Reports a snooze that is meant to retry a final failure, which would silently loop forever. */
   async onSnooze(): Promise<void> {
     const [last, followed] = [this.delivered.at(-1), this.#findFollowed()];
     await this.#reset(followed, []);

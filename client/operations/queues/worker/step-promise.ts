@@ -6,30 +6,30 @@
 
 import { rejectQuietly } from '../../../platform.js';
 
-/** How long a job is kept whose handler may be at work, and one whose handler probably is. */
+/** How long an idle-looking job is kept if its handler may be busy, and if it probably is. */
 export const DOUBT_MS = 5000;
 export const STRONG_DOUBT_MS = 60_000;
 
 /** An `await`, or one call of `Promise.race` or its like. */
 interface Waiter {
-  /** The promises of the job in it. With only one, a combinator has others that can't be seen. */
+  /** How many step promises it awaits. A combinator with only one also awaits other promises. */
   size: number;
   pending: number;
   kind: 'await' | 'all' | 'race';
-  /** Unlike `Promise.any`. */
+  /** Whether a rejection ends the combinator, which is not so for `Promise.any`. */
   endsOnError?: boolean;
-  /** The earliest position of the outcomes that were there when it began. */
+  /** The earliest journal position among its promises that had already settled. */
   first: number;
 }
 
 /** What the promises of one run share. */
 export class Observer {
-  /** Where the handler stands, and where it has last stopped, unless a branch has gone on since. */
+  /** The handler's pending awaits. `latest` is the newest, unless a branch has resumed since. */
   readonly waiters = new Set<Waiter>();
   latest: Waiter | undefined;
   /** The position of the last outcome of a step or a wait that was handed to the handler. */
   position = 0;
-  /** Outcomes that were there before their race, and let an earlier one go first. */
+  /** Resumes the outcomes that had settled before their race, and yielded to an earlier one. */
   readonly losers: (() => void)[] = [];
   readonly onAwait: () => void;
 
@@ -37,13 +37,13 @@ export class Observer {
     this.onAwait = onAwait;
   }
 
-  /** Nothing proves that a handler is idle. The weaker the signs, the longer the hold. */
+  /** How long to keep an idle-looking run. The weaker the signs of idleness, the longer. */
   get doubtMs(): number {
     if (this.latest === undefined) return STRONG_DOUBT_MS;
     return this.latest.kind === 'await' || this.latest.size > 1 ? 0 : DOUBT_MS;
   }
 
-  /** Returns whether there were any. */
+  /** Resumes the `losers`, and returns whether there were any. */
   resumeLosers(): boolean {
     return this.losers.splice(0).map((resume) => resume()).length > 0;
   }
@@ -103,7 +103,7 @@ export class StepPromise<T> extends Promise<T> {
     else rejectQuietly(() => this.settle(result));
   }
 
-  /** Whether the handler is stopped at it, or a callback gets its outcome that nothing awaits. */
+  /** Whether the handler awaits this promise, or has attached a callback that nothing awaits. */
   get isWanted(): boolean {
     return this.#some(
       (one) =>
@@ -130,7 +130,7 @@ export class StepPromise<T> extends Promise<T> {
   override then<A = T, B = never>(onValue?: Callback<T, A>, onError?: Callback<unknown, B>): Promise<A | B> {
     if (typeof onValue !== 'function' || typeof onError !== 'function') return this.#derive(onValue, onError);
     if (this.#reader === 'other') return this.#combine(onValue, onError);
-    // An async function has returned it.
+    // An async function has returned this promise, which counts as awaiting it.
     this.#addAwait();
     return this.#derive(onValue, onError);
   }
@@ -192,7 +192,7 @@ export class StepPromise<T> extends Promise<T> {
     this.#addWaiter(waiter);
     const pass = <R>(isOver: boolean, callback: () => R | PromiseLike<R>) => {
       const go = () => (this.#resume(waiter, isOver), callback());
-      // Of the outcomes that were there before their race, the earliest wins.
+      // If several outcomes had settled before their race began, the earliest one wins.
       const yields = isOver && position > waiter.first && position < Infinity;
       return yields ? new Promise<void>((resume) => void this.#observer.losers.push(resume)).then(go) : go();
     };
@@ -209,7 +209,7 @@ export class StepPromise<T> extends Promise<T> {
     return this.#follow(this.#subscribe(wrap(onValue), wrap(onError)));
   }
 
-  /** A callback that returns a promise goes on where it can't be seen. */
+  /** A callback that returns a promise may continue with work that the observer can't see. */
   #watch<R>(returned: R): R {
     if (returned instanceof Promise) this.#observer.latest = undefined;
     return returned;

@@ -52,7 +52,7 @@ export class Steps {
    * an `await` of something other than a step.
    */
   #cause: Call | 'start' | undefined;
-  /** A branch has gone on out of sight while another waited, and may still be at work. */
+  /** One branch of the handler has resumed while another waited, and may still be busy. */
   #hasHiddenBranch = false;
   /** The handler is stopped at the commit that would have completed the job. */
   #isAtCommit = false;
@@ -134,7 +134,7 @@ export class Steps {
     return this.#running.size > 0;
   }
 
-  /** What a handler gets for its commit, if its job goes on in another run. */
+  /** The promise for a commit whose job continues in another run. It never settles. */
   stopAtCommit(): Promise<never> {
     this.#isAtCommit = true;
     this.onActivity();
@@ -194,7 +194,7 @@ export class Steps {
     return this.#onDrained === undefined && (this.#unordered.length > 0 || this.#findNext() !== undefined);
   }
 
-  /** A later run may be late for it, if a plain `await` came before it or may hide in a branch. */
+  /** Records how long later runs wait for this call, if a plain `await` may delay it. */
   #noteCall(call: Call): void {
     const [isAfterAwait, isBranch] = [call.cause === undefined, this.#observer.waiters.size > 1];
     const holdMs = isAfterAwait && isBranch ? BRANCH_HOLD_MS + Math.ceil(this.#claim.ageMs) : STRONG_DOUBT_MS;
@@ -250,16 +250,16 @@ export class Steps {
     return [...this.#open].filter((call) => !this.#running.has(call) && call.promise.isWanted);
   }
 
-  /** Either the handler is in an `await` on its way to this call, or its code was changed. */
+  /** Waits for the handler to make the call, and then skips it: a deploy may have removed it. */
   #skip({ name }: Outcome): number {
     const [claim, { journal }, { idleMs }, idleness] = [this.#claim, this, this.#host, this.#idleness];
     const holdMs = Math.max(journal.holdsMs.get(name) ?? 0, idleMs ?? this.#observer.doubtMs);
-    // It has no position, and tells later runs that this one has waited in vain.
+    // This record has no position, and tells later runs not to wait for the call again.
     const record = { name: `(skipped outcome ${this.#cursor})`, mark: 'nested' } as const;
     if (holdMs > 0 && this.#onDrained === undefined && !journal.records.has(record.name)) {
       const endMs = Math.min(idleness.findEnd(holdMs), idleness.graceEndMs);
       if (claim.ageMs >= idleness.graceEndMs) return this.#giveBack();
-      // A run without its slot may be given back, so the next one must be able to find the record.
+      // A run that lends its slot may be released, so the next run must be able to find the record.
       const mayLend = idleMs === undefined && journal.isNumbered && !this.isAtWork;
       const slotEndMs = mayLend ? idleness.findSlotEnd(name) : Infinity;
       if (slotEndMs <= claim.ageMs) idleness.lend(name);
@@ -289,8 +289,8 @@ export class Steps {
   }
 
   /**
-   * Ends a run that could go on, but for a close or the lack of a slot. At a wait, that is like any
-   * suspension. At a step, the handler's signal is aborted.
+   * Releases a run that can't continue because its worker is closing or has no free slot. At a
+   * wait, the run is suspended as usual. At a step, the handler's signal is aborted.
    */
   #giveBack(): number {
     const [claim, idleness] = [this.#claim, this.#idleness];
@@ -327,7 +327,7 @@ export class Steps {
       !claim.isHeld &&
       (this.#isAtCommit || calls.length + this.#failed.size > 0 || hasWanted(this.#ready))
     ) {
-      // The handler can't complete the job without them.
+      // The handler can't complete the job without these calls, so release the job.
       if (claim.may('commit')) claim.decide(claim.createRelease());
       if (claim.goesOn === undefined) return Infinity;
       if (claim.goesOn) return this.#leave();
@@ -400,7 +400,7 @@ export class Steps {
 
   async #pause({ name, thrown }: Call, waitMs: number): Promise<void> {
     this.#claim.report(thrown);
-    // Its next attempt calls the steps within it again.
+    // The step's next attempt calls its nested steps again, so forget them.
     const within = new Set<string | undefined>([name]);
     for (const [inner, call] of this.#calls)
       if (within.has(call.outer) && !this.#open.has(call) && this.#calls.delete(inner)) within.add(inner);
@@ -411,7 +411,7 @@ export class Steps {
   }
 }
 
-/** Whether any of these steps is more than the loser of a race. */
+/** Whether any of these steps has not lost a race. */
 function hasWanted(calls: Iterable<Call>): boolean {
   for (const { promise } of calls) if (!promise.hasLost) return true;
   return false;

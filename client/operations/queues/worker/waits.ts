@@ -11,7 +11,7 @@ import type { Call } from './step-failures.js';
 
 /** How often a run that keeps its job looks for messages. */
 const REFRESH_MS = 1000;
-/** Before state format 8: when a job returns whose suspension may be wrong. */
+/** Before state format 8: the delay after which a possibly wrongly suspended job runs again. */
 const RECHECK_MS = 60_000;
 
 export type WaitTime = Pick<NewRecord, 'waitMs' | 'until' | 'child'>;
@@ -98,7 +98,7 @@ export class Waits {
     for (const [at, { name, kind }] of begun.entries()) this.add(name, kind, stored[at] ?? {});
     const [waits, { ageMs }] = [[...this.pending.values()], this.#claim];
     const due = waits.filter(({ dueMs }) => dueMs <= ageMs);
-    // A job that has just begun to wait needs no look, since the cluster checks its suspension.
+    // A wait that has just begun needs no poll: the cluster checks for messages on suspension.
     const looks =
       (begun.length === 0 || due.length > 0) &&
       waits.some((wait) => wait.kind === 'receive' && this.#findMessage(wait) === undefined);
@@ -169,8 +169,8 @@ export class Waits {
   }
 
   /**
-   * Gives the job back until the first of these waits ends. Work that the worker has not seen may
-   * be what brings a message about, so a job that awaits one is checked again, too.
+   * Suspends the job until the first of these waits ends. A job that awaits a message also runs
+   * again periodically, since work that the worker didn't see may be what causes the message.
    */
   createSuspension(waits: readonly Wait[], isInDoubt: boolean): Settlement {
     const { id, claim } = this.#claim.job;

@@ -9,7 +9,7 @@ import type { ClaimedJob } from '../../../../../api/types/queues.js';
 import type { QueueContext } from '../../context.js';
 import { readStats } from '../../listings.js';
 
-/** A claim takes ahead at most this multiple of the jobs that the previous claim had. */
+/** A claim prefetches at most this multiple of the number of jobs in the previous claim. */
 const GROWTH_MAX = 2;
 /** How long prefetch pauses after a job that `isAtRisk`. */
 const PAUSE_MS = 1000;
