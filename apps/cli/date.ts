@@ -6,7 +6,7 @@ import { readTime, type DateStyle, type ParsedTime } from './time.js';
 const EXAMPLE = '2030-03-01T14:00:00Z';
 /** Such as 20300301 or 20300301140000. As milliseconds, none would be within decades of today. */
 const COMPACT = /^((?:19|20|21|99)\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?$/;
-/** Until 2096. Other numbers of this length are milliseconds, such as the last `Date` for never. */
+/** Microseconds up to 2096. Other 16-digit numbers are milliseconds, such as the maximum `Date`. */
 const MICROSECONDS = /^[1-3]\d{15}$/;
 /** A spreadsheet or a data frame adds this to a whole number. */
 const ZERO_FRACTION = /(?<=^\d+)[.,]0+$/;

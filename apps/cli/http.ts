@@ -212,7 +212,7 @@ export async function openStream(
 ): Promise<HttpResponse> {
   const headers = auth === undefined ? {} : { authorization: `Bearer ${auth.token}` };
   const send = chooseSender(fastPath);
-  // A signal of its own, since any number of requests may share that of the command.
+  // Each request gets its own signal, since any number of requests may share the command's.
   const timeouts = new Timeouts({
     remainingMs: headMsMax,
     phaseMs: headMsMax,

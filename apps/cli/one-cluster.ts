@@ -8,7 +8,7 @@ import { openStream, urlOf } from './http.js';
 
 /** The longest wait for any response. The command's own timeout starts afterwards. */
 const PROBE_MS_MAX = 1000;
-/** After the first response, the others get as long again, but at least this time. */
+/** After the first response, the other endpoints get the same time again, but at least this. */
 const GRACE_MS_MIN = 100;
 
 /** The commands at a prompt share a client, so they need only one check. */

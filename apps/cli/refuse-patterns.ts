@@ -1,4 +1,4 @@
-/** Prefixes don't support wildcards, but people who know Redis or a shell put a `*` into it. */
+/** Refuses a `*` in a prefix, which users of Redis or a shell may expect to be a wildcard. */
 
 import type { Command } from 'commander';
 import { quote } from 'shlex';
@@ -21,9 +21,9 @@ export async function refusePatterns(context: Context, prefixes: Iterable<unknow
 }
 
 /**
- * The values of the arguments and options that the command's usage calls `prefix`. A `--prefix`
- * without a value makes a prefix of the first argument. A command that shows or removes a rule has
- * none, since such a rule may exist.
+ * The values of the arguments and options that the command's usage calls `prefix`. With a bare
+ * `--prefix`, the first argument is the prefix. Commands that show or remove a rule are exempt,
+ * since a rule with a `*` may exist.
  */
 export function listPrefixes(command: Command): Set<unknown> {
   const removesRule = ['off', 'delete'].some((name) => command.getOptionValue(name) === true);

@@ -41,7 +41,7 @@ const DAY_MS = 24 * HOUR_MS;
 
 /** In seconds, or in milliseconds, microseconds or nanoseconds. */
 const UNIX_TIME = /^@?(?:(\d{10}(?:\.\d+)?)|(\d{13})(?:\d{3}){0,2})$/;
-/** As in the names of an archive's objects, of which the rest may be given too. */
+/** The timestamp in the name of an archive object. The whole name is accepted too. */
 const COMPACT_TIME = /^(?:\S*\d-)?(\d{4})(\d\d)(\d\d)t(\d\d)(\d\d)(\d\d(?:\.\d+)?z?)(?:\.snap|-\d+\.seg)?$/;
 /** What JavaScript and Go print after an offset: the name of the zone, and a monotonic clock. */
 const AFTER_OFFSET =
@@ -83,7 +83,7 @@ function normalize(text: string, { order, orderOption, refuse }: Reading): strin
   const reorder = (_: string, first: string, separator: string, second: string, year: string): string => {
     if (order !== undefined)
       return order === 'dmy' ? `${year}-${second}-${first}` : `${year}-${first}-${second}`;
-    // Only with dots is the day first everywhere.
+    // A date with dots has the day first in every locale, unlike one with slashes or dashes.
     if (separator === '.' || Number(first) > 12) return `${year}-${second}-${first}`;
     if (Number(second) > 12 || Number(first) === Number(second)) return `${year}-${first}-${second}`;
     const option =

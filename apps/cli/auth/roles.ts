@@ -58,7 +58,7 @@ export async function forget(context: Context, name: string, prefix: string, fla
       report: `removed the rule ${describeRule(old)} from role ${name}`,
       undo: [allowWords(name, old)],
     };
-  // Otherwise the command may remove a permission of the etcd API.
+  // A role with etcd API ranges gets no such report, since the command may remove one of them.
   else if (role.ranges === undefined) effect = { report: `${name} has no rule for ${quote(prefix)}` };
   await applyChange(context, flags, effect, () =>
     client.auth.setRole(name, { revoke: [prefix] }, { signal }),

@@ -94,7 +94,10 @@ function refuseTokens(words: readonly string[], users: readonly User[]): void {
   }
 }
 
-/** A new name with its roles is how a user is created, so that alone needs no question. */
+/**
+ * Asks only if no roles are given or the name looks like a typo, since a new name with roles is the
+ * usual way to create a user.
+ */
 function describeCreation(name: string, { roles }: UserChange, users: readonly User[]): Effect {
   const near = closest(name, ['', ...users.map((user) => user.name)]);
   const hint =

@@ -26,7 +26,7 @@ export async function listBackups({ format, signal }: Context, flags: ArchiveFla
     const end = before === undefined ? 'the next full backup' : formatMoment(before);
     return `gap: nothing can be restored between ${formatMoment(after)} and ${end}`;
   });
-  // A pipe gets rows of one kind.
+  // In plain format these lines go to standard error, so that a pipe gets only the table's rows.
   await printLines(format === 'table' ? process.stdout : process.stderr, [
     ...spans.map(describeSpan),
     ...gapLines,

@@ -1,4 +1,4 @@
-/** `kv backups prune`: the retention of a leader, by hand. */
+/** `kv backups prune`: deletes expired backups on demand, as the leader does automatically. */
 
 import { applyRetention, findExpired, type Retention } from '../../../backup/retention.js';
 import { readDurationMs } from '../../../api/units.js';

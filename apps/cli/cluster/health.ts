@@ -69,7 +69,7 @@ export function classifyEndpoints(
   );
   const rows = new Set([...listed, ...strangers].map(({ http }) => http));
   const others = reports.filter(({ http }) => !rows.has(http) && !rows.has(urlOf(http, '/', access).host));
-  // The default endpoints are only guesses, of which a single node has one.
+  // The default endpoints are guesses, so a silent one is normal, as with a single node.
   const areGiven = endpoints !== DEFAULT_ENDPOINTS;
   const faulty = others.filter(({ fault }) => fault !== undefined && (areGiven || !fault.isSilent));
   return { strangers, faulty };

@@ -52,8 +52,8 @@ export async function listEvents(context: Context, filter: EventFilter): Promise
     fetchEvents(context, { limit, calls: false }),
     requestEvents(context, { limit: Math.max(limit, CALL_EVENTS) }),
   ]);
-  // Take deletes only from `others`: only for that request does the node cap their share of the
-  // list.
+  // Take `prefix-deleted` events only from `others`, since the node caps their share of the list
+  // only in that request.
   const recent = latest.events.filter(({ type }) => type !== 'prefix-deleted');
   const ids = new Set(recent.map(({ id }) => id));
   const events = [...others.filter(({ id }) => !ids.has(id)), ...recent];

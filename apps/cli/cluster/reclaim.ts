@@ -37,7 +37,7 @@ export async function reclaim(
 ): Promise<number> {
   const { client, format, signal } = context;
   const ids = named.length > 0 ? named : (await client.cluster.members({ signal })).map(({ id }) => id);
-  // No member gives anything up unless all of them support the command.
+  // Asks every member first, so that no data is discarded unless all of them support the command.
   const sizes: string[] = [];
   for (const id of ids) sizes.push(`${printable(id)} (${formatSize((await call(context, id)).bytes)})`);
   await write(process.stderr, describeLosses(sizes, flags));

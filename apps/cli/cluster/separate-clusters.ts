@@ -24,7 +24,10 @@ export async function warnOfSeparateClusters(reports: readonly EndpointReport[])
   return true;
 }
 
-/** The block has the addresses that the nodes advertise, since a file must agree with its entry. */
+/**
+ * Prints a `cluster.peers` block that merges the nodes. It uses their advertised addresses, since a
+ * node's configuration must match its own entry.
+ */
 async function explainMerge(answers: readonly ClusterStatusResponse[]): Promise<void> {
   // Two endpoints may lead to one node.
   const nodes = [...new Map(answers.map((node) => [`${node.clusterId} ${node.id}`, node])).values()];

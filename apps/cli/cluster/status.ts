@@ -150,7 +150,7 @@ export function printMembers(
 
 const PROGRESS_HEAD = 'snapshot progress';
 
-/** Scripts know this field as `snapshot`, which people would take for the last snapshot. */
+/** Renames the column `snapshot` in tables, where people would take it for the last snapshot. */
 function headFor(format: Context['format']): readonly string[] {
   return MEMBER_HEAD.map((name) => (name === 'snapshot' && format === 'table' ? PROGRESS_HEAD : name));
 }

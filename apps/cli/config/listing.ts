@@ -27,7 +27,7 @@ export interface Listing {
   readonly keys: Keys;
 }
 
-/** `config/prod` would take in `config/prod-eu/`. */
+/** Requires a separator at the end, since `config/prod` would also match `config/prod-eu/`. */
 export function checkPrefix(prefix: string): void {
   if (!/[/:.]$/.test(prefix))
     throw new Error(`the prefix "${prefix}" must end in a slash, colon or dot, like config/prod/`);

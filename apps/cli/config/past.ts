@@ -63,7 +63,7 @@ async function traceByRule(caller: Caller, present: Listing, at: number): Promis
   const changed = [
     ...[...present.keys].flatMap(([key, state]) => (Number(state?.revision) > at ? { key } : [])),
     ...(await listChanges(caller, prefix, at)),
-    // Writes during that listing may have pushed out all that it had yet to read of their key.
+    // Writes during the first listing may have evicted a key's unread changes, so list those too.
     ...(await listChanges(caller, prefix, Number(present.revision))),
   ];
   const traces = await traceKeys(caller, new Set(changed.map(({ key }) => key)), at);
@@ -85,9 +85,10 @@ async function traceByRule(caller: Caller, present: Listing, at: number): Promis
 }
 
 /**
- * A key whose versions end with a creation may have had an earlier life, which later changes have
- * pushed out. If the creation is its only version, that takes a limit of one change for each key.
- * The limit was higher if a put of the same revision has left an older change of its key in place.
+ * The keys that seem to be newly created, but may have existed before: the `kv keep` rule may have
+ * evicted their older versions. If the creation is a key's only version, that requires a limit of
+ * one change per key. The limit was higher if another put of the same revision left an older change
+ * of its key in place.
  */
 function listDoubtfulCreations(traces: readonly Trace[]): string[] {
   const revisionsWithRoom = new Set(
@@ -132,7 +133,10 @@ async function traceKey({ client, signal }: Caller, key: string, at: number): Pr
   return { key, later };
 }
 
-/** The kept changes after a revision. A large delete is kept late, so only a put ends them. */
+/**
+ * The kept changes after a revision. A large delete is recorded late and out of order, so the
+ * listing stops only at an older put.
+ */
 async function listChanges({ client, signal }: Caller, prefix: string, after: number): Promise<KeptChange[]> {
   const changes: KeptChange[] = [];
   for await (const change of client.keptChanges(prefix, { consistency, signal })) {
@@ -142,7 +146,7 @@ async function listChanges({ client, signal }: Caller, prefix: string, after: nu
   return changes;
 }
 
-/** The latest revision that has changed the prefix. Only a rule knows of its deleted keys. */
+/** The latest revision that changed the prefix. Needs a `kv keep` rule, which records deletions. */
 export async function findLatestRevision(caller: Caller, prefix: string): Promise<number> {
   const [problem, remedy] = [
     'the latest change is unknown',

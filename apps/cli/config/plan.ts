@@ -112,8 +112,8 @@ function listCompares(plan: Plan): Compare<Value>[] {
 }
 
 /**
- * Concurrent writes may share a revision, and its undo would take back all of them. A transaction
- * with a range, however small, has a revision of its own.
+ * Concurrent writes may share a revision, and undoing that revision would revert all of them. A
+ * transaction that compares a range, however small, gets its own revision.
  */
 function createRangeCompare({ present, changes, unchanged, isWhole }: Plan): Compare<Value> {
   const { prefix } = present;

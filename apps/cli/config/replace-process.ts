@@ -52,7 +52,7 @@ export async function replaceProcess(
 
 /** Undoes what Node.js has changed in the process, and the command would inherit. */
 function restoreDefaults(): void {
-  // No listener will run any more, so a stop would be lost.
+  // No JavaScript listener will run any more, so a signal that one caught would be lost.
   for (const name of ['SIGINT', 'SIGTERM']) process.removeAllListeners(name);
   // An ignored signal stays ignored, while a handled one gets its default back.
   for (const name of ['SIGPIPE', 'SIGXFSZ']) process.on(name, () => undefined);

@@ -22,7 +22,7 @@ export async function revertPrefix(context: Context, prefix: string, flags: Reve
     return runPlan(context, await planReturn(context, prefix, Number(to)), flags);
   }
   const revision = flags.revision ?? (await findLatestRevision(context, prefix));
-  // This comes first, since the plan is refused if the last writes of an import changed no value.
+  // Warn first, since planning fails if the last writes of an import changed no value.
   if (flags.revision === undefined) await warnOfSeries(context, prefix, revision);
   const plan = await planUndo(context, prefix, revision);
   await warnOfLaterChanges(context, plan, revision);

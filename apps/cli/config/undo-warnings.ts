@@ -19,7 +19,7 @@ export async function warnOfSeries(caller: Caller, prefix: string, revision: num
   );
 }
 
-/** A series changes each key once, which tells an import from another one right before it. */
+/** A series changes each key once, so a repeated key separates two consecutive imports. */
 async function findSeriesStart({ client, signal }: Caller, prefix: string, last: number): Promise<number> {
   const keys = new Set<string>();
   let next: KeptChange | undefined;

@@ -50,7 +50,7 @@ export async function readWithCache(
   }
   try {
     const { variables, revision, isStale } = await read();
-    // Other reads may lower the revision, since the cluster may have been restored.
+    // Only a stale read is ignored if older. After a restore, a current read may be older too.
     if (isStale && Number(revision) < Number(saved?.revision ?? 0))
       warn(
         `starting with a stale read of revision ${revision}, but the cache keeps the newer ` +

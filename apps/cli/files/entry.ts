@@ -144,7 +144,7 @@ export function entryOf({ key, value, valueBase64, ttlMs, expiresAt }: Fields, o
   };
 }
 
-/** A listing has both for a key with a date: its `ttlMs` is only the time that was left then. */
+/** `expiresAt` wins over `ttlMs`: a listing has both, and its `ttlMs` is outdated by now. */
 function readExpiry(
   ttlMs: unknown,
   expiresAt: unknown,

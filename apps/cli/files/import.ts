@@ -26,7 +26,7 @@ const SESSIONS_MAX = 3;
 /** How many things that were left out are named. */
 const WARNINGS_MAX = 20;
 
-/** The records of jobs with a deadline that wait in memory, if the input is read only once. */
+/** The most job records with a deadline to hold in memory, if the input is read only once. */
 const KEPT_JOBS_MAX = 1_000_000;
 
 const CHUNK_BYTES = 64 << 10;
@@ -133,7 +133,7 @@ async function printTally(context: Context, tally: Tally, elapsedMs: number): Pr
 class Tally {
   entries = 0;
   bytes = 0;
-  /** They are written like the others, so that a wrong clock on this machine loses none. */
+  /** Expired entries are still written, so that a wrong clock on this machine loses none. */
   expired = 0;
   /** These are not written; see `setUnlessHeld`. */
   held = 0;
@@ -179,8 +179,8 @@ async function* readFromStart(file: FileHandle, signal: AbortSignal): AsyncGener
  * Entries with the same key are written in the order of the file: each waits for the one before.
  *
  * The records of jobs are written last, in a second pass, so that no job runs without its value or
- * its steps. Without a second pass, only those with a deadline wait: an overdue one moves on at
- * once.
+ * its steps. If the input can't be read twice, only records with a deadline are held back, since
+ * the cluster acts on an overdue job at once.
  */
 async function load(
   context: Context,

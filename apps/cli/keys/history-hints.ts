@@ -26,7 +26,7 @@ interface Search {
   readonly older?: Page['older'];
 }
 
-/** Searches from the newest version on. Like `revert`, it sees only the last one of a revision. */
+/** Searches from the newest version. Like `revert`, it sees only a revision's last change. */
 async function findVersion(
   { client, signal }: Context,
   key: string,
@@ -114,7 +114,7 @@ export async function describeFolder(context: Context, name: string): Promise<st
   );
 }
 
-/** Reads one page. For a mistyped key, the SDK would search all changes of the rule. */
+/** Reads only one page: for a mistyped key, the SDK would scan all kept changes of the rule. */
 function hasKeptChanges(context: Context, prefix: string): Promise<boolean> {
   const query = new URLSearchParams({ prefix, limit: '1' });
   return getFromAny(context, `/history/changes?${query.toString()}`)

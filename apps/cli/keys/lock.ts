@@ -8,8 +8,8 @@ import { printable, warn } from '../output.js';
 import { SHELL_EXIT, runCommand } from '../run-command.js';
 
 /**
- * The SDK gives a lock up a tenth of its time to live before it expires. Within half of that, the
- * command must have ended.
+ * The SDK reports a lock as lost when a tenth of its time to live is left. The command gets half of
+ * that time to exit.
  */
 const GRACE_FRACTION = 0.05;
 
@@ -40,7 +40,7 @@ export async function lock(
     const code = signal.aborted ? EXIT.error : await runCommand(command, { env, graceMs, lost: held.signal });
     if (!held.isHeld()) throw held.signal.reason;
     const leftMs = holdUntilMs - performance.now();
-    // Whoever has ended the command by a signal does not want to wait.
+    // The minimum hold is skipped if a signal ended the command.
     if (leftMs > 0 && code < SHELL_EXIT.signalled) await delay(leftMs, undefined, { signal });
     return code;
   } finally {

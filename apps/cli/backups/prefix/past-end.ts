@@ -1,4 +1,4 @@
-/** A time past the archive's end means its last state only if nothing was written in between. */
+/** Refuses a time after the archive's end, unless the keys weren't written between the two. */
 
 import { CompactedError } from 'quorumkv-client';
 import { formatMoment } from '../../../../backup/describe.js';
@@ -15,7 +15,7 @@ export async function refuseOtherCluster({ client, signal }: Context, replayed: 
   );
 }
 
-/** Call this only if the keys differ from the archive's, since it waits for their first change. */
+/** Call this only if the keys differ from the archive's, or it waits for their next change. */
 export async function refuseUnarchivedWrites(
   context: Context,
   keys: Keys,

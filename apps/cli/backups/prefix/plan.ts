@@ -58,9 +58,9 @@ export async function* planChanges(
   cluster: AsyncIterable<LiveKey>,
   options: PlanOptions,
 ): AsyncGenerator<Change | Reason> {
-  // The key of a queue comes before its other keys. Without it, these merely have their form.
+  // A queue's own key sorts first. Without that key, keys that look like jobs are ordinary keys.
   const queues = new Set<string | undefined>([options.enclosingQueue]);
-  // So it is deleted last, and a restore that is repeated after an interruption still finds it.
+  // A queue's own key is deleted last, so that a repeat of an interrupted restore still finds it.
   const deletedQueues: Change[] = [];
   const lateJobs: Change[] = [];
   const sweptRecords = new Set<string>();
@@ -71,8 +71,8 @@ export async function* planChanges(
     const isQueued = queue !== undefined && queues.has(queue);
     let planned =
       pair.live === undefined ? planMissing(pair.old, options) : planPresent(pair, isQueued, options);
-    // The cluster may still be deleting the long journal of a job, and spares only what is written
-    // later.
+    // The cluster may still be deleting a job's long journal in the background. It spares only keys
+    // that are written later, so even unchanged journal pages are rewritten.
     const isRecordWritten = typeof planned !== 'string' && key.startsWith(`${queue}records/`);
     if (isRecordWritten && pair.old && hasLongJournal(pair.old.value)) sweptRecords.add(key);
     if (planned === 'same' && pair.old && pair.live && sweptRecords.has(toRecordKey(key)))
@@ -88,15 +88,16 @@ export async function* planChanges(
   yield* deletedQueues;
 }
 
-/** That of the job, if this is a page of its journal or of the index. */
+/** Maps the key of a journal page or an index page to the key of its job's record. */
 function toRecordKey(key: string): string {
   return key.replace(/\/steps\/[pi]\d+-(?=[^/]+$)/, '/records/');
 }
 
 /**
- * The cluster acts on some records at once, so they wait in memory for the rest of their queue. An
- * overdue job moves on. A record of state format 6 is converted, and would be dropped if the job
- * still had its present one, which the restore deletes. Only `waiting/` sorts after that.
+ * Whether a job's record must be written after the rest of its queue, because the cluster acts on
+ * it at once. An overdue job changes its state. A record of state format 6 is converted, and would
+ * be dropped if the restore had not yet deleted the job's current record. Only `waiting/` sorts
+ * after the current records.
  */
 function mustComeLate(change: Change): boolean {
   if (change.action === 'delete') return false;
@@ -136,7 +137,8 @@ function planMissing(old: RestoredKey, { nowMs }: PlanOptions): Change | Reason 
 function planPresent({ old, live }: Present, isQueued: boolean, options: PlanOptions): Change | Reason {
   const { key, revision, value, lease, ttlMs } = live;
   if (old?.value.equals(typeof value === 'string' ? Buffer.from(value) : value) === true) return 'same';
-  // The record of a job must go with its value, and its worker must not complete it.
+  // Queue keys are restored even if they expire: a job's record must match its value, and its
+  // current worker must not complete it.
   if (!isQueued && (lease !== undefined || ttlMs !== undefined)) return planExpiring({ old, live }, options);
   if (options.onlyMissing) return 'present';
   if (old === undefined) return { action: 'delete', key, revision };

@@ -151,7 +151,7 @@ async function compare(
   return { batches, counts, queues, skipped, total: counts.create + counts.overwrite + counts.delete };
 }
 
-/** A key is the first of those that begin with it, so the others need not be read. */
+/** `onlyKey` sorts before all longer keys that start with it, so the rest need not be read. */
 async function* narrowTo<T extends { readonly key: string }>(
   onlyKey: string | undefined,
   entries: AsyncIterable<T>,

@@ -1,6 +1,6 @@
 /**
- * Writes the lines of a .env file. People also source such a file, so a line must mean the value to
- * dotenv, and have nothing that a shell expands or runs. The two have no escape in common.
+ * Writes the lines of a .env file. People also source such files, so dotenv must read each value
+ * unchanged, and a shell must find nothing to expand or run. The two share no escape sequences.
  */
 
 import { LineError } from '../../files/entry.js';

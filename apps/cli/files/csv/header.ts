@@ -75,7 +75,7 @@ export function fieldsOf(record: readonly string[], { names, columns }: Header, 
     if (column === 'ignored') unknown.push({ name, normalized: normalizeName(name), value: cell });
     else if (column !== 'none') cells[column] = cell;
   }
-  // The rest of a value that was split would vanish in the ignored column.
+  // An unquoted delimiter may have split a value, whose rest would be lost in an ignored column.
   if (
     record.length > columns.length &&
     columns.lastIndexOf('ignored') > columns.indexOf('key') &&

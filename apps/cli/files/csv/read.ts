@@ -153,7 +153,7 @@ function findHeader(lines: readonly string[], isHeader: (cells: readonly string[
   return undefined;
 }
 
-/** Refuses rows that may be entries: sorting a file moves its header between them. */
+/** Skips lines above the header, but refuses one that may be an entry of a sorted file. */
 function skipTitle(lines: readonly string[], delimiter: string, onIgnored: OnIgnored): void {
   for (const [index, line] of lines.entries()) {
     const cells = line
@@ -161,7 +161,7 @@ function skipTitle(lines: readonly string[], delimiter: string, onIgnored: OnIgn
       .split(delimiter)
       .filter((cell) => cell.trim() !== '');
     if (cells.length === 0 || DECLARED_DELIMITER.test(line)) continue;
-    // In a file of settings, a list with the word `key` passes for a header.
+    // Hides values, since this may be a settings file with a line that looks like a header.
     const shown = JSON.stringify(
       line
         .trim()
@@ -178,8 +178,8 @@ function skipTitle(lines: readonly string[], delimiter: string, onIgnored: OnIgn
 }
 
 /**
- * Quotes within a cell are text, as in `5" pipe` or `{"a":1}`. This refuses the rows in which they
- * may have been meant to enclose a value. A tab in a value is too rare to be the reason for them.
+ * Quotes within a cell are text, as in `5" pipe` or `{"a":1}`. This refuses rows whose quotes may
+ * have been meant to enclose a value with a delimiter. That is unlikely if the delimiter is a tab.
  */
 function checkQuotes(record: readonly string[], raw: string, delimiter: string): void {
   for (const [index, cell] of record.entries()) {

@@ -102,7 +102,7 @@ async function checkValues(
   };
   let [accepted, refused] = [0, largest.value.length];
   if (await fits(refused)) return;
-  // No answer of a node has the limit as a field.
+  // Finds the size limit by binary search, since no response reports it in a field.
   while (refused - accepted > 1) {
     const middle = (accepted + refused) >> 1;
     if (await fits(middle)) accepted = middle;

@@ -17,7 +17,10 @@ import { ClusterTarget } from './targets/cluster-target.js';
 import { EtcdTarget } from './targets/etcd-target.js';
 import { UserCopier, type CopiedUsers } from './user-copier.js';
 
-/** A running source says how far it is. After a snapshot, etcd may have gone on for a day. */
+/**
+ * The default revision gap. A running source reports its revision, but etcd may have served writes
+ * for a day after a snapshot.
+ */
 const LIVE_BUMP = 1;
 const SNAPSHOT_BUMP = 10_000_000;
 const EXPORT_CONCURRENCY = 8;
@@ -81,7 +84,7 @@ async function importSource(
   if (!isAdmin) return copyKeys(source, target, flags.concurrency);
   const copier = new UserCopier(context);
   const copyUsers = () => copyAccess(context, source, copier, flags);
-  // Early too, so that the operator can finish the users while etcd still serves.
+  // Users are also copied early, so that the operator can finish them while etcd still serves.
   if (flags.follow === true) for (const step of (await copyUsers()).todo) warn(`before you switch: ${step}`);
   const { bumpRevision = isLive ? LIVE_BUMP : SNAPSHOT_BUMP } = flags;
   const moved = await move(context, source, target, { ...flags, bumpRevision });

@@ -37,7 +37,7 @@ export const GRPC_CODES = {
 /** A flag for compression (1), and the length of the message (4). */
 const PREFIX_BYTES = 5;
 const WINDOW_BYTES = 16 << 20;
-/** Above what the most concurrent writes hold; Node.js resets streams beyond it. */
+/** More than the maximum of concurrent writes needs. Node.js resets streams above this limit. */
 const SESSION_MEGABYTES_MAX = 512;
 const RETRY_MS = 250;
 
@@ -144,7 +144,7 @@ export class Connection {
       ':path': `/${type.name}`,
       'content-type': 'application/grpc',
       te: 'trailers',
-      // A member that is cut off ends the call, and doesn't leave a watch silent.
+      // Makes a member without a leader end the call, so that a watch doesn't hang silently.
       hasleader: 'true',
       ...(this.#token !== undefined && { token: this.#token }),
     };

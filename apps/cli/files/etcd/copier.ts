@@ -48,7 +48,7 @@ export class Copier {
       else puts.set(name, change);
     }
     await this.#target.raiseRevision(changes.at(-1)?.modRevision ?? 0);
-    // Also the keys that exist again, which must get a new create revision.
+    // Deletes also the keys that were recreated, since they must get a new create revision.
     await this.#write([...deletes.values()]);
     await this.#put([...puts.values()].filter((kv) => !isLockKey(kv)));
     await this.#putInOrder([...puts.values()].filter(isLockKey));

@@ -12,7 +12,7 @@ const PING_INTERVAL_MS = 6000;
 export class Keepalive {
   readonly #session: ClientHttp2Session;
   #openStreams = 0;
-  /** What had arrived when the unanswered ping was last looked at. */
+  /** The number of bytes received when the unanswered ping was last checked. */
   #bytesAtPing: number | undefined;
 
   constructor(session: ClientHttp2Session) {

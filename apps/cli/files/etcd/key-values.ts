@@ -26,7 +26,7 @@ export function describeKey(bytes: Buffer): string {
   return `the key ${shown}${key.length > SHOWN_LENGTH_MAX ? `… (${bytes.length} bytes)` : ''}`;
 }
 
-/** The default of an omitted field is no buffer. */
+/** An omitted protobuf field defaults to a value that is not a `Buffer`. */
 function toBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes);
 }

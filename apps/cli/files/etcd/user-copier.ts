@@ -28,7 +28,7 @@ type Kind = 'user' | 'role';
 export class UserCopier {
   readonly #auth: Context['client']['auth'];
   readonly #options: Pick<Context, 'signal'>;
-  /** Those that this has created, and so may change or delete in a later copy. */
+  /** The users and roles that this copier has created, which a later copy may change or delete. */
   readonly #own = { user: new Set<string>(), role: new Set<string>() };
   #todo: string[] = [];
 
@@ -72,7 +72,7 @@ export class UserCopier {
   async #copyRole({ name, keyPermission }: Received<'StoredRole'>, before: AuthResponse): Promise<boolean> {
     const wanted = keyPermission.map(({ permType, key, range_end: end }) => ({
       rule: { ...toRuleKeys(key, end), right: permType === READ ? 'read' : 'write' } as const,
-      // Here, the right to write includes that to read.
+      // In quorumkv, write access includes read access, so a write-only permission would grow.
       isWider: permType !== READ && permType !== READWRITE,
     }));
     const existing = this.#own.role.has(name) ? undefined : before.roles.find((role) => role.name === name);
@@ -143,7 +143,7 @@ export class UserCopier {
   async #deleteOthers(users: ReadonlySet<string>, roles: ReadonlySet<string>): Promise<void> {
     for (const name of this.#own.user)
       if (!users.has(name) && this.#own.user.delete(name)) await this.#auth.deleteUser(name, this.#options);
-    // Emptied, since the operator may have given one to other users, which forbids deleting it.
+    // Roles are emptied instead of deleted: one that the operator has assigned can't be deleted.
     for (const name of this.#own.role)
       if (!roles.has(name)) await this.#auth.setRole(name, { rules: [] }, this.#options);
   }

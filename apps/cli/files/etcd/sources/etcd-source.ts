@@ -5,7 +5,7 @@ import { GRPC_CODES, hasCode, type Connection, type Request, type Response } fro
 import { EVERY_KEY, required, toKeyValue } from '../key-values.js';
 import type { Auth, Change, KeyValue, Lease, LiveSource } from '../stores.js';
 
-/** etcd limits a page by its number of keys only, so that follows the size of the last page. */
+/** etcd limits a page only by its key count, so the count adapts to the last page's bytes. */
 const PAGE_KEYS_MIN = 16;
 const PAGE_KEYS_MAX = 1000;
 const PAGE_BYTES = 8 << 20;

@@ -99,7 +99,7 @@ async function openVerified(file: string, handle: FileHandle, signal: AbortSigna
   return bolt;
 }
 
-/** `newest` has the version key of each key that exists; both are in latin1. */
+/** `newest` maps each existing key to the bbolt key of its newest version, both as latin1. */
 async function findNewestVersions(bolt: BoltFile) {
   const newest = new Map<string, string>();
   let revision = 1;

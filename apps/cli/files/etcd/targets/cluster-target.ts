@@ -16,7 +16,7 @@ import { NO_LEASE, type Change, type Lease, type Target } from '../stores.js';
 /** A revision of the etcd API is this multiple of the index of its log entry, or a bit more. */
 const REVISIONS_PER_ENTRY = 1024;
 const EMPTY_WRITES_MAX = 1000;
-/** More take minutes. */
+/** Above this number of empty writes, raising the revision takes minutes. */
 const EMPTY_WRITES_WARNING = 500_000;
 /** The leases of an interrupted move expire after this time. */
 const HOLD_MS = 600_000;
@@ -28,7 +28,7 @@ export class ClusterTarget implements Target {
   readonly #options: Pick<Context, 'signal'>;
   /** A key that nobody else uses. */
   readonly #scratchKey = `quorumkv/import/${randomUUID()}`;
-  /** Of the newest entry that this has written. */
+  /** The log index of the newest entry that this target has written. */
   #index = 0;
 
   constructor({ client, signal }: Context) {
