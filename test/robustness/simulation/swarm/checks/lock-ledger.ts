@@ -21,7 +21,7 @@ interface Place {
   readonly id: string;
   readonly holder: string | undefined;
   readonly deadlineMs: number;
-  /** The changes of users and roles before it asked. After a further one, it must ask again. */
+  /** The changes of rights and history rules before it asked. After another, it must ask again. */
   readonly rightsChanges: number;
 }
 
@@ -80,7 +80,7 @@ export class LockLedger {
     applied.forEach(({ command, result }, at) => {
       if (result.status === 'rights-changed') return;
       const holders = granted[at] ?? [];
-      if (command.op === 'auth') this.#rightsChanges += 1;
+      if (command.op === 'auth' || command.op === 'set-keep-rule') this.#rightsChanges += 1;
       if (command.op !== 'lock' && command.op !== 'unlock') {
         if (holders.length > 0) this.#reached('locked plainly');
       } else if (
