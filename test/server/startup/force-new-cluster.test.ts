@@ -59,6 +59,7 @@ test('lost nodes that return stop when they hear from the survivor, and can rejo
     t.regex(failures.get(node.id)!, /n1 has replaced this node's cluster.*--rejoin/);
     await node.restart(peersOf(nodes), true);
   }
+  await Promise.all(lost.map((node) => node.waitUntilReady()));
   await survivor.waitForVoters(3);
   t.regex((await lost[0].request('/kv/a')).text, /"kept"/);
   t.false(failures.has(survivor.id));

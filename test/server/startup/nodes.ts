@@ -36,6 +36,7 @@ export class TestNode {
     throw error;
   };
   #starting: Promise<RunningServer> | undefined;
+  #stopping: Promise<void> | undefined;
   #abort = new AbortController();
 
   constructor(id: string, address: string, dataDir: string) {
@@ -70,7 +71,13 @@ export class TestNode {
     this.#starting.catch((error: unknown) => this.log.push(String(error)));
   }
 
-  async stop(): Promise<void> {
+  /** Resolves when the data directory is unlocked, even if another call has begun the stop. */
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop().finally(() => (this.#stopping = undefined));
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
     this.#abort.abort();
     const running = await this.#starting?.catch(() => undefined);
     this.#starting = undefined;
