@@ -32,7 +32,7 @@ export { codecs, type Codec } from './codec.js';
 export type { StandardSchema } from './schema/codec.js';
 export type { ChannelMessage, ChannelSubscription, SubscribeOptions } from './operations/channels.js';
 export { checkLock } from './operations/check-lock.js';
-export { DELETE } from './operations/update.js';
+export { DELETE } from './operations/delete-marker.js';
 export type { Tx, TxListOptions, TxRange } from './operations/transact/types.js';
 export {
   AbortedError,

@@ -8,13 +8,11 @@ import type { Namespace } from '../namespace.js';
 import type { UpdateOptions } from '../options.js';
 import { checkFunction, checkOptions } from '../settings.js';
 import { linkedController, sleep } from '../transport/signals.js';
+import { DELETE } from './delete-marker.js';
 import { bytesOf, fullKey } from './encoding.js';
 import { deleteOperation, entryIfFound, getOperation, setOperation } from './keys.js';
 
 type Change<V> = (value: V | undefined) => unknown;
-
-/** Return this from the callback of `update` to delete the key. */
-export const DELETE = Symbol.for('quorumkv.delete') as symbol & { readonly marker: 'DELETE' };
 
 export async function update<V>(
   namespace: Namespace<V>,

@@ -296,7 +296,7 @@ test.serial('SIGHUP reloads the configuration, and an invalid one changes nothin
   const { code, stdout } = await server.exit;
   t.is(code, 0);
   t.regex(stdout, /was not changed: [^"]*auth\.clients/);
-  t.regex(stdout, /nodes without auth\.peerSecret are accepted for a limited time/);
+  t.regex(stdout, /members without auth\.peerSecret are accepted for a limited time/);
 });
 
 const AUTH = "auth: { peerSecret: '${SECRET}', clients: [{ name: a, token: '${TOKEN}', rights: read }] }\n";
