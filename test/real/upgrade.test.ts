@@ -144,8 +144,9 @@ for (const order of firstOrAll(['last', 'first']))
     const writers = startWriters(clients);
     t.teardown(() => writers.stop());
 
+    /** The last node is killed, so the format changes right after a crash. */
     async function upgrade(node: ClusterNode): Promise<void> {
-      await stop(node);
+      await (upgraded.size === cluster.nodes.length - 1 ? cluster.kill(node) : stop(node));
       upgraded.add(node.id);
       await start(node);
     }
@@ -206,51 +207,63 @@ for (const order of firstOrAll(['last', 'first']))
       }
   });
 
-// This holds as long as both releases have the same state format.
-test.serial(`nodes go back to ${PREVIOUS_VERSION} with their data, and no request fails`, async (t) => {
-  const previous = await previousRelease();
-  const { cluster, stop, start } = await startMixed(t);
-  const kv = new KVClient(
-    cluster.nodes.map(({ http }) => http),
-    { timeoutMs: STEP_MS_MAX },
-  );
-  t.teardown(() => kv.close());
-  for (const node of cluster.nodes) await waitForFormat(node);
-  await kv.keepHistory('colour');
-  await kv.set('colour', 'blue');
-  await kv.delete('colour');
-  await fillBacklog(kv);
-  const writers = startWriters([kv]);
-  t.teardown(() => writers.stop());
-  await writers.progress();
-
-  async function stopAndLoseState(node: ClusterNode): Promise<void> {
-    const answer = await fetch(`http://${node.http}${PATHS.takeSnapshot}`, { method: 'POST' });
-    t.true(answer.ok, await answer.text());
-    await stop(node);
-    rmSync(`${cluster.directory}/${node.id}/state`, { recursive: true });
-  }
-  // The previous release must read the state, the end of the log, and a snapshot of this one.
-  const ends = [stop, (node: ClusterNode) => cluster.kill(node), stopAndLoseState];
-  const leader = await cluster.leader();
-  for (const [at, node] of [...cluster.nodes.filter((one) => one !== leader), leader].entries()) {
-    await ends[at]!(node);
-    await start(node, previous);
+test.serial(
+  `until the last node is upgraded, nodes go back to ${PREVIOUS_VERSION} with their data`,
+  async (t) => {
+    const previous = await previousRelease();
+    const { cluster, stop, start } = await startMixed(t, previous);
+    const kv = new KVClient(
+      cluster.nodes.map(({ http }) => http),
+      { timeoutMs: STEP_MS_MAX },
+    );
+    t.teardown(() => kv.close());
+    const [first, second] = cluster.nodes as [ClusterNode, ClusterNode];
+    async function upgrade(node: ClusterNode): Promise<void> {
+      await stop(node);
+      await start(node);
+    }
+    await upgrade(first);
+    await upgrade(second);
+    // This release must write the entries that the previous one reads later.
+    await kv.cluster.transferLeadership(first.id);
+    await kv.keepHistory('colour');
+    await kv.set('colour', 'blue');
+    await kv.delete('colour');
+    await fillBacklog(kv);
+    const writers = startWriters([kv]);
+    t.teardown(() => writers.stop());
     await writers.progress();
-  }
-  await writers.stop();
 
-  t.deepEqual(writers.failures, []);
-  for (const { http } of cluster.nodes) {
-    const read = async (route: string) => (await fetch(`http://${http}${route}`)).json();
-    t.like(await read('/status'), { version: PREVIOUS_VERSION });
-    for (const [key, count] of writers.counts)
-      t.like(await read(`/get?key=${encodeURIComponent(key)}`), { value: valueFor(count) });
-  }
-  await kv.revert('colour');
-  t.is(await kv.get('colour'), 'blue');
-  await checkBacklog(t, kv);
-});
+    async function stopAndLoseState(node: ClusterNode): Promise<void> {
+      const answer = await fetch(`http://${node.http}${PATHS.takeSnapshot}`, { method: 'POST' });
+      t.true(answer.ok, await answer.text());
+      await stop(node);
+      rmSync(`${cluster.directory}/${node.id}/state`, { recursive: true });
+    }
+    // The previous release must read the state, the end of the log, and a snapshot of this one.
+    async function goBack(node: ClusterNode, end: (node: ClusterNode) => Promise<unknown>): Promise<void> {
+      await end(node);
+      await start(node, previous);
+      await writers.progress();
+    }
+    await goBack(second, stop);
+    await upgrade(second);
+    await goBack(second, stopAndLoseState);
+    await goBack(first, (node) => cluster.kill(node));
+    await writers.stop();
+
+    t.deepEqual(writers.failures, []);
+    for (const { http } of cluster.nodes) {
+      const read = async (route: string) => (await fetch(`http://${http}${route}`)).json();
+      t.like(await read('/status'), { version: PREVIOUS_VERSION });
+      for (const [key, count] of writers.counts)
+        t.like(await read(`/get?key=${encodeURIComponent(key)}`), { value: valueFor(count) });
+    }
+    await kv.revert('colour');
+    t.is(await kv.get('colour'), 'blue');
+    await checkBacklog(t, kv);
+  },
+);
 
 test.serial(`the guide upgrades three machines from ${PREVIOUS_RELEASE}, and leads back`, async (t) => {
   const { clone } = await previousRelease();

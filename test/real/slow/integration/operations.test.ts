@@ -108,7 +108,11 @@ function callSdk(kv: KVClient, route: Route, prefix: string): Promise<unknown> {
   const method = kv[route.name as NameWith<{ isOrdered: true }> & keyof KVClient].bind(kv) as (
     ...args: unknown[]
   ) => Promise<unknown>;
-  return method(...Object.values(fields)).catch((error: unknown) => {
+  // The SDK's `expire` requires a unit.
+  const args = Object.values(fields).map((value) =>
+    route.name === 'expire' && typeof value === 'number' ? `${value}ms` : value,
+  );
+  return method(...args).catch((error: unknown) => {
     if (error instanceof KVError && error.outcome === 'not-applied') return error.code;
     throw error;
   });
@@ -158,7 +162,9 @@ test.serial('every other read is answered by leader, follower and gateway', asyn
     const example = exampleOf(route);
     example.path = example.path.replace(`/members/${ID}`, `/members/${leaderId}`);
     const answers = await Promise.all(addresses.map((address) => answerOf(address, route, example)));
-    const shapes = answers.map(({ status, body = {} }) => ({ status, fields: Object.keys(body) }));
+    // A node can't tell whether the gateway in front of it is protected.
+    const listFields = (body: object) => Object.keys(body).filter((name) => name !== 'protected');
+    const shapes = answers.map(({ status, body = {} }) => ({ status, fields: listFields(body) }));
     for (const shape of shapes) t.deepEqual(shape, { status: 200, fields: shapes[0]!.fields }, route.name);
   }
 });
