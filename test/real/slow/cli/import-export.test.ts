@@ -135,8 +135,8 @@ test.serial('an expired entry is not exported, unless it is a job that is due', 
   await store.pass(20);
   const { stdout } = await kv(t, address, ['export']);
   t.is(
-    stdout.toString(),
-    '{"key":"b","value":"2","ttlMs":1}\n{"key":"queues/q/delayed/j","value":"3","ttlMs":1}\n',
+    stdout.toString().replace(/1970-[^"]+/, 'DATE'),
+    '{"key":"b","value":"2","expiresAt":"DATE"}\n{"key":"queues/q/delayed/j","value":"3","ttlMs":1}\n',
   );
 });
 

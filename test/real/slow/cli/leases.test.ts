@@ -84,7 +84,8 @@ test('leases, transactions and elections from the command line and the SDK', asy
   await first.resign();
   const second = await waiting;
   t.true(BigInt(second.revision) > BigInt(first.revision));
-  t.false(first.isLeader() || first.signal.aborted);
+  t.false(first.isLeader());
+  t.like(first.signal.reason, { code: 'released' });
   t.is((await seen.next()).value, undefined);
   t.like((await seen.next()).value, { value: 'two', revision: second.revision });
   await seen.return?.();

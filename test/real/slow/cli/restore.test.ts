@@ -215,8 +215,9 @@ test.serial('--only-key restores one key, and names the option that it needs if 
 
 test.serial('--prefix brings a completed job back only with --queues restore', async (t) => {
   const { cluster, client, flags, good } = await archivedNode();
-  const args = ['restore', ...flags, '--revision', String(good), '--prefix', 'shop/', '--yes'];
-  const restore = (...more: string[]) => runKv(t, [...args, ...more], { KV_ENDPOINTS: cluster.url('n1') });
+  const args = ['restore', ...flags, '--revision', String(good), '--yes', '--prefix'];
+  const restoreAt = (...more: string[]) => runKv(t, [...args, ...more], { KV_ENDPOINTS: cluster.url('n1') });
+  const restore = (...more: string[]) => restoreAt('shop/', ...more);
   const shop = client.namespace('shop/');
   const queue = shop.queue('pay');
   const worker = queue.work((job) => job.atomic().increment('paid', 5).delete('name').commit());
@@ -228,7 +229,7 @@ test.serial('--prefix brings a completed job back only with --queues restore', a
   const refused = await restore('--only-missing');
   t.is(refused.code, 1);
   t.regex(refused.stderr, /nothing was changed; .* the queue shop\/queues\/pay\/.* --queues skip/);
-  t.regex((await restore('--prefix', 'shop/queues/pay/rec')).stderr, /nothing was changed; .* the queue/);
+  t.regex((await restoreAt('shop/queues/pay/rec')).stderr, /nothing was changed; .* the queue/);
   t.like(await read(), { values: [undefined, '5'], waiting: 0, delayed: 1 });
   t.is((await restore('--only-missing', '--queues', 'skip')).code, 0);
   t.like(await read(), { values: ['Ada', '5'], waiting: 0, delayed: 1 });
