@@ -16,14 +16,14 @@ import { createOperation, encodeQuery } from '../operation.js';
 import { attempt, type Channel, recordOutcome } from '../attempt.js';
 import type { Failure } from '../../transport/failure.js';
 import { badResponse, bodyWith, failureOfResponse, hintsOf, interpret } from '../../transport/response.js';
-import { sleep } from '../../transport/signals.js';
+import { linkedController, sleep } from '../../transport/signals.js';
 import type { Exchange, ResponseHeaders } from '../../transport/transport.js';
 import { EventReader } from './event-reader.js';
 import { KeepaliveTimer, wantsKeepalives } from './keepalive-timer.js';
 import type { Subscription } from './subscription.js';
 
 /** The pause before retrying a change of the stream that the node didn't make. */
-const CHANGE_PAUSE_MS = 1_000;
+export const CHANGE_PAUSE_MS = 1_000;
 
 /**
  * How long a node may report no leader before its watches move. This tolerates one keep-alive
@@ -64,6 +64,8 @@ export class SharedStream {
   #streamId: string | undefined;
   #headers: ResponseHeaders | undefined;
   #isChanging = false;
+  /** Aborted to end the pause after a failed change. */
+  #pause: AbortController | undefined;
 
   constructor(channel: Channel, origin: string, owner: StreamOwner) {
     this.#channel = channel;
@@ -110,6 +112,8 @@ export class SharedStream {
 
   join(subscription: Subscription): void {
     this.#toAdd.add(this.#register(subscription));
+    // The watch has its own backoff, and its timeout may be shorter than the pause.
+    this.#pause?.abort();
     void this.#sendChanges();
   }
 
@@ -207,7 +211,10 @@ export class SharedStream {
       const [add, remove] = [takeSome(this.#toAdd), takeSome(this.#toRemove)];
       if (await this.#change(id, add, remove)) continue;
       for (const watchId of remove) this.#toRemove.add(watchId);
-      await sleep(this.#channel.clock, CHANGE_PAUSE_MS, this.#keepalive.signal);
+      if (this.#toAdd.size > 0) continue;
+      this.#pause = linkedController([this.#keepalive.signal]);
+      await sleep(this.#channel.clock, CHANGE_PAUSE_MS, this.#pause.signal);
+      this.#pause.abort();
     }
     this.#isChanging = false;
   }
