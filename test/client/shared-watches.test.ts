@@ -5,7 +5,6 @@ import { request } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import type { KVClient, WatchEvent } from 'quorumkv-client';
 import { STREAM_CHANGES_MAX } from '../../api/watch-stream.js';
-import { CHANGE_PAUSE_MS } from '../../client/calls/streams/shared-stream.js';
 import { UNREAD_CHARS_MAX } from '../../client/calls/streams/subscription.js';
 import { Random } from '../../apps/testing/random.js';
 import { gatewayFor } from '../apps/gateway/fake-node.js';
@@ -15,6 +14,7 @@ import { bySize, longTest } from '../support/size.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { ok, problem, scripted, type Step } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 const FROM_START = { fromRevision: '1' };
 
@@ -154,15 +154,16 @@ for (const [name, answer] of Object.entries({
     t.is(store.watches.length, failuresLeft === Infinity ? 5 : 1);
   });
 
-test('a watch with a short timeout joins a stream whose last change was refused', async (t) => {
-  const { store, node, kv } = await connect(t);
+test('a watch joins a stream whose last change was refused, without waiting for its pause', async (t) => {
+  const { store, node } = await connect(t);
+  const { kv } = clientWithStoppedClock(t, node.address);
   await openWatches(t, kv, 1);
   let failuresLeft = 1;
   node.script((response, seen, socket) => {
     const fails = seen.path === '/watch/stream' && (failuresLeft -= 1) >= 0;
     (fails ? problem('rate-limited') : store.step)(response, seen, socket);
   });
-  t.is(await nextValue(kv.watch({ key: 'k0' }, { ...FROM_START, timeoutMs: CHANGE_PAUSE_MS - 1 })), 'k0');
+  t.is(await nextValue(kv.watch({ key: 'k0' }, FROM_START)), 'k0');
   t.is(store.watches.length, 1);
 });
 

@@ -23,7 +23,7 @@ import { KeepaliveTimer, wantsKeepalives } from './keepalive-timer.js';
 import type { Subscription } from './subscription.js';
 
 /** The pause before retrying a change of the stream that the node didn't make. */
-export const CHANGE_PAUSE_MS = 1_000;
+const CHANGE_PAUSE_MS = 1_000;
 
 /**
  * How long a node may report no leader before its watches move. This tolerates one keep-alive

@@ -130,7 +130,8 @@ test('a prefix that ends within a name lists the whole name', async (t) => {
 test('what is out of date is not shown as current', async (t) => {
   let isUp = true;
   const now = Date.now();
-  const sample = (time: number) => ({ time, cpu: 0.5, requestsPerSecond: 7, p99Ms: 1, keys: 1 });
+  const figures = { intervalMs: 2000, cpu: 0.5, requestsPerSecond: 7, p99Ms: 1, keys: 1 };
+  const sample = (time: number) => ({ time, ...figures });
   const lost = { reachable: false, matchIndex: null, lagEntries: null };
   const page = await consoleFor(t, 'overview', {
     'cluster/status': () => (isUp ? statusOf([...MEMBERS.slice(0, 2), member('node3', lost)]) : undefined),
