@@ -117,16 +117,16 @@ function* addJob(
   return isReplacing ? { id, duplicate: false, replaced: true } : { id, duplicate: false };
 }
 
-/** Overwrites any earlier replacement of the job. */
+/**
+ * Overwrites any earlier replacement of the job. The value always gets its own key, so the record
+ * stays small: the entry that later moves the record can't be refused for a quota.
+ */
 function* addReplacement(queue: Queue, input: NewJob, other: StoredJob): RowReads<EnqueuedJob> {
   const { id } = other;
   const usesSpareKey = needsSpareKey(other);
   const key = valueKey(queue.key, { id, usesSpareKey });
-  let job = createJob(input, id, queue.nowMs);
-  if (job.hasValueKey === true) {
-    job = { ...job, usesSpareKey };
-    yield* queue.put(key, input.value);
-  } else if (other.hasReplacement === true) yield* queue.remove(key);
+  const job = { ...createJob(input, id, queue.nowMs, false), usesSpareKey };
+  yield* queue.put(key, input.value);
   const deadline = queue.beginDelay(input.delayMs, input.runAt);
   yield* queue.put(replacementKey(queue.key, id), encodeReplacement({ job, deadline, lifo: input.lifo }));
   if (other.hasReplacement !== true) yield* queue.save({ ...other, hasReplacement: true }, { keepTtl: true });
@@ -176,8 +176,8 @@ function* isIdTaken(
   return keepResultMs > 0 ? Math.max(0, keepResultMs - leftMs) < keepIdMs : leftMs > 0;
 }
 
-function createJob(input: NewJob, id: string, enqueuedAt: number): StoredJob {
-  const isInline = input.value.length <= JOB_INLINE_BYTES_MAX;
+function createJob(input: NewJob, id: string, enqueuedAt: number, mayInline = true): StoredJob {
+  const isInline = mayInline && input.value.length <= JOB_INLINE_BYTES_MAX;
   const { maxAttempts, backoffMs, backoffMaxMs, schedule, dueAt } = input;
   const { dedupe, traceparent } = input;
   const record = {
@@ -211,8 +211,10 @@ export const LONGEST_TIME = 10 ** 13 - 1;
 export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
   const { key: queue, value, schedule = '', group = '', traceparent = '' } = op;
   const id = op.id ?? chooseId(known?.revision ?? Number.MAX_SAFE_INTEGER, 0);
+  // A replacement may have to wait beside the old job, so it must not count on that job's space.
+  const waits = op.replace === true && known?.valueOf(keyIn(queue, 'records', id)) !== undefined;
   const job = known && {
-    ...createJob(op, id, LONGEST_TIME),
+    ...createJob(op, id, LONGEST_TIME, !waits),
     queuedAt: LONGEST_TIME,
     sequence: known.revision * (op.lifo === true ? -JOBS_MAX : JOBS_MAX),
   };
@@ -222,8 +224,6 @@ export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
     job === undefined
       ? NEW_RECORD_BYTES + 2 * Buffer.byteLength(id + schedule + group + traceparent + dedupeKey.repeat(2))
       : encodeStoredJob(job).length - inline.length;
-  // A replacement may have to wait beside the old job, so it must not count on that job's space.
-  const waits = op.replace === true && known?.valueOf(keyIn(queue, 'records', id)) !== undefined;
   const record = waits
     ? { key: replacementKey(queue, id), extraBytes: extraBytes + START_BYTES_MAX }
     : { key: keyIn(queue, 'records', id), extraBytes };
