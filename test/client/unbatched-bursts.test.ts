@@ -163,7 +163,8 @@ test('a burst of mirror.sync outlasts the time limit', async (t) => {
 
 test('reads, writes and leases pass a burst of listings, but a further listing waits', async (t) => {
   const { kv, settle } = await setUp();
-  const burst = Promise.allSettled(repeat((prefix) => kv.list({ prefix }).next()));
+  // Unlike `list`, `listPage` sends a request of its own.
+  const burst = Promise.allSettled(repeat((prefix) => kv.listPage({ prefix })));
   const own = { timeoutMs: TIMEOUT_MS };
   const late = describe(kv.count(own));
   const passing = [kv.get('a', own), kv.set(`k${CALLS - 1}`, '', own), kv.leases.grant(1000, own)];
