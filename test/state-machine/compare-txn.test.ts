@@ -48,6 +48,7 @@ class Model {
     const { target, operator } = compare;
     const found = this.#find(compare).map((key) => this.known.get(key) ?? MISSING);
     if (found.length === 0 && target === 'value') return false;
+    if (target === 'count') throw new Error('these tests draw no count');
     return (found.length === 0 ? [MISSING] : found).every((one) => {
       const difference =
         target === 'value'
@@ -101,7 +102,7 @@ function returned<T>(op: KeyOp, entries: readonly T[]): readonly T[] {
   return op.op === 'increment' || ('previous' in op && op.previous) ? entries : [];
 }
 
-function numberOf(known: Known, target: Exclude<Compare['target'], 'value'>): number {
+function numberOf(known: Known, target: Exclude<Compare['target'], 'value' | 'count'>): number {
   if (target === 'etcdRevision') return known.revision * 1024;
   return target === 'etcdCreateRevision' ? known.createRevision * 1024 : known[target];
 }

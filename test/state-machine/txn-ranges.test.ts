@@ -200,9 +200,11 @@ function holds(compare: Compare, entries: readonly TxnEntry[]): boolean {
     ];
   if (compare.target === 'value')
     return found.length > 0 && found.every(({ value }) => check(value.compare(compare.operand), 0));
+  const { target } = compare;
+  if (target === 'count') return check(found.length, compare.operand);
   const numbers = found.map((entry) => {
     const etcd = { etcdRevision: etcdRevisionOf(entry), etcdCreateRevision: etcdRevisionOf(entry.created) };
-    return { ...entry, ...etcd, createRevision: entry.created.revision }[compare.target];
+    return { ...entry, ...etcd, createRevision: entry.created.revision }[target];
   });
   return (found.length === 0 ? [0] : numbers).every((actual) => check(actual, compare.operand));
 }
