@@ -120,7 +120,7 @@ export class ModelChecker {
       if (!key.startsWith(this.#queue) || key === this.#queue) continue;
       const id = key.includes('/dedupe/')
         ? this.values.get(key)!
-        : key.slice(this.#queue.length).replace(/^steps\/\w+-|^\w+\//, '');
+        : key.slice(this.#queue.length).replace(/^steps\/\w+-|^\w+\/|%spare$/g, '');
       const isKept = this.model.jobs.get(id)?.input.keepResultMs !== undefined;
       invariant(isKept || key.includes('/records/'), `${key} has outlived its job`);
     }
