@@ -95,7 +95,13 @@ test.serial('a gateway and a manager serve other machines only with credentials 
   const gateway = await machine.startReady([GATEWAY, ...endpoints, '--listen', ':8000'], {}, 8000);
   await machine.startReady([GATEWAY, ...endpoints, '--listen', ':8001'], OPEN, 8001);
   const manager = await machine.startReady([MANAGER, ...endpoints, '--listen', ':7090'], {}, 7090);
+  // The manager answers 503 until its next poll finds a node that has restarted.
+  const waitForNode = (): Promise<void> => {
+    const hasNode = async () => (await machine.ask(7090, '/events')).status !== 503;
+    return manager.waitUntil('it reaches the node', hasNode, WAIT_MS);
+  };
   const assertProtected = async (): Promise<void> => {
+    await waitForNode();
     for (const port of [8000, 7090]) {
       assertRefused(t, await machine.ask(port, '/set', SET), `a write on ${port}`);
       assertRefused(t, await machine.ask(port, '/events'), `the events on ${port}`);
@@ -115,6 +121,7 @@ test.serial('a gateway and a manager serve other machines only with credentials 
 
   await node.stop(WAIT_MS);
   await machine.startReady([...NODE, ...machine.configure({ auth: AUTH })]);
+  await waitForNode();
   for (const port of [8000, 7090]) {
     const headers = { authorization: `Bearer ${TOKEN}` };
     t.is((await machine.ask(port, '/events', { headers })).status, 200);
