@@ -71,6 +71,8 @@ export interface AppendEntriesResponse extends Envelope {
    * entries.
    */
   readonly lostEnd?: true;
+  /** The follower has watches or polls, so the leader should send each commit index at once. */
+  readonly isWatched?: true;
 }
 
 /**

@@ -169,8 +169,8 @@ export class Raft {
   }
 
   /**
-   * Sends the commit index to a follower with the next `ready()`. Otherwise the follower learns the
-   * index with the next entries, or after a tick.
+   * Sends the commit index to a follower with the next `ready()`. Otherwise a follower without
+   * watches learns the index with the next entries, or after a tick.
    */
   sendCommit(to: NodeId): void {
     const { current, log } = this.#state;
@@ -188,6 +188,15 @@ export class Raft {
   /** Sets whether this node's heartbeat responses report that it has clients. */
   reportClients(hasClients: boolean): void {
     if (this.#state.options.thrifty === true) this.#state.hasClients = hasClients;
+  }
+
+  /**
+   * Asks the leader to send each commit index at once, since a watch or a poll waits on this node.
+   * The request lasts for an election timeout, which covers the gap between two polls.
+   */
+  noteWatches(): void {
+    const state = this.#state;
+    state.watchedUntilTick = state.now + state.options.electionTicks[1];
   }
 
   /** The disk has stalled or recovered. A node with a stalled disk starts no elections. */

@@ -168,6 +168,8 @@ export interface RaftState {
   stalled: boolean;
   /** What this node tells its leader in `HeartbeatResponse`. */
   hasClients: boolean | undefined;
+  /** Until this tick, this node's responses to appends have `isWatched`. */
+  watchedUntilTick: number;
   /**
    * The last tick at which this node got entries that a thrifty leader withheld from other
    * followers.
@@ -254,6 +256,7 @@ export function newState(options: RaftOptions, initial: RaftInitialState): RaftS
     graceTick: alone ? 0 : max,
     stalled: false,
     hasClients: undefined,
+    watchedUntilTick: 0,
     aheadTick: -Infinity,
     lostEnd: initial.lostEnd,
     offsetInProgress: log.lastIndex,

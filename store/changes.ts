@@ -12,7 +12,7 @@ import { versionOfRecord } from './reads/entries.js';
  * `skipped` before anybody else can see the new index.
  */
 export interface ChangeListener {
-  /** Whether somebody waits for changes, so that a follower does not defer applying them. */
+  /** Whether somebody waits for changes, so that a follower must apply them without delay. */
   readonly isWaiting: boolean;
   /** All changes since the last call, in order. */
   applied(entries: readonly EntryChanges[]): void;

@@ -63,6 +63,8 @@ export class Progress {
   sentCommit: Index = 0;
   /** The follower's clients are waiting for the follower to learn that this index is committed. */
   awaitedCommit: Index = 0;
+  /** Whether the follower's last response to an append had `isWatched`. */
+  isWatched = false;
   /** The tick at which the member's last message arrived. */
   contactTick: number;
   /** Whether an acknowledgement has arrived since the last heartbeat. */

@@ -42,7 +42,10 @@ export function sendAppends(state: RaftState, lead: LeaderState, fetches: Fetch[
       sendAppend(state, to, progress, entries, !isSpare(progress, 'entries') && hasSpares(lead, 'entries'));
     }
     // Unlike a heartbeat, an append may commit entries that the follower has not acknowledged yet.
-    const awaited = Math.min(progress.awaitedCommit, progress.next - 1);
+    const awaited = Math.min(
+      progress.isWatched ? state.log.commit : progress.awaitedCommit,
+      progress.next - 1,
+    );
     if (progress.mode === 'replicate' && progress.sentCommit < awaited) sendAppend(state, to, progress, []);
   }
 }
@@ -114,6 +117,7 @@ export function onAppendResponse(state: RaftState, lead: LeaderState, message: A
     return;
   }
   progress.contactTick = state.now;
+  progress.isWatched = message.isWatched === true;
   if (!message.success) {
     const hint = state.log.lastIndexOfTermAtMost(message.hintIndex, message.hintTerm);
     // Lowering `match` can't undo a commit: the follower won't vote for a candidate that lacks the
@@ -232,6 +236,7 @@ function respondToAppend(state: RaftState, message: AppendEntries, success: bool
     hintIndex,
     hintTerm: log.termAt(hintIndex) ?? 0,
     ...(!success && state.lostEnd !== undefined && { lostEnd: true }),
+    ...(state.now < state.watchedUntilTick && { isWatched: true }),
   });
 }
 

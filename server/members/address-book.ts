@@ -10,8 +10,16 @@ import type { Index } from '../../raft/entry.js';
 /** The oldest release whose nodes may share a cluster with this one. */
 const OLDEST_PEER_VERSION = '0.15.0';
 
+/** The node accepts `isWatched` in responses to its appends. */
+export const WATCHED_FEATURE = 'watched-followers';
+
 /** What a node reports in `raft.hello`. Only nodes of 0.15.0 read the first two. */
-export const FEATURES: readonly string[] = ['refusal-causes', 'thrifty', `state-${STATE_FORMAT}`];
+export const FEATURES: readonly string[] = [
+  'refusal-causes',
+  'thrifty',
+  WATCHED_FEATURE,
+  `state-${STATE_FORMAT}`,
+];
 
 /** A node and its disk; see `Member.incarnation`. */
 export interface Identity {

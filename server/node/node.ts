@@ -338,7 +338,10 @@ export class Node implements Inbox {
 
   receive(message: Message): void {
     if (message.type === 'heartbeat') this.#core.reportClients(this.#lazyApply.hasClients());
-    this.#drive(() => this.#core.step(message));
+    this.#drive(() => {
+      if (message.type === 'appendEntries' && this.store.isWatched) this.#core.noteWatches();
+      this.#core.step(message);
+    });
   }
 
   unreachable(peer: NodeId): void {

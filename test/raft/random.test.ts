@@ -69,6 +69,7 @@ function deedsOf(
     ],
     [6, () => cluster.read(someone())],
     [1, () => cluster.node(any()).raft.reportClients(random() < 0.3)],
+    [2, () => cluster.node(any()).raft.noteWatches()],
     [12, () => cluster.sync(any())],
     [2, () => cluster.holdDisk(any(), random() < 0.6)],
     [

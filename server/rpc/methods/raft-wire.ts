@@ -115,6 +115,7 @@ const results = {
     hintIndex: counter,
     hintTerm: counter,
     lostEnd,
+    isWatched: z.literal(true).exactOptional(),
   }),
   heartbeat: z.strictObject({
     term: counter,

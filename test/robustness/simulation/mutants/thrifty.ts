@@ -59,6 +59,12 @@ const FAULTS: readonly Omit<Mutant, 'workload'>[] = [
     replacement: 'true',
   },
   {
+    name: 'watch-waits-for-a-tick',
+    breaks: 'a follower with watches gets each commit index at once',
+    original: 'progress.isWatched = message.isWatched === true',
+    replacement: 'progress.isWatched = false',
+  },
+  {
     name: 'spare-during-transfer',
     breaks: 'the target of a transfer gets its entries at once',
     original: 'state.stalled || lead.transfer !== undefined || isChangePending(state)',

@@ -14,6 +14,7 @@ import { isSpare, type Traffic } from '../../../../raft/replication/thrifty.js';
 import { CLIENTS_MS, POSTPONED_MS_MAX } from '../../../../server/node/lazy-apply.js';
 import { TICK_MS } from '../../../../server/node/raft-options.js';
 import type { StoreService } from '../../../../server/service/store-service.js';
+import type { Watch } from '../../../../store/changes.js';
 import type { RunReport } from '../run.js';
 import { leaderOf, MAX_ELECTION_MS, pass, settleAll, until } from '../scripted-run.js';
 import { faultOf } from '../workload/exchange.js';
@@ -70,6 +71,17 @@ class Scene {
     });
   }
 
+  async watch(host: Host): Promise<Watch> {
+    let opened: Watch | undefined;
+    await this.#call(
+      host,
+      CALL_MS,
+      async (service) => void (opened = await service.openWatch({ key: 'k' }, undefined)),
+    );
+    if (opened === undefined) throw new Error('a watch waits for the heartbeat to open');
+    return opened;
+  }
+
   /** Fails the run unless the read shows every acknowledged write. */
   read(host: Host, ms: number, consistency: Consistency = 'linearizable'): Promise<boolean> {
     const least = this.#lastAcknowledged;
@@ -120,6 +132,13 @@ const EPISODES: Readonly<Record<string, (scene: Scene, random: Random) => Promis
     const spare = random.pick(scene.followers('entries', true));
     const isDone = await (random.chance(0.5) ? scene.read(spare, CALL_MS) : scene.write(spare, CALL_MS));
     check(isDone, 'a client of a spare waits for the heartbeat');
+  },
+  async 'watch-on-follower'(scene, random) {
+    const watch = await scene.watch(random.pick(scene.followers('entries', random.chance(0.5))));
+    await rest(scene, random);
+    check(await scene.write(scene.leader, CALL_MS), 'a write of a healthy cluster waits');
+    await until(scene.cluster, 'the watch has its event', CALL_MS, () => watch.isReadable);
+    watch.close();
   },
   async 'stale-read'(scene, random) {
     const { cluster, leader } = scene;
