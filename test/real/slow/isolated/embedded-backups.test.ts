@@ -36,6 +36,20 @@ test.serial('stop() archives the only write, and a node on a new disk starts wit
   t.is(await second.kv.get('colour'), 'blue');
 });
 
+test.serial(
+  'a single node fails to start instead of waiting beside an archive or a failing target',
+  async (t) => {
+    const { s3, startEmpty } = await setUp(t);
+    const first = await startEmpty();
+    await first.kv.set('colour', 'blue');
+    await first.stop();
+    const code = 'data-directory';
+    await t.throwsAsync(startEmpty(), { code, message: /holds an archive.*backups\.restore to always/ });
+    s3.intercept = () => s3Error(403, 'AccessDenied');
+    await t.throwsAsync(startEmpty(), { code, message: /can't be used.*restore to never.*AccessDenied/ });
+  },
+);
+
 test.serial('stop() warns the process of writes that it could not archive', async (t) => {
   const { s3, startEmpty } = await setUp(t);
   s3.intercept = () => s3Error(403, 'AccessDenied');
