@@ -129,3 +129,24 @@ test('a role without rules is listed, and can be deleted', async (t) => {
     ['app'],
   );
 });
+
+test('an export whose revision is compacted fails, and saves no mix of revisions', async (t) => {
+  const { connect, open } = await useStore();
+  const kv = connect(t);
+  const write = (value: string) => kv.atomic().set('pair/a', value).set('pair/b', value).commit();
+  await write('old');
+  const page = await open(t, 'admin', 'keys?prefix=pair/');
+  await page.getByText('2 keys').waitFor();
+  await page.route(/\/kv\?.*verbose/, async (route) => {
+    const url = new URL(route.request().url());
+    url.searchParams.set('limit', '1');
+    if ((url.searchParams.get('cursor') ?? '') !== '') {
+      await write('new');
+      await kv.compact((await kv.set('other', '')).revision);
+    }
+    await route.continue({ url: url.href });
+  });
+  await button(page, 'Export').click();
+  const outcome = page.getByText(/Exported|nothing was saved/);
+  t.regex(await outcome.innerText(), /compacted.*nothing was saved/);
+});

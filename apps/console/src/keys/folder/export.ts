@@ -11,8 +11,6 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
 export interface Export {
   readonly file: Blob;
   readonly keys: number;
-  /** False if the history no longer had the revision of the first page. */
-  readonly isOfOneRevision: boolean;
 }
 
 export async function exportKeys(
@@ -21,7 +19,7 @@ export async function exportKeys(
   onProgress: (keys: number) => void,
 ): Promise<Export> {
   const findTtlMs = createTtlFinder(signal);
-  const revisions = new Set<string>();
+  let revision: string | undefined;
   const parts: Blob[] = [];
   let [keys, size] = [0, 0];
   for (let cursor: string | null = ''; cursor !== null;) {
@@ -29,6 +27,12 @@ export async function exportKeys(
       query: { prefix, cursor, verbose: true, limit: LIST_LIMIT_MAX },
       signal: withTimeout(signal),
     });
+    revision ??= page.revision;
+    if (page.revision !== revision)
+      throw new ApiError(
+        'revision-compacted',
+        `Revision ${revision} was compacted during the export, so nothing was saved: try again.`,
+      );
     const lines: string[] = [];
     for (const entry of page.entries as readonly GetResponse[]) {
       const { key, value, valueBase64, expiresAt } = entry;
@@ -47,14 +51,9 @@ export async function exportKeys(
       );
     keys += lines.length;
     onProgress(keys);
-    revisions.add(page.revision);
     ({ cursor } = page);
   }
-  return {
-    file: new Blob(parts, { type: 'application/jsonl' }),
-    keys,
-    isOfOneRevision: revisions.size === 1,
-  };
+  return { file: new Blob(parts, { type: 'application/jsonl' }), keys };
 }
 
 /** A key on a lease gets the time that its lease has left, which is asked for once. */

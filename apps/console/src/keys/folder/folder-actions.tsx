@@ -59,9 +59,9 @@ function useExport(prefix: string) {
     const { signal } = running.current;
     setExported(0);
     try {
-      const { file, keys, isOfOneRevision } = await exportKeys(prefix, signal, setExported);
+      const { file, keys } = await exportKeys(prefix, signal, setExported);
       saveFile(file, nameFile(prefix));
-      return `Exported ${plural(keys, 'key')}${isOfOneRevision ? '' : ' from several revisions'}.`;
+      return `Exported ${plural(keys, 'key')}.`;
     } catch (error) {
       if (signal.aborted) return 'The export was stopped, and nothing was saved.';
       throw error;
