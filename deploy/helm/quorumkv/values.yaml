@@ -55,7 +55,8 @@ backups:
   existingClaim: ''
   every: 1h
   keep: 24h
-  # Whether to restore the archive when all pods start with empty volumes: if-exists, always or never.
+  # What pods do if all start with empty volumes: restore the archive (if-exists or always), wait for
+  # you (manual), or start empty (never).
   restore: if-exists
   s3:
     endpoint: ''

@@ -104,6 +104,16 @@ test('a node takes the settings of every option', async (t) => {
   });
 });
 
+test('pods can be told to wait beside an archive, which rules out recovery.restoreAt', async (t) => {
+  const backups = { to: 's3://bucket', restore: 'manual' };
+  const find = await render(t, { backups });
+  t.like(parse(find('ConfigMap')!.data['node.yaml']!), { backups });
+  const time = '2020-01-01T00:00:00Z';
+  await t.throwsAsync(render(t, { backups, recovery: { restoreAt: time, requestedAt: time } }), {
+    message: /restoreAt needs .* if-exists or always/,
+  });
+});
+
 test('a node learns which pod forces a new cluster, and which ones rejoin', async (t) => {
   const actions = { forceNewCluster: 'kv-quorumkv-0', rejoin: ['kv-quorumkv-1', 'kv-quorumkv-2'] };
   const find = await render(t, { recovery: { ...actions, requestedAt: '2020-01-01T00:00:00Z' } });

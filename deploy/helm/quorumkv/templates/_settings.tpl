@@ -93,8 +93,8 @@ $(POD_NAMESPACE).{{ include "quorumkv.name" . }}
 {{- if has $recovery.forceNewCluster $rejoin -}}
 {{- fail "recovery.rejoin includes the recovery.forceNewCluster pod; list only the other pods" -}}
 {{- end -}}
-{{- if and $recovery.restoreAt (eq (dig "backups" "restore" "never" (include "quorumkv.settings" . | fromYaml)) "never") -}}
-{{- fail "recovery.restoreAt needs a backup target, and a backups.restore other than never" -}}
+{{- if and $recovery.restoreAt (has (dig "backups" "restore" "manual" (include "quorumkv.settings" . | fromYaml)) (list "manual" "never")) -}}
+{{- fail "recovery.restoreAt needs a backup target, and backups.restore set to if-exists or always" -}}
 {{- end -}}
 {{- if or $recovery.forceNewCluster $rejoin $recovery.restoreAt $recovery.skipFailedEntry }}
 {{- $time := required "recovery needs recovery.requestedAt; set it to the output of: date -u +%FT%TZ" $recovery.requestedAt }}
