@@ -7,6 +7,7 @@ import { children } from './children.js';
 import { contenders } from './contenders.js';
 import { deployers } from './deployers.js';
 import { editors } from './editors.js';
+import { eraser } from './eraser.js';
 import { etcd } from './etcd.js';
 import { etcdWatcher } from './etcd-watcher.js';
 import { guest } from './guest.js';
@@ -76,4 +77,5 @@ export const ACTORS: readonly Actor[] = [
   burst,
   services,
   shards,
+  eraser,
 ];
