@@ -1,5 +1,6 @@
 /** Of a repeated option, commander keeps the last value, and drops the others in silence. */
 
+import type { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from 'commander';
 
@@ -15,6 +16,10 @@ export function refuseRepeatedOptions(command: Command): void {
   for (const option of command.options) {
     const name = option.attributeName();
     if (OVERRIDABLE.has(name)) continue;
+    // A script parses each of its lines with the same commands, and commander resets the sources.
+    (command as unknown as EventEmitter).prependListener(`option:${option.name()}`, () => {
+      if (command.getOptionValueSource(name) !== 'cli') earlierValues.delete(name);
+    });
     // Commander's own listener has stored the parsed value by now.
     command.on(`option:${option.name()}`, () => {
       const value: unknown = command.getOptionValue(name);

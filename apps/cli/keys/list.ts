@@ -11,6 +11,9 @@ const TABLE_ROWS = 500;
 
 type Entry = KVKey | KVEntry<Value> | KVFolder;
 
+/** Each page is printed at once, since a write for each entry would take most of the time. */
+type Pages = AsyncIterable<readonly Entry[]>;
+
 interface ListFlags extends PageOptions {
   readonly count?: boolean;
   readonly keysOnly?: true;
@@ -29,35 +32,31 @@ export async function list(
     return printLine(format, { count }, count);
   }
   // Without `keysOnly`, the entries have values.
-  const entries = flatten(client.listPages(options as KeysOnlyOptions), flags.reverse === true);
-  if (flags.keysOnly === true && (isNullEnded || format === 'plain')) return listKeys(entries, isNullEnded);
+  const pages = mergeFolders(client.listPages(options as KeysOnlyOptions), flags.reverse === true);
+  if (flags.keysOnly === true && (isNullEnded || format === 'plain')) return listKeys(pages, isNullEnded);
   const head = flags.keysOnly === true ? ['key'] : ['key', 'value', 'revision'];
-  let batch: Entry[] = [];
-  const flush = async () => {
-    await print(
-      format,
-      batch.map(documentOf),
-      head,
-      batch.map((entry) => rowOf(entry).slice(0, head.length)),
-    );
-    batch = [];
-  };
-  for await (const entry of entries) {
-    batch.push(entry);
-    if (format !== 'table' || batch.length === TABLE_ROWS) await flush();
+  for await (const entries of format === 'table' ? splitIntoTables(pages) : pages) {
+    const documents = format === 'json' ? entries.map(documentOf) : [];
+    const rows = format === 'json' ? [] : entries.map((entry) => rowOf(entry).slice(0, head.length));
+    await print(format, documents, head, rows);
   }
-  if (batch.length > 0) await flush();
 }
 
-/** The entries and folders of the pages, in one order. */
-async function* flatten(
-  pages: AsyncIterable<ListPage<KVKey>>,
-  isReversed: boolean,
-): AsyncGenerator<Entry, void> {
+/** The entries and folders of each page, in one order. */
+async function* mergeFolders(pages: AsyncIterable<ListPage<KVKey>>, isReversed: boolean): Pages {
   const compare = (one: Entry, other: Entry): number =>
     Buffer.compare(bytesOfKey(nameOf(one)), bytesOfKey(nameOf(other))) * (isReversed ? -1 : 1);
   for await (const { entries, folders } of pages)
-    yield* folders.length === 0 ? entries : [...entries, ...folders].sort(compare);
+    yield folders.length === 0 ? entries : [...entries, ...folders].sort(compare);
+}
+
+async function* splitIntoTables(pages: Pages): Pages {
+  const pending: Entry[] = [];
+  for await (const entries of pages) {
+    pending.push(...entries);
+    while (pending.length >= TABLE_ROWS) yield pending.splice(0, TABLE_ROWS);
+  }
+  if (pending.length > 0) yield pending;
 }
 
 function nameOf(entry: Entry): string {
@@ -65,15 +64,20 @@ function nameOf(entry: Entry): string {
 }
 
 /** Prints keys for other programs: unescaped, so that `kv get` finds them. */
-async function listKeys(entries: AsyncIterable<Entry>, isNulTerminated: boolean): Promise<void> {
+async function listKeys(pages: Pages, isNulTerminated: boolean): Promise<void> {
   let escaped = 0;
-  for await (const entry of entries) {
-    const key = nameOf(entry);
-    if (isNulTerminated && key.includes('\0'))
-      throw new Error(`${JSON.stringify(key)} contains a NUL: use --output json instead of -0`);
-    const isMultiline = !isNulTerminated && /[\r\n]/.test(key);
-    if (isMultiline) escaped += 1;
-    await write(process.stdout, `${isMultiline ? printable(key) : key}${isNulTerminated ? '\0' : '\n'}`);
+  for await (const entries of pages) {
+    let text = '';
+    for (const key of entries.map(nameOf)) {
+      if (isNulTerminated && key.includes('\0')) {
+        await write(process.stdout, text);
+        throw new Error(`${JSON.stringify(key)} contains a NUL: use --output json instead of -0`);
+      }
+      const isMultiline = !isNulTerminated && /[\r\n]/.test(key);
+      if (isMultiline) escaped += 1;
+      text += `${isMultiline ? printable(key) : key}${isNulTerminated ? '\0' : '\n'}`;
+    }
+    await write(process.stdout, text);
   }
   if (escaped > 0)
     throw new Error(

@@ -77,6 +77,28 @@ test('every command, with its options', async (t) => {
   t.is(seen.filter(({ method }) => method === 'POST').length, 3);
 });
 
+test('the options and the exit code of a line do not affect later lines', async (t) => {
+  const store = await startProxiedNode(t);
+  const { address } = await store.serve();
+  const script = [
+    'set a 1 --ttl 1d --json',
+    'set b 2 --ttl 2d',
+    'set c 3',
+    'set d 4 --ttl 1d --ttl 2d',
+    'set e 5 --ttl 3d',
+    'get a b',
+    'get missing --consistency stale',
+    'version',
+    'get c --consistency lease',
+  ];
+  const { stdout, stderr } = await kv(t, address, [], script.join('\n'));
+  t.regex(stdout.toString(), /^\{"success":true.*\}\n\d+\n\d+\n\d+\n[\d.]+\n3\n$/);
+  t.deepEqual(stderr.match(/(?<=^kv: line )\d/gm), ['4', '6', '7']);
+  t.regex(stderr, /line 4: --ttl was passed more than once/);
+  const days = [...(await store.entries())].map(([key, { ttlMs = 0 }]) => [key, ttlMs / 86_400_000]);
+  t.deepEqual(Object.fromEntries(days), { a: 1, b: 2, c: 0, e: 3 });
+});
+
 test('a dash is an ordinary value, since standard input is the script', async (t) => {
   const store = await startProxiedNode(t);
   const { address } = await store.serve();
