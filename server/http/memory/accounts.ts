@@ -11,6 +11,7 @@ export class Accounts {
   readonly #isClient: ClientCheck | undefined;
   readonly #bySocket = new WeakMap<Duplex, Account>();
   readonly #unused = new Map<Account, Duplex>();
+  #openCount = 0;
 
   constructor(budget: MemoryBudget, isClient?: ClientCheck) {
     this.#budget = budget;
@@ -27,11 +28,20 @@ export class Accounts {
     server.prependListener('connection', (socket) => {
       const account = this.#get(socket);
       this.#unused.set(account, socket);
-      account.onClose(() => this.#unused.delete(account));
+      this.#openCount += 1;
+      account.onClose(() => {
+        this.#unused.delete(account);
+        this.#openCount -= 1;
+      });
       thisPort.add(account);
       allPorts?.add(account);
     });
     if (server instanceof TlsServer) this.#followHandshakes(server);
+  }
+
+  /** Counts all connections, also those that have sent nothing or use another protocol. */
+  get hasConnections(): boolean {
+    return this.#openCount > 0;
   }
 
   /** The account of a connection that has sent a request, or has begun another protocol. */

@@ -1,9 +1,12 @@
 import { once } from 'node:events';
 import { Agent, get } from 'node:http';
 import type { Socket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { createRpcApp } from '../../../server/http/app.js';
+import { createRpcHost } from '../../../server/rpc/connection/host.js';
+import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
 import { waitFor } from '../../support/wait-for.js';
 import {
   CONFIG,
@@ -59,6 +62,34 @@ test('stopping answers pending requests, then closes', async (t) => {
   open();
   t.regex(await busy.all, /\r\nConnection: close\r\n[^]*"success":true/);
   await stopped;
+});
+
+test('a server without connections stops at once', async (t) => {
+  const { stop } = await startNode(t);
+  t.is(await Promise.race([stop(60_000), setImmediate('still waiting')]), undefined);
+});
+
+test('a stopping server answers the first request of a connection that it has accepted', async (t) => {
+  const { server, port, stop } = await startNode(t);
+  const [{ socket, all }] = await Promise.all([rawConnection(t, port), once(server, 'connection')]);
+  const stopped = stop(60_000);
+  socket.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
+  t.regex(await all, /\r\nConnection: close\r\n[^]*"alive"/);
+  await stopped;
+});
+
+test('a stopping server gives other nodes time for their last calls', async (t) => {
+  const host = createRpcHost({ methods: {}, logger: pino({ level: 'silent' }) });
+  t.teardown(() => host.close());
+  const { port, stop } = await startNode(t, { upgrade: host });
+  const peer = await rawConnection(t, port);
+  peer.socket.write(
+    `GET /rpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: ${RPC_PROTOCOL}\r\n\r\n`,
+  );
+  await peer.until(/101 Switching Protocols/);
+  const startMs = performance.now();
+  await stop(60_000);
+  t.true(performance.now() - startMs >= 300);
 });
 
 test('a client that has closed its sending side still gets its answer, however late', async (t) => {
