@@ -24,6 +24,8 @@ export async function write(stream: Writable, chunk: string | Uint8Array): Promi
  * terminal. Keeps joiners, which emoji and some scripts need.
  */
 export function printable(text: string): string {
+  // Most text is printable ASCII, which is much faster to check than Unicode categories.
+  if (!/[^ -~]/.test(text)) return text;
   return text.replace(/(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Surrogate}]/gu, (character) => {
     const code = character.codePointAt(0) ?? 0;
     return `\\u{${code.toString(16)}}`;

@@ -27,9 +27,8 @@ export async function get(
   const { value, revision, ...rest } = entry;
   if (format === 'plain') {
     // Exactly the bytes of the value, so that `kv get a | kv set b -` makes a copy.
-    await write(process.stdout, value);
-    // The output of the next command must start on a new line.
-    if (isPrompt) await write(process.stdout, '\n');
+    // At the prompt, the output of the next command must start on a new line.
+    await write(process.stdout, isPrompt ? Buffer.concat([Buffer.from(value), Buffer.from('\n')]) : value);
     return EXIT.done;
   }
   const more = flags.verbose === true ? (['version', 'createRevision', 'lease'] as const) : [];
@@ -72,10 +71,13 @@ export async function set(
 
 /** A plain write would make a registration permanent, and so keep a dead service listed. */
 async function refuseLeasedKey({ client, signal }: Context, key: string): Promise<void> {
-  const entry = await client.getEntry(key, { verbose: true, signal }).catch((error: unknown) => {
-    // The write will fail too, and name the right that is missing.
-    if (!(error instanceof ForbiddenError)) throw error;
-  });
+  // The key may change before the write anyway, so the read skips the leader's round trip.
+  const entry = await client
+    .getEntry(key, { verbose: true, consistency: 'lease', signal })
+    .catch((error: unknown) => {
+      // The write will fail too, and name the right that is missing.
+      if (!(error instanceof ForbiddenError)) throw error;
+    });
   if (entry?.lease === undefined) return;
   throw new Error(
     `nothing was changed, because ${key} is on a lease, as a registered service is, and would ` +

@@ -1,5 +1,6 @@
 /** `kv list`: entries in the byte order of their keys. */
 
+import { setImmediate } from 'node:timers/promises';
 import type { KeysOnlyOptions, KVEntry, KVFolder, KVKey, ListPage, PageOptions } from 'quorumkv-client';
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { Context } from '../context.js';
@@ -32,13 +33,28 @@ export async function list(
     return printLine(format, { count }, count);
   }
   // Without `keysOnly`, the entries have values.
-  const pages = mergeFolders(client.listPages(options as KeysOnlyOptions), flags.reverse === true);
+  const pages = mergeFolders(readAhead(client.listPages(options as KeysOnlyOptions)), flags.reverse === true);
   if (flags.keysOnly === true && (isNullEnded || format === 'plain')) return listKeys(pages, isNullEnded);
   const head = flags.keysOnly === true ? ['key'] : ['key', 'value', 'revision'];
   for await (const entries of format === 'table' ? splitIntoTables(pages) : pages) {
     const documents = format === 'json' ? entries.map(documentOf) : [];
     const rows = format === 'json' ? [] : entries.map((entry) => rowOf(entry).slice(0, head.length));
     await print(format, documents, head, rows);
+  }
+}
+
+/** Requests the next page before it yields a page, so that the node reads while `kv` prints. */
+async function* readAhead(pages: AsyncIterable<ListPage<KVKey>>): AsyncGenerator<ListPage<KVKey>, void> {
+  const iterator = pages[Symbol.asyncIterator]();
+  let current = await iterator.next();
+  while (current.done !== true) {
+    const next = iterator.next();
+    // A failure is thrown below, after the current page has been printed.
+    next.catch(() => undefined);
+    // The request leaves only when the event loop runs.
+    await setImmediate();
+    yield current.value;
+    current = await next;
   }
 }
 
