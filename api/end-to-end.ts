@@ -10,12 +10,10 @@ type Headers = Record<string, string | string[] | undefined>;
 
 /** Also leaves out the pseudo-headers of HTTP/2. The names must be in lower case. */
 export function endToEnd(headers: Readonly<Headers>): Headers {
-  const listed = String(headers['connection'] ?? '')
-    .toLowerCase()
-    .split(/\s*,\s*/);
-  return Object.fromEntries(
-    Object.entries(headers).filter(
-      ([name]) => !HOP_BY_HOP.has(name) && !listed.includes(name) && !name.startsWith(':'),
-    ),
-  );
+  const connection = String(headers['connection'] ?? '').toLowerCase();
+  const listed = connection.includes(',') ? connection.split(/\s*,\s*/) : [connection];
+  const kept: Headers = {};
+  for (const name of Object.keys(headers))
+    if (!HOP_BY_HOP.has(name) && !listed.includes(name) && !name.startsWith(':')) kept[name] = headers[name];
+  return kept;
 }

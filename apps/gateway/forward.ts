@@ -11,8 +11,9 @@ import type { FailedAttempt } from '../../client/calls/operation.js';
 import type { OrderingKey } from '../../client/calls/ordering/ordering-keys.js';
 import { RetryState } from '../../client/calls/retry-state.js';
 import type { SequenceNumber } from '../../client/calls/sequence-number.js';
+import type { AbortSignalLike } from '../../client/options.js';
 import { type Failure, isThrottle } from '../../client/transport/failure.js';
-import { interpret, isFailedCondition } from '../../client/transport/response.js';
+import { hintsOf, interpret, isFailedCondition } from '../../client/transport/response.js';
 import { replacedFailure } from '../../client/nodes/known-cluster.js';
 import { calculateResponseMs, type Exchange, isLargeUpload } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
@@ -36,7 +37,7 @@ export interface ForwardRequest {
   /** How long the client waits for the answer; Infinity if it has not said that. */
   readonly callerTimeoutMs: number;
   /** Aborted when the client disconnects. */
-  readonly signal: AbortSignal;
+  readonly signal: AbortSignalLike;
 }
 
 type NodeResponse = Extract<Exchange, { readonly kind: 'response' }>;
@@ -99,27 +100,32 @@ interface Forwarder {
 
 /** Notes what the exchange says about its node. Returns the failure, unless it has succeeded. */
 function recordExchange({ nodes }: Channel, origin: string, exchange: Exchange): Failure | undefined {
-  const result = interpret(origin, [], exchange);
   const isSuccess = exchange.kind === 'response' && exchange.status < 400 && exchange.status !== 307;
-  const failure = isSuccess || !('failure' in result) ? undefined : result.failure;
+  // Only the client needs the body of a success, so the gateway doesn't parse it.
+  if (isSuccess) {
+    recordOutcome(nodes, origin, hintsOf(exchange.headers), undefined);
+    return undefined;
+  }
+  const result = interpret(origin, [], exchange);
+  const failure = 'failure' in result ? result.failure : undefined;
   recordOutcome(nodes, origin, result, failure);
   return failure;
 }
 
 async function forward(
   { channel, upstream, onRetry, nextNumber, send, streamNodes }: Forwarder,
-  { kind, listKeys, signal, timeoutMs, callerTimeoutMs, headers, ...request }: ForwardRequest,
+  { method, path, headers, body, kind, listKeys, slot, timeoutMs, callerTimeoutMs, signal }: ForwardRequest,
 ): Promise<Reply> {
   const { nodes, identity, clock } = channel;
   const startMs = clock.nowMs();
   const endMs = startMs + timeoutMs;
   const callerEndMs = Math.min(endMs, startMs + callerTimeoutMs);
-  const takeNumber = () => nextNumber(kind, request.slot, endMs, signal);
+  const takeNumber = () => nextNumber(kind, slot, endMs, signal);
   const first = await takeNumber();
   if (first !== undefined && 'failure' in first) return explainNoSession(first);
   let sequence = first;
   const policy = kind.takesSession && first === undefined ? 'at-most-once' : kind.retry;
-  const preferred = streamNodes.get(request.path);
+  const preferred = streamNodes.get(path);
   const state = new RetryState({ route: kind.route, retry: policy, preferred }, channel, startMs);
   let { cluster } = identity;
   /** It says more than the failure of a node that was asked afterwards. */
@@ -142,9 +148,9 @@ async function forward(
       }
       const sentMs = clock.nowMs();
       const origin = nodes.pick(state.nodeRequest());
-      const limits = calculateLimits(channel, endMs, request.body, policy, kind.isStream);
+      const limits = calculateLimits(channel, endMs, body, policy, kind.isStream);
       const all = addHeaders(headers, Math.min(limits.responseMs, callerEndMs - sentMs), sequence);
-      const sent = { origin, signal, headers: all, ...request, ...limits };
+      const sent = { origin, method, path, headers: all, body, slot, signal, ...limits };
       const needsAnswer = policy === 'at-most-once' || sequence?.session.mayHaveExpired(sentMs) === true;
       mayStillApply = true;
       const exchange = await send(channel, upstream, sent, mayEndEarly(kind, sent, needsAnswer));
@@ -200,7 +206,7 @@ function explainBlocked(outcome: Outcome): Reply {
 function sendGuarded(
   channel: Channel,
   upstream: Upstream,
-  request: UpstreamRequest & Pick<ForwardRequest, 'signal'>,
+  request: UpstreamRequest,
   isRepeatable: boolean,
 ): Promise<Exchange | Streaming> {
   return channel.silence.guard({ isRepeatable, ...request }, (guarded) => upstream.send(guarded));

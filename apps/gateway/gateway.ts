@@ -1,7 +1,7 @@
 /** Creates a gateway: its connections to the nodes, and its server. */
 
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
@@ -14,7 +14,7 @@ import { createForwarder } from './forward.js';
 import { createListener, type LocalRoutes } from './listener.js';
 import { createMetrics } from './metrics.js';
 import type { GatewaySettings } from './settings.js';
-import { createUpstream } from './upstream.js';
+import { createUpstream, timeSliced } from './upstream.js';
 
 export interface Gateway {
   readonly port: number;
@@ -27,6 +27,14 @@ export interface Gateway {
 const CONNECTIONS_MAX = 20_000;
 const HEADERS_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 60_000;
+
+function withTimeSlices(listener: RequestListener): RequestListener {
+  return (request, response) =>
+    void timeSliced(() => {
+      // The listener would wait in vain for the close of a connection that has ended meanwhile.
+      if (!response.destroyed) listener(request, response);
+    });
+}
 
 /** @throws ConfigError if the address is not available */
 export async function startGateway(
@@ -48,7 +56,7 @@ export async function startGateway(
     channel.transport.destroy();
     upstream.destroy();
   };
-  const listener = createListener({ settings, forward, metrics, logger, localRoutes });
+  const listener = withTimeSlices(createListener({ settings, forward, metrics, logger, localRoutes }));
   const options = {
     requestTimeout: settings.timeoutMs + HEADERS_TIMEOUT_MS,
     headersTimeout: HEADERS_TIMEOUT_MS,

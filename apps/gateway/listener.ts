@@ -1,7 +1,7 @@
 /** The gateway's request listener: it serves a few routes itself and forwards the rest. */
 
 import { randomUUID } from 'node:crypto';
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage, OutgoingHttpHeaders, RequestListener, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import type { Logger } from 'pino';
 import { readCallerTimeout } from '../../api/caller-timeout.js';
@@ -9,11 +9,14 @@ import { ERRORS, PROBLEM_TYPE, problemOf } from '../../api/errors.js';
 import { findOperation } from '../../api/operations/match.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
+import type { AbortSignalLike } from '../../client/options.js';
+import { RequestSignal } from '../../client/transport/signals.js';
 import { OBJECTION_HEADER, type Objection } from '../../configs/protected-mode.js';
 import { throttledWarn } from '../../configs/system/throttled-warn.js';
 import { Flows } from './flows.js';
 import { type Forward, type Reply, problem } from './forward.js';
 import type { GatewayMetrics } from './metrics.js';
+import { readChunks } from './read-chunks.js';
 import { isPriorityRequest, kindOf, waitMsOf, type Target } from './request-kind.js';
 import type { GatewaySettings } from './settings.js';
 import { listRequestKeys } from './written-keys.js';
@@ -75,7 +78,7 @@ export function createListener({
   /** @param reserve accounts for bytes of the body; returns false if there is no space for them */
   async function replyTo(
     request: IncomingMessage,
-    signal: AbortSignal,
+    signal: AbortSignalLike,
     reserve: (bytes: number) => boolean,
   ): Promise<Reply> {
     const { method = 'GET', url = '/', headers } = request;
@@ -96,11 +99,7 @@ export function createListener({
       return forward({
         method,
         path: target.path,
-        headers: {
-          ...endToEnd(headers),
-          ...forwardedHeaders(request, objection),
-          'content-length': body.length,
-        },
+        headers: buildForwardedHeaders(request, body, objection),
         body,
         kind: kindOf(operation, { method, target, headers, body }),
         listKeys: () => (operation === undefined ? [] : listRequestKeys(operation, target, body)),
@@ -113,18 +112,18 @@ export function createListener({
   }
 
   async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const disconnected = new AbortController();
-    response.once('close', () => disconnected.abort());
+    const disconnected = new RequestSignal();
+    response.on('close', () => disconnected.abort());
     let reservedBytes = 0;
     pending.requests += 1;
     try {
-      const reply = await replyTo(request, disconnected.signal, (bytes) => {
+      const reply = await replyTo(request, disconnected, (bytes) => {
         reservedBytes += bytes;
         pending.bytes += bytes;
         return pending.bytes <= Math.max(BUFFERED_BYTES_MAX, bodyBytes);
       });
       logRefusal(request, reply, warn);
-      if (!disconnected.signal.aborted) await send(request, response, reply);
+      if (!disconnected.aborted) await send(request, response, reply);
     } finally {
       pending.requests -= 1;
       pending.bytes -= reservedBytes;
@@ -140,7 +139,7 @@ function observeRequests(
 ): RequestListener {
   return (request, response) => {
     const end = metrics.begin(request.method ?? '');
-    response.once('close', () => end(response.statusCode));
+    response.on('close', () => end(response.statusCode));
     handle(request, response).catch((error: unknown) => {
       // The connection to the client or to the node broke during the response.
       logger.debug({ err: error }, 'a response was interrupted');
@@ -199,33 +198,34 @@ async function readBody(
   const chunks: Buffer[] = [];
   let length = 0;
   let refusal: Reply | undefined;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
+  await readChunks(request, (chunk) => {
     length += chunk.length;
     if (length > bytesMax) refusal ??= problem('too-large', `the body must not exceed ${bytesMax} bytes`);
     else if (!reserve(chunk.length) && length > SMALL_BODY_BYTES)
       refusal ??= problem('overloaded', 'this gateway has too many large requests pending');
     if (refusal === undefined) chunks.push(chunk);
-    else if (length > bytesMax + DISCARDED_BYTES_MAX) break;
-  }
+    return length <= bytesMax + DISCARDED_BYTES_MAX;
+  });
   return refusal ?? Buffer.concat(chunks);
 }
 
 /** Passes the client's address, protocol and host on to the node, as other proxies do. */
-function forwardedHeaders(
+function buildForwardedHeaders(
   { headers, socket }: IncomingMessage,
-  objection?: Objection,
-): Record<string, string> {
+  body: Buffer,
+  objection: Objection | undefined,
+): OutgoingHttpHeaders {
+  const forwarded: OutgoingHttpHeaders = endToEnd(headers);
   const before = headers['x-forwarded-for'];
   const address = socket.remoteAddress ?? 'unknown';
   const protocol = 'encrypted' in socket ? 'https' : 'http';
-  return {
-    'x-forwarded-for': before === undefined ? address : `${String(before)}, ${address}`,
-    ...(objection !== undefined && { [OBJECTION_HEADER]: objection }),
-    'x-forwarded-proto': String(headers['x-forwarded-proto'] ?? protocol),
-    ...(headers.host !== undefined && {
-      'x-forwarded-host': String(headers['x-forwarded-host'] ?? headers.host),
-    }),
-  };
+  forwarded['x-forwarded-for'] = before === undefined ? address : `${String(before)}, ${address}`;
+  if (objection !== undefined) forwarded[OBJECTION_HEADER] = objection;
+  forwarded['x-forwarded-proto'] = String(headers['x-forwarded-proto'] ?? protocol);
+  if (headers.host !== undefined)
+    forwarded['x-forwarded-host'] = String(headers['x-forwarded-host'] ?? headers.host);
+  forwarded['content-length'] = body.length;
+  return forwarded;
 }
 
 export function textReply(status: number, type: string, text: string, headers = {}): Reply {
@@ -256,7 +256,8 @@ async function send(request: IncomingMessage, response: ServerResponse, reply: R
     await send(request, response, textReply(status, PROBLEM_TYPE, text, headers));
     return;
   }
-  const length = request.method === 'HEAD' ? {} : { 'content-length': reply.body.length };
-  response.writeHead(reply.status, { ...endToEnd(reply.headers), ...length });
+  const headers: OutgoingHttpHeaders = endToEnd(reply.headers);
+  if (request.method !== 'HEAD') headers['content-length'] = reply.body.length;
+  response.writeHead(reply.status, headers);
   response.end(reply.body);
 }

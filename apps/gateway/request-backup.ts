@@ -5,6 +5,7 @@ import { BACKUP_SILENCE_MS, waitForBackup } from '../../api/backup-wait.js';
 import { TIMER_MS_MAX } from '../../api/limits.js';
 import { PATHS } from '../../api/paths.js';
 import type { Channel } from '../../client/calls/attempt.js';
+import { linkedController } from '../../client/transport/signals.js';
 import type { Exchange } from '../../client/transport/transport.js';
 import type { Streaming, Upstream, UpstreamRequest } from './upstream.js';
 
@@ -20,7 +21,7 @@ export function isFrozen(exchange: Exchange): boolean {
 export async function requestBackup(
   upstream: Upstream,
   { clock, retry }: Channel,
-  given: UpstreamRequest & { readonly signal: AbortSignal },
+  given: UpstreamRequest,
 ): Promise<Exchange | Streaming> {
   const request = { ...given, phaseMs: retry.attemptTimeoutMs, responseMs: TIMER_MS_MAX };
   const get = async (path: string, remainingMs: number, signal: AbortSignal) => {
@@ -40,7 +41,7 @@ export async function requestBackup(
   let result: Exchange | Streaming | undefined;
   try {
     result = await waitForBackup({ clock, readStatus }, async (stalled) => {
-      const signal = AbortSignal.any([request.signal, stalled, check.frozen]);
+      const { signal } = linkedController([request.signal, stalled, check.frozen]);
       const answer = await upstream.send({ ...request, remainingMs: TIMER_MS_MAX, signal });
       if (answer.kind !== 'failed') return answer;
       if (check.frozen.aborted) return { ...answer, timedOutMs: NODE_SILENCE_MS };

@@ -10,6 +10,7 @@ import type { OrderingKey } from '../../client/calls/ordering/ordering-keys.js';
 import type { SequenceNumber } from '../../client/calls/sequence-number.js';
 import { Sessions, type Waiter } from '../../client/calls/session.js';
 import type { Clock } from '../../client/clock.js';
+import type { AbortSignalLike } from '../../client/options.js';
 import { sleep, withTimeout } from '../../client/transport/signals.js';
 import type { RequestKind } from './request-kind.js';
 
@@ -30,7 +31,7 @@ export function createSequenceNumbers(channel: Channel) {
     { takesSession, route }: RequestKind,
     slot: number,
     endMs: number,
-    signal: AbortSignal,
+    signal: AbortSignalLike,
   ): Promise<SequenceNumber | FailedAttempt | undefined> => {
     /** A node's reason says more than the timeout of a last attempt that was cut short. */
     let refusal: FailedAttempt | undefined;
@@ -74,7 +75,7 @@ export async function waitForAbandoned(
   sequence: SequenceNumber | undefined,
   listKeys: () => readonly OrderingKey[],
   endMs: number,
-  signal: AbortSignal,
+  signal: AbortSignalLike,
 ): Promise<boolean> {
   if (sequence?.session.hasAbandoned !== true) return true;
   const keys = listKeys();

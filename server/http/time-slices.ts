@@ -3,8 +3,8 @@
  * size, and a leader that blocks for an election timeout is replaced.
  */
 
-/** A slice starts no more work after this time. */
-const SLICE_MS_MAX = 10;
+import { createTimeSlicer, SLICE_MS_MAX } from '../../configs/system/time-slicer.js';
+
 /**
  * The limit while tenants share the node: even a small call of another tenant needs several event
  * loop iterations.
@@ -12,9 +12,6 @@ const SLICE_MS_MAX = 10;
 const SHARED_SLICE_MS_MAX = 1;
 /** Smaller payloads are handled at once. */
 const LARGE_BYTES = 64 * 1024;
-
-/** Runs the work now, or in a later slice. */
-export type TimeSlicer = <T>(work: () => T) => T | Promise<T>;
 
 /** For work on large payloads. */
 export const timeSliced = createTimeSlicer();
@@ -46,41 +43,6 @@ export function isLarge(length: number): boolean {
 /** Runs the work on a payload of this length: now, or with `timeSliced` if it is large. */
 export function timeSlicedIfLarge<T>(length: number, work: () => T, queue = timeSliced): T | Promise<T> {
   return isLarge(length) ? queue(work) : work();
-}
-
-/** A queue that runs work in order: now, or in a later slice if this one has used up its time. */
-function createTimeSlicer(sliceMsMax = SLICE_MS_MAX, { gathers = false } = {}): TimeSlicer {
-  const waiting: (() => void)[] = [];
-  /** When the current slice ends; undefined before its first work. */
-  let endMs: number | undefined;
-
-  function hasTime(): boolean {
-    const nowMs = performance.now();
-    if (endMs === undefined) {
-      endMs = nowMs + sliceMsMax;
-      setImmediate(beginSlice);
-    }
-    return nowMs < endMs;
-  }
-
-  function beginSlice(): void {
-    endMs = undefined;
-    while (waiting.length > 0 && hasTime()) waiting.shift()?.();
-  }
-
-  return <T>(work: () => T): T | Promise<T> => {
-    const mustWait = waiting.length > 0 || (gathers && endMs !== undefined);
-    if (!mustWait && hasTime()) return work();
-    return new Promise((resolve, reject) => {
-      waiting.push(() => {
-        try {
-          resolve(work());
-        } catch (error) {
-          reject(error instanceof Error ? error : new Error('the work failed', { cause: error }));
-        }
-      });
-    });
-  };
 }
 
 /** Characters that are serialized at a time. */

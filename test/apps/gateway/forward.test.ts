@@ -174,6 +174,22 @@ test('event streams are forwarded as they arrive, and closed with the client', a
   await end;
 });
 
+test('answers around the size from which they are streamed arrive whole', async (t) => {
+  const node = await fakeNode(t, ({ url }, response) => response.end('v'.repeat(Number(url.split('=')[1]))));
+  const url = await gatewayFor(t, [node.address]);
+  for (const bytes of [0, 256 * 1024, 256 * 1024 + 1, 4 * 1024 * 1024])
+    t.is((await (await fetch(`${url}/get?key=${bytes}`)).text()).length, bytes);
+});
+
+test('a read whose answer breaks off is retried', async (t) => {
+  const node = await fakeNode(t, (_request, response, attempt) => {
+    if (attempt > 1) response.end('whole');
+    else response.writeHead(200, { 'content-length': 5 }).write('wh', () => response.destroy());
+  });
+  const url = await gatewayFor(t, [node.address]);
+  t.is(await (await fetch(`${url}/get?key=k`)).text(), 'whole');
+});
+
 test('requests that the gateway answers itself', async (t) => {
   const node = await fakeNode(t, (_, response) => response.end(OK));
   const url = await gatewayFor(t, [node.address], { bodyBytes: 10 });

@@ -1,5 +1,6 @@
 /** `kv-gateway` with its real listener and forwarder, on the simulated network. */
 
+import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { PassThrough, Readable } from 'node:stream';
 import { pino } from 'pino';
@@ -38,11 +39,21 @@ export function createGateway(options: KVClientOptions, platform: Platform): Ser
   });
   return (request, closed) =>
     new Promise((resolve) => {
-      const incoming = { ...request, complete: true, [Symbol.asyncIterator]: () => [request.body].values() };
+      const incoming = Object.assign(emitBody(request.body), request, { complete: true });
       const outgoing = new Outgoing(resolve);
       onAbort(closed, () => outgoing.destroy());
       listener(incoming as unknown as IncomingMessage, outgoing as unknown as ServerResponse);
     });
+}
+
+/** A real stream would need `process.nextTick`, during which the simulated time moves on. */
+function emitBody(body: Uint8Array): EventEmitter {
+  const emitter = new EventEmitter();
+  const emit = (): void => {
+    emitter.emit('data', body);
+    emitter.emit('end');
+  };
+  return emitter.on('newListener', (name) => name === 'data' && queueMicrotask(emit));
 }
 
 /** As much of a `ServerResponse` as the listener uses. */
