@@ -4,10 +4,11 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { JUMP_MS_MIN } from '../../../api/limits.js';
 import { STAMP_BYTES, encodeCommand, readStamp } from '../../../state-machine/codec/commands.js';
 import type { Command, CommandResult, TxnCommand } from '../../../state-machine/command.js';
 import { encodeCompareTxnResult } from '../../../state-machine/codec/results.js';
-import { WALL_CLOCK_ROW, decodeTime, type Row } from '../../../state-machine/kv/rows.js';
+import { CLOCK_ROW, WALL_CLOCK_ROW, decodeTime, type Row } from '../../../state-machine/kv/rows.js';
 import { commandsOf } from '../../../state-machine/codec/batch.js';
 import {
   PENDING_DELETES_ROW,
@@ -52,14 +53,16 @@ interface Version {
   readonly index: Index;
   /** Undefined: it was missing from then on. */
   readonly value: string | undefined;
+  /** The cluster's time of day at this change. */
+  readonly timeMs: number;
 }
 
 /** When a key or its lease was given its TTL; every keep-alive restarts it. */
 export interface Lifetime {
   askedMs: number;
   readonly ttlMs: number;
-  /** `Replay.steppedMs` at that moment. Absent for a lease, which ignores the time of day. */
-  readonly steppedMs?: number;
+  /** The true date at that moment. Absent for a lease, which ignores the time of day. */
+  readonly askedAt?: number;
 }
 
 /** The position of a watch: `count` events after a revision. */
@@ -73,8 +76,6 @@ type WatchEvent = WatchItem & { readonly type: 'event' };
 export class Replay {
   /** The last replayed index. */
   index: Index = 0;
-  /** The sum of the forward steps of the time of day. A key's TTL counts them. */
-  steppedMs = 0;
   readonly #rows: Rows = new Map();
   /**
    * The results of each command, keyed by its bytes without the stamp. One without a session may
@@ -96,8 +97,19 @@ export class Replay {
   }
 
   /** A client is about to set this value with a TTL. */
-  expectTtl(value: string, ttlMs: number, askedMs: number): void {
-    this.#lifetimes.set(value, { askedMs, ttlMs, steppedMs: this.steppedMs });
+  expectTtl(value: string, ttlMs: number, askedMs: number, askedAt: number): void {
+    this.#lifetimes.set(value, { askedMs, ttlMs, askedAt });
+  }
+
+  /**
+   * How far the time of day was behind the true date `askedAt` when the key got the value that it
+   * has at `revision`. A slow clock causes that, and the key's TTL counts the later correction. A
+   * larger gap is a jump or an outage, and must not shorten a TTL that begins after it.
+   */
+  measureLagMs(key: string, revision: Index, askedAt: number): number {
+    const { timeMs = askedAt } = this.#at(key, revision) ?? {};
+    // The time of day is rounded to whole milliseconds.
+    return Math.min(Math.max(0, askedAt - timeMs), JUMP_MS_MIN) + 1;
   }
 
   /** A key with this value is attached to a lease. */
@@ -108,9 +120,8 @@ export class Replay {
   /** Replays the next committed entry, and returns its changes. */
   apply(entry: Entry, nowMs: number): readonly KeyChange[] {
     this.index = entry.index;
-    const offsetMs = decodeTime(this.#rows.get(WALL_CLOCK_ROW));
     const { applied, changes } = applyEntry(this.#rows, entry);
-    this.steppedMs += Math.max(0, decodeTime(this.#rows.get(WALL_CLOCK_ROW)) - offsetMs);
+    const timeMs = decodeTime(this.#rows.get(CLOCK_ROW)) + decodeTime(this.#rows.get(WALL_CLOCK_ROW));
     for (const { command, result } of applied) {
       const id = idOf(encodeCommand(command));
       this.#answers.set(id, [...(this.#answers.get(id) ?? []), result]);
@@ -129,7 +140,7 @@ export class Replay {
       const { key } = change;
       const value = change.value === undefined ? undefined : Buffer.from(change.value).toString();
       const versions = this.#versions.get(key) ?? [];
-      versions.push({ index: entry.index, value });
+      versions.push({ index: entry.index, value, timeMs });
       this.#versions.set(key, versions);
       this.#events.push({ type: 'event', change, revision: entry.index, n: at + 1, of: changes.length });
     });
@@ -143,9 +154,8 @@ export class Replay {
     const value = this.#at(key, this.index)?.value;
     const lifetime = this.#lifetimes.get(value ?? '');
     invariant(lifetime !== undefined, () => `${key} expired without a TTL`);
-    // The time of day is rounded to whole milliseconds.
-    const countedMs = lifetime.steppedMs === undefined ? 0 : this.steppedMs - lifetime.steppedMs + 1;
-    const livedMs = (nowMs - lifetime.askedMs) * CLOCK_RATE_MAX + countedMs;
+    const lagMs = lifetime.askedAt === undefined ? 0 : this.measureLagMs(key, this.index, lifetime.askedAt);
+    const livedMs = (nowMs - lifetime.askedMs) * CLOCK_RATE_MAX + lagMs;
     invariant(
       livedMs >= lifetime.ttlMs,
       () => `${key} has a TTL of ${lifetime.ttlMs} ms, but expired within ${livedMs} ms`,

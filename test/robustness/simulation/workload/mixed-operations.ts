@@ -92,7 +92,7 @@ export class MixedOperations {
     const set = { op: 'set', key, value: Buffer.from(text) } as const;
     if (!TTL_KEYS.includes(key) || random.chance(0.2)) return set;
     const ttlMs = random.integer(...TTL_MS);
-    oracle.replay.expectTtl(text, ttlMs, world.nowMs);
+    oracle.replay.expectTtl(text, ttlMs, world.nowMs, world.wallMs);
     return { ...set, ttlMs };
   }
 

@@ -11,7 +11,7 @@ import type { Actor, ActorContext } from '../actor.js';
 import { OPTIONS, RANGES, drawOptions } from '../draws/options.js';
 import { drawNumber, drawText } from '../draws/ranges.js';
 
-/** Log time may run this much faster than the true time. */
+/** A leader's clock may run this much faster than the true time. */
 const CLOCK_RATE_MAX = 1.1;
 const DATE_MS_MAX = 365 * 24 * 3_600_000;
 const CONFLICTS = { expected: ['revision-mismatch', 'check-failed'] } as const;
@@ -46,8 +46,8 @@ class Keys {
   readonly #context: ActorContext;
   readonly #keys: readonly string[];
   readonly #firstRevision: number;
-  /** For each value: the earliest time at which its own time to live can end. */
-  readonly #deadlinesMs = new Map<string, number>();
+  /** For each value with its own time to live: that time, and the true date of the call. */
+  readonly #ttls = new Map<string, { readonly ttlMs: number; readonly askedAt: number }>();
 
   constructor(context: ActorContext) {
     const { random, prefix, swarm } = context;
@@ -71,7 +71,7 @@ class Keys {
     const expiry = isDate ? { expiresAt: Date.now() + ttlMs } : ttlMs < Infinity && { ttlMs };
     // A date goes by the clocks of the nodes, which may be wrong.
     if (keepTtl !== true && !isDate)
-      this.#deadlinesMs.set(write.value, this.#readClock() - 1 + ttlMs / CLOCK_RATE_MAX);
+      this.#ttls.set(write.value, { ttlMs, askedAt: context.swarm.cluster.world.wallMs });
     const { condition, check } = this.#drawCondition(key, ['none', 'ifAbsent', 'ifExists', 'ifRevision']);
     const result = await context.call(
       'set',
@@ -203,15 +203,12 @@ class Keys {
     const last = context.swarm.ledger
       .versions(key)
       .findLast(({ value, revision }) => value !== undefined && revision < context.swarm.ledger.revision);
-    const deadlineMs = this.#deadlinesMs.get(last?.value ?? '');
-    if (deadlineMs === undefined) return;
-    const earlyMs = deadlineMs - this.#readClock();
+    const ttl = this.#ttls.get(last?.value ?? '');
+    if (last === undefined || ttl === undefined) return;
+    const { world, oracle } = context.swarm.cluster;
+    const lagMs = oracle.replay.measureLagMs(key, last.revision, ttl.askedAt);
+    const earlyMs = ttl.ttlMs - (world.wallMs - ttl.askedAt) * CLOCK_RATE_MAX - lagMs;
     invariant(earlyMs <= 0, `a key expires early: by ${earlyMs} ms`);
     context.reached('a key expired in time');
-  }
-
-  /** A TTL also counts the steps by which the cluster catches up with its wall clocks. */
-  #readClock(): number {
-    return this.#context.nowMs + this.#context.swarm.cluster.oracle.replay.steppedMs;
   }
 }
