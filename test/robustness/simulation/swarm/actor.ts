@@ -190,10 +190,12 @@ export class ActorContext {
     for (const write of rules.writes ?? []) ledger.settle(write, result.outcome);
     // A call that starts over gives up as soon as it lacks the time for two more runs.
     const isOver = lateMs >= -EARLY_MS_MAX || (rules.isContended === true && lateMs > -Infinity);
+    if (!('error' in result)) return result;
     const mayHaveWaited =
       rules.waitMs !== undefined &&
-      (EXCUSES.ownWait.applies(this.tenant) || mayHaveTimedOut(this.swarm, startMs, rules.waitMs));
-    if ('error' in result) this.#checkError(what, result.error, rules, isOver || mayHaveWaited);
+      (EXCUSES.ownWait.applies(this.tenant, result.error.code, this.nowMs - startMs, rules.waitMs) ||
+        mayHaveTimedOut(this.swarm, startMs, rules.waitMs));
+    this.#checkError(what, result.error, rules, isOver || mayHaveWaited);
     return result;
   }
 
@@ -212,18 +214,18 @@ export class ActorContext {
   }
 
   /**
-   * Makes a call of the operator, and returns whether it has succeeded. The SDK does not repeat
-   * most of these, so any outage may fail one.
+   * Makes a call of the operator, and returns whether it has succeeded. Any outage may fail a call
+   * that the SDK doesn't retry.
    */
-  async administer(what: string, send: () => Promise<unknown>): Promise<boolean> {
+  async administer(what: string, send: () => Promise<unknown>, { isRetried = true } = {}): Promise<boolean> {
     const startMs = this.nowMs;
     try {
       await send();
       return true;
     } catch (error) {
       if (!(error instanceof KVError)) throw error;
-      if (error.code !== 'membership-conflict' && !EXCUSES.administration.applies(this.swarm, startMs - 1))
-        this.#checkError(what, error, {});
+      const isExcused = !isRetried && EXCUSES.administration.applies(this.swarm, startMs - 1);
+      if (error.code !== 'membership-conflict' && !isExcused) this.#checkError(what, error, {});
       return false;
     }
   }

@@ -67,12 +67,15 @@ const TASKS: Readonly<Record<string, Task>> = {
   },
 };
 
+/** The tasks whose calls have no session. */
+const UNRETRIED = new Set(['replaceToken', 'transferLeadership', 'removeMember']);
+
 export const operator: Actor = {
   name: 'operator',
   weight: 1.5,
   run: (context) =>
     context.repeat(4, () => {
       const [name, task] = context.random.pick(Object.entries(TASKS));
-      return context.administer(name, () => task(context));
+      return context.administer(name, () => task(context), { isRetried: !UNRETRIED.has(name) });
     }),
 };

@@ -3,6 +3,7 @@
  * of the manual that allows it, so no check tolerates what users are not told.
  */
 
+import type { KVErrorCode } from '../../../../../client/errors.js';
 import { DEFAULTS } from '../../../../../client/settings.js';
 import type { Swarm } from '../actor.js';
 import type { ClientProcess } from '../client-process.js';
@@ -57,6 +58,7 @@ export const EXCUSES = {
     sentence: 'A call waits for the cluster until it times out.',
     applies: hadOutage,
   },
+  /** For `createToken` and the changes of members. */
   administration: {
     page: RULES,
     sentence: 'These changes are not retried once they may have been applied.',
@@ -125,7 +127,8 @@ export const EXCUSES = {
   ownWait: {
     page: SHARING,
     sentence: 'It only gives up if the call has its own `timeoutMs`, `waitMs` or `signal`.',
-    applies: (tenant: Tenant) => tenant.isLimited,
+    applies: (tenant: Tenant, code: KVErrorCode, tookMs: number, waitMs: number) =>
+      tenant.isLimited && (code === 'rate-limited' || tookMs >= TIMEOUT_SHARE * waitMs),
   },
   heldProbe: {
     page: RULES,

@@ -10,9 +10,10 @@ import {
   permitKeys,
 } from '../../../../../api/types/locks.js';
 import type { LockCommand, UnlockCommand } from '../../../../../state-machine/kv/commands/command.js';
+import { AUTH_REVISION_ROW } from '../../../../../state-machine/kv/commands/auth-rows.js';
 import { keyRow } from '../../../../../state-machine/kv/key-order.js';
 import { decodeHeader } from '../../../../../state-machine/kv/layout/records.js';
-import { CLOCK_ROW, decodeTime } from '../../../../../state-machine/kv/rows.js';
+import { CLOCK_ROW, decodeCount, decodeTime } from '../../../../../state-machine/kv/rows.js';
 import type { Entry } from '../../../../../raft/entry.js';
 import { invariant } from '../../../../../raft/invariant.js';
 import { applyEntry, type Rows } from '../../../../../apps/testing/invariants/replay.js';
@@ -21,7 +22,7 @@ interface Place {
   readonly id: string;
   readonly holder: string | undefined;
   readonly deadlineMs: number;
-  /** The changes of rights and history rules before it asked. After another, it must ask again. */
+  /** The changes of rights and new history rules before it asked. After another, it asks again. */
   readonly rightsChanges: number;
 }
 
@@ -77,10 +78,13 @@ export class LockLedger {
       } else
         invariant(owner.holder === holder, `${holder} has overwritten ${key}, which ${owner.holder} had`);
     }
+    const isAuthRevision = decodeCount(this.#rows.get(AUTH_REVISION_ROW)) === entry.index;
     applied.forEach(({ command, result }, at) => {
       if (result.status === 'rights-changed') return;
       const holders = granted[at] ?? [];
-      if (command.op === 'auth' || command.op === 'set-keep-rule') this.#rightsChanges += 1;
+      // A repeat, a refused change, a new user and a rule's new limits make no waiter ask again.
+      if (isAuthRevision && (command.op === 'auth' || command.op === 'set-keep-rule'))
+        this.#rightsChanges += 1;
       if (command.op !== 'lock' && command.op !== 'unlock') {
         if (holders.length > 0) this.#reached('locked plainly');
       } else if (
