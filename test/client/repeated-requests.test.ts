@@ -69,6 +69,10 @@ const CASES: Record<string, Case> = {
   'a revocation': { prepare: grant, request: REVOKE, between: grant },
   'a pause': { request: PAUSE, between: (kv) => kv.queue('q').configure({ concurrency: 3 }) },
   'a schedule': { request: SCHEDULE, between: (kv) => kv.queue('q').unschedule('n') },
+  'a schedule with the largest value': {
+    request: ['POST', PATHS.putSchedule, { ...SCHEDULE[2], value: 'v'.repeat(1024 * 1024) }],
+    between: (kv) => kv.queue('q').unschedule('n'),
+  },
   'a schedule, when its quota is full': {
     request: SCHEDULE,
     between: (kv) =>
@@ -117,8 +121,11 @@ for (const [name, { prepare, request, between }] of Object.entries(CASES))
     const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
     if (prepare !== undefined) await network.run(prepare(kv));
     const send = await openSession(network);
+    const { log } = network.cluster.leader()!.node!.state;
+    const before = log.lastIndex;
     const first = await send(request, '0/0');
     t.true(first.status < 300, JSON.stringify(first));
+    t.is(log.lastIndex, before + 1, 'the first attempt takes one commit');
     await network.run(between(kv));
     const { value: state } = await network.run(readState(kv));
     t.deepEqual(await send(request, '0/0', findFollower(network)), first);

@@ -57,6 +57,17 @@ longTest.serial('an import with a key that the user may not write changes nothin
   t.is((await kv(t, url, args, 'key,value\nshop/a,1\n')).code, 0);
 });
 
+test.serial('an export keeps the deadline of a TTL, so an import does not restart it', async (t) => {
+  const { url, client } = await node();
+  await client.set('timed/token', 'v', { ttlMs: HOUR_MS });
+  const { expiresAt } = (await client.getEntry('timed/token'))!;
+  t.is(typeof expiresAt, 'number');
+  const exported = await kv(t, url, ['export', '--prefix', 'timed/']);
+  await client.delete('timed/token');
+  t.is((await kv(t, url, ['import', '-'], exported.stdout)).code, 0);
+  t.like(await client.getEntry('timed/token'), { expiresAt });
+});
+
 test.serial('a key on a lease is exported with its remaining time, or left out', async (t) => {
   const { url, client } = await node();
   const lease = await client.leases.grant(HOUR_MS);
