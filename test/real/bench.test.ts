@@ -62,6 +62,15 @@ needs(program('valkey-server')).serial('the rates of BullMQ', async (t) => {
   t.deepEqual(readdirSync(dir), [], 'nothing is left behind');
 });
 
+needs(program('etcd')).serial('transactions, listings and events beside etcd', async (t) => {
+  const dir = temporaryFolder(t);
+  const sizes = ['--rounds', '1', '--seconds', '1', '--warm-up', '1', '--no-save'];
+  const output = await run(ROOT, [...BENCH, 'node', '--more-calls', ...sizes, '--dir', dir]);
+  t.is(output.match(/callers( \| [1-9][\d,]*\/s){2} \| \*\*\d/g)?.length, 3, output);
+  t.is(output.match(/( \| \d+\.\d ms){2} \| \*\*\d/g)?.length, 4, output);
+  t.deepEqual(readdirSync(dir), [], 'nothing is left behind');
+});
+
 /** Starts one node, and resolves with the options of a client that may write under `a/`. */
 async function startSecured<Options>(
   t: ExecutionContext,

@@ -1,22 +1,30 @@
 /**
  * `npm run bench -- node`: what a Node.js program gets from quorumkv through its SDK, and from etcd
  * through npm's `etcd3`. Each system has one cluster with TLS and users and one without. All four
- * take turns within each round, so their rates can be compared.
+ * take turns within each round, so their rates can be compared. `--more-calls` measures other
+ * workloads instead, on the two clusters without TLS.
  */
 
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Etcd3, EtcdLockFailedError, EtcdPermissionDeniedError, type IOptions } from 'etcd3';
 import { KVClient, KVError, type KVClientOptions } from 'quorumkv-client';
-import { quorumkv, startProduct, type Cluster, type Product } from '../../launcher/cluster.js';
+import {
+  quorumkv,
+  startProduct,
+  type Cluster,
+  type ClusterNode,
+  type Product,
+} from '../../launcher/cluster.js';
 import { originOf, runBenchmark } from '../command.js';
 import { benchCommand, positive, type ReportOptions } from '../load/options.js';
 import { waitUntilIdle } from '../load/runs.js';
 import { integer, mebibytes, tableHead, tableRow } from '../report/format.js';
 import { publishSection, SECTIONS } from '../report/pages.js';
-import { medianOf, ratioOf, ratioText } from '../report/spread.js';
+import { medianOf, rangeText, ratioOf, ratioText, spreadOf } from '../report/spread.js';
 import { checkEtcdVersion, etcd } from '../systems/etcd.js';
 import { Authority, secureEtcd, secureQuorumkv } from '../systems/secured.js';
 import { machine } from './machine.js';
@@ -28,6 +36,14 @@ const KEYS = 10_000;
 const PREFIX = 'a/';
 const FILL_CALLERS = 100;
 const VALUE = 'v'.repeat(256);
+const TOPIC = `${PREFIX}topic`;
+/** The interval of quorumkv's heartbeats, so that a write may come at any point between two. */
+const PAUSE_MS_MAX = 50;
+
+interface Listener {
+  readonly next: () => Promise<unknown>;
+  readonly stop: () => unknown;
+}
 
 interface Client {
   readonly cluster: Cluster;
@@ -37,16 +53,31 @@ interface Client {
   readonly get: (key: string) => Promise<unknown>;
   /** Takes the lock, and releases it. */
   readonly lock: (name: string) => Promise<unknown>;
+  /** Reads both numbers, one after the other, and moves 1 between them. */
+  readonly transfer: (from: string, to: string) => Promise<unknown>;
+  /** Resolves with the number of entries. */
+  readonly list: (prefix: string) => Promise<number>;
+  readonly publish: (channel: string) => Promise<unknown>;
+  /** Listens to the effects of that call on `TOPIC`. */
+  readonly listen: (to: 'set' | 'publish') => Promise<Listener>;
+  /** Another client, which calls only this node. */
+  readonly connect: (node: ClusterNode) => Client | Promise<Client>;
   readonly close: () => unknown;
 }
 
 interface Work {
   readonly title: string;
   readonly callers: number;
-  readonly call: (client: Client) => Promise<unknown>;
+  readonly call: (client: Client, caller: number) => Promise<unknown>;
+  /** The only caller pauses before each call. That time does not count. */
+  readonly hasPauses?: boolean;
+  /** Opens the client that `call` gets instead of the usual one. */
+  readonly open?: (client: Client) => Promise<Client>;
 }
 
-const anyKey = (): string => `${PREFIX}${Math.floor(Math.random() * KEYS)}`;
+/** Without its last digit, a key is the prefix of ten keys. */
+const formatKey = (number: number): string => PREFIX + String(number).padStart(4, '0');
+const anyKey = (): string => formatKey(Math.floor(Math.random() * KEYS));
 const set: Work['call'] = (client) => client.set(anyKey());
 const get: Work['call'] = (client) => client.get(anyKey());
 
@@ -64,6 +95,49 @@ const WORKS: readonly Work[] = [
   },
 ];
 
+type Role = 'leader' | 'follower';
+
+async function connectTo({ cluster, connect }: Client, role: Role): Promise<Client> {
+  const leader = await cluster.leader();
+  const [follower = leader] = cluster.nodes.filter((node) => node !== leader);
+  return connect(role === 'leader' ? leader : follower);
+}
+
+/** Each call also waits until a second client has its event. */
+function createEventWork(title: string, send: 'set' | 'publish', role: Role): Work {
+  const open = async (client: Client): Promise<Client> => {
+    const other = await connectTo(client, role);
+    const { next, stop } = await other.listen(send);
+    return {
+      ...client,
+      [send]: (topic: string) => Promise.all([next(), client[send](topic)]),
+      close: () => Promise.resolve(stop()).then(other.close),
+    };
+  };
+  return { title, callers: 1, hasPauses: send === 'set', open, call: (client) => client[send](TOPIC) };
+}
+
+/** The concurrent workloads come first, since they warm the nodes up faster. */
+const MORE_WORKS: readonly Work[] = [
+  ...[64, 16].map((callers): Work => ({
+    title: `transfer in a transaction, ${callers} callers`,
+    callers,
+    call: (client, caller) => client.transfer(`${PREFIX}from/${caller}`, `${PREFIX}to/${caller}`),
+  })),
+  {
+    title: 'list 10 keys, 64 callers',
+    callers: 64,
+    async call(client) {
+      const count = await client.list(anyKey().slice(0, -1));
+      if (count !== 10) throw new Error(`a listing of 10 keys has returned ${count}`);
+    },
+  },
+  { title: 'set through a follower', callers: 1, call: set, open: (client) => connectTo(client, 'follower') },
+  createEventWork('publish to one subscriber', 'publish', 'follower'),
+  createEventWork('watch event on the leader', 'set', 'leader'),
+  createEventWork('watch event on a follower', 'set', 'follower'),
+];
+
 function sdkClient(cluster: Cluster, user?: KVClientOptions): Client {
   const kv = new KVClient(user ?? { endpoints: cluster.nodes.map(({ http }) => http) });
   return {
@@ -72,6 +146,23 @@ function sdkClient(cluster: Cluster, user?: KVClientOptions): Client {
     set: (key) => kv.set(key, VALUE),
     get: (key) => kv.get(key),
     lock: async (name) => (await kv.lock(name, { waitMs: 60_000 })).release(),
+    transfer: (from, to) =>
+      kv.transact(async (tx) => {
+        const [source = 0, target = 0] = [await tx.get(from), await tx.get(to)];
+        tx.set(from, String(Number(source) - 1)).set(to, String(Number(target) + 1));
+      }),
+    async list(prefix) {
+      const entries = [];
+      for await (const entry of kv.list({ prefix })) entries.push(entry);
+      return entries.length;
+    },
+    publish: (channel) => kv.publish(channel, VALUE),
+    async listen(to) {
+      const events = to === 'set' ? kv.watch({ key: TOPIC }) : await kv.subscribe(TOPIC);
+      if ('ready' in events) await events.ready();
+      return { next: () => events.next(), stop: () => events.return?.() };
+    },
+    connect: ({ http }) => sdkClient(cluster, { endpoints: [http], discovery: false }),
     close: () => kv.close(),
   };
 }
@@ -88,12 +179,27 @@ async function etcd3Client(cluster: Cluster, user?: IOptions): Promise<Client> {
         if (error instanceof EtcdLockFailedError) return lock(name);
         throw error;
       });
+  const put = (key: string) => client.put(key).value(VALUE).exec();
   return {
     cluster,
     warmUpShare: 1 / 3,
-    set: (key) => client.put(key).value(VALUE).exec(),
+    set: put,
     get: (key) => client.get(key).string(),
     lock,
+    transfer: (from, to) =>
+      client.stm().transact(async (tx) => {
+        const [source, target] = [await tx.get(from).string(), await tx.get(to).string()];
+        await tx.put(from).value(Number(source) - 1);
+        await tx.put(to).value(Number(target) + 1);
+      }),
+    list: async (prefix) => Object.keys(await client.getAll().prefix(prefix).strings()).length,
+    // etcd has no channels, so a message is a put of a watched key.
+    publish: put,
+    async listen() {
+      const watcher = await client.watch().key(TOPIC).create();
+      return { next: () => once(watcher, 'put'), stop: () => watcher.cancel() };
+    },
+    connect: ({ http }) => etcd3Client(cluster, { hosts: `http://${http}` }),
     close: () => client.close(),
   };
 }
@@ -101,12 +207,19 @@ async function etcd3Client(cluster: Cluster, user?: IOptions): Promise<Client> {
 async function measure(client: Client, work: Work, seconds: number, signal: AbortSignal): Promise<number> {
   const startMs = performance.now();
   let calls = 0;
-  const loop = async (): Promise<void> => {
-    for (; performance.now() - startMs < seconds * 1000 && !signal.aborted; calls += 1)
-      await work.call(client);
+  let pausedMs = 0;
+  const loop = async (caller: number): Promise<void> => {
+    for (; performance.now() - startMs < seconds * 1000 && !signal.aborted; calls += 1) {
+      if (work.hasPauses === true) {
+        const pauseStartMs = performance.now();
+        await delay(Math.random() * PAUSE_MS_MAX);
+        pausedMs += performance.now() - pauseStartMs;
+      }
+      await work.call(client, caller);
+    }
   };
-  await Promise.all(Array.from({ length: work.callers }, loop));
-  const rate = (1000 * calls) / (performance.now() - startMs);
+  await Promise.all(Array.from({ length: work.callers }, (_, caller) => loop(caller)));
+  const rate = (1000 * calls) / (performance.now() - startMs - pausedMs);
   await waitUntilIdle(client.cluster, signal);
   return rate;
 }
@@ -130,15 +243,21 @@ const options = benchCommand('bench -- node', "The SDK on quorumkv, beside npm's
   .option('--seconds <n>', 'how long a round takes on each system', positive, 2)
   .option('--warm-up <n>', 'seconds of warm-up for each workload; etcd gets a third', positive, 18)
   .option('--fresh-rounds <n>', 'rounds of the first seconds, each on new clusters', positive, 3)
+  .option('--more-calls', 'measures transactions, listings and events instead')
   .option('--no-save', 'does not change the documents')
   .option('--limit <minutes>', 'time limit', positive, 60)
   .parse()
-  .opts<ReportOptions & Readonly<Record<'rounds' | 'freshRounds' | 'seconds' | 'warmUp', number>>>();
+  .opts<
+    ReportOptions &
+      Readonly<Record<'rounds' | 'freshRounds' | 'seconds' | 'warmUp', number>> & {
+        readonly moreCalls?: true;
+      }
+  >();
 
 const { version } = createRequire(import.meta.url)('etcd3/package.json') as { version: string };
 const origin = originOf('bench -- node', machine(`the SDK and etcd3 ${version}`, true));
 
-function report(section: 'idle' | 'plain' | 'secured', lines: readonly string[]): void {
+function report(section: 'idle' | 'more' | 'plain' | 'secured', lines: readonly string[]): void {
   console.log(['', `${SECTIONS[section]}:`, '', ...lines].join('\n'));
   if (options.save) publishSection(section, lines, origin);
 }
@@ -169,9 +288,19 @@ function formatPlainRow({ title, rates }: Row): string {
   return tableRow([title, ...formatRates(rates.slice(2)), ratioText(ratioOf(secured, plain))]);
 }
 
+/** A single caller's figure is the time per call. */
+function formatMoreRow({ title, callers }: Work, [ours = [], theirs = []]: Row['rates']): string {
+  const format = callers === 1 ? (ms: number) => ms.toFixed(1) : integer;
+  const cells = [ours, theirs].map((rates) => {
+    const values = callers === 1 ? rates.map((rate) => 1000 / rate) : rates;
+    return `${format(medianOf(values))}${callers === 1 ? ' ms' : '/s'}${rangeText(spreadOf(values), format)}`;
+  });
+  return tableRow([title, ...cells, ratioText(ratioOf(ours, theirs))]);
+}
+
 async function fill(client: Client): Promise<void> {
   for (let from = 0; from < KEYS; from += FILL_CALLERS)
-    await Promise.all(Array.from({ length: FILL_CALLERS }, (_, at) => client.set(`${PREFIX}${from + at}`)));
+    await Promise.all(Array.from({ length: FILL_CALLERS }, (_, at) => client.set(formatKey(from + at))));
 }
 
 /**
@@ -181,14 +310,26 @@ const WARM_UP_ROUNDS = 2;
 
 async function compareRates(clients: readonly Client[], work: Work, signal: AbortSignal): Promise<Row> {
   console.log(`${work.title} ...`);
+  const warmUp = { ...work, hasPauses: false };
   for (let round = 0; round < WARM_UP_ROUNDS; round += 1)
     for (const client of clients)
-      await measure(client, work, (client.warmUpShare * options.warmUp) / WARM_UP_ROUNDS, signal);
+      await measure(client, warmUp, (client.warmUpShare * options.warmUp) / WARM_UP_ROUNDS, signal);
   const rates = clients.map((): number[] => []);
   for (let round = 0; round < options.rounds; round += 1)
     for (const [at, client] of clients.entries())
       rates[at]?.push(await measure(client, work, options.seconds, signal));
   return { title: work.title, rates };
+}
+
+async function compareMoreCalls(clients: readonly Client[], signal: AbortSignal): Promise<void> {
+  for (const client of clients) await fill(client);
+  const lines = tableHead(['workload', 'quorumkv', 'etcd', 'ratio']);
+  for (const work of MORE_WORKS) {
+    const opened = work.open && (await Promise.all(clients.map(work.open)));
+    lines.push(formatMoreRow(work, (await compareRates(opened ?? clients, work, signal)).rates));
+    for (const client of opened ?? []) await client.close();
+  }
+  report('more', lines);
 }
 
 /** Throws unless the cluster holds the client to its prefix. */
@@ -262,6 +403,10 @@ function createSecuredSystems(): System[] {
 await runBenchmark(options.limit, async (signal) => {
   checkEtcdVersion();
   console.log(origin.machine);
+  if (options.moreCalls) {
+    await withClients(PLAIN_SYSTEMS, signal, (clients) => compareMoreCalls(clients, signal));
+    return 0;
+  }
   const secured = createSecuredSystems();
   const newRows = await compareNewClusters(secured, signal);
   await withClients([...secured, ...PLAIN_SYSTEMS], signal, async (clients) => {
