@@ -12,13 +12,11 @@ export interface KeepHistoryOptions extends CallOptions {
   bytesMax?: number | string | undefined;
 }
 
-/** Options of `keptChanges`. */
 export interface KeptChangesOptions extends Omit<ReadOptions, 'revision'> {
   /** The maximum number of changes. Default: all that are kept. */
   limit?: number | undefined;
 }
 
-/** Options of `revert`. */
 export interface RevertOptions extends CallOptions {
   /** The revision of a version that `history` yields. Default: the one before the last change. */
   to?: string | undefined;

@@ -62,7 +62,10 @@ function findLoss(part: unknown): { readonly what: string; readonly remedy: stri
   const type = typeof Reflect.get(part, 'then') === 'function' ? 'Promise' : getTag(part);
   if (type === 'Date' && Number.isNaN(Number(part)))
     return { what: 'an invalid Date', remedy: 'store a valid one, or null' };
-  if (PLAIN_TYPES.has(type)) return undefined;
+  if (PLAIN_TYPES.has(type))
+    return Object.keys(part).length === 0 && hasPrivateFields(part.constructor)
+      ? { what: 'an object with only private fields', remedy: 'give its class a toJSON method' }
+      : undefined;
   const fields = Object.keys(part).filter((field) => !isLeftOut(part, field));
   // The types with a remedy keep their content outside their fields, but an error may list it.
   const isWhole = type === 'Error' ? fields.includes('message') : fields.length > 0 && !(type in REMEDIES);
@@ -99,7 +102,15 @@ function isPlainData(value: unknown, depth: number): boolean {
     isEmpty = false;
   }
   // An object without fields may be the promise of a library.
-  return !isEmpty || !('then' in value);
+  return !isEmpty || !('then' in value || hasPrivateFields(value.constructor));
+}
+
+/** Only the source of a class shows its private fields. An empty instance of another is data. */
+function hasPrivateFields(type: unknown): boolean {
+  if (typeof type !== 'function' || type === Object) return false;
+  return (
+    Function.prototype.toString.call(type).includes('this.#') || hasPrivateFields(Object.getPrototypeOf(type))
+  );
 }
 
 /** True for a field that JSON leaves out, as far as that shows without calling a getter. */

@@ -5,7 +5,7 @@
 import type { KVError } from './errors.js';
 import type { CallOptions } from './options.js';
 
-/** A key that the client keeps present until it is closed. */
+/** A key that the client keeps present until it is closed or disposed. */
 export interface Registration<V = string> extends AsyncDisposable {
   readonly key: string;
   /** False while the client can't confirm that the key is present and belongs to it. */
@@ -29,6 +29,4 @@ export interface Registration<V = string> extends AsyncDisposable {
    * the client then deletes the key in the background.
    */
   close(options?: CallOptions): Promise<void>;
-  /** Calls `close`. */
-  [Symbol.asyncDispose](): Promise<void>;
 }

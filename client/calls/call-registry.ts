@@ -26,6 +26,8 @@ export interface RegisteredCall {
   readonly extendsOnAnyResponse?: boolean;
   expire(): void;
   cancelIfClosed(): void;
+  /** Resolves when the call ends, if it is a write that the signal `closed` would cancel. */
+  followWrite?(closed: AbortSignal): Promise<void> | undefined;
 }
 
 /**
@@ -161,6 +163,10 @@ export class CallRegistry {
         call.deadlineMs = Math.max(call.deadlineMs, this.#answeredMs + this.timeoutMs);
     this.#lowestAnsweredCall = Infinity;
     this.#extendedMs = this.#answeredMs;
+  }
+
+  listWrites(closed: AbortSignal): Promise<void>[] {
+    return this.#calls.flatMap((call) => call.followWrite?.(closed) ?? []);
   }
 
   cancelClosed(): void {

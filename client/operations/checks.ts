@@ -40,7 +40,8 @@ export function registerHold(handle: object, check: HoldCheck): void {
 export function findHold(handle: object, { context }: Namespace<unknown>): HoldCheck {
   const check = holds.get(handle);
   if (check?.hold.namespace.context === context) return check;
-  throw invalidArgument('key', `key must be a string, and ${LOCK_RULE}`);
+  if (!('revoke' in Object(handle))) throw invalidArgument('key', `key must be a string, and ${LOCK_RULE}`);
+  throw invalidArgument('lock', `${LOCK_RULE}; to require a lease, pass { lease: lease.id } to set`);
 }
 
 export function createRevisionCheck(key: string, revision: string | null): Check {

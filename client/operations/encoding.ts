@@ -9,7 +9,7 @@ import {
   type WireOptions,
   type WriteName,
 } from '../../api/write-options.js';
-import type { Codec } from '../codec.js';
+import { type Codec, codecs } from '../codec.js';
 import { createError, invalidArgument, KVError, messageOf } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import { fromBase64, toBase64 } from '../platform.js';
@@ -42,10 +42,25 @@ export function refuseWildcard(client: { readonly literalPrefixes: boolean }, pr
   );
 }
 
-/** `{ prefix: user.folder }` must not cover all keys when the user has no folder. */
-export function checkPrefixDefined(range: object): void {
-  if ('prefix' in range && range.prefix === undefined)
+/** Refuses a range that would silently cover all keys or none. */
+export function checkRange(
+  { settings }: Namespace<unknown>,
+  range: Readonly<Partial<Record<'prefix' | 'start' | 'end', unknown>>>,
+): void {
+  const { prefix } = range;
+  refuseWildcard(settings, prefix);
+  if ('prefix' in range && prefix === undefined)
     throw invalidArgument('prefix', "prefix is undefined; for all keys, omit it or pass ''");
+  for (const name of ['start', 'end'] as const) {
+    const bound = range[name];
+    if (typeof prefix !== 'string' || typeof bound !== 'string' || bound === '' || bound.startsWith(prefix))
+      continue;
+    const whole = JSON.stringify(prefix + bound);
+    throw invalidArgument(
+      name,
+      `${name} must be a whole key within the prefix, as in ${whole}; or omit the prefix`,
+    );
+  }
 }
 
 /** Whether the name of another namespace may begin with this one, as `tenant10` with `tenant1`. */
@@ -87,9 +102,9 @@ export function checkKeys(keys: unknown): void {
   if (!Array.isArray(keys)) throw invalidArgument('keys', 'keys must be an array of strings');
 }
 
-/** Throws an `InvalidArgumentError` unless it is a 64-bit decimal, or absent and not required. */
-export function checkRevision(revision: unknown, field = 'ifRevision', isRequired = false): void {
-  if (revision === undefined && !isRequired) return;
+/** Throws an `InvalidArgumentError` unless it is a 64-bit decimal, or absent. */
+export function checkRevision(revision: unknown, field = 'ifRevision'): void {
+  if (revision === undefined) return;
   if (typeof revision === 'string' && /^\d{1,19}$/.test(revision)) return;
   throw invalidArgument(field, `${field} must be a revision: a string of decimal digits`);
 }
@@ -129,7 +144,10 @@ export function checkDate(name: string, value: unknown): number {
 
 export function checkInteger(name: string, value: unknown): number {
   if (typeof value === 'number' && Number.isSafeInteger(value)) return value;
-  throw invalidArgument(name, `${name} must be a safe integer`);
+  throw invalidArgument(
+    name,
+    `${name} must be a safe integer; count fractions in a smaller unit, such as cents`,
+  );
 }
 
 /**
@@ -233,6 +251,14 @@ export function encodeValue<V>(codec: Codec<V>, value: V, what = 'the value'): s
   throw invalidArgument('value', 'the codec must return a string or a Uint8Array');
 }
 
+/** Like `encodeValue`. The string codec refuses text that UTF-8 would change. */
+export function encodeBytes<V>(codec: Codec<V>, value: V): Uint8Array {
+  const encoded = encodeValue(codec, value);
+  return typeof encoded === 'string'
+    ? new TextEncoder().encode(codecs.string.encode(encoded) as string)
+    : encoded;
+}
+
 /** The value as fields of a request. */
 export function wireValue(encoded: string | Uint8Array): { value: string } | { valueBase64: string } {
   return typeof encoded === 'string' ? { value: encoded } : { valueBase64: toBase64(encoded) };
@@ -248,4 +274,18 @@ export function bytesOf({ value, valueBase64 }: ResponseBody): Uint8Array {
 
 export function areEqual(one: Uint8Array, other: Uint8Array): boolean {
   return one.length === other.length && one.every((byte, at) => byte === other[at]);
+}
+
+const NO_LENGTH = {
+  [Symbol.toPrimitive](): never {
+    throw new TypeError('an async iterable has no length; read it with for await, or Array.fromAsync');
+  },
+};
+
+/**
+ * Makes `Array.from` throw instead of returning []. A getter or a `Symbol.iterator` that throws
+ * would break the libraries that test for these before they try `Symbol.asyncIterator`.
+ */
+export function asyncOnly<T extends AsyncIterable<unknown>>(iterable: T): T {
+  return Object.defineProperty(iterable, 'length', { value: NO_LENGTH });
 }

@@ -4,7 +4,7 @@
  * client also decodes the value before it is deleted, so a value that the codec rejects stays.
  */
 
-import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
+import type { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { ConflictError, createError, KVError } from '../errors.js';
 import { codecs } from '../codec.js';
 import type { Namespace } from '../namespace.js';
@@ -12,8 +12,15 @@ import type { CallOptions } from '../options.js';
 import { checkOptions } from '../settings.js';
 import type { ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
-import { decodeValue, entryOf, fullKey } from './encoding.js';
-import { deleteOperation, entryIfFound, getOperation, setOperation } from './keys.js';
+import { decodeValue, entryOf } from './encoding.js';
+import {
+  deleteOperation,
+  entryIfFound,
+  getOperation,
+  runInSlot,
+  type Sending,
+  setOperation,
+} from './keys.js';
 import { readRecords } from './queues/encoding.js';
 
 export async function getAndDelete<V>(
@@ -22,28 +29,18 @@ export async function getAndDelete<V>(
   options: CallOptions = {},
 ): Promise<V | undefined> {
   checkOptions('plain', options);
-  const slot = new KeyOrderSlot(
-    namespace.context,
-    fullKey(namespace.prefix, key),
-    namespace.limitsFor(options, key),
+  return runInSlot(namespace, key, options, (...slot) =>
+    takeInSlot(namespace.pinned(), ...slot, key, options),
   );
-  try {
-    await slot.begin();
-    const value = await takeInSlot(namespace.pinned(), slot, key, options);
-    slot.recordAnswer();
-    return value;
-  } finally {
-    slot.end();
-  }
 }
 
 async function takeInSlot<V>(
   namespace: Namespace<V>,
   slot: KeyOrderSlot,
+  sending: Sending,
   key: string,
   { signal }: CallOptions,
 ): Promise<V | undefined> {
-  const sending = namespace.settings.autoPipeline ? 'in-slot' : 'at-once';
   const raw = namespace.withCodec(codecs.bytes);
   const limit = slot.startTimeLimit();
   const limits = () => limit.takeCallOptions(signal);

@@ -11,7 +11,7 @@ import { checkOptions } from '../settings.js';
 import { stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
 import { checkKeys, checkRevision, decodeValue, entryOf, fullKey } from './encoding.js';
-import { entryIfFound, getOperation, isFound } from './keys.js';
+import { entryIfFound, getOperation, isFound, readKey } from './keys.js';
 
 /** The entries of the first keys that were asked for. */
 interface Part {
@@ -29,7 +29,7 @@ export async function getMany<V>(
   const [only] = keys;
   if (only !== undefined && keys.length === 1) {
     const read = (body: ResponseBody) => [entryIfFound(namespace, body)?.value];
-    return namespace.call(getOperation(namespace, only, options, read, 'batch'), options);
+    return readKey(namespace, only, options, read, 'batch');
   }
   checkOptions('read', options);
   checkRevision(options.revision, 'revision');
@@ -56,6 +56,9 @@ export async function getMany<V>(
     };
     entries.push(...(await Promise.all(part.entries.map(dropIfExpired))));
   }
+  if (options.revision === undefined)
+    for (const [at, key] of all.entries())
+      namespace.context.outsideReads.record('', key, entries[at]?.revision);
   return entries.map((entry) => entry && decodeValue(namespace.codec, entry.key, entry.value));
 }
 

@@ -5,6 +5,7 @@ import type { OperationSpec, Retry } from '../../api/operations/operation.js';
 import { type Body, type NameWith, OPERATIONS } from '../../api/operations/table.js';
 import { isPriorityCall } from '../../api/priority-lane.js';
 import type { Consistency, IncrementResponse } from '../../api/types.js';
+import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { orderByLease, type OrderingKey } from '../calls/ordering/ordering-keys.js';
 import {
   encodeQuery,
@@ -50,6 +51,25 @@ function defaultSending({ settings }: Namespace<unknown>): Sending {
   return settings.autoPipeline ? 'batch' : 'alone';
 }
 
+/** Runs the task once the earlier calls on the key have ended. Later calls wait for the task. */
+export async function runInSlot<T>(
+  namespace: Namespace<unknown>,
+  key: string,
+  options: CallOptions,
+  task: (slot: KeyOrderSlot, sending: Sending) => Promise<T>,
+): Promise<T> {
+  const { context, prefix, settings } = namespace;
+  const slot = new KeyOrderSlot(context, fullKey(prefix, key), namespace.limitsFor(options, key));
+  try {
+    await slot.begin();
+    const result = await task(slot, settings.autoPipeline ? 'in-slot' : 'at-once');
+    slot.recordAnswer();
+    return result;
+  } finally {
+    slot.end();
+  }
+}
+
 export function isFound({ code }: ResponseBody): boolean {
   return code !== 'key-not-found';
 }
@@ -75,6 +95,22 @@ export function getOperation<T>(
     return new KeyOperation('get', full, read, sending, { consistency });
   const fields = { ...(verbose && { verbose: 'true' }), ...(revision !== undefined && { revision }) };
   return new KeyOperation('get', full, read, 'alone', { consistency, fields });
+}
+
+/** A read for the user, which a running `transact` has to know of. */
+export async function readKey<T>(
+  namespace: Namespace<unknown>,
+  key: string,
+  options: EntryOptions,
+  read: (body: ResponseBody) => T,
+  sending?: Sending,
+): Promise<T> {
+  const record = (body: ResponseBody): T => {
+    if (options.revision === undefined)
+      namespace.context.outsideReads.record(namespace.prefix, key, isFound(body) && body['revision']);
+    return read(body);
+  };
+  return namespace.call(getOperation(namespace, key, options, record, sending), options);
 }
 
 /** Reads the newest entry; by default, without waiting for calls on other keys. */

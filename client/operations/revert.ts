@@ -1,14 +1,13 @@
 /** Puts an earlier version of a key back: it reads the history, and makes a conditional write. */
 
 import type { Operation } from '../calls/operation.js';
-import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { codecs } from '../codec.js';
 import { createError, invalidArgument, type KVError } from '../errors.js';
 import type { HistoryPage, RevertOptions, RevertResult } from '../history-types.js';
 import type { Namespace } from '../namespace.js';
 import { checkOptions } from '../settings.js';
-import { areEqual, checkRevision, fullKey } from './encoding.js';
-import { deleteOperation, setOperation } from './keys.js';
+import { areEqual, checkRevision } from './encoding.js';
+import { deleteOperation, runInSlot, type Sending, setOperation } from './keys.js';
 import { historyOperation, type PagePosition, type RawHistoryPage } from './listings/history.js';
 
 type Version = HistoryPage<Uint8Array>['versions'][number];
@@ -24,29 +23,22 @@ export async function revert<V>(
   checkOptions('revert', options);
   const { to, signal } = options;
   checkRevision(to, 'to');
-  const { context } = namespace;
-  const slot = new KeyOrderSlot(context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
-  try {
-    await slot.begin();
+  return runInSlot(namespace, key, options, (slot, sending) => {
     // The value that is replaced may be one that the codec refuses.
     const raw = namespace.withCodec(codecs.bytes).pinned();
     const limit = slot.startTimeLimit();
     const call: Call = (operation) => limit.count(raw.call(operation, limit.takeCallOptions(signal)));
-    const result = await revertInSlot(raw, call, key, to);
-    slot.recordAnswer();
-    return result;
-  } finally {
-    slot.end();
-  }
+    return revertInSlot(raw, call, sending, key, to);
+  });
 }
 
 async function revertInSlot(
   raw: Namespace<Uint8Array>,
   call: Call,
+  sending: Sending,
   key: string,
   to: string | undefined,
 ): Promise<RevertResult> {
-  const sending = raw.settings.autoPipeline ? 'in-slot' : 'at-once';
   const { latest, target } = await findVersions(raw, call, key, to);
   if (target?.type === 'erased')
     throw goneError(

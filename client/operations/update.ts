@@ -2,15 +2,23 @@
 
 import { backoffMs } from '../calls/retry-state.js';
 import type { Operation } from '../calls/operation.js';
-import { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
+import type { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { ConflictError, createError, invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { UpdateOptions } from '../options.js';
 import { checkFunction, checkOptions } from '../settings.js';
 import { linkedController, sleep } from '../transport/signals.js';
 import { DELETE } from './delete-marker.js';
-import { bytesOf, fullKey } from './encoding.js';
-import { deleteOperation, entryIfFound, getOperation, setOperation } from './keys.js';
+import { bytesOf } from './encoding.js';
+import {
+  deleteOperation,
+  entryIfFound,
+  getOperation,
+  runInSlot,
+  type Sending,
+  setOperation,
+} from './keys.js';
+import { refuseOwnKey } from './locks/own-locks.js';
 
 type Change<V> = (value: V | undefined) => unknown;
 
@@ -22,28 +30,21 @@ export async function update<V>(
 ): Promise<V | undefined> {
   checkOptions('update', options);
   checkFunction('change', change);
-  const slot = new KeyOrderSlot(
-    namespace.context,
-    fullKey(namespace.prefix, key),
-    namespace.limitsFor(options, key),
+  refuseOwnKey(namespace, key);
+  return runInSlot(namespace, key, options, (...slot) =>
+    updateInSlot(namespace.pinned(), ...slot, key, change, options),
   );
-  try {
-    await slot.begin();
-    return await updateInSlot(namespace.pinned(), slot, key, change, options);
-  } finally {
-    slot.end();
-  }
 }
 
 async function updateInSlot<V>(
   namespace: Namespace<V>,
   slot: KeyOrderSlot,
+  sending: Sending,
   key: string,
   change: Change<V>,
   options: UpdateOptions,
 ): Promise<V | undefined> {
-  const { clock, context, settings } = namespace;
-  const sending = settings.autoPipeline ? 'in-slot' : 'at-once';
+  const { clock, context } = namespace;
   const { signal, ttlMs, expiresAt, keepTtl = (ttlMs ?? expiresAt) === undefined } = options;
   const limit = slot.startTimeLimit();
   const call = <T>(operation: Operation<T>) =>
@@ -74,7 +75,6 @@ async function updateInSlot<V>(
         await call(setOperation(writer, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending));
       else if (entry !== undefined)
         await call(deleteOperation(namespace, key, { ifRevision: entry.revision }, sending));
-      slot.recordAnswer();
       return value;
     } catch (error) {
       if (!(error instanceof ConflictError)) throw error;

@@ -108,7 +108,8 @@ for (const [key, acquire] of Object.entries(HOLDS))
     const overwritten = await acquire(locks);
     t.deepEqual(await write(deleted, 'late'), refusal);
     // The transaction is made before the holder can notice the change.
-    t.deepEqual((await Promise.all([locks.set(key, 'x'), write(overwritten, 'late')]))[1], refusal);
+    const overwrite = locks.transaction({ then: [{ op: 'set', key, value: 'x' }] });
+    t.deepEqual((await Promise.all([overwrite, write(overwritten, 'late')]))[1], refusal);
     t.is(await kv.get('data'), 'second');
   });
 

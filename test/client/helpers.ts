@@ -25,7 +25,7 @@ export function clientOf(
   options: Omit<KVClientOptions, 'endpoints'> = {},
 ): KVClient {
   const client = new KVClient({ endpoints, ...CLIENT_DEFAULTS, ...options });
-  t.teardown(() => client.close());
+  t.teardown(() => client.close(new Error('the test has ended')));
   return client;
 }
 

@@ -34,6 +34,6 @@ export function clientWithStoppedClock(
   };
   const settings = settingsOf<string>({ endpoints, ...CLIENT_DEFAULTS, ...options });
   const kv = new KVClient(new Namespace(settings, createContext(settings, { ...systemPlatform, clock })));
-  t.teardown(() => kv.close());
+  t.teardown(() => kv.close(new Error('the test has ended')));
   return { kv, delaysMs, advance: (ms: number) => advanceTo(world.nowMs + ms) };
 }

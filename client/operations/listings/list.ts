@@ -16,16 +16,7 @@ import { checkOptions, checkCount, checkFlag } from '../../settings.js';
 import type { ResponseBody } from '../../transport/response.js';
 import type { ResponseHeaders } from '../../transport/transport.js';
 import type { KVFolder, KVKey, ListPage } from '../../types.js';
-import {
-  checkPrefixDefined,
-  checkRevision,
-  entryOf,
-  fullKey,
-  innerKey,
-  keyOf,
-  refuseWildcard,
-  tryDecode,
-} from '../encoding.js';
+import { checkRange, checkRevision, entryOf, fullKey, innerKey, keyOf, tryDecode } from '../encoding.js';
 import { isRecord } from '../../json.js';
 
 /** A value that is a string needs no decoding. */
@@ -59,7 +50,7 @@ export async function listPage<V>(
 interface ListingTraits {
   /** The listing does not wait for the earlier writes of its client. */
   readonly isUnordered?: boolean | undefined;
-  /** The prefix may be a whole key, which can end in `*`. */
+  /** The SDK has chosen the range, whose prefix may be a whole key that ends in `*`. */
   readonly isLiteral?: boolean;
   /** The caller doesn't see pages, so the first one may be a short one in a batch. */
   readonly mayBatch?: boolean;
@@ -73,7 +64,7 @@ export async function* listPages<V>(
   { isUnordered = false, isLiteral = false, mayBatch = false, onHeaders }: ListingTraits = {},
 ): AsyncGenerator<ListPage<KVKey>, void> {
   checkOptions('listPages', options);
-  if (!isLiteral) refuseWildcard(namespace.settings, options.prefix);
+  if (!isLiteral) checkRange(namespace, options);
   const { delimiter } = options;
   const flag = (name: 'reverse' | 'verbose' | 'keysOnly' | 'latest') =>
     checkFlag(name, options[name], false) ? 'true' : undefined;
@@ -166,7 +157,7 @@ export async function callBatched<Page extends ListPage<KVKey>>(
 
 export async function countKeys<V>(namespace: Namespace<V>, options: CountOptions): Promise<number> {
   checkOptions('count', options);
-  refuseWildcard(namespace.settings, options.prefix);
+  checkRange(namespace, options);
   const query = { ...encodeRange(namespace, options), countOnly: 'true' };
   const read = ({ count }: ResponseBody): number => {
     if (typeof count !== 'number') throw new Error('the count is missing');
@@ -178,7 +169,6 @@ export async function countKeys<V>(namespace: Namespace<V>, options: CountOption
 
 export function encodeRange<V>(namespace: Namespace<V>, options: CountOptions) {
   const { revision } = options;
-  checkPrefixDefined(options);
   checkRevision(revision, 'revision');
   const bound = (name: 'prefix' | 'start' | 'end'): string | undefined =>
     options[name] === undefined || options[name] === ''

@@ -1,6 +1,7 @@
 /** Runs a function whenever this client leads, like Curator's `LeaderSelector`. */
 
 import { KVError, messageOf } from '../../errors.js';
+import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
 import type { CampaignOptions, LeadOptions } from '../../options.js';
 import { warn } from '../../platform.js';
@@ -66,10 +67,20 @@ async function runTerm(
   );
   const isLost = () => leadership.signal.aborted && (leadership.signal.reason as KVError).code !== 'released';
   removers.push(onAbort(leadership.signal, () => isLost() && report(leadership.signal.reason)));
-  const term = Object.freeze({ ...leadership, signal: ended.signal });
+  let usesSignal = false as boolean;
+  const term = Object.freeze({
+    ...leadership,
+    get signal() {
+      usesSignal = true;
+      return ended.signal;
+    },
+  });
   registerHold(term, findHold(leadership, namespace));
   try {
-    if (!ended.signal.aborted) await work(term);
+    const result: unknown = ended.signal.aborted ? undefined : work(term);
+    const isAsync = isRecord(result) && typeof result['then'] === 'function';
+    // A synchronous function needs the signal only to stop what it has left running.
+    await (isAsync || !usesSignal ? result : new Promise<void>((end) => onAbort(ended.signal, end)));
     return leadership.isLeader();
   } catch (error) {
     if (leadership.isLeader()) throw error;

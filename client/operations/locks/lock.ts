@@ -259,12 +259,13 @@ class Acquisition {
     const { key, permits } = this.#spec;
     const own = findOwnLocks(this.#namespace.context).countHolds(this.#namespace.prefix + key);
     const byItself = own === 0 ? '' : `, ${own} of them by this client`;
-    const message =
+    const cause =
       permits !== undefined
         ? `all ${permits} permits of the semaphore ${JSON.stringify(key)} are held${byItself}, and none was released in time`
         : own > 0
           ? `${this.#name} is held by this client itself, and was not released in time; locks are not reentrant`
           : `${this.#name} is held by another client, and was not released in time`;
+    const message = `${cause}; increase waitMs, or catch this ConflictError to skip the work`;
     return createError({ code: 'revision-mismatch', message, key, retryable: true, currentRevision });
   }
 }
@@ -273,7 +274,7 @@ class Acquisition {
 function createLock(hold: Hold, name: string, { key, token }: Grant, requests: LockRequests): Lock {
   const { namespace, renewer } = hold;
   const own = findOwnLocks(namespace.context);
-  renewer.onStop(own.addHold(namespace.prefix + name));
+  renewer.onStop(own.addHold(namespace.prefix + name, key === name ? 'lock' : 'permit'));
   hold.followWrites();
   const unlock = async (limits: CallOptions): Promise<boolean> => {
     const wasHeld = renewer.isHeld();

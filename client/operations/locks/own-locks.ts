@@ -1,23 +1,33 @@
 /** What a client knows of its own locks, by their keys with the prefix of the namespace. */
 
 import type { ClientContext } from '../../calls/context.js';
+import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { waitWithin } from '../hold.js';
 
+type HoldKind = 'lock' | 'permit' | 'leadership' | 'registration';
+
 export class OwnLocks {
-  /** For each key, its locks, permits or leaderships that are held. */
-  readonly #holds = new Map<string, Set<object>>();
+  registrations = 0;
+  /** For each key, its locks, permits, leaderships or registrations that are held. */
+  readonly #holds = new Map<string, Set<{ readonly kind: HoldKind }>>();
   /** The pending releases that the client's ordering of calls by key doesn't cover. */
   readonly #releases = new Map<string, Set<Promise<unknown>>>();
 
   /** Returns a function to call when the lock is no longer held. */
-  addHold(key: string): () => void {
-    return addTo(this.#holds, key, {});
+  addHold(key: string, kind: HoldKind): () => void {
+    return addTo(this.#holds, key, { kind });
   }
 
   countHolds(key: string): number {
     return this.#holds.get(key)?.size ?? 0;
+  }
+
+  /** A permit is listed under the name of its semaphore, which is not its key. */
+  findKind(key: string): HoldKind | undefined {
+    const holds = this.#holds.size === 0 ? undefined : this.#holds.get(key);
+    return holds && [...holds].find(({ kind }) => kind !== 'permit')?.kind;
   }
 
   addRelease(key: string, release: Promise<unknown>): void {
@@ -50,6 +60,14 @@ export function followReleases(
     const isAnswered = (await releases).every(({ status }) => status === 'fulfilled');
     return timeoutMs === undefined && isAnswered ? undefined : leftMs;
   });
+}
+
+/** Refuses a write that would end one of the client's holds, and leave a key that never expires. */
+export function refuseOwnKey({ context, prefix }: Namespace<unknown>, key: string): void {
+  const kind = byClient.get(context)?.findKind(prefix + key);
+  if (kind === undefined) return;
+  const remedy = kind === 'registration' ? 'call registration.update()' : 'use another key for the data';
+  throw invalidArgument('key', `${JSON.stringify(key)} is the key of this client's ${kind}; ${remedy}`);
 }
 
 /** Returns a function that removes the item. */

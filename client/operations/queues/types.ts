@@ -1,8 +1,7 @@
 /** The public types of queues. */
 
 import type { Codec } from '../../codec.js';
-import type { KVError } from '../../errors.js';
-import type { CallOptions, Duration, ReadOptions } from '../../options.js';
+import type { CallOptions, Duration, ListOptions, ReadOptions } from '../../options.js';
 import type { Watch } from '../../types.js';
 import type { JobHandler, Worker, WorkOptions } from './worker/types.js';
 import type { RunOptions, JobOptions, EnqueuedJob, SendResult } from '../../job-types.js';
@@ -205,13 +204,8 @@ export interface QueueActivity {
 
 export type QueueReadOptions = Omit<ReadOptions, 'revision'>;
 
-export interface JobListOptions extends Omit<ReadOptions, 'revision'> {
-  /**
-   * Called for a value that the codec can't decode; the listing skips it and continues. Default:
-   * the listing rejects with the error.
-   */
-  onDecodeError?: ((error: KVError, id: string) => void) | undefined;
-}
+/** Options of `jobs`. `onDecodeError` gets the job's id instead of a key. */
+export interface JobListOptions extends Omit<ReadOptions, 'revision'>, Pick<ListOptions, 'onDecodeError'> {}
 
 /** A queue's job counts by state, and its number of schedules. */
 export interface QueueStats extends QueueSettings {

@@ -1,7 +1,7 @@
 /** One run of the function of `transact`: what it has read, and the writes that it has added. */
 
 import { LIST_LIMIT_MAX, TXN_LISTED_KEYS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
-import { type Codec, codecs } from '../../codec.js';
+import type { Codec } from '../../codec.js';
 import { createError, invalidArgument } from '../../errors.js';
 import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
@@ -10,7 +10,7 @@ import { checkCount, checkFlag, checkKnownOptions, checkOptions } from '../../se
 import type { Atomic, CommitResult } from '../../types.js';
 import { channelKey } from '../channels.js';
 import { type Check, findHold, type HoldCheck, LOCK_RULE } from '../checks.js';
-import { checkKeys, decodeValue, encodeValue, fullKey, refuseWildcard } from '../encoding.js';
+import { asyncOnly, checkKeys, decodeValue, encodeBytes, fullKey, checkRange } from '../encoding.js';
 import { encodeRange } from '../listings/list.js';
 import { createAtomic, findNamespace, type SendCommit } from '../transaction.js';
 import {
@@ -96,10 +96,16 @@ export class Run {
   }
 
   async execute<V, R>(namespace: Namespace<V>, body: (tx: Tx<V>) => R | Promise<R>): Promise<R> {
+    const findOutsideReads = namespace.context.outsideReads.begin();
     try {
       return await body(this.#createTx(namespace));
     } finally {
       this.#hasEnded = true;
+      // These values may be based on a read through the client. Increments never are.
+      const unread = [...this.#pending].filter(
+        ([key, { value }]) => value !== undefined && !this.#snapshot.revisions.has(key),
+      );
+      this.#snapshot.adopt(findOutsideReads(new Set(unread.map(([key]) => key))));
     }
   }
 
@@ -134,7 +140,7 @@ export class Run {
       get: async (key) => (await this.#read(prefix, codec, [key]))[0],
       getMany: (keys) => this.#read(prefix, codec, keys),
       has: (key) => this.#has(prefix, key),
-      list: (options: TxListOptions = {}) => this.#list(namespace, codec, options),
+      list: (options: TxListOptions = {}) => asyncOnly(this.#list(namespace, codec, options)),
       count: (range = {}) => this.#count(namespace, range),
       check: (lock) => {
         this.#checkRunning();
@@ -213,7 +219,7 @@ export class Run {
     options: TxListOptions & { keysOnly?: boolean },
   ): AsyncGenerator<{ key: string; value: V }, void> {
     checkKnownOptions(options, LIST_OPTIONS, '');
-    refuseWildcard(namespace.settings, options.prefix);
+    checkRange(namespace, options);
     const { prefix = '', start, end } = encodeRange(namespace, options);
     const reverse = checkFlag('reverse', options.reverse, false);
     const keysOnly = checkFlag('keysOnly', options.keysOnly, false);
@@ -290,20 +296,9 @@ export class Run {
   }
 }
 
-function encodeBytes<V>(codec: Codec<V>, value: V): Uint8Array {
-  const encoded = encodeValue(codec, value);
-  return typeof encoded === 'string' ? encodeText(encoded) : encoded;
-}
-
-/** Refuses text that UTF-8 would change. */
-function encodeText(text: string): Uint8Array {
-  codecs.string.encode(text);
-  return new TextEncoder().encode(text);
-}
-
 function addToCounter(key: string, value: Uint8Array | null, added: number): Uint8Array {
   const text = value === null ? '0' : new TextDecoder().decode(value);
-  if (/^-?\d+$/.test(text)) return encodeText(String(Number(text) + added));
+  if (/^-?\d+$/.test(text)) return new TextEncoder().encode(String(Number(text) + added));
   throw createError({
     code: 'not-an-integer',
     message: `the value of ${JSON.stringify(key)} is not an integer`,

@@ -2,6 +2,7 @@
 
 import { TXN_CHECKS_MAX } from '../../../api/limits.js';
 import { isTimedJobKey } from '../../../api/queues.js';
+import type { OutsideRead } from '../../calls/outside-reads.js';
 import { CompactedError, createError, invalidArgument, KVError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
@@ -20,7 +21,7 @@ export class Snapshot {
   readonly keys = new Set<string>();
   /** The revisions that the run has seen; null for a missing key. */
   readonly revisions = new Map<string, string | null>();
-  /** The run must restart: its revision was compacted, or a key expired while others changed. */
+  /** The run must restart: its revision was compacted, or its reads show different states. */
   isOutdated = false;
   readonly #root: Namespace<Uint8Array>;
   readonly #send: SendRead;
@@ -55,6 +56,14 @@ export class Snapshot {
       this.revisions.set(key, entry?.revision ?? null);
     }
     return found;
+  }
+
+  /** Makes the commit check keys that were read through the client, as far as there is room. */
+  adopt(reads: readonly OutsideRead[]): void {
+    for (const [key, revision] of reads) {
+      if (this.revisions.has(key)) this.isOutdated ||= this.revisions.get(key) !== revision;
+      else if (this.revisions.size + this.#otherCompares < TXN_CHECKS_MAX) this.revisions.set(key, revision);
+    }
   }
 
   /** Makes room in the commit for compares besides those of `keys`, or throws. */

@@ -16,7 +16,8 @@ export type MirrorChange<V = string> =
  * so their plain objects and arrays are frozen.
  *
  * A key whose value the codec can't decode keeps its last valid value. If it has none, iteration
- * skips the key, and `get` throws an `InternalError` unless `onDecodeError` is set.
+ * skips the key, and `get` throws an `InternalError` unless `onDecodeError` is set. `get` and `has`
+ * take whole keys, and throw for a key outside the prefix.
  */
 export interface Mirror<V = string> extends ReadonlyMap<string, V>, AsyncDisposable {
   /** The revision of the store that it shows. It is `'0'` while the entries come from `cache`. */

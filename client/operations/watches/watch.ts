@@ -7,7 +7,7 @@ import type { WatchOptions } from '../../options.js';
 import { checkDuration, checkFlag, checkOptions, toMs } from '../../settings.js';
 import { linkedController } from '../../transport/signals.js';
 import type { KeyWatch, Put, WatchEvent } from '../../types.js';
-import { refuseWildcard, tryDecode } from '../encoding.js';
+import { asyncOnly, refuseWildcard, tryDecode } from '../encoding.js';
 import {
   fullTarget,
   parsePosition,
@@ -203,7 +203,7 @@ export function interruptible<T>(
   stop: () => void,
 ): AsyncGenerator<T, void> {
   const end = generator.return.bind(generator);
-  return Object.assign(generator, {
+  return Object.assign(asyncOnly(generator), {
     return(value: void | PromiseLike<void>) {
       stop();
       return end(value);

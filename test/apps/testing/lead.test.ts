@@ -150,3 +150,17 @@ test('a typed wrapper of campaign may return a plain Leadership, which has a tok
   const { token, revision } = await cluster.until(() => wrapped.campaign('me'));
   t.is(token, Number(revision));
 });
+
+test('a synchronous work that takes the signal leads until the signal aborts', async (t) => {
+  const { cluster, other, stop, lead, readLeader } = setUp();
+  const signals: AbortSignal[] = [];
+  const leading = lead(({ signal }) => void signals.push(signal));
+  await cluster.run('1m');
+  t.deepEqual([await readLeader(), signals.map(({ aborted }) => aborted)], ['me', [false]]);
+  await cluster.until(() => other.delete('leader'));
+  await cluster.run('1m');
+  t.deepEqual([await readLeader(), signals.map(({ aborted }) => aborted)], ['me', [true, false]]);
+  stop.abort();
+  await cluster.until(() => leading);
+  t.deepEqual([await readLeader(), signals.map(({ aborted }) => aborted)], [undefined, [true, true]]);
+});

@@ -70,7 +70,8 @@ test('conditions of /set and /delete', async (t) => {
   const present = await postJson(`${url}/set`, { key: 'k', value: '2', ifAbsent: true });
   t.like(await assertProblem(t, present, 412, 'revision-mismatch'), {
     currentRevision: '4',
-    detail: 'the key already exists (revision 4)',
+    detail:
+      'the key already exists (revision 4); ignore this conflict to keep its value, or write without the condition',
   });
   t.is(
     (await postJson(`${url}/set`, { key: 'k', value: '3', ifRevision: '4', ifAbsent: false })).status,

@@ -117,6 +117,10 @@ class Keys {
     const { random, kv, swarm } = context;
     const drawn = drawOptions(OPTIONS.PageOptions, random);
     const options = { ...drawn, prefix: drawn.prefix ?? '', revision: String(this.#drawRevision()) };
+    // The SDK rejects a bound outside the prefix.
+    for (const bound of ['start', 'end'] as const)
+      if (options[bound]?.startsWith(options.prefix) === false)
+        Object.assign(options, { [bound]: options.prefix + options[bound] });
     const keysOnly = random.chance(0.3);
     const read = async () => {
       const found = [];

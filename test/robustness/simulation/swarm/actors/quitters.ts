@@ -12,6 +12,7 @@ import type { ClientProcess } from '../client-process.js';
 import { scheduleAbort } from '../draws/aborts.js';
 import { OPTIONS, RANGES, drawOptions } from '../draws/options.js';
 import { drawNumber } from '../draws/ranges.js';
+import { CLOSE_WRITES_MS } from '../../../../../client/namespace.js';
 
 /** Resolves with what the caller has to give back, if anything. */
 type Call = (kv: KVClient, limits: { readonly signal: AbortSignal }, random: Random) => Promise<unknown>;
@@ -131,7 +132,7 @@ async function quit(context: ActorContext, process: ClientProcess): Promise<void
       );
     });
   invariant(
-    context.nowMs <= quitMs + LATE_MS_MAX,
+    context.nowMs <= quitMs + LATE_MS_MAX + (isClosing ? CLOSE_WRITES_MS : 0),
     `a call outlasts its caller: ${name} from ${startMs.toFixed(1)}, given up at ${quitMs.toFixed(1)}`,
   );
   if (typeof held === 'object' && held !== null && Symbol.asyncDispose in held) {
