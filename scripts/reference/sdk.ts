@@ -16,6 +16,12 @@ import { blocks, code, fence, link, page, table, type Block } from './markdown.j
 
 const SOURCE = 'the types and doc comments of';
 
+/** Most sections mention these, so the introduction links to them instead. */
+const COMMON_TYPES = ['CallOptions', 'Duration', 'KVError'];
+
+/** Libraries and standards define these methods. `STORES.md` says what is special about ours. */
+const FOREIGN_INTERFACES = ['AbortSignalLike', 'URLLike', 'RateLimitStore', 'SessionStore'];
+
 export function clientPage(): string {
   const entries = [
     'index',
@@ -44,7 +50,8 @@ export function clientPage(): string {
     'SDK reference',
     `${SOURCE} client/`,
     'This page lists everything that `quorumkv-client` exports, also in `/bullmq`, `/keyv`, `/session`, `/socket.io` and `/rate-limit`. ' +
-      'The package `quorumkv` exports the same. The [README](README.md) explains it with examples.',
+      'The package `quorumkv` exports the same. The [README](README.md) explains it with examples. ' +
+      'Most calls take [`CallOptions`](#calloptions), every `Ms` option is a [`Duration`](#duration), and the errors of calls extend [`KVError`](#kverror).',
     api.contents(),
     ...objects,
     ...rest,
@@ -150,8 +157,12 @@ class Api {
     const fields = this.#membersOf(declared)
       .filter(isField)
       .filter((field) => !linked.includes(field));
+    const bases = heritage.flatMap(({ types }) => types);
+    // The head would only repeat the list of inherited fields, or the introduction.
+    const isNamedBelow = (base: ts.Node) =>
+      base.getText() === 'KVError' || referencesOf(base).some((one) => inherited.has(one));
     const isAlone = hasMembers
-      ? heritage.length === 0 && declared.typeParameters === undefined
+      ? bases.every(isNamedBelow) && declared.typeParameters === undefined
       : this.#membersOf(declared).length > 0;
     return blocks(
       `### ${code(name)}`,
@@ -172,8 +183,13 @@ class Api {
         declared,
         ...inherited.keys(),
       ),
-      ...(name.includes('Error') ? [] : this.#methods(declared, name, '####')),
+      ...(name.includes('Error') ? [] : this.#describeMethods(declared, name)),
     );
+  }
+
+  #describeMethods(declared: Declaration, name: string): string[] {
+    if (!FOREIGN_INTERFACES.includes(name)) return this.#methods(declared, name, '####');
+    return [`Methods: ${membersOf(declared).filter(isMethod).map(nameOf).map(code).join(', ')}.`];
   }
 
   /** The inherited fields that the section of another type describes, by that type. */
@@ -233,6 +249,7 @@ class Api {
   #seeAlso(nodes: readonly ts.Node[], ...except: readonly Declaration[]): Block {
     const links = [...new Set(nodes.flatMap(referencesOf))]
       .filter((declared) => this.#names.has(declared) && !except.includes(declared))
+      .filter((declared) => !COMMON_TYPES.includes(nameOf(declared)))
       .map((declared) => this.#link(declared));
     return links.length === 0 ? undefined : `See ${links.join(', ')}.`;
   }
