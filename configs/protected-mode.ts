@@ -88,10 +88,11 @@ export function readGatewayRefusal(headers: IncomingHttpHeaders): Refusal | unde
 
 export function explainRefusal({ objection, by }: Refusal): string {
   const who = by === 'gateway' ? 'this gateway or manager' : 'this node';
-  const opening =
-    by === 'handler'
-      ? 'pass { fullAccess: true } to node.handler behind your own login'
-      : `set auth.open: true (KV_AUTH_OPEN=true) on ${who} to serve everybody`;
+  const opening = {
+    handler: 'pass { fullAccess: true } to node.handler behind your own login',
+    node: `set auth.open: true on ${who} (for kv-server, KV_AUTH_OPEN=true) to serve everybody`,
+    gateway: `set auth.open: true (KV_AUTH_OPEN=true) on ${who} to serve everybody`,
+  }[by];
   const remedies = `require credentials with auth.clients, or ${opening}`;
   return objection === 'address'
     ? `without credentials, ${who} serves only its own machine; ${remedies}`

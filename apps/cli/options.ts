@@ -110,6 +110,7 @@ export function withRemedy(message: string, command: Command): string {
       /^(error: too many arguments for 'snapshot'\.) .*/,
       '$1 To save the data to a file, use kv backup FILE.',
     )
+    .replace(/^error: too many arguments for 'create'\..*/, '$& To name a token, use --label TEXT.')
     .replace(
       /^error: too many arguments for '(?:init|renew)'\..*/,
       '$& Separate hosts by commas without spaces, as in a,b,c, and quote a path with spaces.',

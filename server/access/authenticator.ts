@@ -102,6 +102,10 @@ export class Authenticator {
     this.#ofHandler.add(connection);
   }
 
+  isOfHandler(connection: object): boolean {
+    return this.#ofHandler.has(connection);
+  }
+
   /** Why protected mode refuses a request that has no known token; undefined if it doesn't. */
   findRefusal(request: AuthRequest): Refusal | undefined {
     const { socket, headers } = request;
@@ -111,7 +115,7 @@ export class Authenticator {
     if (objection === undefined || this.#trusted.has(socket)) return undefined;
     const isCertified = (this.#config.tls?.clientCaFile ?? '') !== '' && hasVerifiedCertificate(socket);
     if (isCertified) return undefined;
-    return { objection, by: this.#ofHandler.has(socket) ? 'handler' : 'node' };
+    return { objection, by: this.isOfHandler(socket) ? 'handler' : 'node' };
   }
 
   /** Undefined if the credentials are missing or unknown. */

@@ -174,6 +174,7 @@ export class UserAdmin {
   async changeRole(requester: Requester, name: string, change: RoleChange): Promise<void> {
     if (name === ADMIN_ROLE) throw conflict(`${ADMIN_ROLE} has all rights and can't be changed`);
     const { rules, grant = [], revoke = [] } = change;
+    refuseWildcardDenial(grant, []);
     const replaced = new Set([...revoke, ...grant.map(({ prefix }) => prefix)]);
     await this.#change(
       requester,
@@ -181,7 +182,8 @@ export class UserAdmin {
       name,
       { rules, ranges: change.ranges, grant, revoke },
       (before = { rules: [] }) => {
-        refuseWildcardDenial([...(rules ?? []), ...grant], before.rules);
+        // A caller that replaces all rules may write back one that it has read.
+        refuseWildcardDenial(rules ?? [], before.rules);
         const kept = (rules ?? before.rules).filter(({ prefix }) => !replaced.has(prefix));
         const ranges = (change.ranges ?? (rules === undefined ? (before.ranges ?? []) : [])).filter(
           (rule) => ![...replaced].some((prefix) => hasKeys(rule, rangeOfPrefix(prefix))),
@@ -341,7 +343,7 @@ function encodeValidRecord<Kind extends AuthKind>(kind: Kind, name: string, reco
   );
 }
 
-/** A `deny` with a wildcard would protect nothing. A stored rule may be written back unchanged. */
+/** A `deny` with a wildcard would protect nothing. Only the rules in `stored` pass. */
 function refuseWildcardDenial(rules: readonly AccessRule[], stored: readonly AccessRule[]): void {
   const isStored = (prefix: string) => stored.some((rule) => rule.right === 'deny' && rule.prefix === prefix);
   for (const { right, prefix } of rules) {

@@ -102,9 +102,9 @@ function describeRefusal({ source }: Config, reason: string, ports: readonly Por
   const keys = ports.map(([key]) => key).join(', ');
   return new ConfigError([
     `${source}: ${reason}, but without credentials it would serve only its own machine on ${keys}. ` +
-      'To serve everybody who can reach it, set KV_AUTH_OPEN=true (auth.open). Otherwise set auth.clients ' +
-      'and auth.peerSecret. A member of a running cluster without a peer secret must start with ' +
-      'KV_AUTH_OPEN=true, and get the secret by a reload, since a restart with a new secret cuts it off',
+      'To serve everybody who can reach it, set auth.open: true (for kv-server, KV_AUTH_OPEN=true). ' +
+      'Otherwise set auth.clients and auth.peerSecret. A member of a running cluster without a peer secret ' +
+      'must start open, and get the secret by a reload, since a restart with a new secret cuts it off',
   ]);
 }
 

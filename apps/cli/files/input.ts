@@ -93,7 +93,7 @@ async function* decode(chunks: AsyncIterable<Uint8Array>, decoder: TextDecoder):
     } catch (error) {
       const remedy =
         ': save the file as UTF-8, or pass its encoding, such as --encoding windows-1252 for ' +
-        'older Windows programs';
+        'older Windows programs, or utf-16le for UTF-16 without a byte order mark';
       const reason = `this is not ${encoding.toUpperCase()}${encoding === 'utf-8' ? remedy : ''}`;
       throw new LineError(line, reason, error);
     }

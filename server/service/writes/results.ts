@@ -126,7 +126,7 @@ const REFUSALS: { readonly [Status in CommandResult['status']]?: readonly [Error
   ],
   'session-conflict': [
     'session-conflict',
-    'this sequence number was already used for a different write in the session',
+    'this sequence number was already used for a different write in the session; give each write its own number',
   ],
   'no-lease': ['lease-not-found', 'the lease does not exist or has expired'],
   'lease-full': [

@@ -96,6 +96,7 @@ test('a repeated option or an extra argument is refused instead of dropped', asy
     'version --token secret1 --token secret2': /^--token was passed more than once(?!.*secret)/,
     'members remove n2 n3': /^too many arguments/,
     'auth allow shop deny a/ b/': /^too many arguments/,
+    'auth tokens create ann laptop': /^too many arguments.*--label/,
     'auth users delete ann bob': /^too many arguments/,
     'import --from-etcd etcd.db --encoding utf-8': /cannot be used with/,
     'set same v --ttl 1h --ttl 60m --json --json': /^$/,

@@ -1,6 +1,7 @@
 /** Users and roles on a node that doesn't require credentials yet. */
 
 import test, { type ExecutionContext } from 'ava';
+import { encodeRecord } from '../../../server/access/records.js';
 import { assertProblem, startNode, userAdmin } from './harness.js';
 
 async function startWithShop(t: ExecutionContext) {
@@ -16,7 +17,7 @@ async function startWithShop(t: ExecutionContext) {
       headers: bearer === undefined ? {} : { authorization: `Bearer ${bearer}` },
       ...(body && { body: JSON.stringify(body) }),
     });
-  return { admin, token, send };
+  return { node, admin, token, send };
 }
 
 test('a known token is held to its roles before credentials are required', async (t) => {
@@ -46,4 +47,13 @@ test('a deny with a wildcard is refused, and changes nothing', async (t) => {
       t.regex(detail, /don't support wildcards.*deny "shop\/(secret\/)?"/);
     }
   t.deepEqual(admin.list(), before);
+});
+
+test('a stored deny with a wildcard may be written back, but not granted again', async (t) => {
+  const { node, send } = await startWithShop(t);
+  const rules = [{ prefix: 'shop/secret/*', right: 'deny' as const }];
+  const record = encodeRecord({ rules });
+  await node.service.changeAuth({ op: 'auth', kind: 'role', name: 'old', ifRevision: 0, record });
+  t.true((await send('PUT', '/auth/roles/old', { rules })).ok);
+  await assertProblem(t, await send('PUT', '/auth/roles/old', { grant: rules }), 409, 'auth-conflict');
 });

@@ -180,6 +180,7 @@ test('the handler requires the credentials of the node, unless it is given full 
   const bearer = [`Authorization: Bearer ${token}`];
   t.is(await send(port, 'GET /readyz HTTP/1.1', []), 200);
   t.is(await send(port, 'GET /kv/k HTTP/1.1', []), 401);
+  t.regex(await (await fetch(`http://127.0.0.1:${port}/kv/k`)).text(), /fullAccess/);
   t.is(await send(port, 'GET /kv/k HTTP/1.1', bearer), 200);
   t.is(await send(port, 'DELETE /kv/k HTTP/1.1', bearer), 403);
   const open = await listen(t, createServer(guarded.handler('/', { fullAccess: true })));
