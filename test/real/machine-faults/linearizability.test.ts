@@ -5,6 +5,7 @@ import { UNSHARE_FLAGS } from '../../../scripts/bench/failover/machines.js';
 import { buildSlowDisk } from '../../../scripts/bench/failover/tools.js';
 import { checkHistory } from '../../robustness/linearizability/checker.js';
 import { COMPILER, needs, permission } from '../../support/needs.js';
+import { TX_READS } from '../../support/transact-client.js';
 import { NAMESPACES } from '../helm/network.js';
 import type { Results } from './load.js';
 
@@ -25,7 +26,11 @@ for (const size of [3, 5]) {
     const { history, counts } = JSON.parse(stdout) as Results;
 
     t.deepEqual(checkHistory(history), { type: 'linearizable' });
-    t.true(history.some(({ client, outcome }) => client.startsWith('lease') && outcome.type === 'value'));
+    for (const kind of ['lease', ...TX_READS])
+      t.true(
+        history.some(({ client, outcome }) => client.startsWith(kind) && outcome.type === 'value'),
+        kind,
+      );
     t.deepEqual(
       counts.toSorted((a, b) => a - b),
       counts.map((_, at) => at + 1),

@@ -1,15 +1,22 @@
-/** Plain HTTP clients record a history on every node, while SDK clients increment a counter. */
+/**
+ * Plain HTTP clients and transactions record a history on every node, while SDK clients increment a
+ * counter.
+ */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { KVClient } from 'quorumkv-client';
 import type { NodeAddresses } from '../../../scripts/launcher/cluster.js';
-import type { Action, Operation } from '../../robustness/linearizability/history.js';
+import type { Action, Operation, Outcome } from '../../robustness/linearizability/history.js';
 import { HttpClient } from '../../support/http.js';
+import { TransactClient, type TxRead } from '../../support/transact-client.js';
 import { WAIT_MS, waitFor } from '../../support/wait-for.js';
 
 const KEY = 'register';
 const COUNTER = 'counter';
 const REST_MS = 250;
+
+/** The consistency of a plain HTTP client, or the read of a transaction. */
+type Kind = 'linearizable' | 'lease' | TxRead;
 
 export interface Results {
   readonly history: Operation[];
@@ -23,10 +30,17 @@ export function startLoad(nodes: readonly NodeAddresses[]) {
   const stopping = new AbortController();
   let writes = 0;
 
-  async function record(node: NodeAddresses, action: Action, consistency = 'linearizable') {
+  const transactions = { 'tx.get': new TransactClient('tx.get'), 'tx.list': new TransactClient('tx.list') };
+
+  function perform(url: string, action: Action, kind: Kind): Promise<Outcome> {
+    const isHttp = kind === 'linearizable' || kind === 'lease';
+    return isHttp ? http.perform(url, KEY, action, kind) : transactions[kind].perform(url, KEY, action);
+  }
+
+  async function record(node: NodeAddresses, action: Action, kind: Kind = 'linearizable') {
     const invokeMs = performance.now();
-    const outcome = await http.perform(`http://${node.http}`, KEY, action, consistency);
-    const client = `${consistency} ${node.id}`;
+    const outcome = await perform(`http://${node.http}`, action, kind);
+    const client = `${kind} ${node.id}`;
     results.history.push({ client, key: KEY, action, outcome, invokeMs, returnMs: performance.now() });
     return outcome;
   }
@@ -35,6 +49,13 @@ export function startLoad(nodes: readonly NodeAddresses[]) {
     const outcome = await record(node, { type: 'set', value: `${node.id}-${round}` });
     if (outcome.type === 'written') writes += 1;
     await record(node, { type: 'get' });
+  }
+
+  /** Mostly reads, since writes that wait for a cut link would leave few reads on that node. */
+  function transact(node: NodeAddresses, round: number): Promise<Outcome> {
+    const read = round % 2 === 0 ? 'tx.get' : 'tx.list';
+    const value = `${read}-${node.id}-${round}`;
+    return record(node, round % 7 === 6 ? { type: 'set', value } : { type: 'get' }, read);
   }
 
   async function increment(kv: KVClient): Promise<void> {
@@ -53,6 +74,7 @@ export function startLoad(nodes: readonly NodeAddresses[]) {
   const clients = Promise.all([
     ...nodes.map((node) => repeat((round) => writeAndRead(node, round))),
     ...nodes.map((node) => repeat(() => record(node, { type: 'get' }, 'lease'))),
+    ...nodes.map((node) => repeat((round) => transact(node, round))),
     ...sdks.map((kv) => repeat(() => increment(kv))),
   ]);
 

@@ -1,14 +1,14 @@
-import test from 'ava';
-import { KVClient, KVError } from 'quorumkv-client';
+import test, { type ExecutionContext } from 'ava';
 import { checkHistory } from '../../../robustness/linearizability/checker.js';
 import type { Action, Condition, Operation, Outcome } from '../../../robustness/linearizability/history.js';
 import { random, type Random } from '../../../robustness/linearizability/simulate.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { startCluster, type Cluster } from '../../../support/cluster.js';
 import { EtcdClient } from '../../../support/etcd-client.js';
+import { TransactClient, TX_READS, type TxRead } from '../../../support/transact-client.js';
 import { rest } from '../../../support/wait-for.js';
 
-const CLIENTS = 12;
+const CLIENTS = 16;
 const KEYS = ['a', 'b/c', 'ключ'];
 const KILLS = 4;
 /** Answered operations between two kills. */
@@ -38,7 +38,11 @@ async function record(
  * Pauses the leader (SIGSTOP) until its successor has acknowledged writes, sends it reads of those
  * keys, and resumes it: it must not return stale values.
  */
-async function pauseLeader(cluster: Cluster, history: Operation[]): Promise<void> {
+async function pauseLeader(
+  cluster: Cluster,
+  transactApis: readonly Api[],
+  history: Operation[],
+): Promise<void> {
   const paused = await cluster.leader();
   cluster.pause(paused);
   const reads: Promise<Outcome>[] = [];
@@ -51,7 +55,8 @@ async function pauseLeader(cluster: Cluster, history: Operation[]): Promise<void
     for (const key of KEYS) {
       const action: Action = { type: 'set', value: `while ${paused} sleeps` };
       await record(api, history, 'pause', cluster.url(successor), key, action);
-      reads.push(record(api, history, `awake-${key}`, cluster.url(paused), key, { type: 'get' }));
+      for (const reader of [api, ...transactApis])
+        reads.push(record(reader, history, `awake-${key}`, cluster.url(paused), key, { type: 'get' }));
     }
   } finally {
     cluster.resume(paused);
@@ -59,26 +64,11 @@ async function pauseLeader(cluster: Cluster, history: Operation[]): Promise<void
   await Promise.all(reads);
 }
 
-/** Reads with `tx.list`, and writes on a condition only if that listing meets it. */
-function createTransactApi(kv: KVClient): Api['client'] {
-  const perform: Api['client']['perform'] = (_base, key, action) =>
-    kv.transact(async (tx): Promise<Outcome> => {
-      const { value: entry } = (await tx.list({ prefix: key }).next()) as { value?: { value: string } };
-      if (action.type === 'get')
-        return entry === undefined ? { type: 'missing' } : { type: 'value', value: entry.value };
-      // It learns no revisions, so its only condition is that the key is absent.
-      if (action.condition !== undefined && entry !== undefined) return { type: 'mismatch' };
-      if (action.type === 'set') tx.set(key, action.value);
-      else tx.delete(key);
-      return { type: action.type === 'set' ? 'written' : entry === undefined ? 'not-found' : 'deleted' };
-    });
-  return {
-    perform: (...args) =>
-      perform(...args).catch((error: unknown): Outcome => {
-        if (error instanceof KVError && error.retryable) return { type: error.outcome };
-        throw error;
-      }),
-  };
+/** Transactions go to each node in turn, and through a client that fails over. */
+function createTransactApi(t: ExecutionContext, { urls }: Cluster, read: TxRead): Api {
+  const client = new TransactClient(read);
+  t.teardown(() => client.close());
+  return { urls: [...urls, urls.join()], client };
 }
 
 /** One client's operations, one after the other, each through the next node. */
@@ -122,13 +112,11 @@ test.serial(
       settings: { etcd: { addr: '${ETCD_ADDR}' } },
       env: (id) => ({ ETCD_ADDR: etcd[Number(id.slice(1)) - 1]! }),
     });
-    const kv = new KVClient([...cluster.urls]);
-    t.teardown(() => kv.close());
-    // The transactions share a client, so that their reads are batched.
+    const transactApis = TX_READS.map((read) => createTransactApi(t, cluster, read));
     const apis: readonly Api[] = [
       { urls: cluster.urls, client: cluster.http },
       { urls: etcd.map((address) => `http://${address}`), client: new EtcdClient(cluster.http) },
-      { urls: cluster.urls, client: createTransactApi(kv) },
+      ...transactApis,
     ];
     const history: Operation[] = [];
     const answered = (): number =>
@@ -156,7 +144,7 @@ test.serial(
         await progress();
         await cluster.restart(leader);
       }
-      await pauseLeader(cluster, history);
+      await pauseLeader(cluster, transactApis, history);
       await progress();
     } finally {
       over = true;
@@ -173,3 +161,26 @@ test.serial(
     }
   },
 );
+
+test.serial('a planted stale read is found in the batches of each kind of read', async (t) => {
+  const env = () => ({ NODE_OPTIONS: `--import=${import.meta.resolve('./stale-pipelines.js')}` });
+  const cluster = await startCluster(t, { env });
+  for (const read of TX_READS) {
+    const api = createTransactApi(t, cluster, read);
+    const history: Operation[] = [];
+    await cluster.waitFor(`a stale ${read}`, async () => {
+      const action: Action = { type: 'set', value: String(history.length) };
+      await record(
+        { client: cluster.http },
+        history,
+        'writer',
+        cluster.url(await cluster.leader()),
+        read,
+        action,
+      );
+      await Promise.all(cluster.urls.map((url) => record(api, history, url, url, read, { type: 'get' })));
+      return checkHistory(history).type !== 'linearizable';
+    });
+    t.like(checkHistory(history), { type: 'violation', key: read });
+  }
+});
