@@ -112,6 +112,8 @@ export const RELEASE = [
   ...within('console', ['many-keys', 'mounted', 'nodes', 'questions', 'queues', 'store']),
   // Linearizability with slow disks and dropped packets.
   'machine-faults',
+  // Linearizability and backups while an upgrade raises the state format.
+  'format-change',
   // What a quiet cluster and its clients keep over time.
   'ageing',
   // The project's own tools.

@@ -3,12 +3,20 @@
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ROOT, ask, type ClusterNode } from '../../scripts/launcher/cluster.js';
+import {
+  ROOT,
+  ask,
+  quorumkv,
+  startProduct,
+  type ClusterNode,
+  type NodeAddresses,
+  type Product,
+} from '../../scripts/launcher/cluster.js';
 import type { KVClient } from '../../client/index.js';
 import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import type { Scope } from '../support/shared-fixture.js';
 import { waitFor } from '../support/wait-for.js';
-import { cachedFolder, NPM_INSTALL, run, type Command } from './programs.js';
+import { cachedFolder, NPM_INSTALL, run, temporaryFolder, type Command } from './programs.js';
 
 /** The release that must be able to share a cluster with this one, and its commit. */
 export const PREVIOUS_VERSION = '0.15.0';
@@ -70,6 +78,32 @@ export async function releaseIn(folder: string): Promise<Release> {
     cli: path.join(folder, bin.kv),
     KVClient: sdk.KVClient,
   };
+}
+
+interface MixedOptions {
+  /** Default: three nodes. */
+  readonly members?: readonly NodeAddresses[];
+  readonly getSettings?: (node: NodeAddresses) => object;
+}
+
+/** Nodes that can each change their release. Without one, `start` runs the current one. */
+export async function startMixed(t: Scope, first: Release, { members, getSettings }: MixedOptions = {}) {
+  const servers = new Map<string, readonly string[] | undefined>();
+  const command: Product['command'] = (self, ...rest) => {
+    const server = servers.has(self.id) ? servers.get(self.id) : [first.server];
+    return quorumkv(server, getSettings?.(self)).command(self, ...rest);
+  };
+  const cluster = await startProduct({ ...quorumkv(), command }, members ?? 3, temporaryFolder(t));
+  t.teardown(() => cluster.stop());
+  async function stop({ id, process }: ClusterNode): Promise<void> {
+    process.signal('SIGTERM');
+    if ((await process.ended).code !== 0) throw new Error(`${id} has ended with ${process.state}`);
+  }
+  function start(node: ClusterNode, release?: Release) {
+    servers.set(node.id, release && [release.server]);
+    return cluster.restart(node);
+  }
+  return { cluster, stop, start };
 }
 
 export async function stateFormatOf(node: ClusterNode): Promise<number> {

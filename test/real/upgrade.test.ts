@@ -2,12 +2,11 @@
  * A cluster of the previous release is upgraded node by node, as docs/operations/upgrade.md says.
  */
 
-import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { keyFromBytes } from '../../api/byte-keys.js';
 import { PATHS } from '../../api/paths.js';
-import { ROOT, quorumkv, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
+import { ROOT, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import { KVClient } from '../../client/index.js';
 import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { shared } from '../support/shared-fixture.js';
@@ -16,13 +15,12 @@ import { Reader } from '../docs/reader.js';
 import { checkBacklog, fillBacklog, startJobs } from './jobs/upgraded-queues.js';
 import { beginOrders } from './jobs/upgraded-steps.js';
 import { firstOrAll } from './matrix.js';
-import { temporaryFolder } from './programs.js';
 import {
   PREVIOUS_RELEASE,
   PREVIOUS_VERSION,
   buildPreviousRelease,
+  startMixed,
   waitForFormat,
-  type Release,
 } from './releases.js';
 import { scaled } from './store.js';
 
@@ -38,25 +36,6 @@ const keyFor = (client: number, writer: number): string =>
   keyFromBytes(Buffer.concat([Buffer.from(`counter/${client}/`), Buffer.of(0x78 + writer)]));
 
 const previousRelease = shared(buildPreviousRelease);
-
-/** Three nodes, each of which can change its release. Without one, it gets the current one. */
-async function startMixed(t: ExecutionContext, first?: Release) {
-  const servers = new Map<string, readonly string[] | undefined>();
-  const command: ReturnType<typeof quorumkv>['command'] = (self, ...rest) =>
-    quorumkv(servers.has(self.id) ? servers.get(self.id) : first && [first.server]).command(self, ...rest);
-  const cluster = await startProduct({ ...quorumkv(), command }, 3, temporaryFolder(t));
-  t.teardown(() => cluster.stop());
-  async function stop(node: ClusterNode): Promise<void> {
-    const exited = once(node.process.child, 'exit');
-    node.process.signal('SIGTERM');
-    t.deepEqual(await exited, [0, null]);
-  }
-  function start(node: ClusterNode, release?: Release) {
-    servers.set(node.id, release && [release.server]);
-    return cluster.restart(node);
-  }
-  return { cluster, stop, start };
-}
 
 /**
  * Each writer counts up in its own key, on condition of the revision that it wrote last, and reads

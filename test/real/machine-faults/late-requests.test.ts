@@ -1,68 +1,15 @@
 /** Real nodes get requests that their client has given up, after that client's next call. */
 
-import test, { type ExecutionContext } from 'ava';
-import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import test from 'ava';
 import { KVClient, KVError } from 'quorumkv-client';
 import { checkHistory } from '../../robustness/linearizability/checker.js';
 import type { Action, Operation, Outcome } from '../../robustness/linearizability/history.js';
 import { startCluster } from '../../support/cluster.js';
+import { Links } from './links.js';
 
 const CLIENTS = 4;
 const ROUNDS = 3;
 const ATTEMPT_MS = 1000;
-
-/** The TCP connections of one client. Like a lossy link, they can hold back what it has sent. */
-class Links {
-  #holdsNextWrite = false;
-  readonly #held: (() => Promise<unknown>)[] = [];
-
-  /** Resolves with an address that leads to this node. */
-  async open(t: ExecutionContext, url: string): Promise<string> {
-    const { hostname, port } = new URL(url);
-    const sockets = new Set<Socket>();
-    const server = createServer((client) => {
-      const node = connect(Number(port), hostname);
-      for (const socket of [client, node]) sockets.add(socket.on('error', () => undefined));
-      this.#relay(client, node);
-    });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    t.teardown(() => {
-      server.close();
-      for (const socket of sockets) socket.destroy();
-    });
-    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  }
-
-  holdNextWrite(): void {
-    this.#holdsNextWrite = true;
-  }
-
-  /** Resolves with the number of late requests, once the nodes have responded to them. */
-  async deliver(): Promise<number> {
-    return (await Promise.all(this.#held.splice(0).map((send) => send()))).length;
-  }
-
-  #relay(client: Socket, node: Socket): void {
-    let held: Buffer[] | undefined;
-    const send = async (chunks: readonly Buffer[]): Promise<void> => {
-      node.write(Buffer.concat(chunks));
-      await once(node, 'data');
-      node.destroy();
-    };
-    client.on('data', (chunk: Buffer) => {
-      if (this.#holdsNextWrite && /^(POST|PUT|DELETE) (?!\/sessions)/.test(chunk.toString('latin1'))) {
-        this.#holdsNextWrite = false;
-        const chunks = (held = []);
-        this.#held.push(() => send(chunks));
-      }
-      if (held === undefined) node.write(chunk);
-      else held.push(chunk);
-    });
-    client.on('close', () => held ?? node.destroy());
-    node.on('data', (chunk: Buffer) => client.write(chunk)).on('close', () => client.destroy());
-  }
-}
 
 async function record(history: Operation[], kv: KVClient, client: string, action: Action): Promise<void> {
   const invokeMs = performance.now();
