@@ -131,7 +131,8 @@ export class Backend extends QueueCommands implements IQueueBackend {
     const own = this.store;
     if (own === this.#shared) return;
     this.store = this.#shared;
-    own.clock.after(own.internals.namespace.settings.timeoutMs, () => void own.kv.close(), true);
+    const cancel = () => void own.kv.close(new Error('its BullMQ connection was closed'));
+    own.clock.after(own.internals.namespace.settings.timeoutMs, cancel, true);
     await own.idle();
   }
 

@@ -82,3 +82,28 @@ test('in an outage, close gives writes 2 s, and no time if it has a cause', asyn
   t.is(Math.round(await measureMs(() => kv.close())), 2000);
   await Promise.all(failures);
 });
+
+test('close lets an unawaited getAndDelete or revert finish', async (t) => {
+  const { cluster, other } = setUp();
+  const stored = [];
+  for (const method of ['getAndDelete', 'revert'] as const) {
+    const kv = cluster.client();
+    for (const value of ['old', 'new']) await cluster.until(() => other.set('k', value));
+    await cluster.until(() => Promise.all([kv[method]('k'), kv.close()]));
+    stored.push(await cluster.until(() => other.get('k')));
+  }
+  t.deepEqual(stored, [undefined, 'old']);
+});
+
+test('a close with a cause ends the wait of an earlier close, also of a namespace', async (t) => {
+  const { cluster, kv, measureMs } = setUp();
+  const inner = kv.namespace('n/');
+  await cluster.run('1s');
+  cluster.crash('n1');
+  const cause = new Error('enough');
+  const failure = t.throwsAsync(kv.set('k', 'v'), { code: 'closed' });
+  void inner.transact(() => new Promise(() => undefined));
+  const closed = [inner.close(), kv.close()];
+  t.is(await measureMs(() => Promise.all([...closed, kv.close(cause)])), 0);
+  t.is((await failure).cause, cause);
+});
