@@ -64,7 +64,7 @@ export class Program {
   kill(): void {
     this.isAlive = false;
     this.#namespace.context.transport.destroy();
-    void this.#namespace.close();
+    void this.#namespace.close({ cause: new Error('the process was killed') });
   }
 
   /** Whether it has printed such a line since that time. */

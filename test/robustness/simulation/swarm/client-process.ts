@@ -66,7 +66,7 @@ export class ClientProcess {
   kill(): void {
     this.isAlive = false;
     this.namespace.context.transport.destroy();
-    void this.kv.close();
+    void this.kv.close(new Error('the process was killed'));
     for (const listener of this.onKill.splice(0)) listener();
   }
 
