@@ -1,38 +1,32 @@
-/**
- * The reads that a client makes while a callback of `transact` runs. The callback may have made
- * them through the client instead of `tx`. An `AsyncLocalStorage` could tell, but before Node.js 24
- * it slows down every promise of the process.
- */
+/** The reads that a callback of `transact` makes through the client instead of `tx`. */
 
-/** Only the latest reads are kept, since a callback may hang. */
-const READS_MAX = 10_000;
+import type { AsyncContext } from '../platform.js';
 
 /** The revision is null for a missing key. */
 export type OutsideRead = readonly [key: string, revision: string | null];
 
 export class OutsideReads {
-  readonly #reads: OutsideRead[] = [];
-  #count = 0;
-  #callbacks = 0;
+  readonly #context: AsyncContext<OutsideRead[]> | undefined;
+  readonly #open = new Set<OutsideRead[]>();
 
-  record(prefix: string, key: string, revision: unknown): void {
-    if (this.#callbacks === 0) return;
-    this.#reads[this.#count % READS_MAX] = [prefix + key, typeof revision === 'string' ? revision : null];
-    this.#count += 1;
+  constructor(context: AsyncContext<OutsideRead[]> | undefined) {
+    this.#context = context;
   }
 
-  /** Returns a function that ends the recording, and returns the reads of the given keys. */
-  begin(): (keys: ReadonlySet<string>) => OutsideRead[] {
-    const start = this.#count;
-    this.#callbacks += 1;
-    return (keys) => {
-      this.#callbacks -= 1;
-      const found: OutsideRead[] = [];
-      for (let at = Math.max(start, this.#count - READS_MAX); keys.size > 0 && at < this.#count; at += 1) {
-        const read = this.#reads[at % READS_MAX];
-        if (read !== undefined && keys.has(read[0])) found.push(read);
-      }
-      return found;
-    };
+  /** The list of the callback that is making the present call, if any. */
+  get current(): OutsideRead[] | undefined {
+    const reads = this.#open.size === 0 ? undefined : this.#context?.getStore();
+    return reads && this.#open.has(reads) ? reads : undefined;
+  }
+
+  /** Runs the task. Its reads are added to the list until that is closed. */
+  run<R>(reads: OutsideRead[], task: () => R): R {
+    this.#open.add(reads);
+    return this.#context === undefined ? task() : this.#context.run(reads, task);
+  }
+
+  close(reads: OutsideRead[]): void {
+    // Before Node.js 24, an enabled context slows down every promise of the process.
+    if (this.#open.delete(reads) && this.#open.size === 0) this.#context?.disable();
   }
 }

@@ -35,6 +35,7 @@ export async function getMany<V>(
   checkRevision(options.revision, 'revision');
   const all = Array.from(keys, (key) => fullKey(namespace.prefix, key));
   if (all.length === 0) return [];
+  const reads = options.revision === undefined ? namespace.context.outsideReads.current : undefined;
   const { timeoutMs, isDefault } = namespace.limitsFor(options, undefined);
   const limit = new TimeLimit(namespace.context, timeoutMs, isDefault);
   // Only the first read is ordered among the client's calls, so it names all the keys.
@@ -56,9 +57,8 @@ export async function getMany<V>(
     };
     entries.push(...(await Promise.all(part.entries.map(dropIfExpired))));
   }
-  if (options.revision === undefined)
-    for (const [at, key] of all.entries())
-      namespace.context.outsideReads.record('', key, entries[at]?.revision);
+  if (reads !== undefined)
+    for (const [at, key] of all.entries()) reads.push([key, entries[at]?.revision ?? null]);
   return entries.map((entry) => entry && decodeValue(namespace.codec, entry.key, entry.value));
 }
 

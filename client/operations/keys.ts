@@ -97,7 +97,7 @@ export function getOperation<T>(
   return new KeyOperation('get', full, read, 'alone', { consistency, fields });
 }
 
-/** A read for the user, which a running `transact` has to know of. */
+/** A read for the user, which counts for the `transact` whose callback makes it. */
 export async function readKey<T>(
   namespace: Namespace<unknown>,
   key: string,
@@ -105,9 +105,10 @@ export async function readKey<T>(
   read: (body: ResponseBody) => T,
   sending?: Sending,
 ): Promise<T> {
+  const reads = namespace.context.outsideReads.current;
   const record = (body: ResponseBody): T => {
-    if (options.revision === undefined)
-      namespace.context.outsideReads.record(namespace.prefix, key, isFound(body) && body['revision']);
+    if (reads !== undefined && options.revision === undefined)
+      reads.push([namespace.prefix + key, isFound(body) ? String(body['revision']) : null]);
     return read(body);
   };
   return namespace.call(getOperation(namespace, key, options, record, sending), options);

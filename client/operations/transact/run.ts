@@ -1,6 +1,7 @@
 /** One run of the function of `transact`: what it has read, and the writes that it has added. */
 
 import { LIST_LIMIT_MAX, TXN_LISTED_KEYS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
+import type { OutsideRead } from '../../calls/outside-reads.js';
 import type { Codec } from '../../codec.js';
 import { createError, invalidArgument } from '../../errors.js';
 import { isRecord } from '../../json.js';
@@ -96,16 +97,17 @@ export class Run {
   }
 
   async execute<V, R>(namespace: Namespace<V>, body: (tx: Tx<V>) => R | Promise<R>): Promise<R> {
-    const findOutsideReads = namespace.context.outsideReads.begin();
+    const { outsideReads } = namespace.context;
+    const reads: OutsideRead[] = [];
     try {
-      return await body(this.#createTx(namespace));
+      return await outsideReads.run(reads, () => body(this.#createTx(namespace)));
     } finally {
       this.#hasEnded = true;
+      outsideReads.close(reads);
       // These values may be based on a read through the client. Increments never are.
-      const unread = [...this.#pending].filter(
-        ([key, { value }]) => value !== undefined && !this.#snapshot.revisions.has(key),
-      );
-      this.#snapshot.adopt(findOutsideReads(new Set(unread.map(([key]) => key))));
+      const isUnread = ([key]: OutsideRead) =>
+        this.#pending.get(key)?.value !== undefined && !this.#snapshot.revisions.has(key);
+      this.#snapshot.adopt(reads.splice(0).filter(isUnread));
     }
   }
 

@@ -1,5 +1,6 @@
 /** A callback of `transact` that reads through the client instead of `tx`. */
 
+import { once } from 'node:events';
 import test from 'ava';
 import { simulateCluster } from '../../../apps/testing/index.js';
 
@@ -34,4 +35,21 @@ test('increments, past revisions and unwritten keys that the client reads cause 
     }),
   );
   t.deepEqual([runs, await cluster.until(() => kv.getMany(['count', 'undo']))], [1, ['2', 'old']]);
+});
+
+test('a read that other code makes while the callback runs causes no retry', async (t) => {
+  const cluster = simulateCluster({ seed: 1, nodes: 1 });
+  const [kv, other] = [cluster.client(), cluster.client()];
+  const gate = new AbortController();
+  let runs = 0;
+  const written = kv.transact(async (tx) => {
+    runs += 1;
+    if (!gate.signal.aborted) await once(gate.signal, 'abort');
+    tx.set('last', 'mine');
+  });
+  await cluster.until(() => Promise.all([kv.get('last'), kv.getMany(['last', 'k'])]));
+  await cluster.until(() => other.set('last', 'theirs'));
+  gate.abort();
+  await cluster.until(() => written);
+  t.deepEqual([runs, await cluster.until(() => kv.get('last'))], [1, 'mine']);
 });
