@@ -111,10 +111,11 @@ needs(BROWSER)(
 
       await visit(page, 'locks');
       await page.getByText('worker-1').waitFor();
-      t.is(await page.getByText('Locks may be missing').count(), KEYS * SHARES.cache >= 10_000 ? 1 : 0);
+      // The search for locks doesn't read the other keys with a time to live.
+      t.is(await page.getByText('Locks may be missing').count(), 0);
       await page.getByLabel('Locks with prefix').fill('app/n');
       await page.keyboard.press('Enter');
-      await page.getByText('Locks may be missing').waitFor({ state: 'detached' });
+      await page.waitForURL(/prefix=/);
       await page.getByText('worker-1').waitFor();
 
       await visit(page, 'leases');

@@ -140,11 +140,10 @@ test.serial('servers with the previous SDK and with this one work together', asy
     );
     t.is((await chat.fetchSockets()).length, labels.length);
   }
-  const [first, second, third] = servers.map((io) => io.of('/chat').adapter);
-  await third!.close();
-  await waitFor('the earlier server misses the closed one', async () => (await second!.serverCount()) === 2);
-  await second!.close();
+  const [first, second] = servers.map((io) => io.of('/chat').adapter);
   await servers[2]!.close();
+  await waitFor('the earlier server misses the closed one', async () => (await second!.serverCount()) === 2);
+  await servers[1]!.close();
   await waitFor('the first server is alone', async () => (await first!.serverCount()) === 1);
 });
 
