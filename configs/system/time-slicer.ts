@@ -3,7 +3,7 @@
 /** A slice starts no more work after this time. */
 export const SLICE_MS_MAX = 10;
 
-/** Runs the work now, or in a later slice. */
+/** Runs `work` now if the current time slice has room, and otherwise in a later slice. */
 export type TimeSlicer = <T>(work: () => T) => T | Promise<T>;
 
 /** A queue that runs work in order: now, or in a later slice if this one has used up its time. */

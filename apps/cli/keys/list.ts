@@ -12,7 +12,7 @@ const TABLE_ROWS = 500;
 
 type Entry = KVKey | KVEntry<Value> | KVFolder;
 
-/** Each page is printed at once, since a write for each entry would take most of the time. */
+/** Entries are printed a page at a time, because one write to stdout per entry is slow. */
 type Pages = AsyncIterable<readonly Entry[]>;
 
 interface ListFlags extends PageOptions {

@@ -53,7 +53,7 @@ interface Version {
   readonly index: Index;
   /** Undefined: it was missing from then on. */
   readonly value: string | undefined;
-  /** The cluster's time of day at this change. */
+  /** The cluster's wall-clock time when the change was applied. */
   readonly timeMs: number;
 }
 

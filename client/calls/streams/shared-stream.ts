@@ -64,7 +64,7 @@ export class SharedStream {
   #streamId: string | undefined;
   #headers: ResponseHeaders | undefined;
   #isChanging = false;
-  /** Aborted to end the pause after a failed change. */
+  /** Aborting this controller ends the pause before a failed change to the stream is retried. */
   #pause: AbortController | undefined;
 
   constructor(channel: Channel, origin: string, owner: StreamOwner) {

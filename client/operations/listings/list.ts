@@ -50,7 +50,7 @@ export async function listPage<V>(
 interface ListingTraits {
   /** The listing does not wait for the earlier writes of its client. */
   readonly isUnordered?: boolean | undefined;
-  /** The SDK has chosen the range, whose prefix may be a whole key that ends in `*`. */
+  /** Skips the wildcard check, because the prefix is a whole key, which may end in `*`. */
   readonly isLiteral?: boolean;
   /** The caller doesn't see pages, so the first one may be a short one in a batch. */
   readonly mayBatch?: boolean;

@@ -55,12 +55,12 @@ interface Client {
   readonly lock: (name: string) => Promise<unknown>;
   /** Reads both numbers, one after the other, and moves 1 between them. */
   readonly transfer: (from: string, to: string) => Promise<unknown>;
-  /** Resolves with the number of entries. */
+  /** Lists the keys under the prefix, and resolves with their count. */
   readonly list: (prefix: string) => Promise<number>;
   readonly publish: (channel: string) => Promise<unknown>;
   /** Listens to the effects of that call on `TOPIC`. */
   readonly listen: (to: 'set' | 'publish') => Promise<Listener>;
-  /** Another client, which calls only this node. */
+  /** Creates a second client that sends all its calls to the given node. */
   readonly connect: (node: ClusterNode) => Client | Promise<Client>;
   readonly close: () => unknown;
 }
@@ -71,7 +71,7 @@ interface Work {
   readonly call: (client: Client, caller: number) => Promise<unknown>;
   /** The only caller pauses before each call. That time does not count. */
   readonly hasPauses?: boolean;
-  /** Opens the client that `call` gets instead of the usual one. */
+  /** Creates the client to pass to `call`, if the workload needs a special client. */
   readonly open?: (client: Client) => Promise<Client>;
 }
 
@@ -103,7 +103,7 @@ async function connectTo({ cluster, connect }: Client, role: Role): Promise<Clie
   return connect(role === 'leader' ? leader : follower);
 }
 
-/** Each call also waits until a second client has its event. */
+/** A workload in which a call ends when a second client has received the write's event. */
 function createEventWork(title: string, send: 'set' | 'publish', role: Role): Work {
   const open = async (client: Client): Promise<Client> => {
     const other = await connectTo(client, role);
