@@ -88,6 +88,9 @@ test('GET /locks lists the queue in order, and the queue of dead waiters is dele
     await (await postJson(`${origin}/lock`, { key: 'job', id, holder: id, ttlMs: 1000, wait: true })).text();
   const { locks } = await store.service.lockPage({ prefix: '', limit: 1, after: undefined });
   t.like(locks, [{ waiters: [{ name: 'b' }, { name: 'a' }], waiterCount: 2 }]);
+  const listed = await (await fetch(`${origin}/locks`)).text();
+  t.regex(listed, /"waiterCount":2/);
+  t.notRegex(listed, /"address"|"unreachable"/);
   await store.pass(20_000);
   const revision = store.service.revision();
   t.true((await store.service.log(20)).some(({ type }) => type === 'unlock'));

@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { failureOf, readTlsOptions } from '../../../apps/cli/context.js';
+import { startNode } from '../../server/http/harness.js';
 import { type CertificateOptions, certificates } from '../../support/certificates.js';
 import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
@@ -61,6 +62,14 @@ test('a file without a certificate is not accepted as an authority', async (t) =
   const { code, stderr } = await kv(t, 'https://127.0.0.1:1', ['get', 'k', '--ca', keyFile]);
   t.is(code, 1);
   t.is(stderr, `kv: --ca: ${keyFile} contains no PEM certificate\n`);
+});
+
+test('--ca is refused with an http:// endpoint', async (t) => {
+  const { caFile } = await certificates(t);
+  const { url } = await startNode(t);
+  const { code, stderr } = await kv(t, url, ['get', 'k', '--ca', caFile]);
+  t.not(code, 0);
+  t.regex(stderr, /use https when TLS is configured/);
 });
 
 test('a certificate and a key that are swapped are named by their option', async (t) => {

@@ -120,6 +120,8 @@ test('an invalid pipeline is refused as a whole', async (t) => {
   }
   const unknown = await postJson(`${url}/pipeline?consistency=x`, { ops: [get] });
   await assertProblem(t, unknown, 400, 'bad-request', 'consistency');
+  const versioned = await postJson(`${url}/pipeline?version=2`, { ops: [get] });
+  await assertProblem(t, versioned, 400, 'bad-request', 'version');
   t.deepEqual(service.callsOf('pipeline'), []);
   t.deepEqual(await results(await postJson(`${url}/pipeline`, { ops: [] })), []);
 });
