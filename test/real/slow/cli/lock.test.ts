@@ -37,7 +37,7 @@ test('kv lock: a signal goes to the command, which has the lock until it ends', 
   await once(child.stdout!, 'data');
   const refused = await kv(t, address, ['lock', 'job', '--wait', '0', '--', 'echo', 'ran']);
   t.like(refused, { code: 1, stdout: Buffer.alloc(0) });
-  t.regex(refused.stderr, /the lock "job" is held by another client/);
+  t.regex(refused.stderr, /the lock "job" is held by another client.*; increase --wait\n$/);
   child.stdin!.end('\n');
   t.is((await done).code, 3);
   t.is((await store.entries()).size, 0);
