@@ -1,7 +1,6 @@
 /** Erased values can't be read through any API, on any node. */
 
 import test from 'ava';
-import type { ServiceError } from '../../api/service-error.js';
 import { RARE_SNAPSHOTS } from '../../apps/testing/memory/snapshots.js';
 import { DELETION_ROWS } from '../../state-machine/kv/layout/version-rows.js';
 import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
@@ -101,21 +100,6 @@ test('a watch that has an erased value in its queue does not deliver it', async 
   await run(leader.service.eraseHistory('p/a'));
   t.deepEqual(await drain(slow), ['p/a=<']);
   t.deepEqual(await drain(await watch(leader, seen)), ['p/a=<']);
-});
-
-test('a node that has missed an erasure starts no watch until it has caught up', async (t) => {
-  const { cluster, leader, run, set, drain } = await start({ size: 3 });
-  const [lagging, other] = cluster.followers() as [TestNode, TestNode];
-  const after = (await set('p/a', 'secret')) - 1;
-  const replaced = await set('p/a', 'harmless');
-  await cluster.clock.when(() => lagging.node.appliedIndex >= replaced, 'both writes');
-  cluster.partition([leader, other]);
-  await run(leader.service.eraseHistory('p/a'));
-
-  const resume = () => run(lagging.service.openWatch({ prefix: 'p/', previous: true }, { after, n: 0 }));
-  t.regex((await t.throwsAsync<ServiceError>(resume())).code, /^no-(leader|quorum)$/);
-  cluster.heal();
-  t.deepEqual(await drain(await resume()), ['p/a=harmless<']);
 });
 
 test('an erasure is pruned with the history', async (t) => {

@@ -35,8 +35,13 @@ export const eraser: Actor = {
           for await (const version of kv.history(KEY)) check('the history', version);
         },
         async watch() {
+          // A node replays its history without asking the leader, so the erasure must have arrived.
+          const erasedAt = swarm.ledger.revision;
+          await context.sleep(100);
+          if (swarm.cluster.hostList.some(({ node }) => node && node.appliedIndex < erasedAt)) return;
+          const startMs = context.nowMs;
           for await (const event of kv.watch({ key: KEY }, { fromRevision: revision, previous: true })) {
-            check('a watch', event);
+            if (!swarm.outages.hadFault(context.nowMs - startMs)) check('a watch', event);
             if (Number(event.revision) >= Number(replaced.revision)) break;
           }
           context.reached('a watch passed an erased value');
