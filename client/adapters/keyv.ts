@@ -118,13 +118,11 @@ export class KeyvQuorum extends EventEmitter {
   /** Reads several entries in one round trip. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
     const storedKeys = keys.map((key) => this.#storedKeysOf(key));
-    // A cache needs no common revision, and separate reads are cheaper. Unlike `get`, they are
-    // batched even without `autoPipeline`.
-    const values = await Promise.all(storedKeys.flat().map((key) => this.#entries.getMany([key])));
+    const values = await this.#entries.getMany(storedKeys.flat());
     let end = 0;
     return storedKeys.map(({ length }) => {
       end += length;
-      return values.slice(end - length, end).find(([value]) => value !== undefined)?.[0] as Value | undefined;
+      return values.slice(end - length, end).find((value) => value !== undefined) as Value | undefined;
     });
   }
 
