@@ -115,7 +115,7 @@ export class KeyvQuorum extends EventEmitter {
     }
   }
 
-  /** Reads several entries in one round trip. */
+  /** Reads several entries, up to 1,000 per round trip. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
     const storedKeys = keys.map((key) => this.#storedKeysOf(key));
     const values = await this.#entries.getMany(storedKeys.flat());
