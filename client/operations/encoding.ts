@@ -193,8 +193,9 @@ export function innerKey(namespace: string, key: unknown): string {
 
 /** The entry in a response; throws if it is invalid. */
 export function entryOf<V>({ codec, prefix }: Namespace<V>, body: unknown): KVEntry<V> {
-  const { key, ...facts } = keyOf(prefix, body);
-  return { key, value: decodeValue(codec, key, bytesOf(body as ResponseBody)), ...facts };
+  const facts = keyOf(prefix, body);
+  const { key } = facts;
+  return Object.assign({ key, value: decodeValue(codec, key, bytesOf(body as ResponseBody)) }, facts);
 }
 
 /** Throws a `KVError` that names the key. */
