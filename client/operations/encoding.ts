@@ -65,7 +65,8 @@ export function checkRange(
 
 /** Whether the name of another namespace may begin with this one, as `tenant10` with `tenant1`. */
 export function mayOverlap(prefix: string): boolean {
-  return /[\p{L}\p{M}\p{N}]$/u.test(prefix);
+  // Without `^.*`, Node.js 26 misses a final letter that takes two UTF-16 code units.
+  return /^.*[\p{L}\p{M}\p{N}]$/su.test(prefix);
 }
 
 /**
