@@ -8,18 +8,13 @@ import type { MovedMember } from '../../persistence/directory/start-notes.js';
 import type { Index } from '../../raft/entry.js';
 
 /** The oldest release whose nodes may share a cluster with this one. */
-const OLDEST_PEER_VERSION = '0.15.0';
+const OLDEST_PEER_VERSION = '0.16.0';
 
-/** The node accepts `isWatched` in responses to its appends. */
-export const WATCHED_FEATURE = 'watched-followers';
-
-/** What a node reports in `raft.hello`. Only nodes of 0.15.0 read the first two. */
-export const FEATURES: readonly string[] = [
-  'refusal-causes',
-  'thrifty',
-  WATCHED_FEATURE,
-  `state-${STATE_FORMAT}`,
-];
+/**
+ * What a node reports in `raft.hello`. A follower of 0.16.0 reports its watches only to a leader
+ * with `watched-followers`.
+ */
+export const FEATURES: readonly string[] = ['watched-followers', `state-${STATE_FORMAT}`];
 
 /** A node and its disk; see `Member.incarnation`. */
 export interface Identity {

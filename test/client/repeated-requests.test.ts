@@ -1,15 +1,11 @@
 /** `KV-Session` on the routes whose commands the node builds. */
 
 import test from 'ava';
-import { ERRORS } from '../../api/errors.js';
 import type { Method } from '../../api/operations/operation.js';
 import { PATHS } from '../../api/paths.js';
-import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import { HEADERS } from '../../api/types.js';
-import { originOf } from '../../apps/testing/http/transport.js';
 import type { KVClient } from '../../client/client.js';
-import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
-import { FaultyNetwork, startFaultyNetwork } from './faulty-network.js';
+import { type FaultyNetwork, startFaultyNetwork } from './faulty-network.js';
 
 type Request = readonly [method: Method, path: string, body?: object];
 
@@ -149,66 +145,15 @@ test('no session stores a new token', async (t) => {
   t.not(await create(), await create());
 });
 
-test('a number belongs to one request, with or without the suffix of the previous SDK', async (t) => {
+test('a number belongs to one request', async (t) => {
   const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
   const send = await openSession(network);
-  const first = await send(GRANT, '0/0;fence');
-  t.deepEqual(await send(GRANT, '0/0;fence'), first);
+  const tooOld = await send(GRANT, '0/0;fence');
+  t.is(tooOld.status, 400);
+  t.regex(String(tooOld.body['detail']), /upgrade any SDK older than 0\.16\.0/);
+  const first = await send(GRANT, '0/0');
   t.deepEqual(await send(GRANT, '0/0'), first);
   const others: Request[] = [REVOKE, PAUSE, ['POST', PATHS.grantLease, { ttlMs: 600_000, id: '8' }]];
   for (const request of others) t.like(await send(request, '0/0'), { body: { code: 'session-conflict' } });
   t.is((await network.run(kv.leases.list())).value.length, 1);
-});
-
-/** Its nodes have the previous release's format, and don't raise it. */
-async function startBeforeUpgrade(): Promise<FaultyNetwork> {
-  const network = new FaultyNetwork({}, WITH_USERS);
-  for (const host of network.cluster.hostList) host.olderFormat = OLDEST_SERVED_FORMAT;
-  await network.idle(1000);
-  await raiseFormat(network, OLDEST_SERVED_FORMAT);
-  return network;
-}
-
-function raiseFormat(network: FaultyNetwork, format: number): Promise<unknown> {
-  return network.run(network.cluster.leader()!.service!.maintain({ op: 'upgrade', format }));
-}
-
-test('until the format is raised, these requests are served without their session', async (t) => {
-  const network = await startBeforeUpgrade();
-  const send = await openSession(network);
-  const requests: Request[] = [
-    GRANT,
-    REVOKE,
-    PAUSE,
-    SCHEDULE,
-    ['PUT', '/auth/users/alice', {}],
-    ['PUT', PATHS.keepHistory, { prefix: 'a/' }],
-  ];
-  // The simulator fails if a node gets an entry that its release can't read.
-  for (const [seq, request] of requests.entries())
-    for (const suffix of ['', ';fence']) {
-      if (suffix !== '' && request === GRANT) await send(REVOKE, '9/0');
-      if (suffix !== '' && request === REVOKE) await send(GRANT, '9/0');
-      t.true((await send(request, `${seq}/0${suffix}`)).status < 300, request[1]);
-    }
-  t.is(network.cluster.leader()?.node?.stateFormat, OLDEST_SERVED_FORMAT);
-});
-
-test('until the format is raised, an erasure is refused, since older members would keep the values', async (t) => {
-  const send = await openSession(await startBeforeUpgrade());
-  const { status } = await send(['DELETE', `${PATHS.history}?key=k`], '0/0');
-  t.is(status, ERRORS['upgrade-pending'].status);
-});
-
-test("a node that hasn't applied the upgrade yet recognizes a repeat", async (t) => {
-  const network = await startBeforeUpgrade();
-  const send = await openSession(network);
-  const { hostList } = network.cluster;
-  for (const host of hostList) host.olderFormat = undefined;
-  const follower = hostList.find((host) => host !== network.cluster.leader())!;
-  follower.pause(100);
-  await raiseFormat(network, STATE_FORMAT);
-  const first = await send(GRANT, '0/0');
-  t.is(follower.node?.stateFormat, OLDEST_SERVED_FORMAT);
-  t.deepEqual(await send(GRANT, '0/0', originOf(follower)), first);
 });

@@ -7,7 +7,6 @@ import { TYPES, type Message } from '../../client/adapters/socket.io/messages.js
 const messageOf = (uid: string, packet: unknown[]): Message => ({
   uid,
   nsp: '/',
-  hasLease: true,
   type: TYPES.serverEvent,
   data: { packet },
 });

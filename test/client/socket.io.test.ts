@@ -219,7 +219,7 @@ longTest('the end of a lease does not drop a large message that is under way', a
   const channels = a.kv.namespace('socket.io/', { codec: codecs.bytes });
   const publish = (value: Uint8Array) => channels.publish('all/', value);
   const encode = (...packet: unknown[]) =>
-    encodeMessage({ uid: 'c', nsp: '/', hasLease: true, type: TYPES.serverEvent, data: { packet } });
+    encodeMessage({ uid: 'c', nsp: '/', type: TYPES.serverEvent, data: { packet } });
   const [first, ...rest] = encode('large', Buffer.alloc(VALUE_BYTES_MAX));
   await channels.set('pubsub/servers/c', new Uint8Array());
   await whenServers(b.io, 3);

@@ -67,15 +67,6 @@ test.serial('a token that may only read can read in a transaction, and write not
   t.is(service.revision(), revision);
 });
 
-test.serial('a node of 0.15.0 refuses a listing with upgrade-pending', async (t) => {
-  const { service, url } = await startNode(t);
-  service.failure = new ServiceError('bad-request', 'is unknown here', { field: 'forTxn' });
-  await t.throwsAsync(
-    clientOf(t, url).transact((tx) => tx.count()),
-    { code: 'upgrade-pending', message: /0\.16\.0/ },
-  );
-});
-
 test.serial('a listing is refused if the client may not read a part of its range', async (t) => {
   const token = 'a'.repeat(32);
   const sha256 = createHash('sha256').update(token).digest('hex');

@@ -1,4 +1,4 @@
-/** Nodes replay every format of the state, raise it, and serve from format 11 on. */
+/** Nodes replay every format of the state, raise it, and serve from format 12 on. */
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -6,7 +6,7 @@ import test from 'ava';
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
 import { encodeCommand } from '../../state-machine/codec/commands.js';
 import { restoreFilter } from '../../state-machine/kv/restore.js';
-import { FIRST_FORMAT, FORMAT_ROW, STATE_FORMAT } from '../../state-machine/kv/state-format.js';
+import { FORMAT_ROW, STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import { encodeCount } from '../../state-machine/kv/rows.js';
 import type { NodeId } from '../../membership/configuration.js';
 import { appliedAt, written } from '../support/contracts/state-store.js';
@@ -120,8 +120,8 @@ test('a node without a leader refuses old data to clients, but makes a backup of
   t.is(alone.node.stateFormat, 7);
 });
 
-test('under a leader of 0.15.0 that keeps an older format, a node only follows, until it leads', async (t) => {
-  const { cluster, formats } = await startOnOldData(10);
+test('under a leader of 0.16.0 that keeps an older format, a node only follows, until it leads', async (t) => {
+  const { cluster, formats } = await startOnOldData(11);
   const leader = await cluster.leader();
   const { id } = cluster.followers()[0]!;
   formats.delete(id);
@@ -130,7 +130,7 @@ test('under a leader of 0.15.0 that keeps an older format, a node only follows, 
   for (const answer of await requestAll(cluster, newer)) t.is(answer, 'no-quorum not-applied');
   t.regex(
     newer.service.notReady() ?? '',
-    /has format 10, but serving requests requires format 11 or later.*every member/,
+    /has format 11, but serving requests requires format 12 or later.*every member/,
   );
   t.is(newer.service.stateFormat(), undefined);
   t.is(newer.node.appliedIndex, leader.node.appliedIndex);
@@ -217,22 +217,4 @@ test('a directory names the format of its state before the state has it, and a b
   await closed(await openOn(dataDir, 'classic-level'));
   t.is(named(), 6);
   t.true(restoreFilter()(upgrade));
-});
-
-test('a transaction can list and count only once every member can check that', async (t) => {
-  const formats = new Map([['n3', FIRST_FORMAT.countCompare - 1]]);
-  const cluster = await startCluster({ formats });
-  const { service } = await cluster.leader();
-  await settled(cluster);
-  const query = { limit: 1, bytesMax: 1, reverse: false, keysOnly: false, forTxn: true };
-  const compares = [{ target: 'count', operator: '=', operand: 0 }] as const;
-  const then = [{ op: 'delete', key: 'k' }] as const;
-  for (const call of [
-    () => service.list(query, 'linearizable'),
-    () => service.update({ op: 'compare-txn', compares, then, else: [] }),
-  ])
-    await t.throwsAsync(cluster.clock.until<unknown>(call(), 'a refusal'), {
-      code: 'upgrade-pending',
-      message: /state format 12/,
-    });
 });

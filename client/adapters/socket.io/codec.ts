@@ -35,7 +35,7 @@ export function encodeMessage(message: Message): Buffer[] {
   const count = Math.ceil(whole.length / PART_BYTES);
   return Array.from({ length: count }, (_, index) => {
     const bytes = whole.subarray(index * PART_BYTES, (index + 1) * PART_BYTES);
-    return encodeValue({ uid, nsp, hasLease: true, type: TYPES.part, data: { id, index, count, bytes } });
+    return encodeValue({ uid, nsp, type: TYPES.part, data: { id, index, count, bytes } });
   });
 }
 

@@ -62,8 +62,6 @@ export interface Envelope {
   readonly uid: string;
   /** The name of the namespace. */
   readonly nsp: string;
-  /** Only the SDK of 0.15.0 reads this field. Without it, that SDK expects heartbeats. */
-  readonly hasLease: true;
 }
 
 export type Message = Envelope & Body;

@@ -145,7 +145,7 @@ export class ServerLink {
   /** Encodes the message at once, since its caller may change the arguments afterwards. */
   #publish(channel: string, nsp: string, body: Body, isNeeded = () => true): void {
     const publish = async (): Promise<void> => {
-      const values = encodeMessage({ uid: this.#uid, nsp, hasLease: true, ...body });
+      const values = encodeMessage({ uid: this.#uid, nsp, ...body });
       await this.#sendable;
       if (isNeeded()) await Promise.all(values.map((value) => this.#settings.kv.publish(channel, value)));
     };
@@ -257,7 +257,7 @@ export class ServerLink {
   }
 }
 
-/** Other types are ignored: a later release may add some, and 0.15.0 sends heartbeats. */
+/** Other types are ignored, since a later release may add some. */
 const COMMAND_TYPES: ReadonlySet<number> = new Set<Command['type']>([
   TYPES.broadcast,
   TYPES.join,

@@ -10,7 +10,7 @@ import {
 import { JOB_PRIORITY_MAX, JOB_RESULT_BYTES_MAX, jobIdError, jobLabelError } from '../../../api/queues.js';
 import type { ConfigureRequest, NewJob } from '../../../api/types/queues.js';
 import type { Codec } from '../../codec.js';
-import { createError, invalidArgument, messageOf, type KVError } from '../../errors.js';
+import { createError, invalidArgument, messageOf } from '../../errors.js';
 import { isRecord, stringifyChecked } from '../../json.js';
 import {
   checkCount,
@@ -24,7 +24,7 @@ import {
 import type { ResponseBody } from '../../transport/response.js';
 import { checkDate, encodeValue, nonEmptyString, wireValue } from '../encoding.js';
 import type { QueueLimits } from './types.js';
-import type { EnqueuedJob, JobOptions, QueueFor, RunOptions } from '../../job-types.js';
+import type { JobOptions, QueueFor, RunOptions } from '../../job-types.js';
 
 /** What a transaction needs to know of a queue. */
 export interface QueueTarget<J> {
@@ -125,13 +125,6 @@ function encodeRate(rate: NonNullable<QueueLimits['rate']>) {
   const [max, perMs] = [checkCount('rate.max', rate.max), checkTtl('rate.perMs', rate.perMs)];
   if (max !== undefined && perMs !== undefined) return { max, perMs };
   throw invalidArgument('rate', "rate needs max and perMs, as in { max: 5, perMs: '1s' }");
-}
-
-/** Until all nodes run 0.16.0, the replacement of a running job is reported as a duplicate. */
-export function findReplaceError(replace: unknown, { id, duplicate }: EnqueuedJob): KVError | undefined {
-  if (replace !== true || !duplicate) return undefined;
-  const message = `job ${JSON.stringify(id)} was not replaced, because it is running; enqueue it again, or finish upgrading all nodes`;
-  return createError({ code: 'upgrade-pending', message, retryable: true });
 }
 
 export function encodeEnqueue<J>(queue: QueueFor<J>, value: J, options: JobOptions) {

@@ -2,7 +2,6 @@
 
 import { createOperation } from '../../calls/operation.js';
 import { orderByRange } from '../../calls/ordering/ordering-keys.js';
-import { createError, InvalidArgumentError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import type { ResponseBody } from '../../transport/response.js';
@@ -44,15 +43,8 @@ export async function fetchPage(
   const read = (body: ResponseBody) =>
     decodePage('', body, (entry) => (keysOnly ? keyOf('', entry) : entryOf(root, entry)));
   const operation = createOperation('list', { query, claims: [orderByRange('follow', bounds)] }, read);
-  try {
-    const page = await callBatched(root, operation, query, options);
-    return { ...page, more: page.cursor !== null };
-  } catch (cause) {
-    // A node of 0.15.0 doesn't know the parameter.
-    if (!(cause instanceof InvalidArgumentError) || cause.field !== 'forTxn') throw cause;
-    const message = 'tx.list and tx.count require 0.16.0 on every node; finish the upgrade';
-    throw createError({ code: 'upgrade-pending', message, retryable: true, cause });
-  }
+  const page = await callBatched(root, operation, query, options);
+  return { ...page, more: page.cursor !== null };
 }
 
 /** The part of a range that a listing has passed once it has read `key`, and the rest. */

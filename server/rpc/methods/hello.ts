@@ -53,7 +53,7 @@ export type HelloResult = z.infer<typeof helloResult>;
 export function helloMethod(
   roster: Roster,
   electionTimeoutMs: ElectionTimeout,
-  onHandshake: (channel: Channel, envelope: Envelope, features: readonly string[]) => void,
+  onHandshake: (channel: Channel, envelope: Envelope) => void,
 ): Method {
   return (params, { channel }): HelloResult => {
     const hello = parseParams(helloSchema, params);
@@ -89,8 +89,7 @@ export function helloMethod(
     checkRelease(hello.from.id, introduction, roster);
     checkAddress(hello.from, introduction, roster);
     if (introduction !== undefined) roster.remember(hello.from, introduction);
-    if (channel !== undefined)
-      onHandshake(channel, { cluster, clusterId, from: hello.from, to: self }, introduction?.features ?? []);
+    if (channel !== undefined) onHandshake(channel, { cluster, clusterId, from: hello.from, to: self });
     return {
       ...self,
       clusterId: roster.clusterId() ?? null,

@@ -1,14 +1,7 @@
-/** `replace` of a running job through the SDK, also during an upgrade. */
+/** `replace` of a running job through the SDK. */
 
-import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { OLDEST_SERVED_FORMAT } from '../../../api/served-format.js';
-import { createNamespace } from '../../../apps/testing/client.js';
-import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
-import { Random } from '../../../apps/testing/random.js';
-import { KVClient } from '../../../client/client.js';
-import { upgradeAsOlderRelease } from '../../robustness/simulation/workload/older-release.js';
-import { never, setUp } from './simulated-queue.js';
+import { setUp } from './simulated-queue.js';
 
 const REPLACE = { id: 'a', replace: true, keepResultMs: '1h' } as const;
 
@@ -31,19 +24,4 @@ test('a value that replaces a running job runs afterwards, and its caller gets i
   t.is(await cluster.until(() => queue.result('a')), 2);
   t.deepEqual(runs, [first, last]);
   t.like(await cluster.until(() => queue.get('a')), { value: last });
-});
-
-test('until all nodes are upgraded, replacing a running job is rejected', async (t) => {
-  const cluster = new SimulatedCluster(1, new Random(1));
-  for (const host of cluster.hostList) host.olderFormat = OLDEST_SERVED_FORMAT;
-  const queue = new KVClient(createNamespace<string>('client', cluster, new Random(2), {})).queue('jobs');
-  let outcome: unknown;
-  const replace = async (): Promise<never> => {
-    outcome = await queue.enqueue('second', REPLACE).catch((error: unknown) => error);
-    return never();
-  };
-  const start = (): void => void queue.enqueue('first', REPLACE).then(() => queue.work(replace));
-  upgradeAsOlderRelease(cluster, () => false, start);
-  await cluster.run(8000, () => outcome !== undefined, setImmediate);
-  t.like(outcome, { code: 'upgrade-pending' });
 });

@@ -121,7 +121,7 @@ test("a cursor never leaves its range, and doesn't widen the request's", async (
 });
 
 for (const reverse of [false, true])
-  test(`a node of 0.15.0 can continue a ${reverse ? 'descending' : 'ascending'} listing, and back`, async (t) => {
+  test(`a cursor continues ${reverse ? 'a descending' : 'an ascending'} listing after any character`, async (t) => {
     const { url, service } = await startNode(t);
     const ends = ['', '\0a', '\x01', 'a', 'a\0range', 'az', 'b', '\ud7ff', '\ue000', '\uffff', '😀'];
     const keys = ends.map((end) => `k/${end}`);
@@ -133,11 +133,14 @@ for (const reverse of [false, true])
       const page = await list(`${base}&start=j&end=m&limit=1&cursor=${cursor}`);
       t.deepEqual(keysOf(page), [key]);
       cursor = page.cursor!;
-      // That release reads and writes the rest of a cursor as the last key.
-      const [, head, after] = /^([1-9]\d*[<>])(.+)$/su.exec(Buffer.from(cursor, 'base64url').toString())!;
-      const bound = new URLSearchParams(reverse ? { end: after! } : { start: `${after}\0` });
-      t.deepEqual(keysOf(await list(`${base}&${bound.toString()}`)), keys.slice(at + 1));
-      const older = Buffer.from(head! + key).toString('base64url');
-      t.deepEqual(keysOf(await list(`${base}&cursor=${older}`)), keys.slice(at + 1));
+      t.deepEqual(keysOf(await list(`${base}&cursor=${cursor}`)), keys.slice(at + 1));
     }
   });
+
+test('a cursor of 0.16.0 continues its listing within its range', async (t) => {
+  const { url } = await startFilled(t);
+  const next = async (text: string, query = ''): Promise<string[]> =>
+    keysOf(await list(`${url}/kv?cursor=${Buffer.from(text).toString('base64url')}${query}`));
+  t.deepEqual(await next('>a/1\0\0\0range 2 1 2 0'), ['a/2']);
+  t.deepEqual(await next('<a/1\u{10ffff}\0\0a/\0range 2 2 0 2', '&reverse=true'), ['a/1']);
+});

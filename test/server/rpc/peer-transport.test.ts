@@ -153,20 +153,16 @@ test('a leader learns whether a follower has clients', async (t) => {
   t.like(n1!.inbox.received[0], { hasClients: false });
 });
 
-test('a follower reports its watches only to a leader that has announced the feature', async (t) => {
+test('a follower reports its watches to the leader', async (t) => {
   const react = ({ from, to, term, call = 0 }: Message, transport: PeerTransport): void => {
     const head = { type: 'appendEntriesResponse', from: to, to: from, term, call } as const;
     transport.send([{ ...head, success: true, index: 0, hintIndex: 0, hintTerm: 0, isWatched: true }]);
   };
-  const previous = { ...rosterOf('n2').introduction(), version: '0.15.0', features: ['thrifty', 'state-11'] };
-  const [n1, n2] = await nodes(t, {}, { roster: { introduction: () => previous } }, { react });
-  for (const { id: from, transport, inbox } of [n1!, n2!]) {
-    const position = { prevIndex: 0, prevTerm: 0, commit: 0 };
-    transport.send([{ type: 'appendEntries', from, to: 'n3', term: 1, entries: [], ...position }]);
-    await until(() => inbox.received.length === 1, 'the answer arrives');
-  }
+  const [n1] = await nodes(t, {}, { react });
+  const position = { prevIndex: 0, prevTerm: 0, commit: 0 };
+  n1!.transport.send([{ type: 'appendEntries', from: 'n1', to: 'n2', term: 1, entries: [], ...position }]);
+  await until(() => n1!.inbox.received.length === 1, 'the answer arrives');
   t.like(n1!.inbox.received[0], { success: true, isWatched: true });
-  t.like(n2!.inbox.received[0], { success: true, isWatched: undefined });
 });
 
 test('a heartbeat overtakes a large entry', async (t) => {

@@ -1,9 +1,4 @@
-/**
- * The cursor of a listing: its revision, its direction, the last key of its page, and its range.
- *
- * Nodes of 0.15.0 read everything after the direction as the last key. So that they can continue a
- * listing during a rolling upgrade, that text sorts just past the key, with the range at its end.
- */
+/** The cursor of a listing: its revision, its direction, its page's last key, and its range. */
 
 import { isUtf8 } from 'node:buffer';
 import { keyError } from '../../../../api/limits.js';
@@ -29,17 +24,9 @@ export function encodeCursor(
   // The key has already passed the other bound.
   const bound = (reverse ? start : end) ?? '';
   const last = Array.from(key.slice(-2)).at(-1) ?? '';
-  const stem = key.slice(0, -last.length);
-  const range = `\0\0${bound}\0range ${stem.length} ${last} ${prefix.length} ${bound.length}`;
-  const text = prefix + bound === '' ? key : stem + (reverse ? justBefore(last) : last) + range;
+  const range = `${bound}\0range ${key.length - last.length} ${last} ${prefix.length} ${bound.length}`;
+  const text = prefix + bound === '' ? key : key + range;
   return Buffer.from(`${revision}${reverse ? '<' : '>'}${text}`).toString('base64url');
-}
-
-/** Text that sorts just before a character. Nothing sorts before NUL, which stays as it is. */
-function justBefore(character: string): string {
-  const code = character.codePointAt(0) ?? 0;
-  if (code === 0) return character;
-  return `${String.fromCodePoint(code === 0xe000 ? 0xd7ff : code - 1)}\u{10ffff}`;
 }
 
 /** Where the listing continues, within both the request's range and the cursor's. */
