@@ -4,7 +4,6 @@ import { PIPELINE_TXN_READS_MAX } from '../../api/limits.js';
 import { OPERATIONS } from '../../api/operations/table.js';
 import { OP_KINDS } from '../../api/pipeline-codec.js';
 import { isPriorityCall } from '../../api/priority-lane.js';
-import { BATCHED_READS_FORMAT } from '../../api/served-format.js';
 import type { ResponseBody } from '../transport/response.js';
 import type { Operation, PipelineOperation } from './operation.js';
 import type { OrderingKey } from './ordering/ordering-keys.js';
@@ -13,18 +12,18 @@ import { isRecord } from '../json.js';
 /**
  * Returns undefined for a transaction that should be sent alone. One that has a range, reads many
  * keys, or both writes and returns values may take long, and would hold up its pipeline.
- *
- * @param format the state format of the cluster
  */
-export function pipelineTransaction(
-  { body, retry, pipelined, path, isPriority }: Operation<unknown>,
-  format: number,
-): PipelineOperation | undefined {
+export function pipelineTransaction({
+  body,
+  retry,
+  pipelined,
+  path,
+  isPriority,
+}: Operation<unknown>): PipelineOperation | undefined {
   const isRead = retry !== 'session';
   if (pipelined !== undefined || !isRecord(body)) return pipelined;
   // A query names a revision or a consistency.
-  if (isRead && (format < BATCHED_READS_FORMAT || path.includes('?') || isPriority || !('compares' in body)))
-    return undefined;
+  if (isRead && (path.includes('?') || isPriority || !('compares' in body))) return undefined;
   const keys: string[] = [];
   for (const parts of Object.values(body) as (readonly ResponseBody[])[])
     for (const { op, key, previous } of parts) {

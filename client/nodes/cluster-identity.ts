@@ -15,14 +15,7 @@ import { OPERATIONS } from '../../api/operations/table.js';
 import { HEADERS } from '../../api/types.js';
 import type { Clock } from '../clock.js';
 import { KnownCluster, replacedFailure } from './known-cluster.js';
-import {
-  isFromNode,
-  isProxyPage,
-  type NodeFacts,
-  readFacts,
-  readFormat,
-  readStatusFacts,
-} from './node-facts.js';
+import { isFromNode, isProxyPage, type NodeFacts, readFacts, readStatusFacts } from './node-facts.js';
 import type { NodePool } from './pool.js';
 import type { Failure } from '../transport/failure.js';
 import { interpret } from '../transport/response.js';
@@ -113,7 +106,6 @@ export class ClusterIdentity {
       if (node.confirmedUntilMs <= this.#clock.nowMs()) failure = await this.#confirm(rest());
     } else if (!this.#accept(cluster, target.origin, facts))
       failure = await this.#refuse(cluster, rest(), facts);
-    if (failure === undefined) cluster.format = Math.max(cluster.format, readFormat(answer.headers));
     if (failure?.code !== 'wrong-cluster') return result;
     return reject(failure, readOutcome(target.origin, answer));
   }

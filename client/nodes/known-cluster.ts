@@ -6,8 +6,6 @@ import type { Failure } from '../transport/failure.js';
 export class KnownCluster {
   /** Undefined until an endpoint has named it. It never changes afterwards. */
   id: string | undefined;
-  /** The newest state format that one of its nodes has reported; 0 before that. */
-  format = 0;
   readonly #replaced = new AbortController();
 
   constructor(id?: string) {

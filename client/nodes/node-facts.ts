@@ -12,7 +12,6 @@ export interface NodeFacts {
 }
 
 const CLUSTER = HEADERS.cluster.toLowerCase();
-const FORMAT = HEADERS.format.toLowerCase();
 const REVISION = HEADERS.revision.toLowerCase();
 const REQUEST_ID = HEADERS.requestId.toLowerCase();
 
@@ -33,10 +32,6 @@ export function isProxyPage(response: { status: number; headers: ResponseHeaders
 export function readFacts(headers: ResponseHeaders): NodeFacts {
   const id = headers[CLUSTER];
   return { id: typeof id === 'string' ? id : undefined };
-}
-
-export function readFormat(headers: ResponseHeaders): number {
-  return Number(headers[FORMAT]) || 0;
 }
 
 export function readStatusFacts(response: CallResponse): NodeFacts {

@@ -1,7 +1,6 @@
 /** Lists entries and folders page by page, and counts keys. */
 
 import { LIST_LIMIT_MAX, PIPELINE_LIST_LIMIT_MAX } from '../../../api/limits.js';
-import { BATCHED_READS_FORMAT } from '../../../api/served-format.js';
 import type { Consistency } from '../../../api/types.js';
 import type { ClientContext } from '../../calls/context.js';
 import { throwIfStopped } from '../../calls/stop-error.js';
@@ -138,13 +137,9 @@ export async function callBatched<Page extends ListPage<KVKey>>(
   }: Record<string, string | undefined> & { consistency?: Consistency },
   options: CallOptions,
 ): Promise<Page> {
-  const { context, cluster, settings } = namespace;
+  const { context, settings } = namespace;
   const mayBeLong = Number(query['limit']) > PIPELINE_LIST_LIMIT_MAX;
-  if (
-    settings.autoPipeline &&
-    cluster.format >= BATCHED_READS_FORMAT &&
-    !(mayBeLong && longListers.has(context))
-  ) {
+  if (settings.autoPipeline && !(mayBeLong && longListers.has(context))) {
     const text = JSON.stringify({ op: 'list', query: encodeQuery(query).slice(1) });
     operation.pipelined = pipelineJson('list', [], text.length, consistency, () => text);
   }
