@@ -20,9 +20,4 @@ export interface Codec<V, I = never> {
    * read. Implement this only to reject values that a round trip through the codec would alter.
    */
   forUpdate?(): Codec<V, I>;
-  /**
-   * Returns the codec that `update` or `transact` uses to overwrite these bytes after reading them.
-   * Implement this only to preserve data that `decode` omits.
-   */
-  replacing?(stored: Uint8Array): Codec<V, I>;
 }

@@ -1,9 +1,14 @@
 /** The built-in codecs, which convert values to bytes and back. */
 
 import { invalidArgument } from './errors.js';
-import { type FoundObjects, refuseLoss, stringifyChecked } from './json.js';
-import { createSchemaCodec, type SchemaInput, type StandardSchema } from './schema/codec.js';
-import { keepExactNumbers } from './schema/exact-numbers.js';
+import { stringifyChecked } from './json.js';
+import {
+  createSchemaCodec,
+  type SchemaInput,
+  type SchemaOptions,
+  type StandardSchema,
+} from './schema/codec.js';
+import { createWriteBackCodec } from './schema/write-back.js';
 import type { Codec } from './codec-types.js';
 
 export type { Codec };
@@ -65,10 +70,13 @@ interface Codecs {
   /**
    * JSON validated by a Standard Schema (zod, valibot, …) on every write and read. Writes accept
    * the schema's input or output type, and store its output, which must read back the same. The
-   * schema must be synchronous. `update` and `transact` preserve stored fields that aren't in the
-   * schema.
+   * schema must be synchronous. `update` and `transact` refuse to write back a value if the schema
+   * dropped a stored field or list item, unless you pass `allowLoss`.
    */
-  readonly schema: <V, I = never>(schema: StandardSchema<V> & SchemaInput<I>) => Codec<V, I>;
+  readonly schema: <V, I = never>(
+    schema: StandardSchema<V> & SchemaInput<I>,
+    options?: SchemaOptions,
+  ) => Codec<V, I>;
 }
 
 /** The built-in codecs. */
@@ -80,10 +88,11 @@ export const codecs: Codecs = Object.freeze({
     decode: decodeJson as Codec<V>['decode'],
     forUpdate() {
       // It wraps `this`, since a copy of the codec may have methods of its own.
-      return keepExactNumbers(this);
+      return createWriteBackCodec(this);
     },
   }),
-  schema: <V, I>(schema: StandardSchema<V>): Codec<V, I> => createSchemaCodec(schema, { stringify, parse }),
+  schema: <V, I>(schema: StandardSchema<V>, options?: SchemaOptions): Codec<V, I> =>
+    createSchemaCodec(schema, { stringify, parse: JSON.parse }, options),
 });
 
 /** A global symbol, since the client of an embedded node comes from another copy of the SDK. */
@@ -96,8 +105,8 @@ export function isJsonCodec(codec: Readonly<Record<'encode' | 'decode', object>>
   return IS_JSON in codec.encode && IS_JSON in codec.decode;
 }
 
-function stringify(value: unknown, found?: FoundObjects): string {
-  const text = stringifyChecked(value, refuseLoss, found);
+function stringify(value: unknown): string {
+  const text = stringifyChecked(value);
   if (text !== undefined) return text;
   throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
 }

@@ -4,7 +4,7 @@ import { codecs, KVClient } from 'quorumkv';
 import { z } from 'zod';
 
 const kv = new KVClient(process.env.KV_ENDPOINTS ?? 'localhost:8080,localhost:8090,localhost:8100');
-const codec = codecs.schema(z.object({ percent: z.number().min(0).max(100) }));
+const codec = codecs.schema(z.looseObject({ percent: z.number().min(0).max(100) }));
 const flags = await kv.namespace('flags/', { codec }).mirror('', {
   onDecodeError: (error) => console.log(`ignored: ${error.message}`),
 });

@@ -6,10 +6,10 @@ import type { KeyOrderSlot } from '../calls/ordering/key-order-slot.js';
 import { ConflictError, createError, invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { UpdateOptions } from '../options.js';
+import { checkWriteBack, openWriteBack } from '../schema/write-back.js';
 import { checkFunction, checkOptions } from '../settings.js';
 import { linkedController, sleep } from '../transport/signals.js';
 import { DELETE } from './delete-marker.js';
-import { bytesOf } from './encoding.js';
 import {
   deleteOperation,
   entryIfFound,
@@ -31,9 +31,9 @@ export async function update<V>(
   checkOptions('update', options);
   checkFunction('change', change);
   refuseOwnKey(namespace, key);
-  return runInSlot(namespace, key, options, (...slot) =>
-    updateInSlot(namespace.pinned(), ...slot, key, change, options),
-  );
+  const codec = openWriteBack(namespace.codec);
+  const own = codec === namespace.codec ? namespace : namespace.withCodec(codec);
+  return runInSlot(own, key, options, (...slot) => updateInSlot(own.pinned(), ...slot, key, change, options));
 }
 
 async function updateInSlot<V>(
@@ -55,12 +55,10 @@ async function updateInSlot<V>(
       namespace,
       key,
       { consistency: 'linearizable' },
-      (body) => ({ body, entry: entryIfFound(namespace, body) }),
+      (body) => entryIfFound(namespace, body),
       sending,
     );
-    const { body, entry } = await call(read);
-    const codec = entry && namespace.codec.replacing?.(bytesOf(body));
-    const writer = codec === undefined ? namespace : namespace.withCodec(codec);
+    const entry = await call(read);
     slot.recordAnswer();
     const returned = await slot.run(() => change(entry?.value));
     if (returned === undefined && entry !== undefined)
@@ -69,10 +67,11 @@ async function updateInSlot<V>(
         `the callback of update returned undefined for ${JSON.stringify(key)}; return the value to keep it, or DELETE to delete the key`,
       );
     const value = returned === DELETE ? undefined : (returned as V | undefined);
+    if (value !== undefined) checkWriteBack(namespace.codec, key);
     const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision };
     try {
       if (value !== undefined)
-        await call(setOperation(writer, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending));
+        await call(setOperation(namespace, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending));
       else if (entry !== undefined)
         await call(deleteOperation(namespace, key, { ifRevision: entry.revision }, sending));
       return value;

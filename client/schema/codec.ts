@@ -5,10 +5,9 @@
 
 import type { Codec } from '../codec-types.js';
 import { invalidArgument, messageOf } from '../errors.js';
-import type { FoundObjects } from '../json.js';
 import { describeAt, fingerprint, listDifferences, toComparable } from './compare.js';
-import { keepExactNumbers } from './exact-numbers.js';
-import { Origins } from './origins.js';
+import { findDropped } from './find-dropped.js';
+import { createWriteBackCodec } from './write-back.js';
 
 /** The part of Standard Schema 1 that the client uses. zod and valibot implement it. */
 export interface StandardSchema<V> {
@@ -38,70 +37,72 @@ const ISSUES_SHOWN_MAX = 3;
 const ROUND_TRIP_REMEDY =
   'make the schema accept its own output as JSON, as z.coerce.date() does, or use a codec whose encode undoes the transform';
 
-interface Json {
-  readonly stringify: (value: unknown, found?: FoundObjects) => string;
-  readonly parse: (bytes: Uint8Array) => unknown;
+const LOSS_REMEDY =
+  'to keep it, use a loose schema that accepts it, such as z.looseObject; to drop it, pass { allowLoss: true } after the schema';
+
+/** Options of a codec with a schema. */
+export interface SchemaOptions {
+  /**
+   * Lets `update` and `transact` write back a value without the stored fields and list items that
+   * the schema drops, as a migration does. Default: false.
+   */
+  allowLoss?: boolean | undefined;
 }
+
+/** How values are stored. */
+interface Format {
+  readonly stringify: (value: unknown) => string;
+  readonly parse: (text: string) => unknown;
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export function createSchemaCodec<V>(
   schema: StandardSchema<V>,
-  { stringify, parse }: Json,
+  { stringify, parse }: Format,
+  { allowLoss = false, ...others }: SchemaOptions = {},
 ): Codec<V, unknown> {
   if ((schema as Partial<typeof schema> | undefined)?.['~standard']?.version !== 1)
     throw invalidArgument('schema', 'schema must be a Standard Schema, such as a zod or valibot schema');
-  // The schema sees what readers will get: a `Date`, for example, has become a string.
-  const read = (text: string): V => validate(schema, JSON.parse(text));
-  const decode = (bytes: Uint8Array): V => validate(schema, parse(bytes));
-  /** Returns the text that `create` returns. Throws unless readers would get `output` from it. */
-  const checkRoundTrip = (output: V, create: () => string, remedy: string): string => {
+  if (typeof allowLoss !== 'boolean' || Object.keys(others).length > 0)
+    throw invalidArgument('options', 'the only option of a schema is allowLoss, which must be true or false');
+  // The schema sees what readers will get: in JSON, for example, a `Date` has become a string.
+  const read = (text: string): V => validate(schema, parse(text));
+  /** Throws unless readers would get `output` from the text. */
+  const encodeOutput = (output: V): string => {
     try {
-      const text = create();
+      const text = stringify(output);
       const again = read(text);
       if (fingerprint(again) === fingerprint(output)) return text;
       const [path = []] = listDifferences(toComparable(again), toComparable(output));
       throw new Error(describeAt(path, 'the schema changes it again'));
     } catch (cause) {
-      throw new Error(`the value wouldn't read back the same (${messageOf(cause)}); ${remedy}`, { cause });
+      throw new Error(`the value wouldn't read back the same (${messageOf(cause)}); ${ROUND_TRIP_REMEDY}`, {
+        cause,
+      });
     }
   };
-  const encodeOutput = (output: V) => checkRoundTrip(output, () => stringify(output), ROUND_TRIP_REMEDY);
-  const encode = (value: unknown): string => {
-    const text = stringify(value);
-    const output = read(text);
-    // The caller's order of fields is kept, because a compare of values depends on it.
-    return fingerprint(output) === fingerprint(JSON.parse(text)) ? text : encodeOutput(output);
-  };
-  const forUpdate = (): Codec<V, unknown> => {
-    const origins = new Origins(read);
-    /** Why a value that was read can't be written back. Any write may be derived from it. */
-    let refusal: Error | undefined;
-    const encodeOver = (value: unknown, before: Uint8Array | undefined): string => {
-      if (refusal !== undefined) throw refusal;
-      const found: FoundObjects = new Map();
-      const text = stringify(value, found);
+  const codec: Codec<V, unknown> = {
+    decode: (bytes) => read(utf8.decode(bytes)),
+    encode(value) {
+      const text = stringify(value);
       const output = read(text);
-      const next: unknown = JSON.parse(encodeOutput(output));
-      const given = { value, json: JSON.parse(text) as unknown, found };
-      const merged = origins.merge(given, next, before && JSON.stringify(parse(before)));
-      const remedy =
-        "the stored fields that aren't in the schema conflict with it, so add them to the schema";
-      return checkRoundTrip(output, () => JSON.stringify(merged), remedy);
-    };
-    return {
-      decode(bytes) {
-        const value = decode(bytes);
-        try {
-          origins.add(value, JSON.stringify(parse(bytes)), JSON.parse(encodeOutput(value)));
-        } catch (error) {
-          refusal = error as Error;
-        }
-        return value;
-      },
-      encode: (value) => encodeOver(value, undefined),
-      replacing: (before) => ({ decode, encode: (value) => encodeOver(value, before) }),
-    };
+      // The caller's order of fields is kept, because a compare of values depends on it.
+      return fingerprint(output) === fingerprint(parse(text)) ? text : encodeOutput(output);
+    },
   };
-  return { encode, decode, forUpdate: () => keepExactNumbers(forUpdate()) };
+  const check = (stored: string): void => {
+    // A one-way transform would be applied to the value a second time.
+    encodeOutput(read(stored));
+    const dropped = allowLoss
+      ? undefined
+      : findDropped(() => parse(stored), validate.bind(undefined, schema));
+    if (dropped === undefined) return;
+    const what = dropped.length === 0 ? 'value' : `field ${JSON.stringify(dropped.join('.'))}`;
+    throw new Error(`the schema drops the stored ${what}; ${LOSS_REMEDY}`);
+  };
+  const schemaCheck = { schema: allowLoss ? undefined : schema, check };
+  return { ...codec, forUpdate: () => createWriteBackCodec(codec, schemaCheck) };
 }
 
 function validate<V>(schema: StandardSchema<V>, value: unknown): V {

@@ -43,7 +43,7 @@ export function describeAt(path: Path, message: string): string {
 }
 
 /** The indexes of an array, or the field names of an object. */
-export function listNames(value: unknown): Path {
+function listNames(value: unknown): Path {
   return Array.isArray(value) ? [...value.keys()] : Object.keys(isRecord(value) ? value : {});
 }
 
@@ -53,14 +53,6 @@ export function listDifferences(one: unknown, other: unknown, path: Path = []): 
   if (![one, other].every(isRecord) && ![one, other].every(Array.isArray)) return [path];
   return [...new Set([...listNames(one), ...listNames(other)])].flatMap((name) =>
     listDifferences(readField(one, name), readField(other, name), [...path, name]),
-  );
-}
-
-/** Whether the only differences are fields that one of the values lacks, such as defaults. */
-export function differsOnlyInFields(one: unknown, other: unknown): boolean {
-  return listDifferences(one, other).every(
-    (path) =>
-      typeof path.at(-1) === 'string' && [one, other].some((value) => readPath(value, path) === undefined),
   );
 }
 

@@ -3,7 +3,6 @@
  * number back gets the stored digits again. Values without such a number are only searched once.
  */
 
-import type { Codec } from '../codec-types.js';
 import { isRecord, peekField, readField } from '../json.js';
 import { matchItems } from './compare.js';
 
@@ -19,31 +18,6 @@ interface Part {
 const LONG_NUMBER = /(?:^|[:,[\s])(-?\d(?:[\d.]{15,}(?:[eE][+-]?\d+)?|[\d.]*[eE][+-]?\d{3,}))/g;
 /** An escape, a quote or a number. Matching whole strings would exhaust the stack for long ones. */
 const TOKEN = /\\.|"|-?\d[\d.eE+-]*/g;
-
-const utf8 = new TextDecoder();
-
-/** Wraps a codec for one `update`, or for one run of `transact`. */
-export function keepExactNumbers<V, I>(inner: Codec<V, I>): Codec<V, I> {
-  let numbers: ReadNumbers | undefined;
-  const encodeWith = (writer: Codec<V, I>, value: V | I, stored?: Uint8Array) => {
-    const encoded = writer.encode(value);
-    if (numbers === undefined || typeof encoded !== 'string') return encoded;
-    return numbers.restore(value, encoded, stored && utf8.decode(stored));
-  };
-  const decode = (bytes: Uint8Array): V => {
-    const [value, text] = [inner.decode(bytes), utf8.decode(bytes)];
-    if (mayHaveInexactNumber(text)) (numbers ??= new ReadNumbers()).add(value, text);
-    return value;
-  };
-  return {
-    decode,
-    encode: (value) => encodeWith(inner, value),
-    replacing: (stored) => ({
-      decode,
-      encode: (value) => encodeWith(inner.replacing?.(stored) ?? inner, value, stored),
-    }),
-  };
-}
 
 function mayHaveInexactNumber(text: string): boolean {
   LONG_NUMBER.lastIndex = 0;
@@ -83,7 +57,7 @@ function isDistinctive(number: number): boolean {
 }
 
 /** The numbers of the values that were read. */
-class ReadNumbers {
+export class ReadNumbers {
   readonly #byText = new Map<string | undefined, Part | undefined>();
   /**
    * The text of each decoded object, so that the object keeps its numbers when it moves within a
@@ -95,6 +69,7 @@ class ReadNumbers {
 
   /** Notes that a codec has made `value` of `text`. */
   add(value: unknown, text: string): void {
+    if (!mayHaveInexactNumber(text)) return;
     const part = parsePart(text);
     this.#byText.set(text, part);
     if (part !== undefined) this.#track(value, part);
@@ -114,7 +89,7 @@ class ReadNumbers {
 
   /** Puts the digits that were read into `text`, which encodes `value` and replaces `stored`. */
   restore(value: unknown, text: string, stored: string | undefined): string {
-    const next = parsePart(text);
+    const next = this.#byText.size === 0 ? undefined : parsePart(text);
     return next === undefined ? text : this.#write(value, next, this.#byText.get(stored));
   }
 
@@ -129,9 +104,6 @@ class ReadNumbers {
         .map((name) => `${JSON.stringify(name)}:${write(name)}`)
         .join(',')}}`;
     }
-    // In a field that a schema hides, 1e400 was parsed as infinity, which is written as null.
-    const wasInfinite = origin?.parsed === Infinity || origin?.parsed === -Infinity;
-    if (parsed === null && wasInfinite && value === undefined) return String(origin.digits);
     if (typeof parsed !== 'number') return JSON.stringify(parsed);
     // The code has given its own digits, by `JSON.rawJSON`.
     if (digits !== String(parsed)) return String(digits);

@@ -15,7 +15,7 @@ const [A, B, C] = ['106242075399214372653', '106242075399214372654', '1062420753
 function update<V>(stored: string, change: (value: V) => unknown, given: Codec<V> = codecs.json()): string {
   const [codec, bytes] = [given.forUpdate?.() ?? given, Buffer.from(stored)];
   const value = change(codec.decode(bytes)) as V;
-  return String((codec.replacing?.(bytes) ?? codec).encode(value));
+  return String(codec.encode(value));
 }
 
 async function connect(t: ExecutionContext) {
@@ -30,18 +30,13 @@ test('an update is refused if it moves one of two numbers that are rounded alike
   t.throws(() => update(`[{"id":${A},"n":1},{"id":${B},"n":1}]`, copy), { message: /can't tell/ });
 });
 
-test('a number beyond the range of JavaScript is refused, unless a schema hides it', (t) => {
+test('a number beyond the range of JavaScript is refused', (t) => {
   t.throws(() => update('{"a":1e400}', (old) => old), { message: /Infinity in "a"/ });
-  const codec = codecs.schema(z.object({ n: z.number() }));
-  t.is(
-    update('{"n":1,"a":1e400}', () => ({ n: 2 }), codec),
-    '{"n":2,"a":1e400}',
-  );
 });
 
-test('update and transact keep a long number, also one that a schema hides', async (t) => {
+test('update and transact keep a long number, also in a field that a schema does not know', async (t) => {
   const kv = await connect(t);
-  const counter = z.object({ n: z.number() });
+  const counter = z.looseObject({ n: z.number() });
   const all = [
     codecs.json<{ n: number }>(),
     codecs.schema(counter),
@@ -247,8 +242,8 @@ test('a Set is refused also if a getter or a toJSON returns it', (t) => {
     t.throws(() => codecs.json().encode(value), { message: /a Set in "tags"/ });
 });
 
-test('an object that a getter has moved keeps its hidden fields and its digits', (t) => {
-  const user = z.object({ id: z.number() });
+test('an object that a getter has moved keeps its digits', (t) => {
+  const user = z.looseObject({ id: z.number() });
   const swap = ({ a, b }: { a: unknown; b: unknown }) =>
     Object.defineProperty({ a: b }, 'b', { get: () => a, enumerable: true });
   const [first, second] = [`{"id":${A},"banned":true}`, '{"id":2}'];

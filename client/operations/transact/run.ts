@@ -2,7 +2,6 @@
 
 import { LIST_LIMIT_MAX, TXN_LISTED_KEYS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import type { OutsideRead } from '../../calls/outside-reads.js';
-import type { Codec } from '../../codec.js';
 import { createError, invalidArgument } from '../../errors.js';
 import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
@@ -11,7 +10,7 @@ import { checkCount, checkFlag, checkKnownOptions, checkOptions } from '../../se
 import type { Atomic, CommitResult } from '../../types.js';
 import { channelKey } from '../channels.js';
 import { type Check, findHold, type HoldCheck, LOCK_RULE } from '../checks.js';
-import { asyncOnly, checkKeys, decodeValue, encodeBytes, fullKey, checkRange } from '../encoding.js';
+import { asyncOnly, checkKeys, encodeBytes, fullKey, checkRange } from '../encoding.js';
 import { encodeRange } from '../listings/list.js';
 import { createAtomic, findNamespace, type SendCommit } from '../transaction.js';
 import {
@@ -23,6 +22,7 @@ import {
   type Range,
   splitRange,
 } from './ranges.js';
+import { ReadValues } from './read-values.js';
 import type { Snapshot } from './snapshot.js';
 import type { Tx, TxListOptions } from './types.js';
 
@@ -54,10 +54,7 @@ export class Run {
   readonly #snapshot: Snapshot;
   readonly #atomic: Atomic<Uint8Array>;
   readonly #pending = new Map<string, Pending>();
-  /** One for all namespaces with the same codec, since a value may move between them. */
-  readonly #codecs = new Map<Codec<unknown>, Codec<unknown>>();
-  /** What the run has last read from each key, unless it has deleted the key since. */
-  readonly #lastRead = new Map<string, Uint8Array | undefined>();
+  readonly #values = new ReadValues();
   #hasEnded = false;
 
   /** @param root has no prefix */
@@ -100,7 +97,9 @@ export class Run {
     const { outsideReads } = namespace.context;
     const reads: OutsideRead[] = [];
     try {
-      return await outsideReads.run(reads, () => body(this.#createTx(namespace)));
+      const result = await outsideReads.run(reads, () => body(this.#createTx(namespace)));
+      for (const [key, { value }] of this.#pending) if (value === null) this.#values.checkDeleted(key);
+      return result;
     } finally {
       this.#hasEnded = true;
       outsideReads.close(reads);
@@ -122,9 +121,7 @@ export class Run {
   }
 
   #createTx<V, I>(namespace: Namespace<V>): Tx<V, I> {
-    const { prefix, codec: own } = namespace;
-    const codec = (this.#codecs.get(own) ?? own.forUpdate?.() ?? own) as Codec<V>;
-    this.#codecs.set(own, codec);
+    const { prefix, codec } = namespace;
     const write = (add: () => unknown, key?: string, pending: Pending = {}): Tx<V, I> => {
       this.#checkRunning();
       if (this.#writeCount === TXN_OPS_MAX)
@@ -139,10 +136,10 @@ export class Run {
     };
     const tx: Tx<V, I> = {
       in: (other) => this.#createTx(findNamespace(other, namespace)),
-      get: async (key) => (await this.#read(prefix, codec, [key]))[0],
-      getMany: (keys) => this.#read(prefix, codec, keys),
+      get: async (key) => (await this.#read(namespace, [key]))[0],
+      getMany: (keys) => this.#read(namespace, keys),
       has: (key) => this.#has(prefix, key),
-      list: (options: TxListOptions = {}) => asyncOnly(this.#list(namespace, codec, options)),
+      list: (options: TxListOptions = {}) => asyncOnly(this.#list(namespace, options)),
       count: (range = {}) => this.#count(namespace, range),
       check: (lock) => {
         this.#checkRunning();
@@ -156,8 +153,7 @@ export class Run {
       set: (key, given, options = {}) => {
         checkOptions('txSet', options);
         const full = fullKey(prefix, key);
-        const stored = this.#lastRead.get(full);
-        const value = encodeBytes((stored && codec.replacing?.(stored)) ?? codec, given as V);
+        const value = this.#values.encode(codec, full, given as V);
         return write(() => this.#atomic.set(full, value, options), full, { value });
       },
       delete: (key, options?: unknown) => {
@@ -167,7 +163,6 @@ export class Run {
             'tx.delete takes no options; to make it conditional, read the key first',
           );
         const full = fullKey(prefix, key);
-        this.#lastRead.delete(full);
         return write(() => this.#atomic.delete(full), full, { value: null });
       },
       increment: (key, by = 1, options) => {
@@ -178,8 +173,7 @@ export class Run {
       },
       publish: (channel, given) => {
         const key = prefix + channelKey(prefix, channel);
-        // Not the codec for updates, which would add the stored fields that a schema hides.
-        const value = encodeBytes(own, given as V);
+        const value = encodeBytes(codec, given as V);
         return write(() => this.#atomic.set(key, value).delete(key));
       },
       enqueue: (queue, value, options) => write(() => this.#atomic.enqueue(queue, value, options)),
@@ -189,27 +183,27 @@ export class Run {
     return tx;
   }
 
-  async #read<V>(prefix: string, codec: Codec<V>, keys: readonly string[]): Promise<(V | undefined)[]> {
+  async #read<V>(namespace: Namespace<V>, keys: readonly string[]): Promise<(V | undefined)[]> {
     this.#checkRunning();
     checkKeys(keys);
+    const { prefix } = namespace;
     const reads = keys.map((key) => ({ key, ...this.#pending.get(fullKey(prefix, key)) }));
     const unwritten = reads.filter(({ value }) => value === undefined);
     const entries = await this.#snapshot.read(unwritten.map(({ key }) => prefix + key));
     return reads.map(({ key, ...pending }) =>
-      this.#decode(prefix, codec, key, { value: entries.get(prefix + key)?.value ?? null, ...pending }),
+      this.#decode(namespace, key, { value: entries.get(prefix + key)?.value ?? null, ...pending }),
     );
   }
 
-  #decode<V>(prefix: string, codec: Codec<V>, key: string, { value = null, added }: Pending): V | undefined {
+  #decode<V>(namespace: Namespace<V>, key: string, { value = null, added }: Pending): V | undefined {
     // A copy, since `codecs.bytes` hands it to the caller.
     const bytes = added === undefined ? value?.slice() : addToCounter(key, value, added);
-    this.#lastRead.set(prefix + key, bytes);
-    return bytes && decodeValue(codec, key, bytes);
+    return bytes && this.#values.decode(namespace, key, bytes);
   }
 
   async #count<V>(namespace: Namespace<V>, range: TxListOptions): Promise<number> {
     checkKnownOptions(range, RANGE_OPTIONS, '');
-    const keys = this.#list(namespace, namespace.codec, { ...range, keysOnly: true });
+    const keys = this.#list(namespace, { ...range, keysOnly: true });
     let count = 0;
     while ((await keys.next()).done !== true) count += 1;
     return count;
@@ -217,7 +211,6 @@ export class Run {
 
   async *#list<V>(
     namespace: Namespace<V>,
-    codec: Codec<V>,
     options: TxListOptions & { keysOnly?: boolean },
   ): AsyncGenerator<{ key: string; value: V }, void> {
     checkKnownOptions(options, LIST_OPTIONS, '');
@@ -231,7 +224,7 @@ export class Run {
       const pending = { value: stored.value as Uint8Array, ...this.#pending.get(stored.key) };
       if (pending.value === null && pending.added === undefined) continue;
       const key = stored.key.slice(namespace.prefix.length);
-      const entry = keysOnly ? { key } : { key, value: this.#decode(namespace.prefix, codec, key, pending) };
+      const entry = keysOnly ? { key } : { key, value: this.#decode(namespace, key, pending) };
       yield entry as { key: string; value: V };
       left -= 1;
       if (left === 0) return;
@@ -278,9 +271,6 @@ export class Run {
     listing.range = query;
   }
 
-  /**
-   * Leaves `#lastRead` alone: a later `set` must not keep fields of a value that was never read.
-   */
   async #has(prefix: string, key: string): Promise<boolean> {
     this.#checkRunning();
     const full = fullKey(prefix, key);
