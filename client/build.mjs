@@ -54,6 +54,13 @@ writeFileSync(
   sender,
   readFileSync(sender, 'utf8').replace(/\S+createRequire\(import\.meta\.url\)/, 'require'),
 );
+// Under Jest, jsdom hides these two globals.
+for (const name of readdirSync(path.join(DIST, 'cjs'), { recursive: true })) {
+  const file = path.join(DIST, 'cjs', name);
+  const text = name.endsWith('.js') ? readFileSync(file, 'utf8') : '';
+  const changed = text.replaceAll(/new (TextDecoder|TextEncoder)\(/g, "new (require('node:util').$1)(");
+  if (changed !== text) writeFileSync(file, changed);
+}
 cpSync(path.join(DIST, 'esm'), path.join(DIST, 'web'), { recursive: true });
 for (const name of readdirSync(path.join(DIST, 'web/client/web'))) {
   const replaced = path.join(DIST, 'web/client', name);

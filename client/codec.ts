@@ -1,7 +1,7 @@
 /** The built-in codecs, which convert values to bytes and back. */
 
 import { invalidArgument } from './errors.js';
-import { stringifyChecked } from './json.js';
+import { isBytes, stringifyChecked } from './json.js';
 import {
   createSchemaCodec,
   type SchemaInput,
@@ -44,7 +44,7 @@ const string: Codec<string> = {
 
 const bytes: Codec<Uint8Array> = {
   encode(value: unknown) {
-    if (!(value instanceof Uint8Array)) {
+    if (!isBytes(value)) {
       throw invalidArgument(
         'value',
         `value must be a Uint8Array, not ${nameOfType(value)}${suggestCodec(value)}`,
@@ -119,7 +119,7 @@ function parse(value: Uint8Array): unknown {
 function suggestCodec(value: unknown): string {
   if (!['string', 'number', 'boolean', 'object'].includes(typeof value)) return '';
   const other = typeof value === 'string' ? 'string' : 'json()';
-  const codec = value instanceof Uint8Array ? 'bytes' : other;
+  const codec = isBytes(value) ? 'bytes' : other;
   return `; use new KVClient(endpoints, { codec: codecs.${codec} }), or pass that option to kv.namespace or kv.queue`;
 }
 

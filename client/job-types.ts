@@ -43,7 +43,7 @@ export interface JobOptions extends RunOptions {
    * one more job runs after it. The key is also the default `group`.
    */
   dedupe?: { key: string; keepLast?: boolean | undefined } | undefined;
-  /** How long the job is delayed before it joins the end of the queue. Default: 0. */
+  /** How long the job is delayed before it joins the queue. Negative means now. Default: 0. */
   delayMs?: Duration | undefined;
   /** Delays the job until this date. An alternative to `delayMs`. A past date means now. */
   runAt?: Date | number | undefined;

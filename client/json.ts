@@ -13,8 +13,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
   Error: 'store its message',
 };
 
-/** The types that JSON holds, also if they have no fields. */
-const PLAIN_TYPES = new Set(['Object', 'Array', 'Number', 'String', 'Boolean']);
+/** JSON stores the primitive value of these objects. */
+const BOXED_TYPES = new Set(['Number', 'String', 'Boolean']);
 
 /** A value that is nested more deeply may be circular. */
 const PLAIN_DEPTH_MAX = 32;
@@ -42,7 +42,7 @@ export function stringifyChecked(
   return JSON.stringify(value, function (this: object, name, part: unknown) {
     // The `toJSON` of an invalid Date has already returned null.
     const given = part === null ? peekField(this, name) : undefined;
-    const loss = findLoss(getTag(given) === 'Date' ? given : part);
+    const loss = findLoss(isDate(given) ? given : part);
     if (loss !== undefined) {
       const place = name === '' ? '' : ` in ${Array.isArray(this) ? `item ${name}` : JSON.stringify(name)}`;
       return onLoss(`JSON can't represent ${loss.what}${place}; ${loss.remedy}`, part);
@@ -62,21 +62,42 @@ function findLoss(part: unknown): { readonly what: string; readonly remedy: stri
   const type = typeof Reflect.get(part, 'then') === 'function' ? 'Promise' : getTag(part);
   if (type === 'Date' && Number.isNaN(Number(part)))
     return { what: 'an invalid Date', remedy: 'store a valid one, or null' };
-  if (PLAIN_TYPES.has(type))
-    return Object.keys(part).length === 0 && hasPrivateFields(part.constructor)
-      ? { what: 'an object with only private fields', remedy: 'give its class a toJSON method' }
-      : undefined;
+  if (ArrayBuffer.isView(part))
+    return { what: nameType(type), remedy: 'convert it to an array or to base64' };
+  if (BOXED_TYPES.has(type) || (type === 'Object' && hasPlainPrototype(part))) return undefined;
   const fields = Object.keys(part).filter((field) => !isLeftOut(part, field));
   // The types with a remedy keep their content outside their fields, but an error may list it.
   const isWhole = type === 'Error' ? fields.includes('message') : fields.length > 0 && !(type in REMEDIES);
   if (isWhole) return undefined;
-  const what = `${/^[AEIO]/.test(type) ? 'an' : 'a'} ${type}`;
-  return { what, remedy: REMEDIES[type] ?? 'convert it to plain data' };
+  if (type === 'Object')
+    return {
+      what: 'a class instance without public fields',
+      remedy: 'use a plain object, or add a toJSON method',
+    };
+  return { what: nameType(type), remedy: REMEDIES[type] ?? 'convert it to plain data' };
+}
+
+/** A type with its article. */
+export function nameType(type: string): string {
+  return `${/^[AEIO]/.test(type) ? 'an' : 'a'} ${type}`;
 }
 
 /** The name of a built-in type. `instanceof` won't do, since Jest has several of each class. */
 export function getTag(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+export function isDate(value: unknown): value is Date {
+  return typeof value === 'object' && getTag(value) === 'Date';
+}
+
+export function isBytes(value: unknown): value is Uint8Array {
+  return value instanceof Uint8Array || (ArrayBuffer.isView(value) && getTag(value) === 'Uint8Array');
+}
+
+/** False for an instance of a class. Every realm has its own `Object.prototype`. */
+export function hasPlainPrototype(value: object): boolean {
+  return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
 }
 
 /** True if JSON holds all of the value, and no field has a getter or a `toJSON` of the caller. */
@@ -94,23 +115,13 @@ function isPlainData(value: unknown, depth: number): boolean {
     return true;
   }
   if (Object.prototype.toString.call(value) !== '[object Object]') return false;
-  let isEmpty = true;
+  if (!hasPlainPrototype(value) && findLoss(value) !== undefined) return false;
   for (const name in value) {
     const field = Object.getOwnPropertyDescriptor(value, name);
     if (field === undefined || field.get !== undefined) return false;
     if (typeof field.value !== 'string' && !isPlainData(field.value, depth + 1)) return false;
-    isEmpty = false;
   }
-  // An object without fields may be the promise of a library.
-  return !isEmpty || !('then' in value || hasPrivateFields(value.constructor));
-}
-
-/** Only the source of a class shows its private fields. An empty instance of another is data. */
-function hasPrivateFields(type: unknown): boolean {
-  if (typeof type !== 'function' || type === Object) return false;
-  return (
-    Function.prototype.toString.call(type).includes('this.#') || hasPrivateFields(Object.getPrototypeOf(type))
-  );
+  return true;
 }
 
 /** True for a field that JSON leaves out, as far as that shows without calling a getter. */

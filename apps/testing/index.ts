@@ -9,10 +9,9 @@ import type { Codec, KVClient, KVClientOptions } from 'quorumkv';
 import { readDurationMs } from '../../api/units.js';
 import type { ClientContext } from '../../client/calls/context.js';
 import { KVClient as Client } from '../../client/client.js';
-import { systemClock } from '../../client/clock.js';
 import { invalidArgument } from '../../client/errors.js';
 import { INTERNALS, type Internals } from '../../client/internals.js';
-import { checkKnownOptions } from '../../client/settings.js';
+import { checkKnownOptions, CLIENT_OPTIONS } from '../../client/settings.js';
 import { REAL_LIMITS } from './cluster/settings.js';
 import { FAULT_KINDS, type FaultKind } from './faults/fault-kinds.js';
 import { inject, type Fault } from './faults/faults.js';
@@ -22,6 +21,7 @@ import { Random } from './random.js';
 import { createNamespaceOn, createPlatform } from './client.js';
 import { ClientProcess } from './client-process.js';
 import { RealWaits } from './real-waits.js';
+import { runCallbacks } from './run-callbacks.js';
 import { skipTime } from './skip.js';
 import { sleep } from './sleep.js';
 
@@ -60,10 +60,10 @@ export interface SimulationOptions {
   readonly now?: Date | number | string;
 }
 
-/** The client options that apply in a simulation. */
-export type SimulatedClientOptions<V = string> = Pick<
+/** All client options but those of the connection, which the simulation provides. */
+export type SimulatedClientOptions<V = string> = Omit<
   KVClientOptions<V>,
-  'codec' | 'timeoutMs' | 'retry' | 'consistency' | 'autoPipeline'
+  'endpoints' | 'auth' | 'tls' | 'connect'
 >;
 
 /** A node's id, or a client from `cluster.client()`, or any namespace of such a client. */
@@ -74,7 +74,9 @@ export interface SleepOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-const CLIENT_OPTIONS = ['codec', 'timeoutMs', 'retry', 'consistency', 'autoPipeline'];
+const SIMULATED_OPTIONS = CLIENT_OPTIONS.filter(
+  (name) => !['endpoints', 'auth', 'tls', 'connect'].includes(name),
+);
 
 export const NODES_MAX = 9;
 const FAULTS_EVERY_MS = 300;
@@ -118,11 +120,6 @@ function checkSleepOptions(options: SleepOptions): void {
   const isSignal = (value: unknown): boolean => 'addEventListener' in Object(value);
   if (isSignal(options) || (options.signal !== undefined && !isSignal(options.signal)))
     throw invalidArgument('signal', 'pass an AbortSignal as an option, as in sleep(ms, { signal })');
-}
-
-/** All of them, so that no time passes in a chain of promises, however long an application's is. */
-function runMicrotasks(): Promise<void> {
-  return new Promise((resolve) => systemClock.afterMicrotasks(resolve));
 }
 
 // `Omit` drops the private members of the class, which a test double could not have.
@@ -181,7 +178,7 @@ class Simulation {
   client(options?: SimulatedClientOptions): KVClient;
   client<V>(options: SimulatedClientOptions<V> & { readonly codec: Codec<V> }): KVClient<V>;
   client(options: SimulatedClientOptions<unknown> = {}): unknown {
-    checkKnownOptions(options, CLIENT_OPTIONS, '');
+    checkKnownOptions(options, SIMULATED_OPTIONS, '');
     const name = `client${this.#clients.length + 1}`;
     const process = new ClientProcess(name, this.#cluster.world, () => {
       if (this.#running) this.#awake = process;
@@ -227,8 +224,8 @@ class Simulation {
 
   /**
    * Runs the simulation until `task` has settled, and returns its result. `task` may wait for its
-   * clients and for `sleep`, but not for real timers, files or sockets. Rejects after `maxMs` of
-   * simulated time (default: 60,000).
+   * clients, `sleep` and `setImmediate`, but not for real timers, files or sockets. Rejects after
+   * `maxMs` of simulated time (default: 60,000).
    */
   async until<T>(task: () => Promise<T>, maxMs: number | string = UNTIL_MS_MAX): Promise<T> {
     const limitMs = toMs('until', maxMs);
@@ -254,7 +251,7 @@ class Simulation {
       );
     this.#running = true;
     const finishEvent = async (): Promise<void> => {
-      await runMicrotasks();
+      await runCallbacks();
       this.#awake = undefined;
     };
     try {

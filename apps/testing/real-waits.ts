@@ -8,14 +8,12 @@ import { createHook } from 'node:async_hooks';
 import { setImmediate } from 'node:timers';
 import type { SimulatedCluster } from './cluster/cluster.js';
 import { readQueueSummaries } from './queue-summaries.js';
+import { listActiveResources } from './run-callbacks.js';
 
 /** The resources of Node.js that stand for timers, files, name lookups, sockets and processes. */
 const REAL_WAIT = /^(Timeout|FSReq|GetAddrInfo|Connect|TCPSocket|Process)/;
 /** A job that is active for a shorter simulated time may just be waiting for the cluster. */
 const WARN_AFTER_MS = 100;
-
-/** Other runtimes may lack the function. */
-const runtime: Partial<Pick<NodeJS.Process, 'getActiveResourcesInfo'>> = process;
 
 /** From version 26 on, Node.js does not list a `readFile` among its active resources. */
 const HAS_UNLISTED_READS = Number.parseInt(process.versions.node, 10) >= 26;
@@ -24,13 +22,13 @@ let fileRequests = 0;
 const FILE_HOOK = {
   trackPromises: false,
   init(_id: number, type: string): void {
-    if (type === 'FSREQCALLBACK' && (fileRequests += 1) === 1) setImmediate(() => (fileRequests = 0));
+    // Without `unref`, the simulation would wait for this turn.
+    if (type === 'FSREQCALLBACK' && (fileRequests += 1) === 1) setImmediate(() => (fileRequests = 0)).unref();
   },
 };
 
 function countRealWaits(): number {
-  const listed = runtime.getActiveResourcesInfo?.() ?? [];
-  return listed.filter((name) => REAL_WAIT.test(name)).length + fileRequests;
+  return listActiveResources().filter((name) => REAL_WAIT.test(name)).length + fileRequests;
 }
 
 export class RealWaits {

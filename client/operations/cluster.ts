@@ -32,6 +32,7 @@ export function createCluster(namespace: Namespace<unknown>): Cluster {
       return namespace.request('transfer', { body }, changeOf, options);
     },
     log: async (limit, options) => {
+      if (limit === 0) return [];
       const query = { limit: checkCount('limit', limit)?.toString() };
       return namespace.request('clusterLog', { query }, fieldOf<LogResponse, 'entries'>('entries'), options);
     },

@@ -16,7 +16,7 @@ import { fromBase64, toBase64 } from '../platform.js';
 import { checkTtl, checkFlag } from '../settings.js';
 import type { ResponseBody } from '../transport/response.js';
 import type { KVEntry, KVKey } from '../types.js';
-import { isRecord } from '../json.js';
+import { isBytes, isDate, isRecord } from '../json.js';
 
 /** The key as it is stored. Throws an `InvalidArgumentError` for an invalid key. */
 export function fullKey(prefix: string, key: unknown, field = 'key'): string {
@@ -55,12 +55,18 @@ export function checkRange(
     const bound = range[name];
     if (typeof prefix !== 'string' || typeof bound !== 'string' || bound === '' || bound.startsWith(prefix))
       continue;
+    if (name === 'end' && isUpperBound(bound, prefix)) continue;
     const whole = JSON.stringify(prefix + bound);
     throw invalidArgument(
       name,
       `${name} must be a whole key within the prefix, as in ${whole}; or omit the prefix`,
     );
   }
+}
+
+/** Whether `end` is the first key after all that have the prefix, as `users0` is for `users/`. */
+function isUpperBound(end: string, prefix: string): boolean {
+  return end === prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }
 
 /** Whether the name of another namespace may begin with this one, as `tenant10` with `tenant1`. */
@@ -84,7 +90,7 @@ export function resolvePrefixToDelete(namespace: Namespace<unknown>, prefix: unk
 
 /** The argument of `expire` as fields of a request. Throws an `InvalidArgumentError`. */
 export function encodeExpiry(given: unknown) {
-  if (given instanceof Date) return { expiresAt: checkDate('expiresAt', given) };
+  if (isDate(given)) return { expiresAt: checkDate('expiresAt', given) };
   if (given === null) return { ttlMs: null };
   if (typeof given === 'string') return { ttlMs: checkTtl('ttl', given) ?? null };
   // A bare number means seconds in Redis, and milliseconds in the options of this client.
@@ -133,7 +139,7 @@ const DATE_NUMBER_MIN = 1e12;
 
 /** Returns it in milliseconds since 1970. */
 export function checkDate(name: string, value: unknown): number {
-  const date = value instanceof Date ? value.getTime() : value;
+  const date = isDate(value) ? value.getTime() : value;
   if (typeof date !== 'number' || Number.isNaN(date))
     throw invalidArgument(name, `${name} must be a valid Date, or milliseconds since 1970`);
   const fault = dateError(Math.ceil(date));
@@ -169,8 +175,8 @@ export function encodeOptions<Name extends WriteName>(
   if (fields === undefined) return undefined;
   const [name = '', other] = CONDITIONS.filter((one) => one in fields).sort();
   if (other !== undefined) throw invalidArgument(name, `${name} can't be combined with ${other}`);
-  if ('expiresAt' in fields && 'ttlMs' in fields)
-    throw invalidArgument('expiresAt', "expiresAt can't be combined with ttlMs");
+  // An entry has both, and its date is the one that stays right as time passes.
+  if ('expiresAt' in fields && 'ttlMs' in fields) fields['ttlMs'] = undefined;
   // The nodes refuse null, which some languages send for an option that is not set.
   if (fields['ifRevision'] === null) Object.assign(fields, { ifRevision: undefined, ifAbsent: true });
   return fields as WireOptions<Name>;
@@ -270,7 +276,7 @@ export function wireValue(encoded: string | Uint8Array): { value: string } | { v
 export function bytesOf({ value, valueBase64 }: ResponseBody): Uint8Array {
   if (typeof value === 'string') return new TextEncoder().encode(value);
   if (typeof valueBase64 === 'string') return fromBase64(valueBase64);
-  if (value instanceof Uint8Array) return new Uint8Array(value);
+  if (isBytes(value)) return new Uint8Array(value);
   throw new Error('an entry has no value');
 }
 

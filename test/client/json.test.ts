@@ -179,6 +179,8 @@ test("a value, payload or message that JSON can't represent is refused, naming i
     [NaN, 'NaN in "field"; store a finite number'],
     [[1, -Infinity], '-Infinity in item 1'],
     [1n, 'a bigint in "field"'],
+    [Uint8Array.of(1), 'a Uint8Array in "field"'],
+    [Float64Array.of(1), 'a Float64Array in "field"'],
     [new Date(NaN), 'an invalid Date in "field"'],
   ];
   for (const [field, message] of lossy)
@@ -263,7 +265,7 @@ test('the JSON codec writes the text of JSON.stringify, and leaves the value as 
   const shared = { at: new Date(0) };
   const special = fc.constantFrom<unknown>(
     [shared, shared, () => 1, Symbol('item')],
-    [Object(1), Object('a'), Object(false), Buffer.from('a'), Uint8Array.of(1)],
+    [Object(1), Object('a'), Object(false), Buffer.from('a')],
     [{ toJSON: (name: unknown) => [name] }, Object.assign(() => 1, { toJSON: () => 2 })],
     { toJSON: () => ({ n: 1, toJSON: () => 2 }) },
     Object.assign(Object.create({ inherited: {} }), { own: {} }),

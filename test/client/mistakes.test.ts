@@ -1,5 +1,6 @@
 /** Mistakes that would give a wrong result, and the errors that name their remedies. */
 
+import { runInNewContext } from 'node:vm';
 import test, { type ExecutionContext } from 'ava';
 import { codecs } from 'quorumkv-client';
 import { clientOf } from './helpers.js';
@@ -119,7 +120,7 @@ test('Array.from of an async iterable throws, and a test for an array does not',
   }
 });
 
-test('JSON rejects an object with only private fields, and stores an empty instance', async (t) => {
+test('JSON rejects an instance that would become {}, and stores plain empty objects', async (t) => {
   const kv = (await connect(t)).namespace('', { codec: codecs.json() });
   class Money {
     readonly #cents = 5;
@@ -131,9 +132,18 @@ test('JSON rejects an object with only private fields, and stores an empty insta
   class Patch {
     declare name?: string;
   }
-  for (const value of [new Money(), { price: new Euros() }])
-    await t.throwsAsync(kv.set('k', value), { message: /only private fields.*toJSON/ });
-  await kv.set('k', [new Patch(), Object.create(null), Object.assign(new Money(), { toJSON: () => 5 })]);
+  for (const value of [
+    new Money(),
+    { price: new Euros() },
+    new Patch(),
+    Object.assign(new Patch(), { name: undefined }),
+  ])
+    await t.throwsAsync(kv.set('k', value), { message: /instance without public fields.*toJSON/ });
+  await kv.set('k', [
+    runInNewContext('({})'),
+    Object.create(null),
+    Object.assign(new Money(), { toJSON: () => 5 }),
+  ]);
   t.deepEqual(await kv.get('k'), [{}, {}, 5]);
 });
 

@@ -37,7 +37,7 @@ test('invalid arguments reject and name the field, without a request', async (t)
     ['ttl', () => kv.set('k', 'v', { ttl: 1 } as never)],
     ['options', () => kv.get('k', null as never)],
     ['prefix', () => kv.list({ prefix: '\ud800' }).next()],
-    ['limit', () => kv.list({ limit: 0 }).next()],
+    ['limit', () => kv.list({ limit: -1 }).next()],
     ['reverse', () => kv.list({ reverse: 'true' as never }).next()],
     ['keysOnly', () => kv.list({ keysOnly: 1 as never }).next()],
     ['options', () => kv.list('prefix' as never).next()],

@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { codecs } from '../../codec.js';
 import { createError } from '../../errors.js';
+import { getTag } from '../../json.js';
 import { TYPES, type Envelope, type Message, type Part } from './messages.js';
 
 /** The default of `limits.valueBytes`. A longer message travels in parts. */
@@ -79,7 +80,8 @@ function encodeValue(message: Message | (Envelope & Part)): Buffer {
 
 /** Returns binary data as a `Uint8Array` on the same memory, and any other value as it is. */
 function toPlainBytes(value: unknown): unknown {
-  if (value instanceof ArrayBuffer) return new Uint8Array(value);
+  if (typeof value === 'object' && getTag(value) === 'ArrayBuffer')
+    return new Uint8Array(value as ArrayBuffer);
   return ArrayBuffer.isView(value) ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength) : value;
 }
 

@@ -11,7 +11,7 @@ import { codecs } from '../../codec.js';
 import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions, CountOptions, ListOptions, ListPageOptions } from '../../options.js';
-import { checkOptions, checkCount, checkFlag } from '../../settings.js';
+import { checkOptions, checkCount, checkFlag, checkLimit } from '../../settings.js';
 import type { ResponseBody } from '../../transport/response.js';
 import type { ResponseHeaders } from '../../transport/transport.js';
 import type { KVFolder, KVKey, ListPage } from '../../types.js';
@@ -85,7 +85,7 @@ export async function* listPages<V>(
   };
   const isSlow = delimiter !== undefined;
   const pageSize = Math.min(checkCount('pageSize', options.pageSize) ?? Infinity, LIST_LIMIT_MAX);
-  let remaining = checkCount('limit', options.limit) ?? Infinity;
+  let remaining = checkLimit(options.limit);
   let offset = options.offset === 0 ? undefined : checkCount('offset', options.offset)?.toString();
   let cursor = options.cursor ?? null;
   let preferred: string | undefined;
@@ -98,7 +98,8 @@ export async function* listPages<V>(
     const query = {
       ...common,
       offset,
-      limit: String(Math.min(remaining, pageSize)),
+      // Even an empty page needs a revision, and a node returns at least one entry.
+      limit: String(Math.min(remaining, pageSize) || 1),
       cursor: cursor ?? undefined,
     };
     // Only a page of the current keys has to wait for this client's earlier writes.
@@ -109,6 +110,10 @@ export async function* listPages<V>(
     const page = await (mayBatch && isPlain
       ? callBatched(raw, operation, query, options)
       : raw.call(operation, options));
+    if (remaining === 0) {
+      yield { ...page, entries: [], folders: [], cursor: null };
+      return;
+    }
     ({ cursor } = page);
     offset = undefined;
     const entries = page.entries.flatMap((entry): KVKey | [] => {

@@ -50,7 +50,7 @@ export function findQueueTarget<J>(queue: QueueFor<J>): QueueTarget<J> {
 
 export function encodeJob<J>({ codec, defaults }: QueueTarget<J>, value: J, options: JobOptions): NewJob {
   const id = options.id === undefined ? undefined : checkJobId(options.id);
-  const delayMs = checkDelay('delayMs', options.delayMs);
+  const delayMs = checkWait('delayMs', options.delayMs);
   const runAt = options.runAt === undefined ? undefined : checkDate('runAt', options.runAt);
   if (runAt !== undefined && delayMs !== undefined)
     throw invalidArgument('runAt', "runAt can't be combined with delayMs");
@@ -209,6 +209,11 @@ export function checkDelay(name: string, value: unknown): number | undefined {
   const ms = toMs(name, value);
   if (typeof ms === 'number' && ms >= 0 && Number.isFinite(ms)) return Math.ceil(ms);
   throw invalidArgument(name, `${name} must be a finite number of milliseconds, at least 0`);
+}
+
+/** A wait that is calculated from a deadline may be negative, and is then over at once. */
+export function checkWait(name: string, time: unknown): number | undefined {
+  return checkDelay(name, typeof time === 'number' ? Math.max(0, time) : time);
 }
 
 /** An array of objects in a response, with this length if one is given; throws otherwise. */

@@ -6,7 +6,7 @@ import { createError, invalidArgument } from '../../errors.js';
 import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
-import { checkCount, checkFlag, checkKnownOptions, checkOptions } from '../../settings.js';
+import { checkFlag, checkKnownOptions, checkLimit, checkOptions } from '../../settings.js';
 import type { Atomic, CommitResult } from '../../types.js';
 import { channelKey } from '../channels.js';
 import { type Check, findHold, type HoldCheck, LOCK_RULE } from '../checks.js';
@@ -218,7 +218,8 @@ export class Run {
     const { prefix = '', start, end } = encodeRange(namespace, options);
     const reverse = checkFlag('reverse', options.reverse, false);
     const keysOnly = checkFlag('keysOnly', options.keysOnly, false);
-    let left = checkCount('limit', options.limit) ?? Infinity;
+    let left = checkLimit(options.limit);
+    if (left === 0) return;
     for await (const stored of this.#walk({ prefix, start, end, reverse, keysOnly, limit: left })) {
       // The loop's body may have written this key since the listing began.
       const pending = { value: stored.value as Uint8Array, ...this.#pending.get(stored.key) };

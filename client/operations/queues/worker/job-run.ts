@@ -3,6 +3,7 @@
 import { JOB_PROGRESS_LENGTH_MAX } from '../../../../api/queues.js';
 import type { Snooze, StepKind } from '../../../../api/types/queues.js';
 import { createError, invalidArgument, type KVError } from '../../../errors.js';
+import { isDate } from '../../../json.js';
 import type { CallOptions } from '../../../options.js';
 import { captureContext, rejectQuietly, toBase64 } from '../../../platform.js';
 import { checkFunction, checkOptions } from '../../../settings.js';
@@ -11,7 +12,7 @@ import { bytesOf, checkDate, decodeValue } from '../../encoding.js';
 import { transact } from '../../transact/transact.js';
 import type { Tx } from '../../transact/types.js';
 import { createAtomic, type SendCommit } from '../../transaction.js';
-import { checkDelay, encodeRunOptions, stringifyJson } from '../encoding.js';
+import { checkWait, encodeRunOptions, stringifyJson } from '../encoding.js';
 import { encodeResult } from '../results.js';
 import { createOlderJobError, prepareCall } from '../children.js';
 import { readStats } from '../listings.js';
@@ -352,13 +353,8 @@ export class JobRun {
   }
 }
 
-/** A time such as `dueAt - Date.now()` is negative in the run that follows the wait. */
-function checkWait(name: string, time: unknown): number | undefined {
-  return checkDelay(name, typeof time === 'number' ? Math.max(0, time) : time);
-}
-
 function encodeTime(time: unknown): Snooze {
-  if (time instanceof Date) return { runAt: checkDate('time', time) };
+  if (isDate(time)) return { runAt: checkDate('time', time) };
   const delayMs = checkWait('time', time);
   if (delayMs !== undefined) return { delayMs };
   throw invalidArgument('time', "time is missing; pass a duration such as '5m', or a Date");

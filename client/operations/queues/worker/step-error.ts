@@ -7,7 +7,7 @@ import { JOB_ERROR_LENGTH_MAX } from '../../../../api/queues.js';
 import { isUnrecoverable, UnrecoverableError } from '../unrecoverable-error.js';
 import { readMessage } from './failure.js';
 import type { ErrorClass } from './types.js';
-import { isRecord } from '../../../json.js';
+import { isDate, isRecord } from '../../../json.js';
 
 const DEPTH_MAX = 5;
 const FIELDS_MAX = 32;
@@ -32,7 +32,7 @@ export function encodeError(thrown: unknown): string {
 
 function copyValue(value: unknown, depth: number, parents: readonly unknown[]): unknown {
   if (typeof value === 'string') return value.slice(0, JOB_ERROR_LENGTH_MAX);
-  if (value === null || value instanceof Date || ['number', 'boolean'].includes(typeof value)) return value;
+  if (value === null || isDate(value) || ['number', 'boolean'].includes(typeof value)) return value;
   if (typeof value !== 'object' || depth === 0 || parents.includes(value) || ArrayBuffer.isView(value))
     return undefined;
   const path = [...parents, value];
