@@ -1,6 +1,6 @@
 /** Runs a function whenever this client leads, like Curator's `LeaderSelector`. */
 
-import { KVError, messageOf } from '../../errors.js';
+import { invalidArgument, KVError, messageOf } from '../../errors.js';
 import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
 import type { CampaignOptions, LeadOptions } from '../../options.js';
@@ -11,7 +11,10 @@ import type { Leadership } from '../../types.js';
 import { drawPauseMs, isTransient } from '../../background/retries.js';
 import { findHold, registerHold } from '../checks.js';
 
-type Work = (leadership: Leadership) => unknown;
+type Work = (leadership: Leadership) => PromiseLike<unknown>;
+
+const WORK_RULE =
+  "work must return a promise, since the leadership ends when that settles; make it async, and to keep leading, await once(signal, 'abort')";
 
 export async function lead(
   namespace: Namespace<unknown>,
@@ -67,20 +70,12 @@ async function runTerm(
   );
   const isLost = () => leadership.signal.aborted && (leadership.signal.reason as KVError).code !== 'released';
   removers.push(onAbort(leadership.signal, () => isLost() && report(leadership.signal.reason)));
-  let usesSignal = false as boolean;
-  const term = Object.freeze({
-    ...leadership,
-    get signal() {
-      usesSignal = true;
-      return ended.signal;
-    },
-  });
+  const term = Object.freeze({ ...leadership, signal: ended.signal });
   registerHold(term, findHold(leadership, namespace));
   try {
-    const result: unknown = ended.signal.aborted ? undefined : work(term);
-    const isAsync = isRecord(result) && typeof result['then'] === 'function';
-    // A synchronous function needs the signal only to stop what it has left running.
-    await (isAsync || !usesSignal ? result : new Promise<void>((end) => onAbort(ended.signal, end)));
+    const result: unknown = ended.signal.aborted ? Promise.resolve() : work(term);
+    if (!isRecord(result) || typeof result['then'] !== 'function') throw invalidArgument('work', WORK_RULE);
+    await (result as unknown);
     return leadership.isLeader();
   } catch (error) {
     if (leadership.isLeader()) throw error;

@@ -8,7 +8,7 @@ function setUp() {
   const [kv, other] = [cluster.client(), cluster.client()];
   const errors: unknown[] = [];
   const stop = new AbortController();
-  const lead = (work: (leadership: Leadership) => unknown, options: LeadOptions = {}) =>
+  const lead = (work: (leadership: Leadership) => Promise<unknown>, options: LeadOptions = {}) =>
     kv
       .election('leader')
       .lead('me', work, { signal: stop.signal, onError: (error) => errors.push(error), ...options });
@@ -72,7 +72,7 @@ test('lead ends promptly if its signal aborts while it waits for its turn or for
     const { cluster, other, lead, stop } = setUp();
     await cluster.until(() => other.election('leader').campaign('other'));
     if (isDown) cluster.crash('n1');
-    const leading = lead(() => t.fail());
+    const leading = lead(() => Promise.resolve(t.fail()));
     await cluster.run('1s');
     stop.abort();
     await t.notThrowsAsync(cluster.until(() => leading, 1));
@@ -81,7 +81,7 @@ test('lead ends promptly if its signal aborts while it waits for its turn or for
 
 test('lead resigns and ends when the work returns or throws while still leading', async (t) => {
   const { cluster, lead, readLeader } = setUp();
-  await cluster.until(() => lead(({ token, revision }) => t.is(token, Number(revision))));
+  await cluster.until(() => lead(({ token, revision }) => Promise.resolve(t.is(token, Number(revision)))));
   t.is(await readLeader(), undefined);
   const bug = new TypeError('a bug');
   await t.throwsAsync(
@@ -151,16 +151,15 @@ test('a typed wrapper of campaign may return a plain Leadership, which has a tok
   t.is(token, Number(revision));
 });
 
-test('a synchronous work that takes the signal leads until the signal aborts', async (t) => {
-  const { cluster, other, stop, lead, readLeader } = setUp();
+test('lead refuses a synchronous work, aborts its signal, and resigns', async (t) => {
+  const { cluster, lead, readLeader } = setUp();
   const signals: AbortSignal[] = [];
-  const leading = lead(({ signal }) => void signals.push(signal));
-  await cluster.run('1m');
-  t.deepEqual([await readLeader(), signals.map(({ aborted }) => aborted)], ['me', [false]]);
-  await cluster.until(() => other.delete('leader'));
-  await cluster.run('1m');
-  t.deepEqual([await readLeader(), signals.map(({ aborted }) => aborted)], ['me', [true, false]]);
-  stop.abort();
-  await cluster.until(() => leading);
-  t.deepEqual([await readLeader(), signals.map(({ aborted }) => aborted)], [undefined, [true, true]]);
+  const refusal = { name: 'InvalidArgumentError', message: /^work must return a promise.*make it async/ };
+  for (const work of [({ signal }: Leadership) => void signals.push(signal), () => undefined]) {
+    // @ts-expect-error -- it returns no promise
+    const leading = () => lead(work);
+    await t.throwsAsync(cluster.until(leading), refusal);
+    t.is(await readLeader(), undefined);
+  }
+  t.like(signals, [{ aborted: true }]);
 });
