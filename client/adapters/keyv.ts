@@ -1,7 +1,7 @@
 /** A store for Keyv 5 and 6: `new Keyv({ store: new KeyvQuorum(kv) })`. */
 
 import { type AnyClient, isClient, openNamespace } from './check-client.js';
-import { toExpiryDate } from './to-expiry-date.js';
+import { toTtl } from './to-ttl.js';
 import { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
 import { invalidArgument } from '../errors.js';
@@ -132,9 +132,7 @@ export class KeyvQuorum extends EventEmitter {
    */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
     const [storedKey = key] = this.#storedKeysOf(key);
-    const expiresMs = calculateExpiryMs(ttl);
-    if (expiresMs === undefined) await this.#entries.set(storedKey, value);
-    else await this.#entries.set(storedKey, value, { expiresAt: toExpiryDate(expiresMs) });
+    await this.#entries.set(storedKey, value, { ttlMs: calculateTtl(ttl) });
     return true;
   }
 
@@ -241,11 +239,11 @@ function prefixesOf(namespace: string | undefined): readonly string[] {
 /** A `ttl` of at least this value is a timestamp: as a duration, it would be 31 years. */
 const TIMESTAMP_MS_MIN = 1e12;
 
-/** In milliseconds since 1970; undefined if the entry does not expire. */
-function calculateExpiryMs(ttl: unknown): number | undefined {
+/** Undefined if the entry does not expire. */
+function calculateTtl(ttl: unknown): string | undefined {
   if (ttl === undefined || ttl === null || ttl === 0) return undefined;
   if (typeof ttl !== 'number' || Number.isNaN(ttl)) {
     throw invalidArgument('ttl', 'ttl must be a number of milliseconds');
   }
-  return ttl >= TIMESTAMP_MS_MIN ? ttl : Date.now() + ttl;
+  return toTtl(ttl >= TIMESTAMP_MS_MIN ? ttl - Date.now() : ttl);
 }

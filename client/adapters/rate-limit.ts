@@ -1,13 +1,14 @@
 /** A store for `express-rate-limit`: one counter for each client, which expires with its window. */
 
-import { TTL_MS_MAX } from '../../api/limits.js';
 import type { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { checkKnownOptions } from '../settings.js';
 import { checkClient, openNamespace } from './check-client.js';
+import { toTtl } from './to-ttl.js';
 
 const PREFIX_DEFAULT = 'rate-limits/';
+const HITS = 'hits/';
 
 export interface RateLimitStoreOptions {
   /**
@@ -41,9 +42,9 @@ export interface RateLimitStore {
   decrement(key: string): Promise<void>;
   /** Resolves with undefined if the client has no current window. */
   get(key: string): Promise<RateLimitHits | undefined>;
-  /** Resets a client's window. */
+  /** Resets a client's window. Without a limiter, it does so for all limiters with the prefix. */
   resetKey(key: string): Promise<void>;
-  /** Resets every client's window. */
+  /** Like `resetKey` for every client. */
   resetAll(): Promise<void>;
 }
 
@@ -59,7 +60,10 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
   let scope = '';
   const toKey = (key: string): string => {
     if (scope !== '') return scope + key;
-    throw invalidArgument('windowMs', 'the store has no windowMs: pass it to rateLimit, or call init');
+    throw invalidArgument(
+      'windowMs',
+      "the store has no windowMs: pass it to rateLimit, or call its init with the limiter's windowMs and limit",
+    );
   };
   return {
     // The limiter compares prefixes to detect that a request is counted twice.
@@ -68,12 +72,13 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
     },
     init(limiter) {
       windowMs = Math.ceil(limiter.windowMs);
-      scope = `hits/${windowMs}/${typeof limiter.limit === 'number' ? limiter.limit : 'dynamic'}/`;
+      // A limit from the environment is a string.
+      const limit = Number(limiter.limit);
+      scope = `${HITS}${windowMs}/${Number.isNaN(limit) ? 'dynamic' : limit}/`;
       if (limiter.passOnStoreError === true) counters = openNamespace(kv, prefix, { codec, failFast: true });
     },
     async increment(key) {
-      const ttlMs = `${Math.min(windowMs, TTL_MS_MAX)}ms`;
-      return toHits(await counters.incrementEntry(toKey(key), 1, { ttlMs }));
+      return toHits(await counters.incrementEntry(toKey(key), 1, { ttlMs: toTtl(windowMs) }));
     },
     async decrement(key) {
       try {
@@ -88,12 +93,22 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
       return entry && toHits(entry);
     },
     async resetKey(key) {
-      await counters.delete(toKey(key));
+      const scopes = scope === '' ? await listScopes(counters) : [scope];
+      await Promise.all(scopes.map((one) => counters.delete(one + key)));
     },
     async resetAll() {
-      await counters.deletePrefix(toKey(''));
+      await counters.deletePrefix(scope || HITS);
     },
   };
+}
+
+/** The folders `hits/<windowMs>/<limit>/` that have counters. */
+async function listScopes(counters: KVClient<number>, prefix = HITS): Promise<string[]> {
+  const scopes: string[] = [];
+  for await (const { folders } of counters.listPages({ prefix, delimiter: '/', keysOnly: true }))
+    for (const { prefix: folder } of folders)
+      scopes.push(...(prefix === HITS ? await listScopes(counters, folder) : [folder]));
+  return scopes;
 }
 
 function toHits({ value, ttlMs }: { readonly value: number; readonly ttlMs?: number }): RateLimitHits {

@@ -203,6 +203,58 @@ test('express-rate-limit: limiters with another window or limit have their own c
   t.like(await createLimiter(HOUR_MS, 3).store.get('127.0.0.1'), { totalHits: 4 });
 });
 
+test('express-rate-limit: limits that are strings have their own counters', async (t) => {
+  const { kv } = await setUp(t);
+  const hits = [];
+  for (const limit of ['100', '5', 5]) {
+    const store = rateLimitStore(kv);
+    rateLimit({ store, limit: limit as number });
+    hits.push((await store.increment('a')).totalHits);
+  }
+  t.deepEqual(hits, [1, 1, 2]);
+});
+
+test('a store without a limiter resets the counters of all limiters with its prefix', async (t) => {
+  const { node, kv } = await setUp(t);
+  for (const limiter of [{ windowMs: HOUR_MS, limit: 5 }, { windowMs: HOUR_MS }, { windowMs: 60_000 }]) {
+    const store = rateLimitStore(kv);
+    store.init(limiter);
+    await Promise.all(['::/56', '::/56/other'].map((key) => store.increment(key)));
+  }
+  await rateLimitStore(kv).resetKey('::/56');
+  const keys = [...(await node.entries()).keys()];
+  t.deepEqual(
+    keys.map((key) => key.split('::').at(-1)),
+    Array<string>(3).fill('/56/other'),
+  );
+  await rateLimitStore(kv).resetAll();
+  t.is((await node.entries()).size, 0);
+});
+
+for (const skewMs of [-90_000, 90_000])
+  test(`sessions and Keyv entries last their time if the application's clock is off by ${skewMs} ms`, async (t) => {
+    const { node, kv } = await setUp(t);
+    const { now } = Date;
+    Date.now = () => now() + skewMs;
+    const [cache, store] = [new KeyvQuorum(kv), expressSessionStore(kv, session)];
+    const sessions = { get: promisify(store.get), set: promisify(store.set), touch: promisify(store.touch) };
+    const createSession = () => ({ cookie: { expires: new Date(Date.now() + 60_000) } }) as never;
+    await cache.set('duration', 'v', 60_000);
+    await cache.set('date', 'v', Date.now() + 60_000);
+    await sessions.set('id', createSession());
+    const read = async () => [
+      ...(await cache.hasMany(['duration', 'date'])),
+      (await sessions.get('id')) !== null,
+    ];
+    await node.pass(40_000);
+    t.deepEqual(await read(), [true, true, true]);
+    await sessions.touch('id', createSession());
+    await node.pass(40_000);
+    t.deepEqual(await read(), [false, false, true]);
+    await node.pass(21_000);
+    t.deepEqual(await read(), [false, false, false]);
+  });
+
 test('the stores accept a prefix that ends in a letter', async (t) => {
   const { node, kv } = await setUp(t);
   const limits = rateLimitStore(kv, { prefix: 'limit' });

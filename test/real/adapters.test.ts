@@ -157,11 +157,11 @@ for (const age of AGES) {
   };
   // The contract has methods that Keyv 5.0 lacks.
   if (age !== 'oldest') testKeyvContract(`${age} Keyv`, test, createKeyv);
-  test(`${age} Keyv: an entry is stored until a date`, async (t) => {
+  test(`${age} Keyv: an entry is stored with a TTL`, async (t) => {
     const { adapter, node } = await setUp(t);
     const keyv = createKeyv({ store: adapter(), namespace: 'a' });
     await keyv.set('k', 'v', 600_000);
-    t.true(node.seen.some(({ bytes }) => bytes.includes('expiresAt')));
+    t.true(node.seen.some(({ bytes }) => bytes.includes('ttlMs')));
     t.is(await keyv.get('k'), 'v');
     await keyv.clear();
     t.is(await keyv.get('k'), undefined);
