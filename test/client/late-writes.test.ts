@@ -170,6 +170,16 @@ for (const autoPipeline of [true, false])
       t.is((await network.run(kv.get('k'))).value, 'newer');
     });
 
+test("a registration's update that has timed out can't undo a return to the old value", async (t) => {
+  const { network, kv } = await startFaultyNetwork({}, WITHOUT_BACKOFF);
+  const registration = (await network.run(kv.register('service', 'a', { ttlMs: '1h' }))).value;
+  const deliver = network.holdNextWrite();
+  await network.run(t.throwsAsync(registration.update('b', { timeoutMs: 100 })));
+  await network.run(registration.update('a'));
+  await deliver();
+  t.is((await network.run(kv.get('service'))).value, 'a');
+});
+
 test('a write that times out while its retry waits for a token stays ahead of the next', async (t) => {
   let tokenMs = 0;
   const token = () =>
