@@ -30,8 +30,8 @@ export interface NodeOptions<V = string> {
   readonly rejoin?: boolean | undefined;
   /**
    * Reuses a running node that was started with this option and the same settings, including its
-   * `logger` and `client`. Use this with hot reloading. All callers share the node, so one `stop()`
-   * stops it for everyone. Default: false.
+   * `logger` and `client`, but each caller gets its own `client.codec`. Use this with hot
+   * reloading. All callers share the node, so one `stop()` stops it for everyone. Default: false.
    */
   readonly reuse?: boolean | undefined;
   /**

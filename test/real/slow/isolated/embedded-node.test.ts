@@ -196,6 +196,20 @@ test.serial('with reuse, a module that is loaded again gets the running node bac
   t.is(await next.kv.get('k'), 'v');
 });
 
+test.serial('a reused node gives each caller its own codec', async (t) => {
+  const settings = { raft: raftOf('codecs') };
+  const json = await start(t, settings, { reuse: true, client: { codec: codecs.json<number[]>() } });
+  const bytes = await startNode(settings, { reuse: true, client: { codec: codecs.bytes } });
+  const text = await startNode(settings, { reuse: true });
+  await json.kv.set('k', [1]);
+  const values = await Promise.all([json, bytes, text].map(async ({ kv }) => kv.get('k')));
+  t.deepEqual(values, [[1], new TextEncoder().encode('[1]'), '[1]']);
+  await text.on('failure', () => t.fail()).ready();
+  t.is(typeof text.handler('/store'), 'function');
+  await text[Symbol.asyncDispose]();
+  for (const { kv } of [json, bytes]) await t.throwsAsync(kv.get('k'), { instanceOf: ClosedError });
+});
+
 test.serial('a temporary node leaves nothing behind, when it is stopped or its process exits', (t) => {
   const home = mkdtempSync(path.join(folder, 'temporary-'));
   const program = `
