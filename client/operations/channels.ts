@@ -87,7 +87,9 @@ async function* follow<V>(
   const limits = { signal: stop.signal, timeoutMs: toMs('timeoutMs', timeoutMs) };
   let connections = 0;
   try {
-    const position = parsePosition(start) ?? {
+    const saved = parsePosition(start);
+    if (saved?.clusterId !== undefined) await source.requireCluster(saved.clusterId, target, limits);
+    const position = saved ?? {
       fromRevision: await source.holdWrites(source.nextRevision(target, limits), stop.signal),
     };
     for await (const item of source.stream(target, { ...position, previous: false, ...limits })) {

@@ -42,7 +42,7 @@ test('an initial watch begins with entries that are older than the history', asy
   await store.compact();
   const all = app.watch({ prefix: '' }, { initial: true });
   const one = app.watch({ key: 'a' }, { initial: true });
-  const cursor = `${Number(revision) + 3}.0.a`;
+  const cursor = `scripted:${Number(revision) + 3}.0.a`;
   const first = { type: 'put', key: 'a', value: '1', revision, cursor, n: 1, of: 1, initial: true };
   t.deepEqual([(await all.next()).value, (await one.next()).value], [first, first]);
   await app.delete('a');
@@ -70,7 +70,7 @@ test('a watch with onDecodeError skips a bad value, and omits a bad previous one
     key: 'c',
     value: 1,
     revision: '7',
-    cursor: '7.1',
+    cursor: 'scripted:7.1',
     n: 1,
     of: 1,
   });
@@ -238,6 +238,24 @@ test("a mirror's values are frozen, but not the objects that its codec uses else
   const read = (await plans.get('team'))!;
   t.deepEqual(plan, read);
   t.false([read, shared, shared.tags].some((one) => Object.isFrozen(one)));
+});
+
+test('a getter in a mirrored value computes on each access', async (t) => {
+  const { kv } = await setUp(t);
+  let hour = 8;
+  const decode = (bytes: Uint8Array) => ({
+    hours: codecs.json<number[]>().decode(bytes),
+    get isOpen(): boolean {
+      return this.hours.includes(hour);
+    },
+  });
+  await kv.set('n/shop', '[9,10]');
+  const shop = (await kv.namespace('n/', { codec: { encode: JSON.stringify, decode } }).mirror('')).get(
+    'shop',
+  )!;
+  t.false(shop.isOpen);
+  hour = 9;
+  t.true(shop.isOpen);
 });
 
 const keysOf = async (events: AsyncIterable<{ key: string }>): Promise<string[]> => {

@@ -60,3 +60,15 @@ test('after rejects a revision', async (t) => {
   t.throws(() => kv.watch({ key: 'a' }, { after: '17' }), refusal);
   await t.throwsAsync(kv.subscribe('news', { after: '17' }), refusal);
 });
+
+test('after accepts a cursor that names no cluster, as those of 0.16.0', async (t) => {
+  const { kv } = await setUp(t);
+  await kv.atomic().set('a:1.1', '1').set('b', '1').commit();
+  const { revision } = (await kv.getEntry('b'))!;
+  for (const after of [`${revision}.1`, `${Number(revision) + 1}.0.a:1.1`]) {
+    const { key, cursor } = await takeFirst(kv.watch({ prefix: '' }, { after }));
+    t.is(key, 'b');
+    // 0.16.0 rejects whatever doesn't begin like this.
+    t.notRegex(cursor, /^\d+\.\d/);
+  }
+});

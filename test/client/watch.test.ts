@@ -128,7 +128,12 @@ test('a watch returns later changes', async (t) => {
   const later = (writes: number) => String(Number(revision) + writes);
   await kv.set('other', 'v');
   await kv.delete('k');
-  const at = (writes: number) => ({ revision: later(writes), cursor: `${later(writes)}.1`, n: 1, of: 1 });
+  const at = (writes: number) => ({
+    revision: later(writes),
+    cursor: `scripted:${later(writes)}.1`,
+    n: 1,
+    of: 1,
+  });
   t.deepEqual((await first).value, { type: 'put', key: 'k', value: 'v', ...at(0) });
   await kv.set('k', 'w', { ttlMs: 100 });
   await store.pass(500);

@@ -8,7 +8,7 @@ import { checkOptions } from '../../settings.js';
 import type { Watch } from '../../types.js';
 import { createWatchSource } from '../watches/http-source.js';
 import { interruptible, watch } from '../watches/watch.js';
-import { parsePosition } from '../watches/watch-source.js';
+import { formatCursor, parsePosition } from '../watches/watch-source.js';
 import type { JobEvent, JobEventOptions } from './types.js';
 
 export function watchEnds(
@@ -20,14 +20,19 @@ export function watchEnds(
   const { after, ...limits } = options;
   const position = parsePosition({ after });
   const fromRevision = position?.fromRevision.toString();
-  const source = createWatchSource(namespace.withCodec(codecs.json<JobEnd[]>()));
-  const changes = watch(source, { key: endsKey(queueKey(name)) }, { ...limits, fromRevision });
+  const source = createWatchSource(namespace.withCodec(codecs.json<JobEnd[]>()).pinned());
+  // The ends of one revision are a single change, which has to be read again.
+  const start = position && formatCursor(position.clusterId, `${fromRevision}.0`);
+  const changes = watch(source, { key: endsKey(queueKey(name)) }, { ...limits, after: start });
 
   async function* events(): AsyncGenerator<JobEvent, void> {
     for await (const change of changes) {
       if (change.type !== 'put') continue;
       const { revision, value } = change;
-      const all = value.map((end, at) => ({ ...end, cursor: `${revision}.${at + 1}` }));
+      const all = value.map((end, at) => ({
+        ...end,
+        cursor: formatCursor(source.clusterId(), `${revision}.${at + 1}`),
+      }));
       yield* all.slice(revision === fromRevision ? position?.seen : 0);
     }
   }

@@ -16,7 +16,7 @@ import type { ResponseHeaders } from '../../transport/transport.js';
 import { bytesOf, entryOf, innerKey } from '../encoding.js';
 import { recordFailure } from '../../calls/streams/shared-stream.js';
 import { type Ending, Subscription, type WatchRequest } from '../../calls/streams/subscription.js';
-import type { StreamItem, StreamOptions, WatchTarget } from './watch-source.js';
+import { formatCursor, type StreamItem, type StreamOptions, type WatchTarget } from './watch-source.js';
 import { isRecord } from '../../json.js';
 
 /** The longest `Retry-After` that is respected: a node may send a date, and clocks may be wrong. */
@@ -181,7 +181,7 @@ export class EventStream {
       const change = {
         key,
         revision,
-        cursor: id,
+        cursor: formatCursor(this.#namespace.cluster.id, id),
         n: position.n,
         of: Number(of),
         ...(previous !== undefined && { previous: entryOf(this.#namespace, previous) }),

@@ -5,7 +5,7 @@ import type { ResponseReader } from '../../calls/operation.js';
 import { backoffMs } from '../../calls/retry-state.js';
 import { TimeLimit } from '../../calls/time-limit.js';
 import { codecs } from '../../codec.js';
-import { ForbiddenError } from '../../errors.js';
+import { createError, ForbiddenError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { bodyWith, stringField, type ResponseBody } from '../../transport/response.js';
@@ -46,6 +46,17 @@ export function createWatchSource<V>(
     timeoutMs: namespace.settings.timeoutMs,
     startTimeLimit: (ms, isDefault) => new TimeLimit(context, ms, isDefault),
     pinned: (listener) => createWatchSource(namespace.pinned(), { canStartOver, onRightsChange: listener }),
+    clusterId: () => namespace.cluster.id,
+    async requireCluster(id, target, limits) {
+      // Any response names the present cluster.
+      const query = { prefix: 'key' in target ? target.key : target.prefix, limit: 1, isUnordered: true };
+      if (namespace.cluster.id !== id) await this.readPage(query, { ...limits, consistency: 'stale' });
+      const { cluster, settings } = namespace;
+      if (settings.pin !== undefined) settings.pin.cluster ??= cluster;
+      if ((cluster.id ?? id) === id) return;
+      const message = `the cursor is from the cluster ${id}, but this is ${cluster.id}; read the keys again, and watch from there`;
+      throw createError({ code: 'revision-compacted', message });
+    },
     // Read from the leader, since the node that serves the watch may be behind.
     async nextRevision(target, limits) {
       const full = fullTarget(namespace.prefix, target);

@@ -78,6 +78,10 @@ export interface WatchSource<V> {
    * client may read has changed since the source's first listing or stream
    */
   pinned(onRightsChange?: () => void): WatchSource<V>;
+  /** The id of its cluster, once a node has named it. */
+  clusterId(): string | undefined;
+  /** Pins a cursor's cluster. Throws a `CompactedError` if the client uses another one. */
+  requireCluster(id: string, target: WatchTarget, limits: CallOptions): Promise<void>;
   /** The first revision that a watch returns if it starts now. */
   nextRevision(target: WatchTarget, limits: CallOptions): Promise<bigint>;
   /**
@@ -106,13 +110,14 @@ export function fullTarget(namespace: string, target: WatchTarget): WatchTarget 
   return { prefix: prefix === '' ? namespace : fullKey(namespace, prefix, 'prefix') };
 }
 
-/** The cursor of an event: its revision, its number there and, for an initial event, its key. */
-const CURSOR = /^([1-9]\d{0,18})\.(\d{1,9})(?:\.(.*))?$/su;
+/** An event's cluster, if known, its revision, its number there and, if it is initial, its key. */
+const CURSOR = /^(?:([^.:]+):)?([1-9]\d{0,18})\.(\d{1,9})(?:\.(.*))?$/su;
 
 /** Where a stream resumes. */
 export interface Position extends Required<Pick<StreamOptions, 'fromRevision' | 'seen'>> {
   /** The last initial entry that was seen. The entries are those just before `fromRevision`. */
   readonly lastKey?: string | undefined;
+  readonly clusterId?: string | undefined;
 }
 
 /** Undefined if the options name no position. Throws an `InvalidArgumentError`. */
@@ -121,10 +126,14 @@ export function parsePosition(options: Pick<WatchOptions, 'after' | 'fromRevisio
   checkRevision(fromRevision, 'fromRevision');
   if (after === undefined)
     return fromRevision === undefined ? undefined : { fromRevision: BigInt(fromRevision), seen: 0 };
-  const [, revision, seen, lastKey] = (typeof after === 'string' && CURSOR.exec(after)) || [];
+  const [, clusterId, revision, seen, lastKey] = (typeof after === 'string' && CURSOR.exec(after)) || [];
   if (revision === undefined)
     throw invalidArgument('after', 'after must be the cursor of an event; pass a revision as fromRevision');
-  return { fromRevision: BigInt(revision), seen: Number(seen), lastKey };
+  return { fromRevision: BigInt(revision), seen: Number(seen), lastKey, clusterId };
+}
+
+export function formatCursor(clusterId: string | undefined, position: string): string {
+  return clusterId === undefined ? position : `${clusterId}:${position}`;
 }
 
 /** The first page of the current entries of a target, whose revision the others share. */

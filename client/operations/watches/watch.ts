@@ -9,6 +9,7 @@ import { linkedController } from '../../transport/signals.js';
 import type { KeyWatch, Put, WatchEvent } from '../../types.js';
 import { asyncOnly, refuseWildcard, tryDecode } from '../encoding.js';
 import {
+  formatCursor,
   fullTarget,
   parsePosition,
   readCurrent,
@@ -96,7 +97,7 @@ class Watcher<V> {
           stop.signal.throwIfAborted();
           if (key === lastKey) continue;
           const decoded = tryDecode(this.#source.codec, key, value, this.#options.onDecodeError);
-          const cursor = `${fromRevision}.0.${key}`;
+          const cursor = formatCursor(this.#source.clusterId(), `${fromRevision}.0.${key}`);
           if (decoded) yield { type: 'put', key, ...decoded, revision, cursor, n: 1, of: 1, initial: true };
         }
     } catch (error) {
@@ -135,10 +136,11 @@ class Watcher<V> {
   /** Reads what fixes the first revision. It stops with the watch, since writes wait for it. */
   async #readStart(): Promise<Start> {
     const [source, target, position] = [this.#source, this.#target, this.#position];
-    if (position !== undefined && position.lastKey === undefined) return { ...position, pages: [] };
     const { stop, limits } = this.#beginStep();
     try {
       if (position !== undefined) {
+        if (position.clusterId !== undefined) await source.requireCluster(position.clusterId, target, limits);
+        if (position.lastKey === undefined) return { ...position, pages: [] };
         const rest = { start: position.lastKey, revision: String(position.fromRevision - 1n) };
         return { ...position, pages: [await readFirstPage(source, target, limits, rest)] };
       }

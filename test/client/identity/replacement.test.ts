@@ -203,3 +203,46 @@ test('an observer of an election follows the leader of the new cluster', async (
   t.deepEqual(await leaders.next(), { done: false, value: undefined });
   await leaders.return?.();
 });
+
+test('a saved cursor of a watch, a channel or a queue is refused by another cluster', async (t) => {
+  const { kv, newcomer, proxy, replace } = await setUp(t);
+  type Stream = AsyncIterator<{ readonly cursor: string }>;
+  const streams: ((client: typeof kv, after?: string) => Stream | Promise<Stream>)[] = [
+    (client, after) => client.watch({ key: 'k' }, { after, initial: true }),
+    (client, after) => client.watch({ key: 'k' }, { after }),
+    (client, after) => client.subscribe('news', { after }),
+    (client, after) => client.queue('q').events({ after }),
+  ];
+  const takeCursor = async (opening: Stream | Promise<Stream>) => {
+    const stream = await opening;
+    const { cursor } = (await stream.next()).value as { cursor: string };
+    await stream.return?.();
+    return cursor;
+  };
+  const write = async (client: typeof kv) => {
+    await client.set('k', 'v');
+    await client.publish('news', 'v');
+    await client.queue('q').cancel((await client.queue('q').enqueue('v')).id);
+  };
+  await kv.set('k', 'v');
+  const opened = await Promise.all(streams.map(async (open) => open(kv)));
+  await write(kv);
+  const cursors = await Promise.all(opened.map(takeCursor));
+  await write(kv);
+  for (let round = 0; round < 3; round += 1) await write(newcomer);
+  // This client only learns of the replacement from its watch.
+  const unaware = clientOf(t, proxy.url);
+  await unaware.get('k');
+  for (const [index, open] of streams.entries()) {
+    const after = cursors[index];
+    t.regex(await takeCursor(open(clientOf(t, proxy.url), after)), /^old:/);
+    await t.throwsAsync(takeCursor(open(newcomer, after)), {
+      instanceOf: CompactedError,
+      message: /^the cursor is from the cluster old, but this is next; read the keys again/,
+    });
+  }
+  replace();
+  await t.throwsAsync(unaware.watch({ key: 'k' }, { after: cursors[1] }).next(), {
+    instanceOf: CompactedError,
+  });
+});
