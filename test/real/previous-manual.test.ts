@@ -24,20 +24,7 @@ interface UpgradeStep {
 }
 
 /** The edits that the examples need. Empty this list after each release. */
-const UPGRADE_STEPS: readonly UpgradeStep[] = [
-  {
-    step: '`expire` needs a unit',
-    file: 'client/RULES.md',
-    before: "kv.expire('no-such-key', 60_000)",
-    after: "kv.expire('no-such-key', '60s')",
-  },
-  {
-    step: '`update` rejects `undefined` for an existing key',
-    file: 'client/client.ts',
-    before: '(title) => title?.toUpperCase()',
-    after: "(title = '') => title.toUpperCase()",
-  },
-];
+const UPGRADE_STEPS: readonly UpgradeStep[] = [];
 
 const RUN_MS_MAX = 900_000;
 const toGuide = (name: string): string => `docs/applications/${name}.md`;

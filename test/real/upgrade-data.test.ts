@@ -7,7 +7,7 @@ import { KVClient } from '../../client/index.js';
 import { ROOT, startProduct, type ClusterNode } from '../../scripts/launcher/cluster.js';
 import { FIRST_FORMAT, supports } from '../../state-machine/kv/state-format.js';
 import { waitFor } from '../support/wait-for.js';
-import { checkJobs, checkKeptChanges, checkUsers, type Tokens } from './old-data/features.js';
+import { checkErasure, checkJobs, checkKeptChanges, checkUsers, type Tokens } from './old-data/features.js';
 import { checkKeys, entriesOf, numbered, sortByBytes, type Keys } from './old-data/keys.js';
 import { isEncrypted, unpackSample, type Sample } from './old-data/samples.js';
 import { run } from './programs.js';
@@ -20,10 +20,12 @@ const STOPPED: readonly Sample[] = [
     engine: 'auto' as const,
   })),
 ];
-const KILLED = ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.15.0', '0.15.0-encrypted'].map((name): Sample => ({
-  name: `killed-${name}`,
-  engine: 'auto',
-}));
+const KILLED = ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.15.0', '0.15.0-encrypted', '0.16.0'].map(
+  (name): Sample => ({
+    name: `killed-${name}`,
+    engine: 'auto',
+  }),
+);
 const PARTS = ['directory', 'snapshot', 'backup'] as const;
 const TEST_MS_MAX = 300_000;
 
@@ -83,6 +85,7 @@ for (const sample of KILLED)
       await checkKeys(t, kv, contents, isOwnDisk);
       await checkJobs(t, kv, contents.format, ROOT, node.http);
       if (supports(contents.format, 'keptChanges')) await checkKeptChanges(t, kv);
+      if (supports(contents.format, 'erasures')) await checkErasure(t, kv);
       if (isOwnDisk) {
         const runs: unknown[] = [];
         const worker = kv.queue('interrupted').work(({ value, attempt }) => void runs.push([value, attempt]));

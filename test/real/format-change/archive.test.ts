@@ -1,4 +1,4 @@
-/** An archive that the previous release began, and this one continued in a newer state format. */
+/** An archive that the previous release began, and this one continued in its own state format. */
 
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -9,6 +9,7 @@ import { ask, quorumkv, ROOT, startProduct, type Cluster } from '../../../script
 import { decodeCommand } from '../../../state-machine/codec/commands.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { readEntries } from '../../backup/archive.js';
+import { readRecord } from '../../state-machine/released/record.js';
 import { shared, type Scope } from '../../support/shared-fixture.js';
 import { WAIT_MS, waitFor } from '../../support/wait-for.js';
 import { checkJobs, checkKeptChanges, fillJobs, fillKeptChanges } from '../old-data/features.js';
@@ -16,6 +17,7 @@ import { run, temporaryFolder } from '../programs.js';
 import { buildPreviousRelease, startMixed, waitForFormat } from '../releases.js';
 
 const CLI = path.join(ROOT, 'bin/kv.js');
+const PREVIOUS_FORMAT = readRecord().stateFormat;
 const HOUR_MS = 3_600_000;
 
 function connect(t: Scope, { nodes }: Cluster, Sdk = KVClient): KVClient {
@@ -44,7 +46,7 @@ async function writeStage(kv: KVClient, stage: string) {
   return { revision, data: await readData(kv) };
 }
 
-/** Entries that only the new format allows. */
+/** Entries that need format 12. */
 async function writeNewEntries(kv: KVClient): Promise<void> {
   await kv.transact(async (tx) => tx.set('counted', String(await tx.count({ prefix: 'data/old/' }))));
   await kv.queue('paused').pause();
@@ -66,7 +68,7 @@ const upgraded = shared(async (t) => {
   const { cluster, stop, start } = await startMixed(t, previous, { getSettings });
   const [oldKv, kv] = [connect(t, cluster, previous.KVClient), connect(t, cluster)];
   await waitUntilArchived(cluster, '1');
-  await fillJobs(oldKv, STATE_FORMAT - 1, previous.clone, cluster.nodes[0]!.http);
+  await fillJobs(oldKv, PREVIOUS_FORMAT, previous.clone, cluster.nodes[0]!.http);
   await fillKeptChanges(oldKv);
   await oldKv.keepHistory('secret');
   for (const value of ['leaked', 'replaced']) await oldKv.set('secret', value);
@@ -104,9 +106,9 @@ async function restore(t: ExecutionContext, flags: string[], cli = CLI, server?:
   return cluster;
 }
 
-test.serial("a replay across the change of format gives the cluster's hash", async (t) => {
+test.serial("a replay across the upgrade gives the cluster's hash", async (t) => {
   const { archive, fullBackups, moments } = await upgraded();
-  t.true(fullBackups.at(-1)!.revision < Number(moments.old.revision), 'no full backup has the new format');
+  t.true(fullBackups.at(-1)!.revision < Number(moments.old.revision), 'no full backup follows the upgrade');
   const output = await run(ROOT, [
     process.execPath,
     CLI,
@@ -121,7 +123,7 @@ test.serial("a replay across the change of format gives the cluster's hash", asy
 });
 
 for (const name of ['old', 'mixed', 'newest'] as const)
-  test.serial(`the ${name} state in an archive of two formats is restored whole`, async (t) => {
+  test.serial(`the ${name} state in an archive of two releases is restored whole`, async (t) => {
     const { revision, data } = (await upgraded()).moments[name];
     const cluster = await restore(t, name === 'newest' ? [] : ['--revision', revision]);
     await waitForFormat(cluster.nodes[0]!);
@@ -139,14 +141,12 @@ for (const name of ['old', 'mixed', 'newest'] as const)
     t.is(Boolean((await kv.queue('paused').stats()).paused), isNewest);
   });
 
-test.serial(
-  'the previous release restores the state before the change of format, and no later one',
-  async (t) => {
-    const { previous, moments } = await upgraded();
-    const cluster = await restore(t, ['--revision', moments.mixed.revision], previous.cli, [previous.server]);
-    t.deepEqual(await readData(connect(t, cluster, previous.KVClient)), moments.mixed.data);
-    await t.throwsAsync(restore(t, [], previous.cli, [previous.server]), {
-      message: new RegExp(`unknown state format ${STATE_FORMAT}`),
-    });
-  },
-);
+test.serial('the previous release restores every state in its own format, and no later one', async (t) => {
+  const { previous, moments } = await upgraded();
+  const cluster = await restore(t, ['--revision', moments.mixed.revision], previous.cli, [previous.server]);
+  t.deepEqual(await readData(connect(t, cluster, previous.KVClient)), moments.mixed.data);
+  const newest = restore(t, [], previous.cli, [previous.server]);
+  if (PREVIOUS_FORMAT < STATE_FORMAT)
+    await t.throwsAsync(newest, { message: new RegExp(`unknown state format ${STATE_FORMAT}`) });
+  else t.deepEqual(await readData(connect(t, await newest, previous.KVClient)), moments.newest.data);
+});

@@ -1,7 +1,7 @@
 /**
- * Clients record a history during the rolling upgrade from the previous release. The leader is
- * killed while it raises the state format, and requests that were sent before each step of the
- * upgrade arrive after it.
+ * Clients record a history during the rolling upgrade from the previous release. Requests that were
+ * sent before each step of the upgrade arrive after it. If this release has a new state format, the
+ * leader is killed while it raises that.
  */
 
 import test, { type ExecutionContext } from 'ava';
@@ -10,6 +10,7 @@ import type { ClusterNode } from '../../../scripts/launcher/cluster.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { checkHistory } from '../../robustness/linearizability/checker.js';
 import type { Action, Operation, Outcome } from '../../robustness/linearizability/history.js';
+import { readRecord } from '../../state-machine/released/record.js';
 import { HttpClient } from '../../support/http.js';
 import { shared } from '../../support/shared-fixture.js';
 import { TransactClient } from '../../support/transact-client.js';
@@ -22,6 +23,9 @@ const KEY = 'register';
 const COUNTER = 'counter';
 /** Of each kind of client, between two steps. */
 const ANSWERS_PER_STEP = 12;
+
+const PREVIOUS_FORMAT = readRecord().stateFormat;
+const HAS_NEW_FORMAT = PREVIOUS_FORMAT < STATE_FORMAT;
 
 const previousRelease = shared(buildPreviousRelease);
 
@@ -164,51 +168,56 @@ for (const [fate, order] of [
   ['is lost', 'last'],
   ['reaches one follower', 'first'],
 ])
-  test.serial(`an upgrade is linearizable if the killed leader's change of format ${fate}`, async (t) => {
-    const links = new PeerLinks(fate !== 'is lost');
-    for (const id of ['node1', 'node2', 'node3']) await links.open(t, id);
-    const { cluster, stop, start } = await startMixed(t, await previousRelease(), {
-      members: links.members,
-      getSettings: ({ id }) => ({ raft: { bindAddr: links.bindAddresses.get(id) } }),
-    });
-    const findNode = (id: string): ClusterNode => cluster.nodes.find((node) => node.id === id)!;
-    links.onProposal = (id) => findNode(id).process.signal('SIGKILL');
-    const { load, withLateRequests, addListings } = await startClients(t, cluster.nodes);
-    await load.waitForProgress();
-
-    const leader = await cluster.leader();
-    const followers = cluster.nodes.filter((node) => node !== leader);
-    const [last, ...others] = order === 'last' ? [leader, ...followers] : [...followers, leader];
-    for (const node of others.toReversed())
-      await withLateRequests(() => stop(node).then(() => withLongRests(start(node))));
-    t.is(await stateFormatOf(leader), STATE_FORMAT - 1);
-
-    await withLateRequests(async () => {
-      await stop(last);
-      // The last node may itself become the leader, and be killed before it is ready.
-      await start(last).catch((error: unknown) => t.is(links.proposer, last.id, String(error)));
-      const proposer = findNode(await waitFor('a leader proposes the format', () => links.proposer));
-      await proposer.process.ended;
+  test.serial(
+    `an upgrade is linearizable: leader ${order}${HAS_NEW_FORMAT ? `, its change of format ${fate}` : ''}`,
+    async (t) => {
+      const links = new PeerLinks(fate !== 'is lost');
+      for (const id of ['node1', 'node2', 'node3']) await links.open(t, id);
+      const { cluster, stop, start } = await startMixed(t, await previousRelease(), {
+        members: links.members,
+        getSettings: ({ id }) => ({ raft: { bindAddr: links.bindAddresses.get(id) } }),
+      });
+      const findNode = (id: string): ClusterNode => cluster.nodes.find((node) => node.id === id)!;
+      links.isProposerCut = HAS_NEW_FORMAT;
+      if (HAS_NEW_FORMAT) links.onProposal = (id) => findNode(id).process.signal('SIGKILL');
+      const { load, withLateRequests, addListings } = await startClients(t, cluster.nodes);
       await load.waitForProgress();
-      links.isProposerCut = false;
-      await cluster.restart(proposer);
-      for (const node of cluster.nodes) await waitForFormat(node);
-    });
 
-    addListings();
-    await withLateRequests(async () => {
-      const successor = await cluster.leader();
-      await cluster.kill(successor);
-      await load.waitForProgress();
-      await withLongRests(cluster.restart(successor));
-    });
+      const leader = await cluster.leader();
+      const followers = cluster.nodes.filter((node) => node !== leader);
+      const [last, ...others] = order === 'last' ? [leader, ...followers] : [...followers, leader];
+      for (const node of others.toReversed())
+        await withLateRequests(() => stop(node).then(() => withLongRests(start(node))));
+      t.is(await stateFormatOf(leader), PREVIOUS_FORMAT);
 
-    t.deepEqual(await load.stop(), []);
-    t.log(`${load.history.filter(isAnswered).length} answers, ${load.counts.length} increments`);
-    t.deepEqual(checkHistory(load.history), { type: 'linearizable' });
-    t.deepEqual(
-      load.counts.toSorted((a, b) => a - b),
-      load.counts.map((_, at) => at + 1),
-      'each increment is applied exactly once',
-    );
-  });
+      await withLateRequests(async () => {
+        await stop(last);
+        if (!HAS_NEW_FORMAT) return void (await withLongRests(start(last)));
+        // The last node may itself become the leader, and be killed before it is ready.
+        await start(last).catch((error: unknown) => t.is(links.proposer, last.id, String(error)));
+        const proposer = findNode(await waitFor('a leader proposes the format', () => links.proposer));
+        await proposer.process.ended;
+        await load.waitForProgress();
+        links.isProposerCut = false;
+        await cluster.restart(proposer);
+        for (const node of cluster.nodes) await waitForFormat(node);
+      });
+
+      addListings();
+      await withLateRequests(async () => {
+        const successor = await cluster.leader();
+        await cluster.kill(successor);
+        await load.waitForProgress();
+        await withLongRests(cluster.restart(successor));
+      });
+
+      t.deepEqual(await load.stop(), []);
+      t.log(`${load.history.filter(isAnswered).length} answers, ${load.counts.length} increments`);
+      t.deepEqual(checkHistory(load.history), { type: 'linearizable' });
+      t.deepEqual(
+        load.counts.toSorted((a, b) => a - b),
+        load.counts.map((_, at) => at + 1),
+        'each increment is applied exactly once',
+      );
+    },
+  );

@@ -112,3 +112,17 @@ export async function checkUsers(t: ExecutionContext, endpoint: string, tokens: 
   await alice.set('app/key', 'allowed');
   await t.throwsAsync(alice.get('counter'), { code: 'forbidden' });
 }
+
+/** Its log also has a session in a command's header, and a transaction that compares a count. */
+export async function fillErasure(kv: KVClient): Promise<void> {
+  await kv.keepHistory('erased');
+  await kv.set('erased', 'leaked');
+  await kv.transact(async (tx) => tx.set('erased', `one of ${await tx.count({ prefix: 'erased' })}`));
+  await kv.eraseHistory('erased');
+}
+
+export async function checkErasure(t: ExecutionContext, kv: KVClient): Promise<void> {
+  const values = [];
+  for await (const change of kv.history('erased')) values.push('value' in change && change.value);
+  t.deepEqual(values, ['one of 1']);
+}

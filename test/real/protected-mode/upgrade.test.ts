@@ -1,4 +1,4 @@
-/** The upgrade step for an open cluster of the last release without protected mode. */
+/** An open cluster of the previous release is upgraded, and then gets tokens. */
 
 import type { Subprocess } from '../../../scripts/launcher/subprocess.js';
 import { WAIT_MS, rest, waitFor } from '../../support/wait-for.js';
@@ -11,8 +11,9 @@ test.serial('an open cluster on three machines is upgraded and secured without a
   const network = new Network(t);
   const machines = [0, 1, 2].map(() => new Machine(t, network));
   const configure = (at: number, auth = {}) => machines[at]!.configure(describeMember(machines, at, auth));
+  const open = { KV_AUTH_OPEN: 'true' };
   const nodes: Subprocess[] = await Promise.all(
-    machines.map((machine, at) => machine.startReady([old.server, ...configure(at)])),
+    machines.map((machine, at) => machine.startReady([old.server, ...configure(at)], open)),
   );
   const token = 'root-0123456789abc';
   const endpoints = machines.map(({ address }) => `${address}:8080`);
@@ -42,7 +43,6 @@ test.serial('an open cluster on three machines is upgraded and secured without a
   const refused = await first.attempt([SERVER, ...configure(0)]);
   t.is(refused.code, 1);
   t.regex(refused.output, /KV_AUTH_OPEN=true/);
-  const open = { KV_AUTH_OPEN: 'true' };
   nodes[0] = await first.startReady([old.server, ...configure(0)], open);
 
   for (const [at, machine] of machines.entries()) {
