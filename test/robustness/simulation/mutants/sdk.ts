@@ -42,8 +42,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'request-without-a-session',
     breaks: 'a late change of a lease, a queue, a role or a history rule is refused by its session',
-    original: 'isSupported() ? { ...request, ...command } : command',
-    replacement: 'command',
+    original: '{ request: { session, fingerprint:',
+    replacement: '{ ignored: { session, fingerprint:',
     features: ['late-writes'],
   },
   {
