@@ -87,22 +87,30 @@ function addRoles(auth: KVCommand): void {
   auth.add('forget <role> <prefix>', "Remove a role's rule for a prefix.", forget).asksFirst();
 }
 
+function orNone(parse: (text: string) => number): (text: string) => number {
+  return (text) => (text === 'none' ? Infinity : parse(text));
+}
+
 function addQuotas(auth: KVCommand): void {
   auth
     .add('quotas', 'Print quotas and their usage.', listQuotas)
     .argument('[prefix]', 'print only this quota; exit with 2 if there is none');
   auth
-    .add('quota <prefix>', "Set a prefix's quota. Any limit you omit is removed.", setQuota)
+    .add('quota <prefix>', "Set a prefix's quota. A limit that you omit stays as it is.", setQuota)
     .examples(
       `
   kv auth quota shop/ --keys 1000 --bytes 1GiB
-  kv auth quota shop/ --keys 2000 --keep-other   keeps the byte limit
+  kv auth quota shop/ --keys 2000    keeps the byte limit
+  kv auth quota shop/ --bytes none   removes the byte limit
   kv auth quota shop/ --delete
-  kv auth quotas shop/                           prints the quota`,
+  kv auth quotas shop/               prints the quota`,
     )
-    .option('--keys <number>', 'the maximum number of keys', parseCount)
-    .option('--bytes <size>', 'the maximum size of keys and values, such as 10MiB', parseSize)
-    .option('--keep-other', 'keep the limit that you omit')
-    .addOption(new Option('--delete', 'delete the quota').conflicts(['keys', 'bytes', 'keepOther']))
+    .option('--keys <number>', 'the maximum number of keys, or none', orNone(parseCount))
+    .option(
+      '--bytes <size>',
+      'the maximum size of keys and values, such as 10MiB, or none',
+      orNone(parseSize),
+    )
+    .addOption(new Option('--delete', 'delete the quota').conflicts(['keys', 'bytes']))
     .asksFirst();
 }

@@ -14,10 +14,10 @@ interface Limits {
   readonly bytesMax?: number | undefined;
 }
 
+/** A limit of `none` is `Infinity`. */
 interface QuotaFlags extends YesFlag {
   readonly keys?: number;
   readonly bytes?: number;
-  readonly keepOther?: true;
   readonly delete?: true;
 }
 
@@ -48,10 +48,13 @@ function describeUse({ keys, keysMax = Infinity, bytes, bytesMax = Infinity }: Q
 
 export async function setQuota(context: Context, prefix: string, flags: QuotaFlags): Promise<void> {
   const { client, signal } = context;
+  if ((flags.keys ?? flags.bytes ?? flags.delete) === undefined)
+    throw new Error('pass --keys, --bytes or --delete; to view the quota, use kv auth quotas');
   const before = (await client.auth.quotas({ signal })).find((quota) => quota.prefix === prefix);
-  const kept = flags.keepOther === true ? before : undefined;
-  const [keysMax, bytesMax] = [flags.keys ?? kept?.keysMax, flags.bytes ?? kept?.bytesMax];
-  const limits = { ...(keysMax !== undefined && { keysMax }), ...(bytesMax !== undefined && { bytesMax }) };
+  const kept = flags.delete === true ? undefined : before;
+  const keysMax = flags.keys ?? kept?.keysMax ?? Infinity;
+  const bytesMax = flags.bytes ?? kept?.bytesMax ?? Infinity;
+  const limits = { ...(keysMax < Infinity && { keysMax }), ...(bytesMax < Infinity && { bytesMax }) };
   const effect = findEffect(prefix, before, limits);
   await applyChange(context, flags.delete === true ? { yes: true } : flags, effect, () =>
     client.auth.setQuota(prefix, limits, { signal }),
@@ -74,15 +77,11 @@ function findEffect(prefix: string, before: Limits | undefined, after: Limits): 
   const undo = [commandWords('quota', [prefix], toOptions(restored))];
   return isDeleted
     ? {
-        question: `Delete the quota for ${name} (${dropped})? To view it instead, use "kv auth quotas".`,
+        question: `Delete the quota for ${name} (${dropped})?`,
         report: `deleted the quota for ${name} (${dropped})`,
         undo,
       }
-    : {
-        question: `Also remove the limit of ${dropped} from ${name}? To keep it, pass --keep-other.`,
-        report: `removed the limit of ${dropped} from ${name}`,
-        undo,
-      };
+    : { report: `removed the limit of ${dropped} from ${name}`, undo };
 }
 
 function describeLimits({ keysMax, bytesMax }: Limits): string {

@@ -18,15 +18,15 @@ async function startScripts(t: ExecutionContext) {
 const listUndos = (said: readonly string[]): string[] =>
   said.toReversed().flatMap((line) => line.split(/(?:to undo:| &&) kv /).slice(1));
 
-longTest.serial('a quota loses the limit that is not given, and kv says how to restore it', async (t) => {
+test.serial('a quota keeps an omitted limit, and kv says how to restore a removed one', async (t) => {
   const run = await startScripts(t);
   const changed = await run(
     'auth quota shop/ --keys 10 --bytes 1MiB',
-    'auth quota shop/ --keys 15 --keep-other',
+    'auth quota shop/ --keys 15',
     'auth quotas shop/',
-    'auth quota shop/ --keys 20',
+    'auth quota shop/ --keys 20 --bytes none',
     'auth quotas',
-    'auth quota shop/',
+    'auth quota shop/ --keys none',
     'auth quota shop/ --delete',
     `auth quota --bytes 1025B -- "-it's \\$x"`,
     `auth quota --delete -- "-it's \\$x"`,
@@ -46,6 +46,8 @@ longTest.serial('a quota loses the limit that is not given, and kv says how to r
   });
   const { stdout } = await run(...listUndos(changed.said), 'auth quotas');
   t.is(stdout, "-it's $x\t0\t-\t0\t1025\nshop/\t0\t20\t0\t1048576\n");
+  t.like(await run('auth quota shop/'), { code: 1 });
+  t.regex((await run('auth quotas shop/')).stdout, /^shop\/\t0\t20\t/);
 });
 
 test.serial('changes of users and roles name what they create and remove, and can be undone', async (t) => {

@@ -29,8 +29,8 @@ needs(TERMINAL)('kv auth asks before it drops a limit or creates a misspelt user
   await auth.setQuota('shop/', { keysMax: 10, bytesMax: 1024 });
   await auth.setUser('shop', {});
 
-  const quota = startOnTerminal(t, address, 'auth quota shop/ --keys 20');
-  await quota.typeAfter('Also remove the limit of 1KiB from shop/?', 'n\n');
+  const quota = startOnTerminal(t, address, 'auth quota shop/ --keys none --bytes none');
+  await quota.typeAfter('Delete the quota for shop/ (10 keys and 1KiB)?', 'n\n');
   t.is(await quota.code, 1);
   t.like(await auth.quotas(), [{ keysMax: 10, bytesMax: 1024 }]);
 
@@ -50,7 +50,7 @@ needs(TERMINAL)('the prompt asks too, and Ctrl-C means no', async (t) => {
     ['\x03', 'nothing was changed', 1],
     ['y\r', 'deleted the quota', 0],
   ] as const) {
-    await prompt.typeAfter('kv> ', 'auth quota shop/\r');
+    await prompt.typeAfter('kv> ', 'auth quota shop/ --keys none\r');
     await prompt.typeAfter('Delete the quota for shop/ (10 keys)?', keys);
     await prompt.typeAfter(outcome, '');
     t.is((await auth.quotas()).length, left);
