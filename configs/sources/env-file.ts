@@ -58,7 +58,7 @@ function isCutOffLine(line: string, text: string): boolean {
 function isUnexpandedLine(line: string, name: string, text: string): boolean {
   // The references in a list are replaced as in a configuration file, and a shell runs a command.
   if (/^\[.*\]$/.test(text) || name.endsWith('_COMMAND') || /^[^=]*=\s*'/.test(line)) return false;
-  return /\$(?:[{(]\w|[A-Z][A-Z_]{2})/.test(text);
+  return /\$(?:[{(]\w|[A-Z][A-Z_]{2}|[A-Z_][A-Z\d_]*\b)/.test(text);
 }
 
 function isPlainLine(line: string, text: string): boolean {

@@ -147,13 +147,15 @@ test('a value that would be cut off or stay unexpanded is refused, if the node u
   t.is(load('FOLDER=/srv/disk#2\n', { FOLDER: '/other' }), '/other');
   t.is(load("FOLDER='/srv/disk#2'\nCOLOUR=red#1\nURL=${HOST}/x\n"), '/srv/disk#2');
   t.is(load('FOLDER=/srv/disk # the second\n'), '/srv/disk');
-  t.throws(() => load('FOLDER=/a\nKV_BACKUPS_TO=s3://bucket/${HOST}/x\n'), {
-    message: /x\.env:2: KV_BACKUPS_TO: variables in values are not expanded/,
-  });
+  for (const reference of ['${HOST}/x', '$FOLDER', '$S3_FOLDER', '$S3/x', '$DC'])
+    t.throws(() => load(`FOLDER=/a\nKV_BACKUPS_TO=s3://bucket/${reference}\n`), {
+      message: /x\.env:2: KV_BACKUPS_TO: variables in values are not expanded/,
+    });
   const literal = [
     "KV_BACKUPS_TO='s3://bucket/${HOST}/x'",
     'KV_STORAGE_ENCRYPTION_KEY_COMMAND=cat $CREDENTIALS_DIRECTORY/key',
     'KV_CLUSTER_JOIN=["${HOST}:1"]',
+    'KV_AUTH_PEER_SECRET=a-generated-secret-with-$Bc$d$1-in-it',
   ];
   t.is(load(['FOLDER=/a', ...literal].join('\n'), { HOST: 'h' }), '/a');
 });
