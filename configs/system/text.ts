@@ -5,8 +5,8 @@ import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { bad, ConfigError, good, messageOf, type ParseResult } from '../problem.js';
 
 /** Decodes the bytes that begin with `head`: as its byte order mark says, or else as UTF-8. */
-export function createDecoder(head: Uint8Array, encoding?: string) {
-  return new TextDecoder(encoding ?? getBOMEncoding(head) ?? 'utf-8', { fatal: true });
+export function createDecoder(head: Uint8Array) {
+  return new TextDecoder(getBOMEncoding(head) ?? 'utf-8', { fatal: true });
 }
 
 const SAVE_AS_UTF8 = 'save it as UTF-8';

@@ -8,7 +8,7 @@ import { isSame, type Caller, type KeyState, type Keys, type Listing } from './l
 
 const PLAN_BYTES_MAX = 8 * 1024 * 1024;
 const NAMED_KEYS_MAX = 20;
-const SPLIT_REMEDY = 'split the keys across narrower prefixes, or use kv import or kv restore --prefix';
+const SPLIT_REMEDY = 'run the command for narrower prefixes, or use kv restore --prefix';
 
 export interface PlannedChange {
   readonly key: string;
@@ -23,6 +23,11 @@ export interface Plan {
   readonly unchanged: readonly string[];
   /** Whether the plan is for all keys of the prefix, so that a new key would spoil its result. */
   readonly isWhole: boolean;
+}
+
+interface PlanOptions extends Pick<Plan, 'isWhole'> {
+  /** What to do if the changes don't fit into one transaction. */
+  readonly splitRemedy?: string;
 }
 
 /** A plan can't be made or committed, and has changed nothing. */
@@ -43,7 +48,11 @@ export function refuseKeys(keys: readonly string[], reason: string, remedy: stri
 }
 
 /** The keys that `wanted` does not name stay as they are. */
-export function createPlan(present: Listing, wanted: Keys, { isWhole }: Pick<Plan, 'isWhole'>): Plan {
+export function createPlan(
+  present: Listing,
+  wanted: Keys,
+  { isWhole, splitRemedy = SPLIT_REMEDY }: PlanOptions,
+): Plan {
   const changes: PlannedChange[] = [];
   const unchanged: string[] = [];
   for (const key of [...wanted.keys()].sort()) {
@@ -51,11 +60,11 @@ export function createPlan(present: Listing, wanted: Keys, { isWhole }: Pick<Pla
     if (isSame(from, to)) unchanged.push(key);
     else changes.push({ key, from, to });
   }
-  checkChanges(changes);
+  checkChanges(changes, splitRemedy);
   return { present, changes, unchanged, isWhole };
 }
 
-function checkChanges(changes: readonly PlannedChange[]): void {
+function checkChanges(changes: readonly PlannedChange[], splitRemedy: string): void {
   const keys = changes.map(({ key }) => key);
   refuseKeys(keys.filter(isUsedByQueue), 'these keys belong to queues', 'use a prefix without queues');
   refuseKeys(
@@ -76,7 +85,7 @@ function checkChanges(changes: readonly PlannedChange[]): void {
   if (keys.length > TXN_OPS_MAX)
     throw new PlanError(
       `${keys.length} keys differ, and one transaction can change at most ${TXN_OPS_MAX}`,
-      SPLIT_REMEDY,
+      splitRemedy,
     );
   const bytes = changes.reduce(
     (sum, { key, to }) => sum + Buffer.byteLength(key) + Buffer.byteLength(to?.value ?? ''),
@@ -85,7 +94,7 @@ function checkChanges(changes: readonly PlannedChange[]): void {
   if (bytes > PLAN_BYTES_MAX)
     throw new PlanError(
       `the changes total ${bytes} bytes, and one transaction can hold at most ${PLAN_BYTES_MAX}`,
-      SPLIT_REMEDY,
+      splitRemedy,
     );
 }
 

@@ -31,6 +31,9 @@ const KEPT_JOBS_MAX = 1_000_000;
 
 const CHUNK_BYTES = 64 << 10;
 
+/** A held key is not written; see `setUnlessHeld`. */
+type Outcome = 'written' | 'expired' | 'held';
+
 /** Opens the input; reading stops when the signal is aborted. */
 type Source = (signal: AbortSignal) => AsyncIterable<Buffer>;
 
@@ -79,18 +82,12 @@ export async function importFile(
       await checkEntries(context, parse(source(context.signal)));
     }
     const isRereadable = flags.check || stats?.isFile() === true;
-    await load(
-      context,
-      source,
-      { ...flags, isRereadable, parse },
-      ({ entry, line }, isWritten, bytesRead) => {
-        if (isWritten) tally.add(entry);
-        else tally.held += 1;
-        repeatedKeys.add(entry.key, line);
-        encodedValues.add(entry.value, line);
-        progress.update(bytesRead, tally.entries);
-      },
-    );
+    await load(context, source, { ...flags, isRereadable, parse }, ({ entry, line }, outcome, bytesRead) => {
+      tally.add(entry, outcome);
+      repeatedKeys.add(entry.key, line);
+      encodedValues.add(entry.value, line);
+      progress.update(bytesRead, tally.entries);
+    });
   } catch (error) {
     const created = liveQueues.list(false);
     const how = created.length > 0 ? `, with --queues restore to complete ${nameKeys(created)}` : '';
@@ -112,7 +109,10 @@ export async function importFile(
 
 async function printTally(context: Context, tally: Tally, elapsedMs: number): Promise<void> {
   const { entries, bytes, expired, held } = tally;
-  if (held > 0) warn(`${held} keys are left unchanged, because they are held locks or on a lease`);
+  if (held > 0)
+    warn(
+      `${held} keys are left unchanged, because they are held locks or on a lease; to replace them, delete them first`,
+    );
   if (expired > 0) warn(`${expired} entries had already expired, so their keys don't exist`);
   const perSecond = Math.round((entries * 1000) / Math.max(elapsedMs, 1));
   await printLine(
@@ -133,18 +133,16 @@ async function printTally(context: Context, tally: Tally, elapsedMs: number): Pr
 class Tally {
   entries = 0;
   bytes = 0;
-  /** Expired entries are still written, so that a wrong clock on this machine loses none. */
   expired = 0;
-  /** These are not written; see `setUnlessHeld`. */
   held = 0;
   #hasNamedZone = false;
 
-  add({ key, value, expiresAt = Infinity, assumedZone }: Entry): void {
+  add({ key, value, assumedZone }: Entry, outcome: Outcome): void {
     if (assumedZone !== undefined && !this.#hasNamedZone) {
       this.#hasNamedZone = true;
       warn(`dates without a time zone are read as ${assumedZone}; set TZ to use another zone`);
     }
-    if (expiresAt <= Date.now() && !isTimedJobKey(key)) this.expired += 1;
+    if (outcome !== 'written') this[outcome] += 1;
     else {
       this.entries += 1;
       this.bytes += Buffer.byteLength(key) + Buffer.byteLength(value);
@@ -186,13 +184,14 @@ async function load(
   context: Context,
   source: Source,
   { concurrency, isRereadable, parse }: LoadOptions,
-  onSettled: (read: EntryWithLine, isWritten: boolean, bytesRead: number) => void,
+  onSettled: (read: EntryWithLine, outcome: Outcome, bytesRead: number) => void,
 ): Promise<void> {
   const halt = new AbortController();
   const signal = AbortSignal.any([halt.signal, context.signal]);
   const window = new WriteWindow(concurrency);
   /** The writes in the window by their keys, so that there is one write per key at a time. */
   const pending = new Map<string, Promise<void>>();
+  const write = createWriter(context, signal);
   const failures: unknown[] = [];
   let bytesRead = 0;
   async function* chunks(): AsyncGenerator<Buffer, void> {
@@ -220,8 +219,8 @@ async function load(
   }
 
   const start = (entry: Entry, line: number, bytes: number) => {
-    const writing = setWithRetry(context, entry, signal)
-      .then((isWritten) => onSettled({ entry, line }, isWritten, bytesRead))
+    const writing = write(entry)
+      .then((outcome) => onSettled({ entry, line }, outcome, bytesRead))
       .catch((error: unknown) => {
         failures.push(new LineError(line, messageOf(error), error));
         // The first failure shows the cause; the other writes would only repeat it.
@@ -251,6 +250,20 @@ async function load(
   if (failures.length > 0) throw failures[0];
 }
 
+/** Asks the cluster whether a date has passed, since the clock of this machine may be wrong. */
+function createWriter(context: Context, signal: AbortSignal): (entry: Entry) => Promise<Outcome> {
+  /** The earliest date of a key that was found to exist. Later dates need no read. */
+  let earliestLiveMs = Infinity;
+  return async (entry) => {
+    const { key, expiresAt = Infinity } = entry;
+    if (!(await setWithRetry(context, entry, signal))) return 'held';
+    if (expiresAt >= earliestLiveMs || isTimedJobKey(key)) return 'written';
+    if (!(await context.client.has(key, { consistency: 'linearizable', signal }))) return 'expired';
+    earliestLiveMs = Math.min(earliestLiveMs, expiresAt);
+    return 'written';
+  };
+}
+
 /**
  * Sets the entry again if the session has expired, even if the first attempt may have been applied.
  * That is safe: it can't be applied any more, and no other client writes these keys during an
@@ -268,8 +281,8 @@ async function setWithRetry(context: Context, entry: Entry, signal: AbortSignal)
 }
 
 /**
- * An export has a lock or a registration as an entry that expires. Written over the live key, that
- * entry would take the key from its holder, so this resolves with false instead.
+ * Written over a live lock or registration, an entry would take the key from its holder, and
+ * outlive it. This resolves with false instead.
  */
 async function setUnlessHeld(
   { client }: Context,
@@ -283,7 +296,7 @@ async function setUnlessHeld(
     expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt),
     signal,
   };
-  if ((ttlMs ?? expiresAt) !== undefined && !isTimedJobKey(key)) {
+  if (!isTimedJobKey(key)) {
     try {
       await client.set(key, value, { ifAbsent: true, ...options });
       return true;
@@ -291,7 +304,10 @@ async function setUnlessHeld(
       if (!(error instanceof ConflictError)) throw error;
     }
     const live = await client.getEntry(key, { verbose: true, signal });
-    const isLock = typeof live?.value === 'string' && decodeLockHolder(live.value) !== undefined;
+    const isLock =
+      live?.ttlMs !== undefined &&
+      typeof live.value === 'string' &&
+      decodeLockHolder(live.value) !== undefined;
     if (isLock || live?.lease !== undefined) return false;
   }
   await client.set(key, value, options);

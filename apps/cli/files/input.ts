@@ -62,7 +62,13 @@ export async function* readText(
   }
   if (binary !== undefined)
     throw new Error(REMEDIES[binary] ?? `this file is compressed with ${binary}: unpack it first`);
-  yield* decode(bytes, createDecoder(head, encoding));
+  yield* decode(bytes, encoding === undefined ? createDecoder(head) : await loadDecoder(encoding));
+}
+
+/** Node.js's own decoder misreads some characters of euc-kr and big5. */
+async function loadDecoder(encoding: string): Promise<TextDecoder> {
+  const library = await import('@exodus/bytes/encoding.js');
+  return new library.TextDecoder(encoding, { fatal: true });
 }
 
 /** The first bytes, and all bytes including them. */

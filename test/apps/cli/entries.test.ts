@@ -32,6 +32,30 @@ async function read(
 
 const utf16 = (text: string) => Buffer.from(text, 'utf16le');
 
+test('Korean and Chinese encodings include the characters that Windows and Hong Kong add', async (t) => {
+  const cases = { 'euc-kr': ['8c63b0a2', '똠각'], big5: ['9df2a440', '𨋢一'] } as const;
+  for (const [encoding, [hex, text]] of Object.entries(cases)) {
+    const bytes = Buffer.concat([Buffer.from('key,value\na,'), Buffer.from(hex, 'hex')]);
+    const oneByOne = [...bytes].map((byte) => Buffer.of(byte));
+    for (const input of [bytes, oneByOne]) t.deepEqual(await read(input, { encoding }), [[2, 'a', text]]);
+  }
+});
+
+test('the byte order mark of a joined CSV file is dropped, but not one in quotes', async (t) => {
+  for (const end of ['\n', '\r\n']) {
+    const files = ['key,value\na,"1"', 'b,2', '"c",3', '"key","value"\n"\ufeffd","4\n\ufeff"', 'e,5'];
+    const bytes = Buffer.from(files.map((file) => `\ufeff${file}${end}`).join(''));
+    for (const input of [bytes, [...bytes].map((byte) => Buffer.of(byte))])
+      t.deepEqual(await read(input), [
+        [2, 'a', '1'],
+        [3, 'b', '2'],
+        [4, 'c', '3'],
+        [6, '\ufeffd', '4\n\ufeff'],
+        [8, 'e', '5'],
+      ]);
+  }
+});
+
 test('UTF-16 without a byte order mark needs its encoding', async (t) => {
   for (const text of ['key,value\r\na,Ada\r\n', '{"key":"a","value":"Ada"}\r\n']) {
     await t.throwsAsync(read(utf16(text)), { message: /NUL characters.*as UTF-8/ });

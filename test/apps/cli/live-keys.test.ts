@@ -5,7 +5,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
 import { TOKEN, startScene } from './config/scene.js';
-import { directory, kv } from './kv.js';
+import { directory, kv, startKv } from './kv.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -53,6 +53,34 @@ test('an export that is imported into its cluster leaves leases and locks to the
   t.like(await inspect('lock'), { revision });
   t.like(await inspect('session'), { value: 'then' });
   t.regex(stderr, /2 keys are left unchanged/);
+});
+
+test("an import of plain rows doesn't make a registration or a lock permanent", async (t) => {
+  const { client, run, inspect, file } = await start(t);
+  const registration = await client.register('services/a', 'up', { ttlMs: HOUR_MS });
+  await client.lock('lock', { ttlMs: HOUR_MS });
+  await client.set('session', 'old', { ttlMs: HOUR_MS });
+  writeFileSync(file, 'key,value\nservices/a,new\nlock,new\nsession,new\n');
+  const { stdout, stderr } = await run(`import --format csv '${file}'`);
+  t.regex(stderr + stdout.toString(), /2 keys are left unchanged.*\nimported 1 entries/);
+  t.like(await inspect('session'), { value: 'new', ttlMs: undefined });
+  t.truthy((await inspect('lock'))?.ttlMs);
+  await registration.close();
+  t.is(await inspect('services/a'), undefined);
+});
+
+test("an import counts expired entries by the cluster's clock", async (t) => {
+  const file = path.join(await directory(t), 'dates.csv');
+  const store = await startProxiedNode(t);
+  const { address } = await store.serve();
+  const readNowMs = await store.service.setDate();
+  const dates = [2, 1, -1].map((hours) => new Date(readNowMs() + hours * HOUR_MS).toISOString());
+  writeFileSync(file, ['key,value,expiresAt', ...dates.map((date, at) => `k${at},v,${date}`)].join('\n'));
+  const ahead = `var{now}=Date;Date.now=()=>now()+${24 * HOUR_MS}`;
+  const env = { NODE_OPTIONS: `--import=data:text/javascript,${ahead}` };
+  const { stdout, stderr } = await startKv(t, address, ['import', file], env).done;
+  t.regex(stderr + stdout.toString(), /1 entries had already expired.*\nimported 2 entries/);
+  t.is((await store.entries()).size, 2);
 });
 
 test('an import brings jobs back into an existing queue only on request', async (t) => {

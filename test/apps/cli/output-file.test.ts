@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
   chmodSync,
+  chownSync,
   lstatSync,
   readdirSync,
   readFileSync,
@@ -19,6 +20,7 @@ import type { Writable } from 'node:stream';
 import test from 'ava';
 import { writeOutput } from '../../../apps/cli/files/output-file.js';
 import { write } from '../../../apps/cli/output.js';
+import { onlyOn } from '../../support/needs.js';
 import { directory } from './kv.js';
 
 const output = (file: string, text = 'all of it') => writeOutput(file, (out) => write(out, text));
@@ -39,6 +41,14 @@ test('a regular file is replaced once the new one is complete, and keeps its per
   t.is(readFileSync(file, 'utf8'), 'all of it');
   t.is(statSync(file).mode & 0o777, 0o640);
   t.deepEqual(readdirSync(folder), ['file']);
+});
+
+onlyOn('root', process.getuid?.() === 0)('a file that root replaces keeps its owner and group', async (t) => {
+  const file = join(await directory(t), 'api.env');
+  writeFileSync(file, 'before', { mode: 0o640 });
+  chownSync(file, 1234, 5678);
+  await output(file);
+  t.like(statSync(file), { uid: 1234, gid: 5678, mode: 0o100640, size: 'all of it'.length });
 });
 
 test('a new file is private, and so is a file that is not complete yet', async (t) => {

@@ -198,3 +198,8 @@ test('no line of a .env file is skipped in silence', async (t) => {
     { numRuns: 500 },
   );
 });
+
+test('the byte order mark of a joined file is not part of a name', async (t) => {
+  t.deepEqual(await read('all.yaml', 'a: 1\r\n\ufeffb: 2\n\ufeff# c\nc: 3\n'), { a: '1', b: '2', c: '3' });
+  t.deepEqual(await read('all.env', 'a=1\r\n\ufeffb=2\n\ufeff# c\nc=3\n'), { a: '1', b: '2', c: '3' });
+});

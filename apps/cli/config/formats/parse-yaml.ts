@@ -24,7 +24,9 @@ const OTHER_REASON = 'invalid YAML; check the indentation, and quote values that
 
 const OPTIONS = { schema: 'core', merge: true, stringKeys: true, resolveKnownTags: false } as const;
 
-export function parseYaml(text: string): Setting {
+export function parseYaml(content: string): Setting {
+  // Where files were joined, a line begins with a byte order mark.
+  const text = content.replaceAll('\n\ufeff', '\n');
   const lineCounter = new LineCounter();
   const findLine = ({ range }: Pick<Node, 'range'>): number => lineCounter.linePos(range?.[0] ?? 0).line;
   const documents = parseAllDocuments(text, { lineCounter, ...OPTIONS });

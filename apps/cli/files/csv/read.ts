@@ -31,6 +31,8 @@ const HEAD_CHARACTERS_MAX = 1 << 16;
 
 /** All line endings, since a file that several programs have written may mix them. */
 const LINE_ENDINGS = ['\r\n', '\n', '\r'];
+/** Where files were joined, a byte order mark follows the line ending. In quotes, it is text. */
+const RECORD_ENDINGS = [...LINE_ENDINGS.map((ending) => `${ending}\ufeff`), ...LINE_ENDINGS];
 const LINE = /[^\r\n]*(?:\r\n|\n|\r|$)/g;
 
 const TOTAL = /^(?:(?:Grand )?Total|Sum)$/;
@@ -52,7 +54,7 @@ export async function* readCsv(
     delimiter,
     info: true,
     raw: true,
-    record_delimiter: LINE_ENDINGS,
+    record_delimiter: RECORD_ENDINGS,
     ltrim: isSpaced,
     relax_column_count: true,
     relax_quotes: true,

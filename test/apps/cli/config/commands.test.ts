@@ -26,6 +26,23 @@ async function start(t: ExecutionContext) {
   return { ...scene, file, cache: path.join(folder, 'cache'), run };
 }
 
+test('apply names a remedy that works for a file with too many changes', async (t) => {
+  const { client, file, run } = await start(t);
+  const lines = Array.from({ length: 1001 }, (_, at) => `NAME_${at}=1\n`);
+  const [first, second] = [`${file}.1`, `${file}.2`];
+  writeFileSync(file, lines.join(''));
+  writeFileSync(first, lines.slice(0, 500).join(''));
+  writeFileSync(second, lines.slice(500).join(''));
+  const { stderr } = await run(
+    TOKEN,
+    [],
+    [file, first, second].map((one) => `apply c/ '${one}' --yes`),
+  );
+  t.regex(stderr, /line 1: .*1001 keys differ.*; split the file, and apply each part without --prune/);
+  t.notRegex(stderr, /kv import/);
+  t.is(await client.count({ prefix: 'c/' }), 1001);
+});
+
 test('apply writes once, prints its undo, and shows values only on request', async (t) => {
   const { client, write, read, file, run } = await start(t);
   await client.keepHistory('c/');
