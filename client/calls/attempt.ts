@@ -68,14 +68,14 @@ export async function attempt<T>(
   // Wait until the call's deadline if the operation is slow, or can't be retried. For a membership
   // change, that gives the server time to report what it is waiting for.
   const waitsToDeadline = operation.retry === 'at-most-once' || operation.isSlow === true;
+  const headers: Record<string, string> = {};
+  if (session !== undefined) headers[HEADERS.session] = session;
+  if (traceparent !== undefined) headers[TRACEPARENT] = traceparent;
   const exchange = await transport.exchange({
     method,
     origin,
     url: origin + path,
-    headers: {
-      ...(session !== undefined && { [HEADERS.session]: session }),
-      ...(traceparent !== undefined && { [TRACEPARENT]: traceparent }),
-    },
+    headers,
     body: text === undefined ? undefined : () => text,
     isLongPoll,
     isPriority: operation.isPriority,

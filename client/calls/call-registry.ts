@@ -11,6 +11,8 @@ const EXTENSIONS_PER_TIMEOUT = 10;
  */
 const NODE_DELAY_MS = 2000;
 
+const RESOLVED = Promise.resolve();
+
 export interface RegisteredCall {
   index: number;
   /** Later calls have higher numbers. */
@@ -71,7 +73,7 @@ export class CallRegistry {
     call.number = this.#added += 1;
     call.index = this.#calls.push(call) - 1;
     if (call.deadlineMs < this.#timerMs) this.#startTimer(call.deadlineMs);
-    if (this.#new.push(call) === 1) void Promise.resolve().then(this.#startLimits);
+    if (this.#new.push(call) === 1) void RESOLVED.then(this.#startLimits);
   }
 
   /**

@@ -5,7 +5,7 @@ import type { KnownCluster } from '../nodes/known-cluster.js';
 import { mustWait, type OrderingKey } from './ordering/ordering-keys.js';
 
 /** A write whose caller has given up, but whose request may still arrive. */
-interface AbandonedWrite {
+export interface AbandonedWrite {
   readonly number: number;
   readonly keys: readonly OrderingKey[];
   /** Called once the session's requests make the cluster refuse this write. */

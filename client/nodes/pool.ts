@@ -87,7 +87,8 @@ export class NodePool {
   readonly #scheme: 'http' | 'https';
   readonly #endpoints: readonly Node[];
   readonly #discovers: boolean;
-  #others: readonly Node[] = [];
+  /** The endpoints come first. */
+  #all: readonly Node[];
   /** The latest known members; empty at first. */
   #members: ReadonlySet<string> = new Set();
   /** The index of the configuration that `#members` reflects. */
@@ -101,15 +102,12 @@ export class NodePool {
     this.#discovers = discovers;
     this.#scheme = schemeOf(endpoints);
     this.#endpoints = endpoints.map((origin) => createNode(origin, true, platform.random()));
+    this.#all = this.#endpoints;
   }
 
   /** Whether the members have changed since they were read. */
   get isOutdated(): boolean {
     return this.#membersReadIndex < this.membersIndex;
-  }
-
-  get #all(): readonly Node[] {
-    return [...this.#endpoints, ...this.#others];
   }
 
   get origins(): readonly string[] {
@@ -140,7 +138,7 @@ export class NodePool {
 
   /** Keeps only the endpoints, behind which there is another cluster now. */
   forgetCluster(): void {
-    this.#others = [];
+    this.#all = this.#endpoints;
     this.#members = new Set();
     this.membersIndex = this.#membersReadIndex = -1;
     this.#leader = undefined;
@@ -157,7 +155,7 @@ export class NodePool {
     /** The first difference decides; the smaller number comes first. */
     const rankOf = (node: Node): readonly number[] => [
       Math.max(readyAt(node.origin), nowMs),
-      Number(this.#isPaused(node)),
+      Number(node.pausedUntilMs > nowMs),
       Number(node.origin === avoided),
       Number(!this.#isTrusted(node)),
       misses?.get(node.origin) ?? 0,
@@ -219,7 +217,9 @@ export class NodePool {
     const origins = addresses.flatMap((address) => this.#parseAddress(address) ?? []);
     this.#members = new Set(origins);
     this.#membersReadIndex = index;
-    this.#others = this.#others.filter(({ origin }) => this.#members.has(origin) || origin === this.#leader);
+    this.#all = this.#all.filter(
+      ({ origin, isEndpoint }) => isEndpoint || this.#members.has(origin) || origin === this.#leader,
+    );
     for (const origin of origins) this.#add(origin);
   }
 
@@ -256,14 +256,16 @@ export class NodePool {
   }
 
   #find(origin: string): Node | undefined {
-    return this.#all.find((node) => node.origin === origin);
+    for (const node of this.#all) if (node.origin === origin) return node;
+    return undefined;
   }
 
   #add(origin: string): Node {
     const known = this.#find(origin);
     if (known !== undefined) return known;
     const node = createNode(origin, false, this.#platform.random());
-    this.#others = [...this.#others, node].slice(-OTHERS_MAX);
+    const others = [...this.#all.slice(this.#endpoints.length), node];
+    this.#all = [...this.#endpoints, ...others.slice(-OTHERS_MAX)];
     return node;
   }
 

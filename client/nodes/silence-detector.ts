@@ -21,7 +21,7 @@ import type { Clock } from '../clock.js';
 import { isRecord } from '../json.js';
 import { type Platform, runInBackground } from '../platform.js';
 import type { NodePool } from './pool.js';
-import { hintsOf } from '../transport/response.js';
+import { readLeader } from '../transport/response.js';
 import { afterRunning, RequestSignal } from '../transport/signals.js';
 import type { Exchange, Request, ResponseHeaders, Transport } from '../transport/transport.js';
 import { ResponseTime } from './response-time.js';
@@ -87,11 +87,15 @@ export class SilenceDetector {
   }
 
   /** Sends a request. A repeatable request fails as a timeout if its node goes silent. */
-  async guard<T extends Target, R extends Result>(request: T, send: (request: T) => Promise<R>): Promise<R> {
+  guard<T extends Target, R extends Result>(request: T, send: (request: T) => Promise<R>): Promise<R> {
     const node = this.#getNode(request.origin);
-    const mayEndEarly = request.isRepeatable === true && this.#retry.leavesSilentNodes;
     node.requests += 1;
-    const result = await (mayEndEarly ? this.#sendRepeatable(node, request, send) : send(request));
+    return request.isRepeatable === true && this.#retry.leavesSilentNodes
+      ? this.#sendRepeatable(node, request, send)
+      : send(request).then((result) => this.#end(node, result));
+  }
+
+  #end<R extends Result>(node: NodeState, result: R): R {
     node.requests -= 1;
     if ('headers' in result || node.repeatable.size === 0) this.#restart(node);
     return result;
@@ -103,7 +107,7 @@ export class SilenceDetector {
     return this.#probe(this.#getNode(origin)).finally(() => this.#removeWaiter());
   }
 
-  async #sendRepeatable<T extends Target, R extends Result>(
+  #sendRepeatable<T extends Target, R extends Result>(
     node: NodeState,
     request: T,
     send: (request: T) => Promise<R>,
@@ -116,21 +120,22 @@ export class SilenceDetector {
     node.repeatable.add(signal);
     this.#waiters += 1;
     if (node.repeatable.size === 1) this.#restart(node);
-    const result = await send({ onProgress: () => this.#restart(node), ...request, signal });
-    node.repeatable.delete(signal);
-    this.#removeWaiter();
-    // The caller's signal must still be able to close a stream.
-    if (result.kind !== 'streaming') request.signal.removeEventListener('abort', abort);
-    const tookMs = this.#clock.nowMs() - startMs;
-    if (result.kind === 'response') {
-      node.responseTime.recordResponse(tookMs);
-      const leader = this.#getRecentLeader(node);
-      this.#recordLeader(node, result.headers);
-      const hasMoved = leader !== undefined && isNewLeader(node, leader, node.leader ?? leader);
-      if (hasMoved && tookMs >= WAIT_MS_MIN) for (const other of node.repeatable) other.abort();
-    }
-    const wasSilent = result.kind === 'failed' && signal.aborted && !request.signal.aborted;
-    return wasSilent ? { ...result, timedOutMs: tookMs } : result;
+    return send({ onProgress: () => this.#restart(node), ...request, signal }).then((result) => {
+      node.repeatable.delete(signal);
+      this.#removeWaiter();
+      // The caller's signal must still be able to close a stream.
+      if (result.kind !== 'streaming') request.signal.removeEventListener('abort', abort);
+      const tookMs = this.#clock.nowMs() - startMs;
+      if (result.kind === 'response') {
+        node.responseTime.recordResponse(tookMs);
+        const leader = this.#getRecentLeader(node);
+        this.#recordLeader(node, result.headers);
+        const hasMoved = leader !== undefined && isNewLeader(node, leader, node.leader ?? leader);
+        if (hasMoved && tookMs >= WAIT_MS_MIN) for (const other of node.repeatable) other.abort();
+      }
+      const wasSilent = result.kind === 'failed' && signal.aborted && !request.signal.aborted;
+      return this.#end(node, wasSilent ? { ...result, timedOutMs: tookMs } : result);
+    });
   }
 
   #restart(node: NodeState): void {
@@ -169,9 +174,8 @@ export class SilenceDetector {
     let isSilent = true;
     const onAnswer = (answer: Exchange): void => {
       if (!isSilent || answer.kind !== 'response' || answer.status >= 500) return;
-      const { leader } = hintsOf(answer.headers);
-      if (typeof leader === 'string' && isNewLeader(node, node.leader, leader))
-        this.#pool.recordLeader(leader);
+      const leader = readLeader(answer.headers);
+      if (leader !== undefined && isNewLeader(node, node.leader, leader)) this.#pool.recordLeader(leader);
       else if (node.isAccepting === true) return;
       for (const signal of node.repeatable) signal.abort();
     };
@@ -255,8 +259,8 @@ export class SilenceDetector {
   }
 
   #recordLeader(node: NodeState, headers: ResponseHeaders): void {
-    const { leader } = hintsOf(headers);
-    if (typeof leader !== 'string') return;
+    const leader = readLeader(headers);
+    if (leader === undefined) return;
     node.leader = leader;
     node.leaderMs = this.#clock.nowMs();
   }

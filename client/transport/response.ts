@@ -47,14 +47,21 @@ export function interpret(
   return { failure, ...hints, ...(leader !== undefined && { leader }) };
 }
 
+const LEADER = HEADERS.leader.toLowerCase();
+const MEMBERS = HEADERS.members.toLowerCase();
+
+/** The address in `KV-Leader: <id> <host:port>`. */
+export function readLeader(headers: ResponseHeaders): string | undefined {
+  const header = asString(headers[LEADER]);
+  return header?.slice(header.lastIndexOf(' ') + 1);
+}
+
 /** What a response reveals about the cluster. */
 export function hintsOf(headers: ResponseHeaders, body?: ResponseBody): ClusterHints {
-  const index = asString(headers[HEADERS.members.toLowerCase()]) ?? '';
-  // `KV-Leader: <id> <host:port>`
-  const header = asString(headers[HEADERS.leader.toLowerCase()]);
+  const index = asString(headers[MEMBERS]) ?? '';
   const leader = body?.['leader'];
   return {
-    leader: header === undefined && isRecord(leader) ? asString(leader['http']) : header?.split(' ').at(-1),
+    leader: readLeader(headers) ?? (isRecord(leader) ? asString(leader['http']) : undefined),
     membersIndex: /^\d{1,15}$/.test(index) ? Number(index) : undefined,
   };
 }

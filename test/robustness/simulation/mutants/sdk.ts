@@ -35,8 +35,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'write-passes-an-abandoned-one',
     breaks: 'a write waits while an abandoned write of its key can still be applied',
-    original: 'sequence.session.hasAbandoned &&',
-    replacement: 'false &&',
+    original: 'if (!session.hasAbandoned)',
+    replacement: 'if (true)',
     features: ['late-writes'],
   },
   {
