@@ -1,9 +1,8 @@
-/** The reads of `transact` and short listings share requests, once every node can serve that. */
+/** The reads of `transact` and short listings share requests. */
 
 import test, { type ExecutionContext } from 'ava';
 import type { KVClient } from 'quorumkv-client';
 import { PIPELINE_LIST_LIMIT_MAX } from '../../api/limits.js';
-import { BATCHED_READS_FORMAT } from '../../api/served-format.js';
 import type { ListResponse, PipelineResponse } from '../../api/types.js';
 import { MIB, startNode } from '../server/http/harness.js';
 import { clientOf } from './helpers.js';
@@ -18,10 +17,9 @@ async function listKeys(entries: AsyncIterable<{ key: string }>): Promise<string
   return keys;
 }
 
-async function setUp(t: ExecutionContext, format = BATCHED_READS_FORMAT) {
+async function setUp(t: ExecutionContext) {
   const node = await startProxiedNode(t);
   node.pageSize = Infinity;
-  node.service.stateFormat = () => format;
   const server = await node.serve();
   const kv = clientOf(t, server.address, { autoPipeline: true });
   await times(100, (at) => kv.set(`k/${at}/`, `v${at}`));
@@ -60,12 +58,6 @@ test('fenced transactions that only read share their checks, which take no entry
   const revision = node.service.revision();
   t.is(await countRequests(() => times(100, () => kv.transact((tx) => tx.check(lock).get('k/1/')))), 2);
   t.is(node.service.revision(), revision);
-});
-
-test('before the upgrade, each of these reads has its own request', async (t) => {
-  const { kv, countRequests } = await setUp(t, BATCHED_READS_FORMAT - 1);
-  for (const name of ['tx.get', 'kv.list'])
-    t.is(await countRequests(() => times(5, () => READS[name]![0](kv, 'k/1/'))), 5);
 });
 
 test('long listings are whole, and stop taking an extra round trip', async (t) => {
