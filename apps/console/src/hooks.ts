@@ -96,19 +96,33 @@ export type Action = ReturnType<typeof useAction>;
 export function useAction(onSuccess?: () => void) {
   const [isBusy, setBusy] = useState(false);
   const show = useContext(ShowOutcomeContext);
-  const run = async (work: () => Promise<string>): Promise<void> => {
+  const perform = async <T>(work: () => Promise<T>, onResult: (result: T) => void): Promise<void> => {
     show({ message: 'Working …' });
     setBusy(true);
     try {
-      show({ message: await work() });
-      onSuccess?.();
+      onResult(await work());
     } catch (caught) {
       show({ message: apiErrorOf(caught).message, isError: true });
     } finally {
       setBusy(false);
     }
   };
-  return { run: (work: () => Promise<string>) => void run(work), isBusy, clear: () => show(undefined) };
+  return {
+    run: (work: () => Promise<string>): void =>
+      void perform(work, (message) => {
+        // It may go to another page, which is then the one to show the outcome.
+        onSuccess?.();
+        show({ message });
+      }),
+    /** Loads what a question needs to know before it is asked. */
+    prepare: <T>(load: () => Promise<T>, ask: (loaded: T) => void): void =>
+      void perform(load, (loaded) => {
+        show(undefined);
+        ask(loaded);
+      }),
+    isBusy,
+    clear: () => show(undefined),
+  };
 }
 
 export function useMediaQuery(query: string): boolean {

@@ -9,7 +9,10 @@ export interface Prompt {
   readonly title: string;
   readonly effect: string;
   readonly isDangerous?: true;
-  readonly work: () => Promise<string>;
+  /** The labels of checkboxes. */
+  readonly choices?: readonly string[];
+  /** @param chosen the indexes of the checked choices */
+  readonly work: (chosen?: readonly number[]) => Promise<string>;
 }
 
 export type Prompts = ReturnType<typeof usePrompts>;
@@ -45,12 +48,21 @@ export function PromptDialog({ prompts: { prompt, ask, action } }: { readonly pr
   useEffect(() => {
     if (prompt !== undefined) dialog.current?.showModal();
   }, [prompt]);
+  const readChosen = (form: HTMLFormElement) => new FormData(form).getAll('choice').map(Number);
   return (
     <dialog ref={dialog} aria-labelledby="prompt" onClose={() => ask(undefined)}>
       {prompt && (
-        <form method="dialog" onSubmit={() => action.run(prompt.work)}>
+        <form
+          method="dialog"
+          onSubmit={({ currentTarget }) => action.run(() => prompt.work(readChosen(currentTarget)))}
+        >
           <h2 id="prompt">{prompt.title}</h2>
           <p>{prompt.effect}</p>
+          {prompt.choices?.map((label, at) => (
+            <label key={label}>
+              <input type="checkbox" name="choice" value={at} /> {label}
+            </label>
+          ))}
           <p class="buttons">
             <button type="submit" class={prompt.isDangerous ? 'danger' : undefined}>
               {prompt.action}

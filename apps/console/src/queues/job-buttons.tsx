@@ -8,6 +8,7 @@ import { ActionButton } from '../components.js';
 import type { Action } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
 import { plural } from '../keys/parts.js';
+import { RetryButton } from './retry-button.js';
 
 const DONE = { retry: 'Retried', remove: 'Removed', cancel: 'Cancelled' };
 type Change = keyof typeof DONE;
@@ -21,16 +22,23 @@ async function settle(key: string, action: Change, ids: readonly string[]): Prom
 
 async function settleDead(key: string, action: Change): Promise<string> {
   const jobs: DeadJob[] = [];
+  let hasSteps = false;
   let cursor: string | undefined;
   do {
     const page = await call<JobsResponse>('queue/jobs', { query: { key, state: 'dead', cursor } });
     jobs.push(...page.jobs.map(toDeadJob));
+    hasSteps ||= page.jobs.some(({ steps }) => steps !== undefined);
     cursor = page.cursor ?? undefined;
   } while (cursor !== undefined);
   const ids = sortByEnqueue(jobs);
   let total = 0;
   for (let from = 0; from < ids.length; from += QUEUE_PAGE_LIMIT)
     total += await settle(key, action, ids.slice(from, from + QUEUE_PAGE_LIMIT));
+  if (action === 'retry' && hasSteps)
+    return (
+      `Queued ${plural(total, 'job')} again. Steps keep their final errors, so a job may die again. ` +
+      'To reset its step, retry that job alone.'
+    );
   return `${DONE[action]} ${plural(total, 'job')}.`;
 }
 
@@ -57,7 +65,9 @@ export function DeadJobsButtons({ queue, action }: ButtonsProps) {
   );
 }
 
-export function JobButtons({ queue, action, id, state }: ButtonsProps & Pick<JobDetails, 'id' | 'state'>) {
+type JobProps = ButtonsProps & Pick<JobDetails, 'id' | 'state'> & { readonly hasSteps: boolean };
+
+export function JobButtons({ queue, action, id, state, hasSteps }: JobProps) {
   if (state === 'completed' || state === 'cancelled') return null;
   const change = (kind: Change) => async (): Promise<string> =>
     (await settle(queue, kind, [id])) === 1
@@ -72,13 +82,7 @@ export function JobButtons({ queue, action, id, state }: ButtonsProps & Pick<Job
   return (
     <span class="buttons">
       {(state === 'dead' || state === 'delayed') && (
-        <ActionButton
-          action={action}
-          question={state === 'dead' ? `Retry the job ${name}?` : `Run the job ${name} now?`}
-          work={change('retry')}
-        >
-          {state === 'dead' ? 'Retry' : 'Run now'}
-        </ActionButton>
+        <RetryButton queue={queue} id={id} state={state} hasSteps={hasSteps} action={action} />
       )}
       <ActionButton
         class="danger"

@@ -42,7 +42,9 @@ export function Jobs({ queue, state, cursor, onChange }: JobsProps) {
     columns.push({
       name: '',
       class: 'actions',
-      render: ({ id }) => <JobButtons queue={queue} id={id} state={state} action={action} />,
+      render: ({ id, steps }) => (
+        <JobButtons queue={queue} id={id} state={state} hasSteps={steps !== undefined} action={action} />
+      ),
     });
   return (
     <section aria-label="Jobs">

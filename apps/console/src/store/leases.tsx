@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { formatDuration } from '../../../../api/format/format-duration.js';
 import type { LeasePageResponse, LeaseSummary } from '../../../../api/inspection/leases.js';
-import type { LeaseResponse } from '../../../../api/types.js';
+import type { DeletePrefixResponse, LeaseResponse } from '../../../../api/types.js';
 import { ApiError, call } from '../api.js';
 import { ActionButton, PolledAlert } from '../components.js';
 import { count } from '../format.js';
@@ -15,6 +15,8 @@ import { type Column, formatTimeLeft, Gauge, Pager, Records } from './tables.js'
 const POLL_MS = 2_000;
 const LEASES_SHOWN = 50;
 const KEYS_SHOWN = 100;
+/** A node can't tell a registration from any other key on a lease. */
+const REGISTRATIONS = 'A registration returns within seconds if its service is still running.';
 
 export function Leases({ route }: { readonly route: Route }) {
   const id = route.params.get('id');
@@ -131,12 +133,12 @@ function LeaseDetail({ lease }: { readonly lease: LeaseResponse }) {
   const { writesAny, mayWrite } = useRights();
   const action = useAction(() => goTo('leases', {}));
   const revoke = async (): Promise<string> => {
-    await call(pathOf(id), { method: 'DELETE' });
-    return 'Revoked.';
+    const { deleted } = await call<DeletePrefixResponse>(pathOf(id), { method: 'DELETE' });
+    return `Revoked lease ${id}, and deleted ${plural(deleted, 'key')}. ${REGISTRATIONS}`;
   };
   const question =
     `Revoke this lease and delete ${plural(keyCount, 'key')}? A client that holds a lock through ` +
-    'it may not notice in time, and keep working.';
+    `it may not notice in time, and keep working. ${REGISTRATIONS}`;
   return (
     <>
       <dl class="lease-facts">

@@ -54,7 +54,15 @@ export function JobPage({ queue, id, cursor }: JobPageProps) {
           Job <Escaped text={id} />{' '}
           {job && <span class={`state ${LEVELS[job.state] ?? ''}`}>{job.state}</span>}
         </h1>
-        {job && mayChange && <JobButtons queue={queue} id={id} state={job.state} action={action} />}
+        {job && mayChange && (
+          <JobButtons
+            queue={queue}
+            id={id}
+            state={job.state}
+            hasSteps={job.steps !== undefined}
+            action={action}
+          />
+        )}
       </div>
       <PolledAlert error={error} />
       {job === undefined && error === undefined && <Loading what="job" />}
