@@ -48,7 +48,7 @@ const ALL_KEYS: Need = { text: 'read access to every key', isMet: ({ readsAll })
 const SOME_KEYS: Need = { text: 'read access to keys', isMet: ({ readsAny }) => readsAny };
 
 export const PAGES: readonly Page[] = [
-  { id: 'overview', name: 'Overview', render: () => <WithStatus page={Overview} /> },
+  { id: 'overview', name: 'Overview', render: () => <WithStatus title="Overview" page={Overview} /> },
   {
     id: 'keys',
     name: 'Keys',
@@ -81,13 +81,13 @@ export const PAGES: readonly Page[] = [
   { id: 'tenants', name: 'Tenants', needs: ALL_KEYS, render: () => <Tenants /> },
   { id: 'quotas', name: 'Quotas', needs: ADMIN, render: () => <Quotas /> },
   { id: 'events', name: 'Events', needs: ALL_KEYS, render: ({ route }) => <Events route={route} /> },
-  { id: 'members', name: 'Members', render: () => <WithStatus page={Members} /> },
+  { id: 'members', name: 'Members', render: () => <WithStatus title="Members" page={Members} /> },
   {
     id: 'node',
     name: 'Node',
     subjects: ['id'],
     parent: 'members',
-    render: () => <WithStatus page={NodePage} />,
+    render: () => <WithStatus title="Node" page={NodePage} />,
   },
   { id: 'backups', name: 'Backups', needs: ADMIN, render: () => <Backups /> },
   { id: 'access', name: 'Access', needs: ADMIN, render: () => <Access /> },

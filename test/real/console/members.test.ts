@@ -49,11 +49,14 @@ test('a removed node says so, and does not blame the others', async (t) => {
   const { cluster, open, call } = await useStore();
   const page = await open(t, 'admin', 'overview');
   await page.locator('.banner.good').waitFor();
+  // As the leader, it knows no successor once it has stepped down.
+  await cluster.waitFor('n1 leads', () => call<object>('POST', '/cluster/transfer', { to: 'n1' }));
+  await page.getByRole('group', { name: 'n1 is the leader' }).waitFor();
   await cluster.waitFor('the removal is accepted', () => call<object>('DELETE', '/cluster/members/n1'));
   await cluster.exitCode('n1');
   await page.waitForEvent('requestfailed');
   t.regex(await page.getByRole('alert').innerText(), /^n1 was removed from the cluster\..* available at n2$/);
-  t.notRegex(await page.getByRole('main').innerText(), /not responding/);
+  t.notRegex(await page.getByRole('main').innerText(), /not responding|no leader|election|Leader\s+none/i);
 });
 
 test('without a secret, Members says which machines can join', async (t) => {

@@ -17,10 +17,29 @@ export interface StatusProps {
   readonly status: ClusterStatusResponse;
 }
 
+interface WithStatusProps {
+  readonly title: string;
+  readonly page: FunctionComponent<StatusProps>;
+}
+
 /** Renders the page once the status is known. */
-export function WithStatus({ page: Page }: { readonly page: FunctionComponent<StatusProps> }) {
+export function WithStatus({ title, page: Page }: WithStatusProps) {
   const status = useContext(StatusContext);
-  return status === undefined ? null : <Page status={status} />;
+  if (status === undefined) return null;
+  if (!isOutside(status)) return <Page status={status} />;
+  return (
+    <>
+      <h1>{title}</h1>
+      <p class="empty">{status.id} is not a member, so it doesn't know the cluster's state.</p>
+    </>
+  );
+}
+
+/** A removed leader steps down, and only reports its removal once it has looked for a successor. */
+function isOutside({ id, isRemoved, leaderId, members }: ClusterStatusResponse): boolean {
+  return (
+    isRemoved === true || (leaderId === null && members.length > 0 && members.every((one) => one.id !== id))
+  );
 }
 
 export function usePolledStatus() {
@@ -36,8 +55,9 @@ export function usePolledStatus() {
 
 /** A removed node exits, so its removal also explains why it no longer responds. */
 function findRemoval(status: ClusterStatusResponse | undefined, error: ApiError | undefined) {
-  if (status?.isRemoved !== true || error?.problem !== undefined) return undefined;
-  return new ApiError('removed', `${status.id} was removed from the cluster`);
+  if (status === undefined || !isOutside(status) || error?.problem !== undefined) return undefined;
+  const relation = status.isRemoved === true ? 'was removed from' : 'is not a member of';
+  return new ApiError('removed', `${status.id} ${relation} the cluster`);
 }
 
 /**
