@@ -6,7 +6,7 @@ import type { Problem } from '../../../api/errors.js';
 /** The page is at `<base>/ui/`, and the API at `<base>/`. */
 const BASE = new URL('../', document.baseURI);
 const TOKEN_KEY = 'kv-token';
-const TIMEOUT_MS = 10_000;
+export const TIMEOUT_MS = 10_000;
 /** Not `application/json`, which the body parser of an application would take from its node. */
 const BODY_TYPE = 'application/vnd.quorumkv+json';
 
@@ -24,6 +24,9 @@ export class ApiError extends Error {
 
 export const apiErrorOf = (error: unknown): ApiError =>
   error instanceof ApiError ? error : new ApiError('failed', String(error));
+
+/** Whether a write that failed with this error may still have been applied. */
+export const isInDoubt = (error: unknown): boolean => apiErrorOf(error).problem?.outcome !== 'not-applied';
 
 export const token = (): string => sessionStorage.getItem(TOKEN_KEY) ?? '';
 export const setToken = (text: string): void => sessionStorage.setItem(TOKEN_KEY, text.trim());

@@ -1,5 +1,5 @@
 import { Fragment, render } from 'preact';
-import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
+import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { ClusterStatusResponse } from '../../../api/types.js';
 import type { WhoamiResponse } from '../../../api/types/whoami.js';
 import { createRights, type Rights, UNRESTRICTED } from './access/create-rights.js';
@@ -7,6 +7,7 @@ import { type NewToken, NewTokens, ShowTokenContext } from './access/new-tokens.
 import { type ApiError, call, setToken, token } from './api.js';
 import { StatusContext, usePolledStatus } from './cluster/status.js';
 import { Field, ignoreRepeatedClick, submitTo } from './components.js';
+import { keepFocus } from './focus.js';
 import { type Route, useRoute, usePolled } from './hooks.js';
 import { escapeKey } from './keys/escapes.js';
 import { OutcomeProvider } from './outcome.js';
@@ -25,7 +26,7 @@ const isRefusal = (error: ApiError | undefined): error is ApiError =>
 function App() {
   const route = useRoute();
   const { status, error, refresh } = usePolledStatus();
-  const { rights, refresh: refreshRights } = usePolledRights();
+  const { rights, isCurrent, refresh: refreshRights } = usePolledRights();
   const [signIns, setSignIns] = useState(0);
   const [newTokens, setNewTokens] = useState<readonly NewToken[]>([]);
   const showToken = useCallback((added: NewToken) => setNewTokens((before) => [...before, added]), []);
@@ -35,8 +36,8 @@ function App() {
       rights && (
         <RightsContext.Provider value={rights}>
           <ShowTokenContext.Provider value={showToken}>
-            {/* Another user must not see what was loaded for the previous one. */}
-            <OutcomeProvider key={rights.name} route={route}>
+            {/* A user must not see what was loaded for the previous name, or else token. */}
+            <OutcomeProvider key={rights.name ?? (rights.isOpen ? '' : token())} route={route}>
               <CurrentPage route={route} signIns={signIns} rights={rights} />
             </OutcomeProvider>
           </ShowTokenContext.Provider>
@@ -45,6 +46,8 @@ function App() {
     [route, signIns, rights],
   );
   const isRefused = isRefusal(error);
+  // Until the node has said whose a new token is, the page may be another user's.
+  const viewer = isRefused || !isCurrent ? undefined : rights;
   // If a token is revoked, the page is only hidden, so that its input survives a new token.
   const staysMounted = token() !== '' && status !== undefined;
   const cluster = status?.cluster === PRODUCT ? undefined : status?.cluster;
@@ -66,18 +69,18 @@ function App() {
         <a href="#/overview" class="brand" title={cluster}>
           <strong>{PRODUCT}</strong> <span class="muted">{cluster}</span>
         </a>
-        {!isRefused && rights && <Navigation current={route.page} rights={rights} />}
-        {!isRefused && rights && <User rights={rights} onSignOut={signOut} />}
+        {viewer && <Navigation current={route.page} rights={viewer} />}
+        {viewer && <User rights={viewer} onSignOut={signOut} />}
       </header>
       <main class={error ? 'outdated' : undefined}>
-        <NewTokens tokens={newTokens} viewer={isRefused ? undefined : rights?.name} onChange={setNewTokens} />
+        <NewTokens tokens={newTokens} viewer={viewer?.name} onChange={setNewTokens} />
         {isRefused ? (
           <SignIn error={error} onToken={changeToken} />
         ) : (
           <UnreachableAlert error={error} status={status} />
         )}
         {(!isRefused || staysMounted) && (
-          <div hidden={isRefused}>
+          <div hidden={viewer === undefined}>
             <StatusContext.Provider value={status}>{page}</StatusContext.Provider>
           </div>
         )}
@@ -101,13 +104,19 @@ function useTitle(parts: readonly (string | undefined)[]): void {
   }, [title]);
 }
 
-/** Undefined until the node has answered. If it can't tell, everything is offered. */
+/**
+ * Undefined until the node has answered. If it can't tell, everything is offered. `isCurrent` is
+ * false while the rights are those of an earlier token.
+ */
 function usePolledRights() {
-  const fetchRights = (signal: AbortSignal) => call<WhoamiResponse>('whoami', { signal });
+  const fetchRights = async (signal: AbortSignal) => ({
+    token: token(),
+    whoami: await call<WhoamiResponse>('whoami', { signal }),
+  });
   const { value, error, refresh } = usePolled(fetchRights, RIGHTS_POLL_MS);
-  const known = value ?? (error === undefined || isRefusal(error) ? undefined : UNRESTRICTED);
+  const known = value?.whoami ?? (error === undefined || isRefusal(error) ? undefined : UNRESTRICTED);
   const rights = useMemo(() => known && createRights(known), [JSON.stringify(known), known === UNRESTRICTED]);
-  return { rights, refresh };
+  return { rights, isCurrent: value === undefined || value.token === token(), refresh };
 }
 
 function Navigation({ current, rights }: { readonly current: string; readonly rights: Rights }) {
@@ -189,8 +198,10 @@ function UnreachableAlert({ error, status }: UnreachableAlertProps) {
 
 function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken: (text: string) => void }) {
   const signIn = submitTo((field) => onToken(field('token')));
+  const form = useRef<HTMLFormElement>(null);
+  useEffect(() => form.current?.querySelector('input')?.focus(), []);
   return (
-    <form class="sign-in" onSubmit={signIn}>
+    <form class="sign-in" ref={form} onSubmit={signIn}>
       <h1>Sign in</h1>
       <p>
         {token() === '' ? (
@@ -202,7 +213,7 @@ function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken
           error.message
         )}
       </p>
-      <Field label="Token" name="token" type="password" defaultValue={token()} autofocus />
+      <Field label="Token" name="token" type="password" defaultValue={token()} />
       <button type="submit">Sign in</button>
       <p class="muted">The token is kept until you close this tab.</p>
     </form>
@@ -212,4 +223,7 @@ function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken
 addEventListener('click', ignoreRepeatedClick, { capture: true });
 addEventListener('beforeunload', guardUnload);
 const root = document.getElementById('app');
-if (root !== null) render(<App />, root);
+if (root !== null) {
+  keepFocus(root);
+  render(<App />, root);
+}

@@ -1,5 +1,6 @@
 /** A button does what it says, to what the user has chosen, and its outcome can be seen. */
 
+import type { ExecutionContext } from 'ava';
 import type { Locator, Page } from 'playwright-core';
 import { UnrecoverableError } from 'quorumkv-client';
 import type { AuthResponse } from '../../../api/types.js';
@@ -7,7 +8,7 @@ import { needs } from '../../support/needs.js';
 import { shared } from '../../support/shared-fixture.js';
 import { waitFor } from '../../support/wait-for.js';
 import { BROWSER } from './browser.js';
-import { startStore, visit } from './store-fixture.js';
+import { readOutcome, startStore, visit } from './store-fixture.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -149,4 +150,140 @@ test('an export whose revision is compacted fails, and saves no mix of revisions
   await button(page, 'Export').click();
   const outcome = page.getByText(/Exported|nothing was saved/);
   t.regex(await outcome.innerText(), /compacted.*nothing was saved/);
+});
+
+/** Opens a key's editor at the size of a small laptop, and enters a text. */
+async function edit(t: ExecutionContext, key: string, text: string): Promise<Page> {
+  const page = await (await useStore()).open(t, 'admin', `keys?key=${key}`);
+  await page.setViewportSize({ width: 1280, height: 800 });
+  await button(page, 'Change').click();
+  await page.getByLabel('Value').fill(text);
+  return page;
+}
+
+test('the editor changes mixed line breaks only after a second click', async (t) => {
+  const kv = (await useStore()).connect(t);
+  await kv.set('mixed', 'a\r\nb\nc\r');
+  const page = await edit(t, 'mixed', 'a\nb\nd\n');
+  await button(page, 'Save').click();
+  const reaction = page.getByText(/^(Saved|Not saved)/);
+  t.regex(await reaction.innerText(), /^Not saved: .*line breaks/);
+  t.is(await kv.get('mixed'), 'a\r\nb\nc\r');
+  await button(page, 'Save with \\n').click();
+  t.is(await readOutcome(page), 'Saved.');
+  t.is(await kv.get('mixed'), 'a\nb\nd\n');
+});
+
+test("after a key's lease has ended, the text can be saved without the lease", async (t) => {
+  const { call, connect } = await useStore();
+  const kv = connect(t);
+  const lease = await kv.leases.grant(HOUR_MS);
+  await kv.set('leased', 'first', { lease });
+  const page = await edit(t, 'leased', 'mine');
+  await call('DELETE', `/leases/${lease}`);
+  t.regex(await page.locator('form .notice').innerText(), new RegExp(`^Lease ${lease} has ended`));
+  await button(page, 'Save without the lease').click();
+  t.is(await readOutcome(page), 'Saved.');
+  t.like(await kv.getEntry('leased', { verbose: true }), { value: 'mine', lease: undefined });
+});
+
+test('a save whose response is lost is not blamed on another client', async (t) => {
+  const kv = (await useStore()).connect(t);
+  await kv.set('lost', 'first', { ttlMs: HOUR_MS });
+  const page = await edit(t, 'lost', 'second');
+  const loseResponse = (beforeLoss?: () => Promise<unknown>) =>
+    page.route(
+      '**/set',
+      (route) =>
+        route
+          .fetch()
+          .then(beforeLoss)
+          .then(() => route.abort()),
+      { times: 1 },
+    );
+  await loseResponse();
+  await button(page, 'Save').click();
+  t.is(await readOutcome(page), 'Saved.');
+
+  // This time the link stays down, so the page can't check the key at once.
+  await button(page, 'Change').click();
+  await page.getByLabel('Value').fill('third');
+  await loseResponse(() => page.route(/\/get\?/, (route) => route.abort()));
+  await button(page, 'Save').click();
+  await page.getByText('the change may have been applied').waitFor();
+  await page.unroute(/\/get\?/);
+  t.regex(await page.locator('form .notice').innerText(), /^The key now has the value that you sent/);
+  await button(page, 'Save').click();
+  await page.getByText('Saved.').waitFor();
+  t.like(await kv.getEntry('lost', { verbose: true }), { value: 'third', version: 3 });
+});
+
+test("a conflict's buttons are in view on a small laptop", async (t) => {
+  const kv = (await useStore()).connect(t);
+  await kv.set('tall', 'first', { lease: await kv.leases.grant(HOUR_MS) });
+  const page = await edit(t, 'tall', 'mine');
+  await kv.set('tall', 'theirs\n'.repeat(50));
+  await button(page, 'Replace it').waitFor();
+  t.true(await isInView(button(page, 'Replace it')));
+  t.true(await isInView(page.locator('pre', { hasText: 'theirs' })));
+});
+
+test('with the keyboard, Change is near a key that was opened, and Escape leads back', async (t) => {
+  const { connect, open } = await useStore();
+  const kv = connect(t);
+  await Promise.all(Array.from({ length: 100 }, (_, at) => kv.set(`tabs/k${100 + at}`, 'v')));
+  const page = await open(t, 'admin', 'keys?prefix=tabs/');
+  await page.getByRole('link', { name: 'k100' }).press('Enter');
+  await button(page, 'Change').waitFor();
+  for (let tabs = 0; tabs < 3; tabs += 1) await page.keyboard.press('Tab');
+  t.is(await page.locator(':focus').innerText(), 'Change');
+  await page.keyboard.press('Escape');
+  t.is(await page.locator(':focus').innerText(), 'k100');
+  await page.keyboard.press('Enter');
+  t.is(await page.locator(':focus').getAttribute('aria-label'), 'Key');
+});
+
+test('after an action, the focus is on its button, or on what has replaced it', async (t) => {
+  const { connect, open } = await useStore();
+  const queue = connect(t).queue('focus');
+  for (const [at, id] of ['a', 'b', 'c'].entries())
+    await queue.enqueue('', { id, delayMs: (at + 1) * HOUR_MS });
+  const page = await open(t, 'admin', 'queues?queue=queues/focus/&state=delayed');
+  acceptQuestions(page);
+  // A browser takes the focus from a disabled button when it next draws the page.
+  await page.route(/configure|snapshot/, async (route) => {
+    await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
+    await route.continue();
+  });
+  const readFocus = async () => (await page.locator(':focus').allInnerTexts()).join();
+  await button(page, 'Pause').press('Enter');
+  await button(page, 'Resume').waitFor();
+  t.is(await readFocus(), 'Resume');
+
+  await button(page, 'Cancel').nth(1).press('Enter');
+  await page.getByRole('link', { name: 'b', exact: true }).waitFor({ state: 'detached' });
+  t.regex(await readFocus(), /^c\s/);
+
+  await visit(page, 'members');
+  await button(page, 'Take a snapshot').press('Enter');
+  await button(page, 'Take snapshot').press('Enter');
+  await readOutcome(page);
+  t.is(await readFocus(), 'Take a snapshot');
+});
+
+test('dead jobs keep their buttons on a tablet', async (t) => {
+  const { connect, open } = await useStore();
+  const queue = connect(t).queue('tablet');
+  await queue.enqueue(JSON.stringify({ to: 'customer@example.com', template: 'order-confirmation' }));
+  const fail = () => Promise.reject(new UnrecoverableError('the mail server refused the recipient'));
+  queue.work(fail, { onError: () => undefined });
+  await waitFor('the job is dead', async () => (await queue.stats()).dead === 1);
+  const page = await open(t, 'admin', 'queues?queue=queues/tablet/&state=dead');
+  // The ages of older jobs take more room.
+  await page.clock.setFixedTime(Date.now() + 12.6 * HOUR_MS);
+  await page.setViewportSize({ width: 768, height: 1024 });
+  await page.reload();
+  const { x, width } = (await button(page, 'Remove').boundingBox())!;
+  const frame = (await page.locator('[aria-label=Jobs] .scroll').boundingBox())!;
+  t.true(x + width <= frame.x + frame.width, `the button ends at ${x + width}`);
 });

@@ -1,10 +1,12 @@
 /** What the console states about a real node is true, and what it must hide is hidden. */
 
+import type { Route } from 'playwright-core';
+import type { TokenResponse } from '../../../api/types.js';
 import { needs } from '../../support/needs.js';
 import { shared } from '../../support/shared-fixture.js';
 import { waitFor } from '../../support/wait-for.js';
 import { BROWSER } from './browser.js';
-import { readRows, startStore, visit } from './store-fixture.js';
+import { readOutcome, readRows, startStore, visit } from './store-fixture.js';
 
 const QUIET = { onError: () => undefined };
 
@@ -95,4 +97,126 @@ test("a key's value leaves the screen once a rule denies it", async (t) => {
     await page.getByText(value).first().waitFor({ state: 'detached' });
     t.true(await page.getByRole('region', { name: 'Key', exact: true }).isVisible());
   }
+});
+
+test("Retry says that a step's final error stays, and resets the step on request", async (t) => {
+  const { connect, open } = await useStore();
+  const queue = connect(t).queue('final', { maxAttempts: 1, keepResultMs: '1h' });
+  await queue.enqueue('', { id: 'a' });
+  let [isFixed, runs] = [false, 0];
+  const ship = () => (isFixed ? Promise.resolve() : Promise.reject(new Error('no carrier')));
+  queue.work(async (job) => {
+    runs += 1;
+    await job.step('ship', ship, { maxAttempts: 1 }).catch((error: unknown) => {
+      throw new Error(`not shipped: ${String(error)}`);
+    });
+  }, QUIET);
+  const waitForDeath = (run: number) =>
+    waitFor('the job is dead', async () => runs >= run && (await queue.get('a'))?.state === 'dead');
+  await waitForDeath(1);
+  isFixed = true;
+  const page = await open(t, 'admin', 'queues?queue=queues/final/&state=dead');
+  page.on('dialog', (dialog) => void dialog.accept());
+  const retry = page.getByRole('cell').getByRole('button', { name: 'Retry' });
+  const question = page.getByRole('dialog');
+
+  let next = runs + 1;
+  await page.getByRole('button', { name: 'Retry all' }).click();
+  t.regex(await readOutcome(page), /^Queued 1 job again\. Steps keep their final errors/);
+  await waitForDeath(next);
+
+  next = runs + 1;
+  await retry.click();
+  await question.getByRole('button', { name: 'Retry' }).click();
+  await page.getByText('Queued the job again. The step "ship" keeps its final error.').waitFor();
+  await waitForDeath(next);
+
+  await page.reload();
+  await retry.click();
+  await question.getByLabel('Reset "ship"').check();
+  await question.getByRole('button', { name: 'Retry' }).click();
+  t.is(await readOutcome(page), 'Queued the job again. The step "ship" was reset.');
+  await waitFor('the job is completed', async () => (await queue.get('a'))?.state === 'completed');
+});
+
+test('Run now says that a step keeps its backoff or its sleep, and skips a backoff on request', async (t) => {
+  const { connect, open } = await useStore();
+  const queue = connect(t).queue('backoff', { keepResultMs: '1h' });
+  await queue.enqueue('', { id: 'a' });
+  let [tries, runs] = [0, 0];
+  const load = () => (++tries === 1 ? Promise.reject(new Error('no route')) : Promise.resolve());
+  queue.work(async (job) => {
+    runs += 1;
+    await job.step('load', load, { backoffMs: '1h' });
+    await job.sleep('rest', '1h');
+  }, QUIET);
+  const page = await open(t, 'admin', 'queues?queue=queues/backoff/&job=a');
+  page.on('dialog', (dialog) => void dialog.accept());
+  const question = page.getByRole('dialog');
+  let next = 1;
+  const runNow = async (reset?: string): Promise<string> => {
+    await waitFor('the job waits', async () => runs >= next && (await queue.get('a'))?.state === 'delayed');
+    next = runs + 1;
+    await page.reload();
+    await page.getByRole('button', { name: 'Run now' }).click();
+    if (reset !== undefined) await question.getByLabel(reset).check();
+    await question.getByRole('button', { name: 'Run now' }).click();
+    return readOutcome(page);
+  };
+  t.regex(await runNow(), /^Queued the job again\. The step "load" keeps its backoff until /);
+  t.is(await runNow('Reset "load"'), 'Queued the job again. The step "load" was reset.');
+  t.regex(await runNow(), /^Queued the job again\. The step "rest" keeps sleeping until /);
+  t.is(tries, 2);
+});
+
+test('revoking a lease shows its result, and says that a registration returns', async (t) => {
+  const { connect, open } = await useStore();
+  const kv = connect(t);
+  const registration = await kv.register('services/web', 'here', { ttlMs: '10s' });
+  const changes: boolean[] = [];
+  registration.onChange((isRegistered) => void changes.push(isRegistered));
+  const { lease } = (await kv.getEntry('services/web', { verbose: true }))!;
+  const page = await open(t, 'admin', `leases?id=${lease}`);
+  const asked = page.waitForEvent('dialog').then((dialog) => dialog.accept().then(() => dialog.message()));
+  await page.getByRole('button', { name: 'Revoke' }).click();
+  t.regex(await asked, /registration returns/);
+  await page.getByRole('heading', { name: 'Leases' }).waitFor();
+  t.regex(await readOutcome(page), new RegExp(`^Revoked lease ${lease},.* registration returns`));
+  await waitFor('the registration returns', () => changes.join() === 'false,true');
+});
+
+test("on a slow link, a user's value is gone at the sign-out, and hidden from the next user", async (t) => {
+  const { call, open, tokens } = await useStore();
+  await call('POST', '/set', { key: 'salaries', value: 'confidential' });
+  await call('PUT', '/auth/users/carol', { roles: ['admin'] });
+  const { token } = await call<TokenResponse>('POST', '/auth/users/carol/tokens');
+  const page = await open(t, 'admin', 'keys?key=salaries');
+  const value = page.locator('pre', { hasText: 'confidential' });
+  const signIn = async (text: string): Promise<void> => {
+    await page.getByLabel('Token').fill(text);
+    await page.keyboard.press('Enter');
+    await page.getByLabel('Token').waitFor({ state: 'detached' });
+  };
+  /** Holds back these requests, and reports whether the value is visible after `act`. */
+  const isShownDuring = async (delayed: RegExp, act: () => Promise<void>): Promise<boolean> => {
+    const held: Route[] = [];
+    await page.route(delayed, (route) => void held.push(route));
+    await act();
+    await waitFor('a request is held back', () => held.length > 0);
+    const isShown = await value.isVisible();
+    await page.unroute(delayed);
+    return isShown;
+  };
+  await value.waitFor();
+  const signOut = () => page.getByRole('button', { name: 'Sign out' }).click();
+  const afterSignOut = await isShownDuring(/whoami|status/, signOut);
+
+  await signIn(token);
+  await value.waitFor();
+  await call('DELETE', '/auth/users/carol');
+  await page.getByLabel('Token').waitFor();
+  const forNextUser = await isShownDuring(/whoami|\/get\?/, () => signIn(tokens.alice));
+  t.deepEqual({ afterSignOut, forNextUser }, { afterSignOut: false, forNextUser: false });
+  await page.getByTitle('Signed in as alice').waitFor();
+  t.is(await value.count(), 0);
 });

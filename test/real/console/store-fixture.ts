@@ -79,3 +79,8 @@ export async function readRows(page: Page, selector: string): Promise<readonly s
   await rows.first().waitFor();
   return (await rows.allInnerTexts()).map((text) => text.replace(/\s+/g, ' ').trim());
 }
+
+/** The result or the error of the latest action, once it has ended. */
+export async function readOutcome(page: Page): Promise<string> {
+  return page.locator('.outcome p:not(:empty)', { hasNotText: 'Working' }).innerText();
+}

@@ -1,15 +1,31 @@
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Field, submitTo } from '../components.js';
 import { confirmDiscard } from '../unsaved.js';
 import { type Entry, keepExpiry, type KeyExpiry, type Replacement } from './entry.js';
 import { escapeKey } from './escapes.js';
-import { findJsonError, findJsonLoss, findJsonTypo, indentJson, withLineBreaksOf } from './value.js';
+import {
+  findJsonError,
+  findJsonLoss,
+  findJsonTypo,
+  indentJson,
+  losesLineBreaks,
+  withLineBreaksOf,
+} from './value.js';
+
+export interface Conflict {
+  /** Undefined if the key is gone. */
+  readonly current: Entry | undefined;
+  /** The key is gone, and so is the lease that it was on. */
+  readonly hasLeaseEnded: boolean;
+  /** The value of a save that got no response, and so may be the change. */
+  readonly unanswered: string | undefined;
+}
 
 interface EditorProps {
   /** The entry as it was when the edit began. */
   readonly entry: Entry | undefined;
-  /** Set if another client has changed the key since; `current` is undefined after a delete. */
-  readonly conflict: { readonly current: Entry | undefined } | undefined;
+  /** Set if the key has changed since. */
+  readonly conflict: Conflict | undefined;
   /** Undefined for a new key. */
   readonly name: string | undefined;
   readonly suggestedKey: string;
@@ -31,44 +47,64 @@ function calculateExpiry(entry: Entry | undefined, seconds: string): KeyExpiry {
 
 interface Objection {
   readonly reason: string;
-  /** That of the parser. */
-  readonly error: string;
+  readonly detail: string;
   /** The label of the button that overrules it. */
   readonly override: string;
 }
 
-function findObjection(stored: string | undefined, text: string): Objection | undefined {
+/** A write that waits for a second click. */
+type Held = Objection & { readonly save: () => void };
+
+const LINE_BREAKS: Objection = {
+  reason: 'the stored value has line breaks that this editor cannot keep',
+  detail: 'Saving turns every \\r\\n and \\r into \\n. To keep them, use kv set.',
+  override: 'Save with \\n',
+};
+
+function findJsonObjection(stored: string | undefined, text: string): Objection | undefined {
   const loss = findJsonLoss(stored, text);
   if (loss !== undefined)
     return {
       reason: 'the stored value is JSON, but this text is not',
-      error: loss,
+      detail: loss,
       override: 'Replace the JSON anyway',
     };
   const error = findJsonTypo(text);
   if (error === undefined) return undefined;
-  return { reason: 'this text looks like JSON, but is invalid', error, override: 'Store it as text' };
+  return { reason: 'this text looks like JSON, but is invalid', detail: error, override: 'Store it as text' };
+}
+
+function describeConflict({ current, hasLeaseEnded, unanswered }: Conflict, lease = ''): string {
+  if (hasLeaseEnded)
+    return `Lease ${lease} has ended, so this key is gone. You can write it again without a lease.`;
+  if (current === undefined) return 'This key was deleted or has expired while you were editing.';
+  if (unanswered === undefined) return 'Another client saved the value above while you were editing.';
+  return unanswered === current.value
+    ? 'The key now has the value that you sent, although that save got no response.'
+    : 'The key now has the value above. Your last save got no response, and may have come before it.';
 }
 
 export function Editor({ entry, conflict, name, suggestedKey, isBusy, onSave, onCancel }: EditorProps) {
   const isBinary = entry?.valueBase64 !== undefined;
   // The form shows the lease and the expiry that the key will have.
   const latest = conflict?.current ?? entry;
+  const lease = conflict?.hasLeaseEnded === true ? undefined : latest?.lease;
   const form = useRef<HTMLFormElement>(null);
-  /** A write of invalid JSON, which waits for a second click. */
-  const [held, setHeld] = useState<Objection & { readonly save: () => void }>();
+  const [held, setHeld] = useState<Held>();
   useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
   const submit = submitTo((field) => {
     // Forms send CRLF, whatever was entered.
     const text = (fieldName: string): string => field(fieldName).replace(/\r\n/g, '\n');
     const value = withLineBreaksOf(entry?.value ?? '', text('value'));
     const seen = field('intent') === 'replace' ? conflict?.current : entry;
-    const lease = latest?.lease === undefined ? {} : { lease: latest.lease };
-    const save = (): void =>
-      onSave(seen, { key: name ?? text('key'), value, ...lease, ...calculateExpiry(seen, text('seconds')) });
-    const objection = findObjection(latest?.value, value);
-    if (objection === undefined) save();
-    else setHeld({ save, ...objection });
+    const lifetime = { ...(lease !== undefined && { lease }), ...calculateExpiry(seen, text('seconds')) };
+    // The user overrules one objection after the other.
+    const save = ([objection, ...others]: readonly Objection[]): void => {
+      setHeld(objection && { ...objection, save: () => save(others) });
+      if (objection === undefined) onSave(seen, { key: name ?? text('key'), value, ...lifetime });
+    };
+    const json = findJsonObjection(latest?.value, value);
+    save([...(json ? [json] : []), ...(losesLineBreaks(entry?.value ?? '', value) ? [LINE_BREAKS] : [])]);
   });
   const cancel = (): void => {
     if (!confirmDiscard('form')) return;
@@ -82,42 +118,62 @@ export function Editor({ entry, conflict, name, suggestedKey, isBusy, onSave, on
       {name === undefined && <Field label="Key" name="key" defaultValue={suggestedKey} required />}
       {isBinary && <p class="muted">The value is binary. Saving replaces it with the text below.</p>}
       <ValueField stored={entry?.value ?? ''} />
-      <LifetimeField entry={latest} />
+      <LifetimeField entry={latest} lease={lease} />
       {conflict && (
-        <p class="notice">
-          Another client {conflict.current ? 'saved the value above' : 'deleted this key'} while you were
-          editing.
+        <p class="notice" role="status">
+          {describeConflict(conflict, entry?.lease)}
         </p>
       )}
       {held && (
         <p class="notice" role="alert">
-          <strong>Not saved: {held.reason}.</strong> {held.error}
+          <strong>Not saved: {held.reason}.</strong> {held.detail}
         </p>
       )}
-      <p class="buttons">
-        <button type="submit" disabled={isBusy}>
-          Save
-        </button>
-        <button type="button" onClick={cancel}>
-          Cancel
-        </button>
-        {conflict && (
-          <button type="submit" class="danger" name="intent" value="replace">
-            Replace it
-          </button>
-        )}
-        {held && (
-          <button type="button" class="danger" disabled={isBusy} onClick={held.save}>
-            {held.override}
-          </button>
-        )}
-      </p>
+      <Buttons conflict={conflict} held={held} isBusy={isBusy} onCancel={cancel} />
     </form>
   );
 }
 
-function LifetimeField({ entry }: { readonly entry: Entry | undefined }) {
-  const lease = entry?.lease;
+type ButtonsProps = Pick<EditorProps, 'conflict' | 'isBusy' | 'onCancel'> & {
+  readonly held: Held | undefined;
+};
+
+function Buttons({ conflict, held, isBusy, onCancel }: ButtonsProps) {
+  const buttons = useRef<HTMLParagraphElement>(null);
+  const hasLeaseEnded = conflict?.hasLeaseEnded === true;
+  // A notice pushes the buttons down, just when the user has to choose among them.
+  useLayoutEffect(() => {
+    if (conflict ?? held) buttons.current?.scrollIntoView({ block: 'nearest' });
+  }, [conflict === undefined, held]);
+  return (
+    <p class="buttons editor-buttons" ref={buttons}>
+      <button type="submit" name="intent" value={hasLeaseEnded ? 'replace' : ''} disabled={isBusy}>
+        {hasLeaseEnded ? 'Save without the lease' : 'Save'}
+      </button>
+      <button type="button" onClick={onCancel}>
+        Cancel
+      </button>
+      {conflict && !hasLeaseEnded && (
+        <button type="submit" class="danger" name="intent" value="replace">
+          Replace it
+        </button>
+      )}
+      {held && (
+        <button type="button" class="danger" disabled={isBusy} onClick={held.save}>
+          {held.override}
+        </button>
+      )}
+    </p>
+  );
+}
+
+function LifetimeField({
+  entry,
+  lease,
+}: {
+  readonly entry: Entry | undefined;
+  readonly lease: string | undefined;
+}) {
   return (
     <>
       {lease !== undefined && (

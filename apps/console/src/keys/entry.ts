@@ -1,7 +1,7 @@
 /** Reads and writes one key. Writes are conditional, so that changes by others are kept. */
 
 import type { GetResponse, SetRequest, WireValue } from '../../../../api/types.js';
-import { ApiError, call } from '../api.js';
+import { ApiError, apiErrorOf, call, isInDoubt, TIMEOUT_MS } from '../api.js';
 
 const CHANGED = 'Another client has changed this key';
 
@@ -23,6 +23,13 @@ export async function readEntry(key: string, signal: AbortSignal): Promise<Entry
   }
 }
 
+export async function hasLeaseEnded(id: string, signal: AbortSignal): Promise<boolean> {
+  return call(`leases/${id}`, { signal }).then(
+    () => false,
+    (error: unknown) => apiErrorOf(error).code === 'lease-not-found',
+  );
+}
+
 export type KeyExpiry = Pick<SetRequest, 'ttlMs' | 'expiresAt'>;
 
 /** What keeps the time at which the entry expires. */
@@ -37,7 +44,11 @@ export type Replacement = WireValue &
   KeyExpiry &
   Pick<SetRequest, 'lease'> & { readonly key: string; readonly isPermanent?: true };
 
-/** @param seen the entry as the user has seen it; undefined if the key was missing */
+/**
+ * If the response is lost or the browser repeats the request, the key shows if it was written.
+ *
+ * @param seen the entry as the user has seen it; undefined if the key was missing
+ */
 export async function replaceEntry(
   seen: Entry | undefined,
   { isPermanent, ...write }: Replacement,
@@ -49,7 +60,23 @@ export async function replaceEntry(
     ...(seen === undefined ? { ifAbsent: true } : { ifRevision: seen.revision }),
   };
   const reason = seen === undefined ? 'This key already exists' : CHANGED;
-  await explainMismatch(call('set', { method: 'POST', body }), `${reason}: nothing was written.`);
+  const sentAtMs = performance.now();
+  try {
+    await explainMismatch(call('set', { method: 'POST', body }), `${reason}: nothing was written.`);
+  } catch (error) {
+    if (!isInDoubt(error) && !isMismatch(error)) throw error;
+    const now = await readEntry(body.key, AbortSignal.timeout(TIMEOUT_MS)).catch(() => 'missing' as const);
+    const expiresAtMs =
+      body.ttlMs === undefined ? body.expiresAt && seen?.expiresAtMs : sentAtMs + body.ttlMs;
+    if (now === 'missing' || now.revision === seen?.revision || !matches(now, body, expiresAtMs)) throw error;
+  }
+}
+
+/** A time to live starts when its write is applied, which may take as long as a request. */
+function matches(entry: Entry, write: SetRequest, expiresAtMs = 0): boolean {
+  const isSame =
+    entry.value === write.value && entry.valueBase64 === write.valueBase64 && entry.lease === write.lease;
+  return isSame && Math.abs((entry.expiresAtMs ?? 0) - expiresAtMs) <= (expiresAtMs === 0 ? 0 : TIMEOUT_MS);
 }
 
 export async function deleteEntry({ key, revision }: Entry): Promise<void> {
@@ -57,11 +84,13 @@ export async function deleteEntry({ key, revision }: Entry): Promise<void> {
   await explainMismatch(deleting, `${CHANGED}: nothing was deleted.`);
 }
 
+export const isMismatch = (error: unknown): error is ApiError =>
+  error instanceof ApiError && error.code === 'revision-mismatch';
+
 async function explainMismatch(write: Promise<unknown>, message: string): Promise<void> {
   try {
     await write;
   } catch (error) {
-    const isMismatch = error instanceof ApiError && error.code === 'revision-mismatch';
-    throw isMismatch ? new ApiError(error.code, message) : error;
+    throw isMismatch(error) ? new ApiError(error.code, message, error.problem) : error;
   }
 }

@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks';
+import { focusElement } from '../focus.js';
 import { goTo, linkTo, type Route } from '../hooks.js';
 import { Field, submitTo } from '../components.js';
 import { useRights } from '../rights.js';
@@ -50,7 +51,7 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
         {contains === '' && <FolderActions key={prefix} loaded={loaded} onDeleted={showList} />}
       </div>
       <div class="columns">
-        <section class="key-list" aria-label="Keys">
+        <section class="key-list" aria-label="Keys" onClick={refocusDetail}>
           {contains === '' ? (
             <KeyList loaded={loaded} selected={key} />
           ) : (
@@ -87,6 +88,13 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
       </div>
     </>
   );
+}
+
+/** The link of the key that is already open doesn't change the URL, so it has to move the focus. */
+function refocusDetail({ target }: MouseEvent): void {
+  const detail = document.querySelector<HTMLElement>('.detail');
+  if (detail !== null && target instanceof Element && target.closest('[aria-current]') !== null)
+    focusElement(detail);
 }
 
 function Title({ prefix }: { readonly prefix: string }) {

@@ -116,6 +116,11 @@ export function withLineBreaksOf(original: string, edited: string): string {
   return isCrlf ? edited.replaceAll('\n', '\r\n') : edited;
 }
 
+/** Whether a text from `withLineBreaksOf` has only line feeds, unlike the original. */
+export function losesLineBreaks(original: string, text: string): boolean {
+  return original.includes('\r') && !text.includes('\r') && text.includes('\n');
+}
+
 /** @param binary one character for each byte */
 export function toHex(binary: string): string {
   return Array.from(binary, (char) => char.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
