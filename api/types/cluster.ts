@@ -191,6 +191,12 @@ export interface MemberStatus {
   readonly lagBytes: number | null;
   /** Whether it is so far behind that it needs a snapshot. */
   readonly receivesSnapshot: boolean | null;
+  /**
+   * Whether it can serve, as its `/readyz` says. A member without lag may still be copying or
+   * applying its state. Null if it didn't answer the leader in time; absent if it wasn't asked, or
+   * runs a release before 0.17.0.
+   */
+  readonly ready?: boolean | null | undefined;
   /** The version of quorumkv; null if the member has not reported it yet. */
   readonly version: string | null;
   /** The address of its etcd API (`host:port`); absent if it has none or has not reported it. */

@@ -220,7 +220,7 @@ export class Members {
     const waitMs = Math.min(2 * state.options.electionTicks[1] * TICK_MS, deadline.remainingMs());
     const isElected = ({ leader }: RaftStatus): boolean => leader !== undefined && leader !== state.id;
     if (!(await node.whenRaftStatus(isElected, waitMs)))
-      return refusal(`${to} did not take over in time; it may be down, or too far behind`);
+      return refusal(`${to} did not take over in time; it may be down, or still catching up`);
     const { leader } = node.raftStatus;
     if (asked === undefined || leader === asked) return { status: 'done' };
     return refusal(`${leader ?? 'another node'} was elected instead of ${to}`);

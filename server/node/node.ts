@@ -31,6 +31,7 @@ import { Ticker } from './ticker.js';
 import { SlowDiskHandover } from './watchdog/slow-disk-handover.js';
 import { Watchdog } from './watchdog/watchdog.js';
 import { AwaitableValue, type Watch } from './awaitable-value.js';
+import { TICK_MS } from './raft-options.js';
 
 export class Node implements Inbox {
   readonly store: Store;
@@ -337,6 +338,14 @@ export class Node implements Inbox {
   }
 
   receive(message: Message): void {
+    const { log, options } = this.state;
+    if (message.type === 'timeoutNow' && log.commit > this.appliedIndex) {
+      // A leader can't serve until it has applied its log. The transfer ends after this timeout.
+      void this.whenApplied(log.commit, options.electionTicks[1] * TICK_MS).then(
+        (isApplied) => isApplied && this.#drive(() => this.#core.step(message)),
+      );
+      return;
+    }
     if (message.type === 'heartbeat') this.#core.reportClients(this.#lazyApply.hasClients());
     this.#drive(() => {
       if (message.type === 'appendEntries' && this.store.isWatched) this.#core.noteWatches();

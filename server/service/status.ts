@@ -155,6 +155,7 @@ export class StatusReport {
       stateFormat: isSelf ? STATE_FORMAT : (this.#options.formatOf(id) ?? null),
       role: isSelf ? role : othersRole,
       ...this.#replicationTo(id),
+      ...(isSelf && { ready: this.notReady() === undefined }),
       version: (isSelf ? this.#options.version : this.#options.versionOf(id)) ?? null,
     };
   }
@@ -179,7 +180,7 @@ export class StatusReport {
       lagBytes: isKnown ? Math.round(snapshots?.logBytesBetween(heldIndex, lastIndex) ?? 0) : null,
       lastContactMs,
       reachable,
-      receivesSnapshot: progress?.mode === 'snapshot',
+      receivesSnapshot: progress?.mode === 'snapshot' || (progress?.needsSnapshot ?? 0) > 0,
     };
   }
 
@@ -233,7 +234,7 @@ export async function membersOfLeader(
   const reports = members.map(async (member) => {
     if (member.id === leader || member.reachable !== true) return member;
     const space = await link.space(member.id, SPACE_TIMEOUT_MS);
-    return typeof space === 'object' ? { ...member, shortOf: space.shortOf } : member;
+    return { ...member, shortOf: space?.shortOf ?? null, ready: space === undefined ? null : space.ready };
   });
   return { members: await Promise.all(reports), waitingFor };
 }

@@ -94,6 +94,35 @@ test('leadership is transferred to the requested node', async (t) => {
   t.is((await cluster.leader()).id, follower!.id);
 });
 
+test('a node takes over only once it has applied its log, and is not ready until then', async (t) => {
+  const stateDelaysMs = new Map<string, number>();
+  const cluster = await startCluster({ stateDelaysMs });
+  const leader = await cluster.leader();
+  const { id } = cluster.followers()[0]!;
+  await cluster.stop(id);
+  await write(cluster, leader, 'k', 'v');
+  const slow = await cluster.start(id);
+  stateDelaysMs.set(id, 3000);
+  const hasLog = (): boolean => slow.node.state.log.durable === leader.node.state.log.lastIndex;
+  await cluster.clock.when(hasLog, 'the node has the log');
+  t.true(slow.node.appliedIndex < leader.node.appliedIndex);
+
+  const transfer = { type: 'transfer', to: id } as const;
+  await t.throwsAsync(ask(cluster, leader, transfer), { message: /did not take over/ });
+  t.true(leader.node.isLeader());
+  const findMember = async () =>
+    (await cluster.clock.until(leader.service.leaderMembers(), 'the members'))?.members.find(
+      (one) => one.id === id,
+    );
+  t.like(await findMember(), { lagEntries: 0, ready: false });
+
+  stateDelaysMs.delete(id);
+  await cluster.clock.when(() => slow.node.appliedIndex === leader.node.appliedIndex, 'it has caught up');
+  slow.report.hasCaughtUp = true;
+  t.like(await findMember(), { ready: true });
+  t.deepEqual(await ask(cluster, leader, transfer), { status: 'done' });
+});
+
 test('a removed leader answers waiting requests when it redirects its clients', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();

@@ -33,10 +33,17 @@ async function fetchStatus({ client, signal }: Context): Promise<ClusterStatusRe
   return first.isLeader || first.leader === null ? first : client.cluster.status({ signal });
 }
 
-/** A node whose leader does not answer it in time lists the members without their state. */
+/**
+ * Warns of what the table can't show: a member without lag may still be applying its log, and a
+ * node whose leader does not answer in time lists the members without their state. Returns whether
+ * their state is unknown.
+ */
 export function warnIfUnknown(members: readonly MemberStatus[]): boolean {
   const isUnknown = members.length > 0 && members.every(({ reachable }) => reachable === null);
   if (isUnknown) warn('member status is unknown, because no leader has reported it; try again');
+  for (const { id, ready, reachable } of members)
+    if (ready === false && reachable === true)
+      warn(`${id} is not ready to serve yet; kv health check says why`);
   return isUnknown;
 }
 

@@ -5,7 +5,7 @@
 
 import { z } from 'zod';
 import { JOBS_MAX } from '../../../api/queues.js';
-import type { MembersReport, SpaceStatus } from '../../../api/types.js';
+import type { MembersReport } from '../../../api/types.js';
 import { decodeResult, encodeResult } from '../../../state-machine/codec/results.js';
 import { dataSchema } from './entries-wire.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
@@ -146,6 +146,7 @@ const memberSchema = z.object({
     .nullable(),
   version: z.string().nullable(),
   receivesSnapshot: z.boolean().nullable(),
+  ready: z.boolean().nullish(),
   shortOf: shortage.nullable(),
   stateFormat: index.nullable().optional(),
   etcd: z.string().optional(),
@@ -169,8 +170,9 @@ const spaceSchema = z.object({
   shortOf: shortage.nullable(),
   freeBytes: index.nullable(),
   dataBytes: index.nullable(),
+  ready: z.boolean().optional(),
 });
 
-export function readSpace(answer: unknown): SpaceStatus | undefined {
+export function readSpace(answer: unknown) {
   return spaceSchema.safeParse(answer).data;
 }

@@ -128,6 +128,11 @@ const member = z.looseObject({
     .nullable()
     .describe('Whether the leader has heard from it within an election timeout'),
   receivesSnapshot: z.boolean().nullable().describe('Whether it is so far behind that it needs a snapshot'),
+  ready: z
+    .boolean()
+    .nullable()
+    .describe("Whether it can serve, as its `/readyz` says; null if it didn't answer the leader in time")
+    .optional(),
   version: text.nullable().describe('The quorumkv version'),
   stateFormat: uint.nullable().describe('The newest state format that the member supports').optional(),
   etcd: text.describe('The etcd API address as `host:port`, if reported').optional(),
