@@ -102,6 +102,26 @@ test('a watch that has an erased value in its queue does not deliver it', async 
   t.deepEqual(await drain(await watch(leader, seen)), ['p/a=<']);
 });
 
+test('a node that was down during an erasure replays nothing until it has caught up once', async (t) => {
+  const { cluster, leader, run, set, drain } = await start({ size: 3 });
+  const [{ id, node }, other] = cluster.followers() as [TestNode, TestNode];
+  const after = (await set('p/a', 'secret')) - 1;
+  const replaced = await set('p/a', 'harmless');
+  await cluster.clock.when(() => node.appliedIndex >= replaced, 'both writes');
+  await cluster.stop(id);
+  await run(leader.service.eraseHistory('p/a'));
+  cluster.partition([leader, other]);
+  const { service } = await cluster.start(id);
+
+  const resume = () => run(service.openWatch({ prefix: 'p/', previous: true }, { after, n: 0 }));
+  await t.throwsAsync(resume(), { code: 'no-leader' });
+  cluster.heal();
+  await cluster.leader();
+  t.deepEqual(await drain(await resume()), ['p/a=harmless<']);
+  cluster.partition([leader, other]);
+  t.deepEqual(await drain(await resume()), ['p/a=harmless<'], 'from now on without a leader');
+});
+
 test('an erasure is pruned with the history', async (t) => {
   const { cluster, leader, run, set } = await start({ size: 1, sweeping: true });
   const countMarks = (): number =>

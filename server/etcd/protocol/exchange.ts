@@ -16,8 +16,8 @@ import { parseTimeout } from './grpc/metadata.js';
 /** The header fields of a request that concern a call, whatever its transport. */
 export interface Metadata {
   readonly token: string | undefined;
-  /** Absent in gRPC, which browsers can't speak. */
-  readonly host?: string | undefined;
+  /** For protected mode. gRPC has no `Host`, but browsers can't speak it. */
+  readonly headers?: IncomingHttpHeaders;
   /** See `LeaderMonitor`. */
   readonly requiresLeader: boolean;
   /** The time until the deadline of the call, if it has one. */
@@ -29,7 +29,7 @@ export function parseMetadata(headers: IncomingHttpHeaders): Metadata {
   const { token = headers['grpc-metadata-token'], authorization } = headers;
   return {
     token: typeof token === 'string' ? token : authorization?.replace(/^Bearer +/i, '').trim(),
-    host: headers.host,
+    headers,
     requiresLeader: (headers['hasleader'] ?? headers['grpc-metadata-hasleader']) === 'true',
     timeoutMs: parseTimeout(String(headers['grpc-timeout'] ?? '')),
   };
@@ -37,11 +37,12 @@ export function parseMetadata(headers: IncomingHttpHeaders): Metadata {
 
 /** The credentials of a call, in the form that those of an HTTP request have. */
 export function toAuthRequest(
-  token: string | undefined,
+  { token, headers = {} }: Pick<Metadata, 'token' | 'headers'>,
   socket: AuthRequest['socket'],
-  host?: string,
 ): AuthRequest {
-  return { headers: { host, authorization: token === undefined ? undefined : `Bearer ${token}` }, socket };
+  const { host, forwarded, 'x-forwarded-for': forwardedFor } = headers;
+  const authorization = token === undefined ? undefined : `Bearer ${token}`;
+  return { headers: { host, authorization, forwarded, 'x-forwarded-for': forwardedFor }, socket };
 }
 
 /** The transport's side of a call. */

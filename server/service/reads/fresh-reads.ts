@@ -55,6 +55,20 @@ export class FreshReads {
     return 'current';
   }
 
+  /**
+   * Resolves once a watch may start after the revision `seen`. Only the leader knows the current
+   * revision, and whether a revision that this node lacks exists. A node that has not caught up
+   * since its start would replay values that were erased while it was down.
+   */
+  async waitForWatch(seen: Index | undefined, deadline: Deadline): Promise<void> {
+    const { node, report } = this.#parts;
+    checkReadable(node.state);
+    const mayReplay = (report.hasCaughtUp || this.#hasCaughtUp) && node.hasServedFormat;
+    if (mayReplay && seen !== undefined && seen <= node.appliedIndex) return;
+    await this.wait('linearizable', deadline);
+    this.#hasCaughtUp = true;
+  }
+
   /** Resolves once the state is fresh enough, with an index that it reflects. */
   async wait(consistency: Consistency, deadline: Deadline): Promise<Index> {
     return await this.applied(await this.index(consistency, deadline), deadline);

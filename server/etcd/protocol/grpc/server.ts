@@ -54,7 +54,7 @@ export function createGrpcServer(options: GrpcOptions) {
     stream: Http2Stream,
     headers: IncomingHttpHeaders,
   ): StreamListener {
-    if (!account.hasUser) account.identify(toAuthRequest(parseMetadata(headers).token, socket));
+    if (!account.hasUser) account.identify(toAuthRequest(parseMetadata(headers), socket));
     const charge = new Charge(account);
     const path = String(headers[':path']);
     const method = byPath.get(path);

@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { Client, credentials } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
+import { ServiceError } from '../../../../api/service-error.js';
 import { decode, encode } from '../../../../api/etcd/codec.js';
 import { frame } from '../../../../server/etcd/protocol/frames.js';
 import { grpcHealthHandlers } from '../../../../server/etcd/protocol/grpc/health.js';
@@ -277,6 +278,17 @@ testBoth(
     const outcome = await readOutcome(open('etcdserverpb.Watch/Watch', { hasleader: 'true' }));
     t.like(outcome, { code: 14, details: 'etcdserver: no leader' });
     t.is(outcome.messages.length, 1);
+  },
+);
+
+testBoth(
+  "a watch that can't start without a leader fails so that Go's client resumes it",
+  async (t, serve) => {
+    const { open } = await serve({
+      'etcdserverpb.Watch/Watch': () => Promise.reject(new ServiceError('no-leader', 'no leader is known')),
+    });
+    const outcome = await readOutcome(open('etcdserverpb.Watch/Watch'));
+    t.like(outcome, { code: 14, details: 'etcdserver: unhealthy cluster' });
   },
 );
 
