@@ -101,7 +101,10 @@ function findSiblingFile(configFile: string | undefined): string | undefined {
  */
 function followSystemd(path: string | undefined, env: NodeJS.ProcessEnv): VariableSource | undefined {
   if (path === undefined || env['INVOCATION_ID'] === undefined) return undefined;
-  const atStart = tryRead(readSystemdFile, path);
+  // To systemd, the file is optional.
+  const readAssignments = (): Assignment[] => (existsSync(path) ? readSystemdFile(path) : []);
+  const atStart = tryRead(readAssignments, path);
+  if (atStart === undefined) return undefined;
   const values = collectValues(atStart);
   const copied = Object.keys(values).filter((name) => env[name] === values[name]);
   const isAsSystemdReads = atStart.every(({ name, source }) => {
@@ -110,13 +113,12 @@ function followSystemd(path: string | undefined, env: NodeJS.ProcessEnv): Variab
     // A variable such as `PATH` is set whether its line has taken effect or not.
     return value === undefined || !source.includes(value);
   });
-  if (copied.length === 0 || !isAsSystemdReads) return undefined;
+  if (!isAsSystemdReads) return undefined;
   const rest = omit(env, copied);
   return {
     rest,
     read() {
-      // To systemd, the file is optional, so it may have been deleted on purpose.
-      const assignments = existsSync(path) ? readSystemdFile(path) : [];
+      const assignments = readAssignments();
       // The node runs with the lines that it was started with, so they must not block a reload.
       const problems = assignments
         .filter(({ source }) => !atStart.some((old) => old.problem !== undefined && old.source === source))
@@ -139,7 +141,7 @@ function followEnvFile(
   sibling: string | undefined,
   env: NodeJS.ProcessEnv,
 ): VariableSource {
-  const atStart = tryRead(readVariables, chosen ?? sibling);
+  const atStart = tryRead(readVariables, chosen ?? sibling) ?? [];
   const plain = atStart.filter(({ name, text, isPlain }) => isPlain && env[name] === text);
   const isCopied =
     plain.length > 0 && (chosen !== undefined || atStart.every(({ name }) => env[name] !== undefined));
@@ -160,11 +162,11 @@ function omit(env: NodeJS.ProcessEnv, names: readonly string[]): NodeJS.ProcessE
 }
 
 /** The file may be missing, or readable only for the service manager. */
-function tryRead<T>(read: (path: string) => T[], path: string | undefined): readonly T[] {
+function tryRead<T>(read: (path: string) => T[], path: string | undefined): readonly T[] | undefined {
   try {
-    return path === undefined ? [] : read(path);
+    return path === undefined ? undefined : read(path);
   } catch (error) {
-    if (error instanceof ConfigError) return [];
+    if (error instanceof ConfigError) return undefined;
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 /** Which variables a reload reads anew, and which settings it reports as fixed. */
 
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { ConfigError } from '../../configs/problem.js';
 import { createReloader, findSystemdProblems } from '../../configs/reload.js';
@@ -141,4 +141,21 @@ test('a reload reports the key of S3 that comes from the variables of AWS', (t) 
   t.deepEqual(createReloader({ config }, { AWS_ACCESS_KEY_ID: 'id' }, '/')().fixed, [
     { setting: 'backups.s3.accessKeyId', variable: 'AWS_ACCESS_KEY_ID' },
   ]);
+});
+
+test('under systemd, a reload reads a file that had no variables at the start', (t) => {
+  for (const text of [undefined, '', '# KV_AUTH_PEER_SECRET=\n']) {
+    const config = fileWith(t, 'raft: { nodeID: n1 }\n');
+    const envFile = config.replace(/yaml$/, 'env');
+    if (text !== undefined) writeFileSync(envFile, text);
+    const reload = createReloader({ config }, { INVOCATION_ID: SERVICE.INVOCATION_ID }, '/');
+    writeFileSync(envFile, `KV_AUTH_PEER_SECRET=${NEW}\n`);
+    t.is(reload().config.auth.peerSecret, NEW, text);
+  }
+});
+
+test("under systemd, a file that the node can't read doesn't block a reload", (t) => {
+  const config = fileWith(t, FILE);
+  mkdirSync(config.replace(/yaml$/, 'env'));
+  t.deepEqual(createReloader({ config }, SERVICE, '/')().fixed, FIXED);
 });
