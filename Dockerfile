@@ -13,6 +13,9 @@ RUN npm run build && sh deploy/install-locked.sh /opt/quorumkv
 
 FROM node:24-slim
 ENV NODE_ENV=production PATH=/opt/quorumkv/bin:$PATH
+# A sidecar or a port forwarder makes other machines look local, so nobody is served without
+# credentials or KV_AUTH_OPEN=true.
+ENV QUORUMKV_REMOTE_CLIENTS=1
 COPY --from=build /opt/quorumkv /opt/quorumkv
 COPY deploy/container.env deploy/healthcheck.mjs /opt/quorumkv/
 # RocksDB needs libatomic.

@@ -9,13 +9,22 @@ import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { ServiceError } from '../api/service-error.js';
 import type { Config } from './config.js';
-import { type Connection, isFromOwnMachine } from './system/own-machine.js';
+import { type Connection, isForwardedFromElsewhere, isFromOwnMachine } from './system/own-machine.js';
 
 /** Nobody can register a name in these. Services and pods of Kubernetes have the last two. */
 const PRIVATE_DOMAIN = /\.(?:localhost|svc|svc\.cluster\.local)$/;
 
 /** What keeps a request without credentials from being served. */
-export type Objection = 'address' | 'host';
+const OBJECTIONS = ['address', 'proxy', 'container', 'host'] as const;
+export type Objection = (typeof OBJECTIONS)[number];
+
+/**
+ * The image sets this variable. In a container, a sidecar or a rootless port forwarder makes other
+ * machines' connections look local, so every caller counts as remote.
+ */
+export function expectsRemoteClients(env: NodeJS.ProcessEnv): boolean {
+  return env['QUORUMKV_REMOTE_CLIENTS'] === '1';
+}
 
 /**
  * A gateway can't check credentials, so it sends its objection along, and the node then refuses the
@@ -38,14 +47,19 @@ export interface Protection {
   readonly isOpen: boolean;
   /** The server's own addresses as `host:port`, and the origins of `http.cors`. */
   readonly hosts: readonly string[];
+  /** See `expectsRemoteClients`. */
+  readonly hasRemoteClients: boolean;
 }
 
-export function createProtectionCheck({ isOpen, hosts }: Protection): ProtectionCheck {
+export function createProtectionCheck({ isOpen, hosts, hasRemoteClients }: Protection): ProtectionCheck {
   if (isOpen) return () => undefined;
+  if (hasRemoteClients) return () => 'container';
   const names = [hostname(), 'host.docker.internal', ...hosts];
   const known = new Set(names.map((name) => hostName(name.replace(/^\w+:\/\//, ''))));
-  return ({ headers: { host }, socket }) => {
+  return ({ headers, socket }) => {
     if (!isFromOwnMachine(socket)) return 'address';
+    if (isForwardedFromElsewhere(headers, socket)) return 'proxy';
+    const { host } = headers;
     return 'encrypted' in socket || host === undefined || isKnownHost(hostName(host), known)
       ? undefined
       : 'host';
@@ -83,7 +97,7 @@ export function readGatewayRefusal(headers: IncomingHttpHeaders): Refusal | unde
   const given = headers[OBJECTION_HEADER];
   return given === undefined
     ? undefined
-    : { objection: given === 'host' ? 'host' : 'address', by: 'gateway' };
+    : { objection: OBJECTIONS.find((one) => one === given) ?? 'address', by: 'gateway' };
 }
 
 export function explainRefusal({ objection, by }: Refusal): string {
@@ -94,9 +108,14 @@ export function explainRefusal({ objection, by }: Refusal): string {
     gateway: `set auth.open: true (KV_AUTH_OPEN=true) on ${who} to serve everybody`,
   }[by];
   const remedies = `require credentials with auth.clients, or ${opening}`;
-  return objection === 'address'
-    ? `without credentials, ${who} serves only its own machine; ${remedies}`
-    : `without credentials, ${who} answers only to its own host names; list the origin with this Host in http.cors, ${remedies}`;
+  if (objection === 'host')
+    return `without credentials, ${who} answers only to its own host names; list the origin with this Host in http.cors, ${remedies}`;
+  const detail = {
+    address: '',
+    proxy: ', but a proxy or gateway has forwarded this request from another one',
+    container: ', and in a container every caller counts as remote',
+  }[objection];
+  return `without credentials, ${who} serves only its own machine${detail}; ${remedies}`;
 }
 
 export class ProtectedModeError extends ServiceError {

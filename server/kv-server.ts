@@ -5,12 +5,12 @@ import { Command, CommanderError } from 'commander';
 import type { Logger } from 'pino';
 import type { Config } from '../configs/config.js';
 import { describeConfig } from '../configs/describe.js';
-import { chooseEnvFile, loadNodeConfig, type NodeInputs } from '../configs/load.js';
+import { loadNodeConfig, type NodeInputs } from '../configs/load.js';
 import { ConfigError } from '../configs/problem.js';
+import { expectsRemoteClients } from '../configs/protected-mode.js';
 import { createReloader, findSystemdProblems, type ReloadedConfig } from '../configs/reload.js';
 import { findWarnings } from '../configs/checks/warnings.js';
 import { parseCommandLine } from '../configs/sources/command-line.js';
-import { withEnvFile } from '../configs/sources/env-file.js';
 import { parsePath } from '../configs/sources/path-option.js';
 import { USAGE_OUTPUT } from '../configs/sources/usage-error.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
@@ -32,7 +32,7 @@ import { listAllAddresses } from './startup/addresses.js';
 import { configuredPeers } from './startup/cluster/configured-peers.js';
 import { addAdmin } from './startup/data/add-admin.js';
 import { forceNewCluster } from './startup/data/force-new-cluster.js';
-import { REMOTE_CLIENTS_VARIABLE, checkCredentials } from './startup/require-credentials.js';
+import { checkCredentials } from './startup/require-credentials.js';
 
 /** The exit codes, documented in `docs/operations/troubleshooting.md`. */
 const EXIT = Object.freeze({
@@ -136,13 +136,13 @@ const output = new LogOutput();
 const SAME_SIGNAL_MS = 500;
 
 /** Gives the process to a node: its signals, its uncaught errors and its exit code. */
-function runInProcess(config: Config, load: () => ReloadedConfig, hasRemoteClients: boolean): NodeRunner {
+function runInProcess(config: Config, load: () => ReloadedConfig): NodeRunner {
   let killTimer: NodeJS.Timeout | undefined;
   const fatal = (error: unknown): never => crash(error, node.logger);
   const node: NodeRunner = new NodeRunner(config, {
     output,
     fatal,
-    hasRemoteClients,
+    hasRemoteClients: expectsRemoteClients(process.env),
     onOpened: (properties) => (engineProperties = properties),
     onStopping: () => (killTimer = setTimeout(() => kill(node.logger), STOP_MS_MAX)),
     onStopped(removal) {
@@ -223,11 +223,6 @@ async function engineWarning(setting: EngineSetting): Promise<string | undefined
   return warning;
 }
 
-function expectsRemoteClients(inputs: NodeInputs): boolean {
-  const { variables } = withEnvFile(process.env, chooseEnvFile(inputs, process.cwd()));
-  return variables[REMOTE_CLIENTS_VARIABLE] === '1';
-}
-
 /** `--check`: reports what this node or the others would refuse, and prints the settings. */
 async function checkConfig(config: Config, inputs: NodeInputs): Promise<void> {
   await readEncryptionKeys(config);
@@ -238,7 +233,7 @@ async function checkConfig(config: Config, inputs: NodeInputs): Promise<void> {
   const warnings = [
     ...findWarnings(config),
     ...faults.map(({ text }) => text),
-    await checkCredentials(config, credentials, expectsRemoteClients(inputs)),
+    await checkCredentials(config, credentials, expectsRemoteClients(process.env)),
     certificateWarning(credentials, Date.now()),
     await engineWarning(config.storage.engine),
   ];
@@ -287,7 +282,7 @@ export async function main(): Promise<void> {
         (message) => process.stderr.write(`kv-server: ${message}\n`),
         ': change httpAddr, rpcAddr and raft.bindAddr, and keep the public address in nodes',
       );
-      await runInProcess(config, load, expectsRemoteClients(inputs)).start(rejoin, skipFailedEntry);
+      await runInProcess(config, load).start(rejoin, skipFailedEntry);
     }
   } catch (error) {
     if (error instanceof CommanderError) process.exit(error.exitCode === 0 ? EXIT.clean : EXIT.usage);

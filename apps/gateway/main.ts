@@ -23,7 +23,7 @@ Examples:
 
 Sends each request to the leader, and retries it on other nodes when that is safe. Client tokens are forwarded. If
 the nodes require tokens, set KV_TOKEN to a token with write access, so that the gateway can retry writes.
-If they don't, the gateway serves only its own machine, unless you set KV_AUTH_OPEN=true.
+If they don't, the gateway serves only its own machine, unless it and the nodes have KV_AUTH_OPEN=true.
 /livez and /metrics report on the gateway itself, and /readyz on the cluster.
 
 --cert and --key are reloaded when they change, and on SIGHUP.

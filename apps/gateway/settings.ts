@@ -16,6 +16,7 @@ import { originOf } from '../../client/transport/origin.js';
 import {
   type ProtectionCheck,
   createProtectionCheck,
+  expectsRemoteClients,
   listAcceptedHosts,
 } from '../../configs/protected-mode.js';
 
@@ -127,6 +128,7 @@ export function gatewaySettings(
     tls: cert === undefined || key === undefined ? undefined : { cert, key },
     checkProtection: createProtectionCheck({
       isOpen: config.auth.open,
+      hasRemoteClients: expectsRemoteClients(env),
       hosts: [formatAddress(listen), ...listAcceptedHosts(config), ...client.endpoints],
     }),
     timeoutMs: options.timeout ?? DEFAULTS.timeoutMs,

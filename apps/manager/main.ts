@@ -26,7 +26,7 @@ Examples:
 
 GET /status, /nodes, /nodes/<id> and /events?limit= show the cluster, and /ui is its console; all other requests are
 forwarded to the nodes. In a terminal, it also opens a kv prompt. If the nodes require tokens, set KV_TOKEN
-to a token with read access. If they don't, the manager serves only its own machine, unless you set KV_AUTH_OPEN=true.
+to a token with read access. If they don't, the manager serves only its own machine, unless it and the nodes have KV_AUTH_OPEN=true.
 
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration, usage or database file, 70 an internal error (please report it).`;
 

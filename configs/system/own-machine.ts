@@ -1,6 +1,7 @@
 /** Tells the addresses of this machine from those of others. */
 
-import { isIPv4 } from 'node:net';
+import type { IncomingHttpHeaders } from 'node:http';
+import { SocketAddress, isIPv4, isIPv6 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 
 export interface Connection {
@@ -8,9 +9,11 @@ export interface Connection {
   readonly localAddress?: string | undefined;
 }
 
-/** Removes the prefix that a listener for both families gives to IPv4, and the zone of IPv6. */
+/** Shortens IPv6, and removes its zone and the prefix that a dual-stack listener gives IPv4. */
 function normalize(ip: string): string {
-  return ip.replace(/^::ffff:(?=\d+\.)|%.*$/g, '').toLowerCase();
+  const address = ip.replace(/%.*/, '');
+  if (!isIPv6(address)) return address;
+  return new SocketAddress({ address, family: 'ipv6' }).address.replace(/^::ffff:(?=\d+\.)/, '');
 }
 
 export function isLoopbackIp(ip: string): boolean {
@@ -18,16 +21,24 @@ export function isLoopbackIp(ip: string): boolean {
   return plain === '::1' || (isIPv4(plain) && plain.startsWith('127.'));
 }
 
+/** A link-local address is unique only on its link, which its zone names: `fe80::1%eth0`. */
 export function isOwnIp(ip: string): boolean {
-  return isLoopbackIp(ip) || listInterfaceIps().includes(normalize(ip));
+  if (isLoopbackIp(ip)) return true;
+  const [plain, zone] = [normalize(ip), ip.split('%')[1]];
+  return Object.entries(listInterfaces()).some(([name, list = []]) =>
+    list.some(
+      ({ address, scopeid = 0 }) =>
+        address === plain && (scopeid === 0 || zone === name || zone === String(scopeid)),
+    ),
+  );
 }
 
-function listInterfaceIps(): string[] {
+function listInterfaces(): ReturnType<typeof networkInterfaces> {
   try {
-    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
+    return networkInterfaces();
   } catch {
     // A sandbox may forbid the call, as systemd does without AF_NETLINK.
-    return [];
+    return {};
   }
 }
 
@@ -42,4 +53,24 @@ export function isFromOwnMachine(connection: Connection): boolean {
   const isOwn = remote !== undefined && (remote === local || isOwnIp(remote));
   examined.set(connection, isOwn);
   return isOwn;
+}
+
+/** The last answer for each connection, since a proxy usually repeats the same addresses. */
+const lastForwarded = new WeakMap<Connection, { readonly list: string; readonly isForeign: boolean }>();
+
+/**
+ * Whether `X-Forwarded-For` or `Forwarded` (RFC 7239) names a client that is not this machine, as
+ * `unknown` does too. Every entry counts, so a client that sends its own can only lose access.
+ */
+export function isForwardedFromElsewhere(headers: IncomingHttpHeaders, connection: Connection): boolean {
+  const { forwarded, 'x-forwarded-for': forwardedFor } = headers;
+  if (forwarded === undefined && forwardedFor === undefined) return false;
+  const list = [forwardedFor, forwarded?.match(/(?<=(?:^|[\s,;])for=)[^,;]*/gi)].join();
+  const last = lastForwarded.get(connection);
+  if (last?.list === list) return last.isForeign;
+  // An entry may have a port: `192.0.2.1:80`, or `"[::1]:80"`.
+  const hosts = list.match(/[^\s,"]+/g)?.map((one) => one.replace(/^\[(.*)\].*|^([^:]*):\d+$/, '$1$2'));
+  const isForeign = [...new Set(hosts)].some((host) => host !== 'localhost' && !isOwnIp(host));
+  lastForwarded.set(connection, { list, isForeign });
+  return isForeign;
 }

@@ -46,12 +46,14 @@ export class Authenticator {
   readonly #certifiedNames = new WeakMap<object, string | undefined>();
   readonly #trusted = new WeakSet();
   readonly #ofHandler = new WeakSet();
+  readonly #hasRemoteClients: boolean;
   #checkProtection: ProtectionCheck;
   #generation = 0;
 
   /** @param hosts the names that a request may have in `Host` in protected mode */
-  constructor(config: AuthConfig, users: Users, hosts: readonly string[] = []) {
-    this.#checkProtection = createProtectionCheck({ isOpen: config.auth.open, hosts });
+  constructor(config: AuthConfig, users: Users, hosts: readonly string[] = [], hasRemoteClients = false) {
+    this.#hasRemoteClients = hasRemoteClients;
+    this.#checkProtection = createProtectionCheck({ isOpen: config.auth.open, hosts, hasRemoteClients });
     this.#users = users;
     this.#config = config;
     this.#logins = new LoginTokens(config.auth.peerSecret);
@@ -61,7 +63,8 @@ export class Authenticator {
 
   /** Applies a new configuration. */
   reload(config: AuthConfig, hosts: readonly string[] = []): void {
-    this.#checkProtection = createProtectionCheck({ isOpen: config.auth.open, hosts });
+    const hasRemoteClients = this.#hasRemoteClients;
+    this.#checkProtection = createProtectionCheck({ isOpen: config.auth.open, hosts, hasRemoteClients });
     const { peerSecret } = config.auth;
     if (peerSecret !== this.#config.auth.peerSecret) this.#logins = new LoginTokens(peerSecret);
     this.#config = config;

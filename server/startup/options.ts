@@ -27,7 +27,7 @@ export interface StartOptions {
    * ones.
    */
   readonly rejoin: boolean | readonly string[];
-  /** See `REMOTE_CLIENTS_VARIABLE`. */
+  /** See `expectsRemoteClients`. */
   readonly hasRemoteClients?: boolean | undefined;
   /** `--skip-failed-entry`. */
   readonly skipFailedEntry?: boolean;

@@ -22,9 +22,6 @@ import { findAddresses } from '../rpc/connection/resolve-host.js';
 import { discover } from './cluster/discovery.js';
 import { RESTORE_FILE } from './data/restore-backup.js';
 
-/** The image sets this variable, since even a port that is published locally has remote callers. */
-export const REMOTE_CLIENTS_VARIABLE = 'QUORUMKV_REMOTE_CLIENTS';
-
 const ASK_TIMEOUT_MS = 3000;
 
 interface Member {
@@ -34,7 +31,7 @@ interface Member {
 
 /** What is known besides the configuration. */
 export interface Surroundings {
-  /** See `REMOTE_CLIENTS_VARIABLE`. */
+  /** See `expectsRemoteClients`. */
   readonly hasRemoteClients?: boolean | undefined;
   /** Whether the cluster may require credentials by itself (`kv auth enable`). */
   readonly mayHaveAuth: boolean;
@@ -67,6 +64,11 @@ function listPeerAddresses({ cluster, raft }: Config, members: readonly Member[]
 
 function parseHost(address: string): string {
   return parseAddress(address).host ?? '0.0.0.0';
+}
+
+/** Whether a listen address is in use, and is not a loopback address. Doesn't resolve names. */
+export function isExposed(address: string): boolean {
+  return address !== '' && parseHost(address) !== 'localhost' && !isLoopbackIp(parseHost(address));
 }
 
 /** Empty if the name can't be resolved. */
@@ -131,10 +133,13 @@ export async function requireCredentials(config: Config, surroundings: Surroundi
   if (refusal !== undefined) throw refusal;
 }
 
+function hasData(dataDir: string): boolean {
+  return [IDENTITY_FILE, RESTORE_FILE].some((file) => existsSync(path.join(dataDir, file)));
+}
+
 /** Whether the node may find `kv auth enable` in its own data, in a backup, or at its peers. */
 export function mayFindAuthEnabled({ auth, tls, backups, raft }: Config): boolean {
-  const hasData = [IDENTITY_FILE, RESTORE_FILE].some((file) => existsSync(path.join(raft.dataDir, file)));
-  return hasData || backups.to !== '' || auth.peerSecret !== '' || tls.caFile !== '';
+  return hasData(raft.dataDir) || backups.to !== '' || auth.peerSecret !== '' || tls.caFile !== '';
 }
 
 /**
@@ -180,6 +185,13 @@ async function askAnonymously(address: string, { tls }: Credentials): Promise<An
   }
 }
 
+/** Whether a start would create a cluster of this node alone, which has no users yet. */
+function startsEmpty(config: Config): boolean {
+  const { raft, backups, cluster } = config;
+  if (hasData(raft.dataDir) || ['if-exists', 'always'].includes(backups.restore)) return false;
+  return listPeerAddresses(config).length === 0 && cluster.discovery.dns === '';
+}
+
 /**
  * For `--check`, which must not open the data, and so asks the running node for what it stores.
  * Resolves with a warning if only the start can tell.
@@ -191,7 +203,8 @@ export async function checkCredentials(
   credentials: Credentials,
   hasRemoteClients: boolean,
 ): Promise<string | undefined> {
-  await requireCredentials(config, { hasRemoteClients, mayHaveAuth: mayFindAuthEnabled(config) });
+  const mayHaveAuth = mayFindAuthEnabled(config) && !startsEmpty(config);
+  await requireCredentials(config, { hasRemoteClients, mayHaveAuth });
   const ports = await filterPorts([...listClientPorts(config, false), ...listPeerPorts(config)]);
   if (ports.length === 0) return undefined;
   const identity = await findIdentity(config.raft.dataDir);
@@ -218,14 +231,12 @@ export function requireCredentialsAfterReload(
   next: Config,
   { hasRemoteClients = false, mayHaveAuth, members }: Surroundings,
 ): void {
-  const isExposed = ([, address]: Port): boolean =>
-    parseHost(address) !== 'localhost' && !isLoopbackIp(parseHost(address));
   const peer = listPeerAddresses(next, members).find((address) => !isKnownAsOwn(next, parseHost(address)));
   const listPorts = (config: Config): Port[] =>
     [
       ...(peer !== undefined || hasRemoteClients ? listClientPorts(config, mayHaveAuth) : []),
       ...(peer === undefined ? [] : listPeerPorts(config)),
-    ].filter(isExposed);
+    ].filter(([, address]) => isExposed(address));
   const ports = listPorts(next);
   if (ports.length > listPorts(current).length)
     throw describeRefusal(next, 'other machines use this node', ports);

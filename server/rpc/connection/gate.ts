@@ -1,7 +1,7 @@
 /** Authenticates calls of other nodes, before any of their content is read. */
 
 import type { IncomingMessage } from 'node:http';
-import { isFromOwnMachine } from '../../../configs/system/own-machine.js';
+import { isForwardedFromElsewhere, isFromOwnMachine } from '../../../configs/system/own-machine.js';
 import { digestOf, digestOfBearer, isSame } from '../../common/bearer.js';
 import { lacksClientAuth } from '../../common/certificate-faults.js';
 import {
@@ -64,7 +64,9 @@ export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>,
     const isPrevious = secret !== credentials.peerSecret;
     const isOpen = credentials.isOpen === true || (isPrevious && credentials.previous?.isOpen === true);
     const isAnonymous = secret === undefined && credentials.tls?.ca === undefined;
-    const isStranger = isAnonymous && !isOpen && !isFromOwnMachine(request.socket);
+    const { headers, socket } = request;
+    const isStranger =
+      isAnonymous && !isOpen && (!isFromOwnMachine(socket) || isForwardedFromElsewhere(headers, socket));
     if (isPrevious) return isStranger || mayBeMember?.() !== true ? LACKS_SECRET : undefined;
     return isStranger ? LACKS_LOCAL_ADDRESS : undefined;
   };

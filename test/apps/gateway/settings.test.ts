@@ -1,3 +1,4 @@
+import { networkInterfaces } from 'node:os';
 import test, { type ExecutionContext } from 'ava';
 import { ConfigError } from '../../../configs/problem.js';
 import { gatewaySettings, type GatewayOptions } from '../../../apps/gateway/settings.js';
@@ -39,6 +40,26 @@ test('protected mode accepts the hosts in KV_HTTP_CORS', (t) => {
     gatewaySettings({ endpoints: 'a:1' }, env, '/nowhere').checkProtection(request);
   t.is(check({}), 'host');
   t.is(check({ KV_HTTP_CORS: 'http://kv.example:8000' }), undefined);
+});
+
+test('protected mode refuses a request that a proxy has forwarded from another machine', (t) => {
+  const { checkProtection } = gatewaySettings({ endpoints: 'a:1' }, {}, '/nowhere');
+  const socket = { remoteAddress: '127.0.0.1' };
+  const check = (name: string, value: string) => checkProtection({ headers: { [name]: value }, socket });
+  const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
+  const local = ['127.0.0.2:4711', '[::1]:4711', '0:0:0:0:0:0:0:1', '::FFFF:127.0.0.1', 'localhost'];
+  for (const address of [...local, ...own.filter((one) => !one.startsWith('fe80:'))]) {
+    t.is(check('x-forwarded-for', `${address} , ::1`), undefined, address);
+    t.is(check('forwarded', `by=192.0.2.1;For="${address}";proto=http, for=127.0.0.1`), undefined, address);
+  }
+  for (const address of ['192.0.2.1', '192.0.2.1:80', '[2001:db8::1]', 'fe80::1', 'unknown', '_hidden']) {
+    for (const list of [address, `127.0.0.1,${address}`, `${address}, ::1`])
+      t.is(check('x-forwarded-for', list), 'proxy', list);
+    for (const list of [`for="${address}"`, `for=127.0.0.1, proto=http; FOR=${address};by=::1`])
+      t.is(check('forwarded', list), 'proxy', list);
+  }
+  t.is(check('x-forwarded-for', ''), undefined);
+  t.is(check('forwarded', 'proto=https;host=localhost'), undefined);
 });
 
 test('a mistyped scheme is refused, also where TLS is the default', async (t) => {

@@ -7,6 +7,7 @@ import type { Subprocess } from '../../../scripts/launcher/subprocess.js';
 import type { Api } from '../kubernetes/api.js';
 import type { Command, Environment } from '../programs.js';
 import type { Host } from './network.js';
+import { IMAGE_ENV } from '../image.js';
 import { Sandbox } from './sandbox.js';
 
 interface Variable {
@@ -212,6 +213,7 @@ export class Pod {
     const { name: podName, namespace } = this.object.metadata;
     const fields = { 'metadata.name': podName, 'metadata.namespace': namespace };
     const env: Record<string, string> = {
+      ...IMAGE_ENV,
       KUBERNETES_SERVICE_HOST: apiServer.host,
       KUBERNETES_SERVICE_PORT: String(apiServer.port),
     };

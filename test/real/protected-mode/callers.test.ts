@@ -2,10 +2,13 @@
 
 import { once } from 'node:events';
 import { connect } from 'node:http2';
+import path from 'node:path';
 import type { ExecutionContext } from 'ava';
+import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { WAIT_MS } from '../../support/wait-for.js';
 import { certificates } from '../../support/certificates.js';
 import { Network } from '../helm/network.js';
+import { IMAGE_ENV } from '../image.js';
 import { type Answer, GATEWAY, MANAGER, Machine, SERVER, test, waitForLog } from './machine.js';
 
 const NODE = [SERVER, '--id', 'n1', '--listen', ':8080'];
@@ -108,15 +111,20 @@ test.serial('a gateway and a manager serve other machines only with credentials 
       t.is(await machine.curl(`http://localhost:${port}/events`), 200);
       t.is(await machine.curl('--header', 'Host: other.example', `http://localhost:${port}/events`), 403);
     }
-    t.is((await machine.ask(8001, '/get?key=k')).status, 404);
+    for (const port of [8000, 7090])
+      t.is(
+        await machine.curl('--header', 'Forwarded: for=192.0.2.1', `http://localhost:${port}/events`),
+        403,
+      );
   };
   await assertProtected();
+  assertRefused(t, await machine.ask(8001, '/get?key=k'), 'an open gateway before a protected node');
   for (const program of [gateway, manager]) await waitForLog(program, /a request was refused/);
 
   await node.stop(WAIT_MS);
   t.is((await machine.ask(7090, '/events')).status, 503);
   node = await machine.startReady(NODE, OPEN);
-  t.is((await machine.ask(8080, '/kv')).status, 200);
+  for (const port of [8080, 8001]) t.is((await machine.ask(port, '/kv')).status, 200);
   await assertProtected();
 
   await node.stop(WAIT_MS);
@@ -127,6 +135,52 @@ test.serial('a gateway and a manager serve other machines only with credentials 
     t.is((await machine.ask(port, '/events', { headers })).status, 200);
     t.is((await machine.ask(port, '/events')).status, 401);
   }
+});
+
+test.serial("a link-local address is the machine's own only on its own link", async (t) => {
+  const network = new Network(t);
+  const [machine, neighbour] = [new Machine(t, network), new Machine(t, network)];
+  const addAddress = (to: Machine, address: string, link: string) =>
+    to.run('ip', 'address', 'add', `${address}/64`, 'dev', link, 'nodad');
+  await machine.run('ip', 'link', 'add', 'other0', 'up', 'type', 'veth', 'peer', 'name', 'other1');
+  await machine.run('ip', 'link', 'set', 'other1', 'up');
+  await addAddress(machine, 'fe80::1', 'other0');
+  for (const address of ['fe80::2', 'fe80::3']) await addAddress(machine, address, 'eth0');
+  await neighbour.run('ip', '-6', 'address', 'flush', 'dev', 'eth0');
+  await addAddress(neighbour, 'fe80::1', 'eth0');
+  await machine.startReady(NODE);
+
+  const url = 'http://[fe80::2%25eth0]:8080/kv';
+  t.is(await neighbour.curl(url), 403);
+  t.is(await machine.curl(url), 200);
+  const options = JSON.stringify({
+    host: 'fe80::2%eth0',
+    localAddress: 'fe80::3%eth0',
+    port: 8080,
+    path: '/kv',
+  });
+  const script = `http.get(${options}, (response) => console.log(String(response.resume().statusCode)))`;
+  t.is((await machine.run(process.execPath, '--eval', script)).trim(), '200', 'from another own address');
+  t.is(await machine.curl('http://[fe80::1%25other0]:8080/kv'), 200);
+});
+
+test.serial('in the image, a local caller counts as remote, except for the health checks', async (t) => {
+  const machine = new Machine(t, new Network(t));
+  const endpoints = ['--endpoints', '127.0.0.1:9080'];
+  // No forwarder reaches a node that listens on a loopback address alone.
+  machine.start([SERVER, '--id', 'n1', '--listen', '127.0.0.1:9080'], IMAGE_ENV);
+  await machine.startReady([GATEWAY, ...endpoints, '--listen', ':8080'], IMAGE_ENV);
+  await machine.startReady([GATEWAY, ...endpoints, '--listen', ':8001'], { ...IMAGE_ENV, ...OPEN }, 8001);
+  t.is(await machine.curl('http://localhost:8080/kv'), 403);
+  for (const port of [9080, 8001]) t.is(await machine.curl(`http://localhost:${port}/kv`), 200);
+  await machine.run(process.execPath, path.join(ROOT, 'deploy/healthcheck.mjs'));
+
+  // This node starts, since its clients may have certificates.
+  const { caFile, certFile, keyFile } = await certificates(t, { hosts: ['localhost'] });
+  const settings = machine.configure({ httpAddr: ':8443', tls: { certFile, keyFile, clientCaFile: caFile } });
+  const node = machine.start([SERVER, '--id', 'n2', ...settings], IMAGE_ENV);
+  await waitForLog(node, /"ready"/);
+  t.is(await machine.curl('--cacert', caFile, 'https://localhost:8443/kv'), 403);
 });
 
 const APPLICATION = `
@@ -151,4 +205,7 @@ test.serial('an embedded node and its handler serve only their own machine', asy
   t.regex((await machine.ask(3000, '/kv')).text, /fullAccess/);
   t.is(await machine.curl('--unix-socket', 'app.sock', 'http://localhost/kv'), 200);
   t.is((await machine.ask(3001, '/kv')).status, 200);
+  const proxied = ['--header', 'X-Forwarded-For: 192.0.2.1'];
+  t.is(await machine.curl(...proxied, 'http://localhost:3000/kv'), 403);
+  t.is(await machine.curl(...proxied, 'http://localhost:3001/kv'), 200);
 });

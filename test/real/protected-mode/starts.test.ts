@@ -7,6 +7,7 @@ import { KVClient } from 'quorumkv-client';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { WAIT_MS } from '../../support/wait-for.js';
 import { Network } from '../helm/network.js';
+import { IMAGE_ENV } from '../image.js';
 import type { Environment } from '../programs.js';
 import { Machine, SERVER, describeMember, test, waitForLog } from './machine.js';
 
@@ -58,19 +59,23 @@ test.serial('so do peers that only the data directory names', async (t) => {
   await machine.startReady([SERVER, ...node], OPEN);
 });
 
-test.serial("the image's command needs credentials or KV_AUTH_OPEN", async (t) => {
+test.serial('in the image, a node needs credentials or KV_AUTH_OPEN, whatever its command', async (t) => {
   const [machine] = createMachines(t);
   const image = ['--env-file', path.join(ROOT, 'deploy/container.env')];
-  await assertRefused(t, machine, image);
-  const open = await machine.startReady([SERVER, ...image], OPEN);
+  const own = ['--id', 'n1', '--listen', ':8080'];
+  const secret = { KV_AUTH_PEER_SECRET: SECRET.peerSecret };
+  for (const env of [{}, secret, { KV_BACKUPS_TO: path.join(machine.folder, 'backups') }]) {
+    for (const args of [[...own, '--check'], own])
+      await assertRefused(t, machine, args, { ...IMAGE_ENV, ...env });
+    rmSync(path.join(machine.folder, 'data'), { recursive: true, force: true });
+  }
+  await assertRefused(t, machine, image, IMAGE_ENV);
+  const open = await machine.startReady([SERVER, ...image], { ...IMAGE_ENV, ...OPEN });
   t.is((await machine.ask(8080, '/kv')).status, 200);
   await open.kill();
-  await assertRefused(t, machine, image);
-  await machine.startReady([
-    SERVER,
-    ...image,
-    ...machine.configure({ auth: { ...SECRET, clients: CLIENTS } }),
-  ]);
+  await assertRefused(t, machine, image, IMAGE_ENV);
+  const guarded = machine.configure({ auth: { ...SECRET, clients: CLIENTS } });
+  await machine.startReady([SERVER, ...image, ...guarded], IMAGE_ENV);
 });
 
 test.serial('a peer secret is enough only once the cluster requires credentials', async (t) => {

@@ -52,6 +52,35 @@ test('without credentials, a node refuses a foreign Host, except in its probes',
   t.is((await askAs('other.example', `${node.address}/kv`)).status, 200);
 });
 
+test('without credentials, no port serves a request that a proxy has from another machine', async (t) => {
+  const [node] = (await testNodes(t, 1)) as readonly [TestNode];
+  const [etcd = ''] = await freeAddresses(1);
+  node.settings = { etcd: { addr: etcd } };
+  node.start();
+  await node.waitUntilReady();
+  const ask = async (headers: Record<string, string>, url: string, body: string | null = null) => {
+    const response = await fetch(`http://${url}`, { method: body === null ? 'GET' : 'POST', headers, body });
+    return { status: response.status, text: await response.text() };
+  };
+  const askAll = async (headers: Record<string, string>) => [
+    (await ask(headers, `${node.address}/kv`)).status,
+    (await ask(headers, `${node.address}/set`, '{"key":"k","value":"v"}')).status,
+    (await ask(headers, `${etcd}/v3/kv/range`, '{"key":"YQ=="}')).status,
+    (await ask(headers, `${node.address}/rpc`, '{"jsonrpc":"2.0","id":1,"method":"none"}')).status,
+    (await ask(headers, `${node.address}/readyz`)).status,
+  ];
+
+  const remote = { 'x-forwarded-for': '192.0.2.1' };
+  t.deepEqual(await askAll({ 'x-forwarded-for': '127.0.0.1' }), [200, 200, 200, 200, 200]);
+  t.deepEqual(await askAll(remote), [403, 403, 403, 401, 200]);
+  t.deepEqual(await askAll({ forwarded: 'for=192.0.2.1' }), [403, 403, 403, 401, 200]);
+  t.regex((await ask(remote, `${node.address}/kv`)).text, /a proxy or gateway.*auth\.open/);
+
+  node.settings = { ...node.settings, auth: { open: true } };
+  await node.reload();
+  t.deepEqual(await askAll(remote), [200, 200, 200, 200, 200]);
+});
+
 test('the grace period of a new peer secret covers members, but no new node', async (t) => {
   const [first, second, newcomer] = (await testNodes(t, 3)) as readonly [TestNode, TestNode, TestNode];
   const members = [first, second];

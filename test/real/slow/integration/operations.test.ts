@@ -162,9 +162,7 @@ test.serial('every other read is answered by leader, follower and gateway', asyn
     const example = exampleOf(route);
     example.path = example.path.replace(`/members/${ID}`, `/members/${leaderId}`);
     const answers = await Promise.all(addresses.map((address) => answerOf(address, route, example)));
-    // A node can't tell whether the gateway in front of it is protected.
-    const listFields = (body: object) => Object.keys(body).filter((name) => name !== 'protected');
-    const shapes = answers.map(({ status, body = {} }) => ({ status, fields: listFields(body) }));
+    const shapes = answers.map(({ status, body = {} }) => ({ status, fields: Object.keys(body) }));
     for (const shape of shapes) t.deepEqual(shape, { status: 200, fields: shapes[0]!.fields }, route.name);
   }
 });
