@@ -9,7 +9,7 @@ import { needs } from '../../support/needs.js';
 import { ServerProcess } from '../../support/server-process.js';
 import { shared } from '../../support/shared-fixture.js';
 import { BROWSER } from './browser.js';
-import { consoleFor, MEMBERS, statusOf } from './mock-node.js';
+import { consoleFor, member, MEMBERS, statusOf } from './mock-node.js';
 import { AUTH, startStore } from './store-fixture.js';
 
 const test = needs(BROWSER).serial;
@@ -72,4 +72,19 @@ test('without a secret, Members says which machines can join', async (t) => {
   await page.locator('pre', { hasText: 'KV_AUTH_OPEN=true' }).waitFor();
   t.regex(await section.innerText(), /No peer secret is needed\./);
   t.notRegex(await section.innerText(), /same machine/);
+});
+
+test('a member that cannot serve yet is not up to date, and is not offered as the leader', async (t) => {
+  let ready: boolean | null = false;
+  const page = await consoleFor(t, 'members', {
+    'cluster/status': () => statusOf([...MEMBERS.slice(0, 2), member('node3', { ready })]),
+  });
+  const row = page.getByRole('row', { name: 'node3' });
+  t.is(await row.locator('.state').innerText(), 'catching up');
+  t.deepEqual(await row.getByRole('button').allInnerTexts(), ['Remove']);
+  ready = null;
+  await row.getByText('unknown').waitFor();
+  ready = true;
+  await row.getByText('up to date').waitFor();
+  t.deepEqual(await row.getByRole('button').allInnerTexts(), ['Make leader', 'Remove']);
 });

@@ -12,6 +12,7 @@ export const CONDITION_TEXT = {
   current: 'up to date',
   lagging: 'lagging',
   restoring: 'receiving a snapshot',
+  'catching-up': 'catching up',
   unreachable: 'not responding',
   leaderless: 'no leader',
   unknown: 'unknown',
@@ -23,7 +24,10 @@ export function conditionOf(member: MemberStatus, hasLeader: boolean): Condition
   if (!member.reachable) return 'unreachable';
   if (!hasLeader) return 'leaderless';
   if (member.receivesSnapshot === true) return 'restoring';
-  return (member.lagEntries ?? 0) > NORMAL_LAG_ENTRIES_MAX ? 'lagging' : 'current';
+  if ((member.lagEntries ?? 0) > NORMAL_LAG_ENTRIES_MAX) return 'lagging';
+  // A member may have the whole log, and still be copying or applying its state.
+  if (member.ready === false) return 'catching-up';
+  return member.ready === null ? 'unknown' : 'current';
 }
 
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1;

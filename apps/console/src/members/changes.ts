@@ -36,7 +36,12 @@ export function actionsFor(
         `${majorityOf(voters + 1)} of ${voters + 1} voters to be up.`,
       work: () => change('POST', `${path}/promote`),
     });
-  else if (id !== leaderId && member.reachable !== false)
+  else if (
+    id !== leaderId &&
+    member.reachable !== false &&
+    member.ready !== false &&
+    member.receivesSnapshot !== true
+  )
     actions.push({
       action: 'Make leader',
       title: `Make ${id} the leader`,
