@@ -69,18 +69,29 @@ function isUpperBound(end: string, prefix: string): boolean {
   return end === prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }
 
-/** Whether the name of another namespace may begin with this one, as `tenant10` with `tenant1`. */
-export function mayOverlap(prefix: string): boolean {
+/** Refuses a prefix that other names may begin with, as `tenant10` does with `tenant1`. */
+export function refuseOverlap(what: string, prefix: unknown, allowOverlap: unknown): void {
+  if (checkFlag('allowOverlap', allowOverlap, false) || typeof prefix !== 'string') return;
   // Without `^.*`, Node.js 26 misses a final letter that takes two UTF-16 code units.
-  return /^.*[\p{L}\p{M}\p{N}]$/su.test(prefix);
+  if (!/^.*[\p{L}\p{M}\p{N}]$/su.test(prefix)) return;
+  const [name, other, fixed] = ['', '0', '/'].map((end) => JSON.stringify(prefix + end));
+  throw invalidArgument(
+    'prefix',
+    `${what} ${name} would include the keys of ${other}; end it with a separator, as in ${fixed}, or pass allowOverlap: true to reach keys that are already stored without one`,
+  );
 }
 
 /**
  * The stored prefix for a deletion. In `namespace(name, { codec })`, a name that is empty by
  * accident must not turn "all keys of this tenant" into all keys of the parent.
  */
-export function resolvePrefixToDelete(namespace: Namespace<unknown>, prefix: unknown): string {
+export function resolvePrefixToDelete(
+  namespace: Namespace<unknown>,
+  prefix: unknown,
+  allowOverlap?: unknown,
+): string {
   const full = fullPrefix(namespace, prefix);
+  refuseOverlap('deleting the prefix', prefix, allowOverlap);
   if (prefix !== '' || namespace.settings.hasOwnPrefix) return full;
   throw invalidArgument(
     'prefix',

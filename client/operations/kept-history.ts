@@ -32,7 +32,8 @@ export async function removeHistoryRule<V>(
   prefix: string,
   options?: CallOptions,
 ): Promise<boolean> {
-  const query = { prefix: resolvePrefixToDelete(namespace, prefix) };
+  // A rule is named by its whole prefix, so no other can overlap with it.
+  const query = { prefix: resolvePrefixToDelete(namespace, prefix, true) };
   return namespace.request('removeHistoryRule', { query }, ({ removed }) => removed === true, options);
 }
 

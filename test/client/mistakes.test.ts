@@ -160,3 +160,23 @@ test('common refusals name their remedies', async (t) => {
   ];
   for (const [call, message] of calls) await t.throwsAsync(async () => await call(), { message });
 });
+
+test('deleting a prefix that ends in a letter or digit needs allowOverlap', async (t) => {
+  const kv = await connect(t);
+  const prefix = 'users/1';
+  const deletions = [
+    (options = {}) => kv.deletePrefix(prefix, options),
+    (options = {}) => kv.atomic().deletePrefix(prefix, options).commit(),
+    (options = {}) => kv.transaction({ then: [{ op: 'delete', prefix, ...options }] }),
+  ];
+  for (const deletion of deletions) {
+    await Promise.all(['users/1/name', 'users/10/name'].map((key) => kv.set(key, 'v')));
+    const message = /"users\/1" would include the keys of "users\/10".*"users\/1\/".*allowOverlap: true/;
+    await t.throwsAsync(async () => deletion(), { code: 'invalid-argument', message });
+    t.is(await kv.count(), 2);
+    await deletion({ allowOverlap: true });
+    t.is(await kv.count(), 0);
+  }
+  await kv.keepHistory(prefix);
+  t.true(await kv.removeHistoryRule(prefix));
+});

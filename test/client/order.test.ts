@@ -84,7 +84,7 @@ for (const [name, first] of thinOut(Object.entries({ ...WRITES, ...READS }), 3))
       const later = second(racing);
       // Calls on other keys go on, and give the later one time to overtake.
       await kv.atomic().set('elsewhere', '').commit();
-      await kv.deletePrefix('elsewhere');
+      await kv.deletePrefix('elsewhere/');
       slow.release();
       t.deepEqual([await slow.result, await later, await racing.get('k/n')], expected, `then ${other}`);
     }
@@ -127,7 +127,7 @@ test('a call that ends while it waits for its turn is not applied, and holds up 
   const slow = await delay(() => kv.set('k', '1'));
   const stop = new AbortController();
   const aborted = errorOf(t, kv.atomic().set('k', '2').set('l', '2').commit({ signal: stop.signal }));
-  const late = errorOf(t, kv.deletePrefix('k', { timeoutMs: 20 }));
+  const late = errorOf(t, kv.deletePrefix('k', { allowOverlap: true, timeoutMs: 20 }));
   const behind = kv.increment('l');
   stop.abort();
   t.like(await aborted, { code: 'aborted', outcome: 'not-applied' });

@@ -81,7 +81,7 @@ test('a namespace has the same interface under shorter names', async (t) => {
   t.true((await users.atomic().check('none', null).set('x', '1').delete('u1').commit()).ok);
   t.true((await store.entries()).has('app/users/x'));
   t.true(await users.delete('u2'));
-  t.is(await users.deletePrefix('u1'), 10);
+  t.is(await users.deletePrefix('u1', { allowOverlap: true }), 10);
   t.is(await users.deletePrefix(''), 9);
   t.deepEqual([...(await store.entries()).keys()], ['app/other']);
 });

@@ -191,7 +191,9 @@ test('a write that is aborted while it waits behind a burst is never sent', asyn
   const { kv, line, settle } = await setUp();
   const stop = new AbortController();
   const burst = repeat(() => kv.count({ prefix: 'a' }));
-  const write = kv.deletePrefix('session', { signal: stop.signal }).catch((error: unknown) => error);
+  const write = kv
+    .deletePrefix('session', { allowOverlap: true, signal: stop.signal })
+    .catch((error: unknown) => error);
   stop.abort();
   await settle([...burst, write]);
   t.like(await write, { code: 'aborted', outcome: 'not-applied' });

@@ -128,5 +128,5 @@ test.serial('a large directory is upgraded whole, although the node is killed me
   for await (const { key, value } of kv.list({ prefix: 'n' })) found.push([key, value]);
   const written = Array.from({ length: 60_000 }, (_, at) => [numbered(at), String(at).padEnd(100)]);
   t.true(JSON.stringify(found) === JSON.stringify(written), `${found.length} keys were found`);
-  t.is(await kv.deletePrefix('n'), written.length);
+  t.is(await kv.deletePrefix('n', { allowOverlap: true }), written.length);
 });

@@ -144,7 +144,7 @@ export async function remove(
     return EXIT.done;
   }
   if (prefix === true) {
-    const deleted = await client.deletePrefix(key, { signal });
+    const deleted = await client.deletePrefix(key, { allowOverlap: true, signal });
     await printLine(format, { success: true, prefix: key, deleted }, deleted, `deleted ${deleted} keys`);
     return EXIT.done;
   }

@@ -101,7 +101,7 @@ function addWrite(client: Context['client'], atomic: Atomic<Value>, fields: z.ou
   } else if (fields.op === 'delete') {
     const { op, key = '', prefix, ...options } = fields;
     if (prefix === undefined) atomic.delete(key, options);
-    else atomic.deletePrefix(prefix);
+    else atomic.deletePrefix(prefix, { allowOverlap: true });
   } else {
     const { op, key, valueBase64 = '', value = Buffer.from(valueBase64, 'base64'), ...options } = fields;
     if (op === 'set') atomic.set(key, value, options);
@@ -134,6 +134,7 @@ async function compareTxn(
   const decode = (list: z.infer<typeof parts>): unknown =>
     list.map(({ valueBase64, key, ...part }) => ({
       ...part,
+      ...(part['op'] === 'delete' && { allowOverlap: true }),
       ...(part['op'] === 'enqueue' ? { queue: openQueue(client, String(key)) } : { key }),
       ...(valueBase64 !== undefined && { value: Buffer.from(valueBase64, 'base64') }),
     }));

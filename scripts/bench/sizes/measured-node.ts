@@ -194,7 +194,7 @@ export class MeasuredNode {
 
   /** Deletes that many keys, and waits until their rows are purged. */
   async deleteAndPurge(prefix: string, keys: number): Promise<void> {
-    checkCount(await this.client.deletePrefix(prefix), keys);
+    checkCount(await this.client.deletePrefix(prefix, { allowOverlap: true }), keys);
     while ((await this.#readMetric('kv_unpurged_keys')) > 0)
       await delay(200, undefined, { signal: this.#signal });
   }

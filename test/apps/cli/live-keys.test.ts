@@ -134,3 +134,15 @@ test('an export fails if its revision is compacted, and keeps the old file', asy
   t.regex(readFileSync(latest, 'utf8'), /"k\/9","value":"new"/);
   t.is(statSync(latest).mode & 0o777, 0o600);
 });
+
+test('kv deletes a prefix that ends in a letter or digit', async (t) => {
+  const { client, write, run } = await start(t);
+  await write({ a10: '1', b10: '1', c10: '1' });
+  const { code, stderr } = await run(
+    'delete --prefix a1',
+    `txn '{"ops":[{"op":"delete","prefix":"b1"}]}'`,
+    `txn '{"then":[{"op":"delete","prefix":"c1"}]}'`,
+  );
+  t.is(code, 0, stderr);
+  t.is(await client.count(), 0);
+});

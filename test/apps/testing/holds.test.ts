@@ -129,7 +129,7 @@ test('a release waits for no callback that wants the lock, nor for the writes be
       kv.update('a', locked),
       kv.update('a', locked),
       kv.expire('a', '1h'),
-      kv.deletePrefix('a'),
+      kv.deletePrefix('a', { allowOverlap: true }),
       kv.transact(async (tx) => void tx.set('b', await locked(await tx.get('b')))),
     ];
     await lock.release();

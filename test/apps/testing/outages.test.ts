@@ -174,7 +174,11 @@ for (const [held, hold] of Object.entries(RELEASES))
         const release = await hold(holder);
         t.is(await other.count(), 1);
         // The release of a lock waits for these writes, so `close` cancels it before it is sent.
-        const calls = Promise.allSettled([holder.delete('a'), holder.deletePrefix('b'), release()]);
+        const calls = Promise.allSettled([
+          holder.delete('a'),
+          holder.deletePrefix('b', { allowOverlap: true }),
+          release(),
+        ]);
         await holder.close({ release: true });
         t.is(await other.count(), 0);
         await calls;

@@ -71,7 +71,7 @@ for (const [kind, acquire] of Object.entries(KINDS)) {
   test(`a background release of a ${kind} leaves the same client's next one alone`, async (t) => {
     const { cluster, kv, other, stop, countKeys } = setUp();
     const first = await cluster.until(() => acquire(kv, '1h'));
-    await cluster.until(() => other.deletePrefix('held'));
+    await cluster.until(() => other.deletePrefix('held', { allowOverlap: true }));
     const second = await cluster.until(() => acquire(kv, '1h'));
     stop();
     await cluster.until(async () => first[Symbol.asyncDispose]());

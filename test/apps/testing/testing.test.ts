@@ -178,7 +178,7 @@ for (const seed of thinOut([1, 2], 2))
       for (let round = 0; round < 10; round += 1) {
         const results = await cluster.until(() =>
           Promise.all([
-            kv.deletePrefix('n').then(() => 0),
+            kv.deletePrefix('n', { allowOverlap: true }).then(() => 0),
             kv.increment('n'),
             kv.increment('n'),
             kv

@@ -189,7 +189,7 @@ longTest(
       const counts: number[] = [];
       await kv.transact(async (tx) => {
         counts.push(await tx.count({ prefix: 'r/' }));
-        if (counts.length === 1) await other.deletePrefix('r/0');
+        if (counts.length === 1) await other.deletePrefix('r/0', { allowOverlap: true });
         tx.set('count', '');
       });
       t.deepEqual(counts, [TXN_LISTED_KEYS_MAX, 1]);

@@ -84,7 +84,7 @@ export async function checkKeys(
   await kv.revert(BLOB);
   await kv.expire(BLOB, '1d');
   await kv.expire(EXPIRING, null);
-  t.is(await kv.deletePrefix('n'), keyCount);
+  t.is(await kv.deletePrefix('n', { allowOverlap: true }), keyCount);
   t.deepEqual(
     (await entriesOf(kv)).filter(({ expires }) => expires).map(({ key, value }) => [key, value]),
     [[BLOB, 'second'.repeat(2000)]],

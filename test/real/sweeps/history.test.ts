@@ -60,7 +60,7 @@ class Writer {
 
   async deletePrefix(prefix: string): Promise<void> {
     const keys = [...this.#current.keys()].filter((key) => key.startsWith(prefix)).sort();
-    const { revision } = await this.#kv.transaction({ then: [{ op: 'delete', prefix }] });
+    const { revision } = await this.#kv.transaction({ then: [{ op: 'delete', prefix, allowOverlap: true }] });
     this.#record(keys, undefined, Number(revision));
   }
 

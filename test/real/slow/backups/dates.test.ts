@@ -96,7 +96,7 @@ test.serial('kv sets dates, and both forms of an export keep them', async (t) =>
   for (const name of ['out.jsonl', 'out.csv']) {
     const file = path.join(temporaryTarget(t).location, name);
     await run('export', file);
-    await kv.deletePrefix('q');
+    await kv.deletePrefix('q', { allowOverlap: true });
     await run('import', file);
     t.deepEqual((await listDates(kv)).filter(Boolean), Array(2).fill(expiresAt.getTime()));
     // Had it been overdue, it would have moved on before the rest of its queue was there.

@@ -27,7 +27,9 @@ export const lister: Actor = {
       if (random.chance(0.6))
         return context.call('set', (options) => kv.set(key, context.nextValue(), options));
       if (random.chance(0.2))
-        return context.call('deletePrefix', (options) => kv.deletePrefix(key.slice(0, 3), options));
+        return context.call('deletePrefix', (options) =>
+          kv.deletePrefix(key.slice(0, 3), { ...options, allowOverlap: true }),
+        );
       if (!random.chance(0.5)) return context.call('delete', (options) => kv.delete(key, options));
       if (!expiriesMs.has(key)) expiriesMs.set(key, performance.now() + TTL_MS);
       return context.call('expire', (options) => kv.expire(key, `${TTL_MS}ms`, options));

@@ -73,7 +73,7 @@ async function changeMember(context: ActorContext): Promise<void> {
     (options) => kv.set(key, context.nextValue(), options),
     (options) => kv.set(key, `${context.nextValue()}-brief`, { ...options, ttlMs: 100 }),
     (options) => kv.delete(key, options),
-    (options) => kv.deletePrefix(key, options),
+    (options) => kv.deletePrefix(key, { ...options, allowOverlap: true }),
   ]);
   await context.call('change a member', change);
 }

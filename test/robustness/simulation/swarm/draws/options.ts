@@ -289,6 +289,10 @@ export const OPTIONS = {
     passphrase: NO_SOCKETS,
     rejectUnauthorized: NO_SOCKETS,
   } satisfies Table<Sdk.TlsOptions>,
+  DeletePrefixOptions: {
+    ...CallOptions,
+    allowOverlap: NO_TIMING,
+  } satisfies Table<Sdk.DeletePrefixOptions>,
   NamespaceOptions: {
     codec: NO_TIMING,
     allowOverlap: NO_TIMING,

@@ -71,7 +71,10 @@ export const PAIRS: Record<NameWith<{ retry: 'session' | 'idempotent' }>, Pair |
     first: ({ kv }, options) => kv.expire('k', `${TTL_MS}ms`, options),
     second: setNewer,
   },
-  deletePrefix: { first: ({ kv }, options) => kv.deletePrefix('k', options), second: setNewer },
+  deletePrefix: {
+    first: ({ kv }, options) => kv.deletePrefix('k', { ...options, allowOverlap: true }),
+    second: setNewer,
+  },
   txn: {
     first: ({ kv }, options) => kv.atomic().set('j', '1').delete('k').commit(options),
     second: setNewer,
