@@ -45,6 +45,19 @@ test('a new cluster is not forced while the configured peers have a leader', asy
   t.is(await node.clusterId(), clusterId);
 });
 
+test('a new cluster is not forced on the first node, while those that joined it have a leader', async (t) => {
+  const [first, ...joined] = (await testNodes(t, 3)) as [TestNode, TestNode, TestNode];
+  first.start();
+  for (const node of joined) node.start({ join: [first.address] });
+  await first.waitForVoters(3);
+  const clusterId = await first.clusterId();
+  await first.stop();
+  await t.throwsAsync(force(first), { message: /\(n[23], n[23]\) have a leader.*nothing was changed/ });
+  first.start();
+  await first.waitUntilReady();
+  t.is(await first.clusterId(), clusterId);
+});
+
 test('lost nodes that return stop when they hear from the survivor, and can rejoin it', async (t) => {
   const { nodes, failures } = await startThree(t);
   const [survivor, ...lost] = nodes;
