@@ -13,6 +13,7 @@ import type { Message } from '../../../raft/messages.js';
 import { isResponse } from '../../../raft/messages.js';
 import type { Trace } from '../../../raft/trace.js';
 import type { Node } from '../../../server/node/node.js';
+import { UNSET_BEFORE_MS } from '../../../server/node/time-of-day/clock-poll.js';
 import type { FormatOf } from '../../../server/node/maintenance/state-upgrade.js';
 import type { Transport } from '../../../server/common/ports.js';
 import type { Clock } from '../../../configs/system/clock.js';
@@ -325,6 +326,7 @@ export class Host {
       },
       clock,
       wallMs: () => this.#environment.world.wallMs + this.wallSkewMs,
+      ...(this.#environment.world.epochMs < UNSET_BEFORE_MS && { unsetBeforeMs: 0 }),
       randomInt: (min, max) => this.#random.integer(min, max - 1),
       logger: { ...SILENT_LOGGER, warn: (fields: unknown) => this.#onWarning(fields) },
       disk: opened,

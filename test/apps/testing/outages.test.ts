@@ -195,3 +195,13 @@ test('the longest timeoutMs holds for the calls of a method, however the clock r
       t.is(await kv.getAndDelete('a', longest), 'xy');
     });
 });
+
+test('an outage counts for a TTL, although a simulation begins in 1970', async (t) => {
+  const cluster = simulateCluster({ seed: 1, nodes: 1 });
+  const kv = cluster.client();
+  await cluster.until(() => kv.set('k', 'v', { ttlMs: '1m' }));
+  cluster.crash('n1');
+  await cluster.run('2m');
+  cluster.restart('n1');
+  t.is(await cluster.until(() => kv.get('k')), undefined);
+});

@@ -19,7 +19,9 @@ const value = Buffer.from('v');
 
 async function start(skewMs = 0) {
   const wallOffsetsMs = new Map([['n1', EPOCH_MS + skewMs]]);
-  const cluster = await startCluster({ size: 1, sweeping: true, wallOffsetsMs });
+  const warnings: object[] = [];
+  const onWarning = (_: string, fields: object) => warnings.push(fields);
+  const cluster = await startCluster({ size: 1, sweeping: true, wallOffsetsMs, onWarning });
   const { clock } = cluster;
   await cluster.leader();
   const ask = <T>(call: (service: StoreService) => Promise<T>) =>
@@ -30,7 +32,7 @@ async function start(skewMs = 0) {
   const list = async (state: JobState) =>
     (await ask((service) => service.jobPage({ key, state, limit: 1000 }, 'linearizable'))).jobs;
   return {
-    ...{ clock, ask, update, skew },
+    ...{ clock, ask, update, skew, warnings },
     settle: () => clock.run(JUMPS.settleMs + 5000),
     boot: async (ms: number): Promise<void> => {
       await cluster.stop('n1');
@@ -58,6 +60,36 @@ test('an idle node notices that it has slept', async (t) => {
   skew(8 * HOUR_MS);
   await settle();
   t.false(await has('a'));
+});
+
+for (const way of ['skew', 'boot'] as const)
+  test(`a first start in 1970 ends no duration when a ${way} sets the clock`, async (t) => {
+    const node = await start(-EPOCH_MS);
+    await node.update({ op: 'set', key: 'a', value, ttlMs: 30 * DAY_MS });
+    await node.enqueue({ id: 'a', delayMs: HOUR_MS });
+    await node[way](0);
+    await node.settle();
+    t.true(await node.has('a'));
+    t.deepEqual(await node.minutesLeft(), [['a', 60]]);
+    t.deepEqual(node.warnings, []);
+    await node.boot(31 * DAY_MS);
+    t.false(await node.has('a'));
+  });
+
+test('a start with the clock far ahead warns of the step, if anything can expire', async (t) => {
+  const { update, boot, has, warnings } = await start();
+  await update({ op: 'set', key: 'b', value });
+  await boot(DAY_MS);
+  await update({ op: 'set', key: 'a', value, ttlMs: DAY_MS });
+  await boot(DAY_MS + 10 * MINUTE_MS);
+  t.true(await has('a'));
+  t.deepEqual(warnings, []);
+  await boot(3 * DAY_MS + 10 * MINUTE_MS);
+  t.false(await has('a'));
+  t.deepEqual(
+    (warnings as { stepMs: number }[]).map(({ stepMs }) => Math.round(stepMs / HOUR_MS)),
+    [48],
+  );
 });
 
 test('a sleep counts only for the delays that began before it, and a later outage for all', async (t) => {
