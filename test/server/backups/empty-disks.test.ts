@@ -25,7 +25,10 @@ test('a node with an empty disk waits beside an archive, until it is told to res
   const names = await listNames(target);
 
   await restartEmpty(BY_DEFAULT);
-  t.regex(await whenHeld(node, /holds an archive/), /backups\.restore to always.*kv restore.*to never/);
+  t.regex(
+    await whenHeld(node, /holds an archive/),
+    /backups\.restore to always.*kv restore.*to never.*after a restart/,
+  );
   t.is((await node.request('/set', { key: 'lost', value: 'x' })).status, 503);
 
   await restartEmpty({ restore: 'never' });
