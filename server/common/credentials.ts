@@ -43,6 +43,12 @@ export interface Credentials {
 /** How long the previous peer secret stays valid. */
 export const PREVIOUS_SECRET_MS = 60 * 60 * 1000;
 
+/**
+ * How often a connection that shows another secret than the current one asks to be replaced. An
+ * object, so that tests with real nodes can shorten the time.
+ */
+export const OLD_SECRETS = { checkEveryMs: 30_000 };
+
 /** The credentials of a running node, which can be replaced. */
 export class CurrentCredentials implements Credentials {
   tls: NodeTls | undefined;

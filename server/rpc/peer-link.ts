@@ -146,6 +146,15 @@ export class PeerLink {
     }
   }
 
+  /** Opens another connection before it closes `old`, so that no message is lost. */
+  async #replace(old: Channel): Promise<void> {
+    const next = await this.#handshake().catch(() => undefined);
+    if (next === undefined) return;
+    const isInUse = this.#open?.channel === old && old.isOpen();
+    if (isInUse) this.#opened(next, []);
+    (isInUse ? old : next.channel).drain('the connection is no longer in use');
+  }
+
   /** Connects, and calls `raft.hello`. Rejects without an address or answer, and for a refusal. */
   async #handshake(): Promise<PeerConnection> {
     const { roster, electionTimeoutMs, logger, credentials } = this.#options;
@@ -159,6 +168,7 @@ export class PeerLink {
       credentials,
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
       keepaliveTimeoutMs: this.#options.keepaliveTimeoutMs,
+      onOldSecret: (old) => void this.#replace(old),
     });
     const to = { id: this.#id, incarnation };
     // A node that is joining gets its cluster id later, and must then name it.
@@ -179,6 +189,7 @@ export class PeerLink {
     this.#open = connection;
     const sinceMs = performance.now();
     void channel.closed.then((reason) => {
+      if (this.#open !== connection) return;
       // A connection that breaks immediately counts as a failed attempt.
       if (performance.now() - sinceMs > BACKOFF_MAX_MS) this.#failures = 0;
       this.#failed(new ChannelError('lost', reason));

@@ -8,7 +8,13 @@ import { readAddress } from '../../../configs/address.js';
 import { messageOf } from '../../../configs/problem.js';
 import { bearer } from '../../common/bearer.js';
 import { findCallerFaults } from '../../common/certificate-faults.js';
-import { type Credentials, PEER_REMEDIES, SECRET_MISSING, secretsOf } from '../../common/credentials.js';
+import {
+  type Credentials,
+  OLD_SECRETS,
+  PEER_REMEDIES,
+  SECRET_MISSING,
+  secretsOf,
+} from '../../common/credentials.js';
 import { Channel, type ChannelOptions } from './channel.js';
 import { ChannelError } from './errors.js';
 import { resolveHost } from './resolve-host.js';
@@ -33,6 +39,11 @@ export interface ConnectOptions extends ChannelOptions {
   /** The limit for connecting and agreeing on the protocol, once the name is resolved. */
   readonly connectTimeoutMs: number;
   readonly credentials: Credentials;
+  /**
+   * Called repeatedly while the connection shows the previous peer secret. The other side will
+   * refuse it when that secret ends, so the caller should move to a new connection before.
+   */
+  readonly onOldSecret?: (channel: Channel) => void;
 }
 
 /**
@@ -71,7 +82,12 @@ function connectWith(
     request.on('upgrade', (response, socket, head) => {
       clearTimeout(timer);
       if (response.headers.upgrade?.toLowerCase() === RPC_PROTOCOL) {
-        resolve(new Channel(socket, head, options));
+        const channel = new Channel(socket, head, options);
+        const check = setInterval(() => {
+          if (secret !== credentials.peerSecret) options.onOldSecret?.(channel);
+        }, OLD_SECRETS.checkEveryMs).unref();
+        void channel.closed.then(() => clearInterval(check));
+        resolve(channel);
         return;
       }
       socket.destroy();

@@ -1,13 +1,16 @@
 /** A cluster that requires credentials of clients never lets strangers pose as nodes. */
 
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { ClientRequest } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient, type KVClientOptions } from 'quorumkv-client';
 import type { Alarm } from '../../../../api/observability.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
-import { NO_CREDENTIALS } from '../../../../server/common/credentials.js';
+import { NO_CREDENTIALS, OLD_SECRETS } from '../../../../server/common/credentials.js';
 import { connectChannel } from '../../../../server/rpc/connection/upgrade.js';
 import { addAdmin } from '../../../../server/startup/data/add-admin.js';
 import { certificates } from '../../../support/certificates.js';
+import { waitFor } from '../../../support/wait-for.js';
 import { silent } from '../../../server/rpc/fixtures.js';
 import { type TestNode, peersOf, testNodes } from '../../../server/startup/nodes.js';
 
@@ -116,6 +119,49 @@ test('a connection from before the peer secret ends when authentication is enabl
   await enableAuth(t, node);
   await t.throwsAsync(join, { message: 'the connection has no valid auth.peerSecret for this cluster' });
   await channel.closed;
+});
+
+test('the end of the previous peer secret cuts no connection, and fails no write', async (t) => {
+  const { checkEveryMs } = OLD_SECRETS;
+  OLD_SECRETS.checkEveryMs = 100;
+  const upgrades: ClientRequest[] = [];
+  const onRequest = (message: unknown): void => {
+    const { request } = message as { request: ClientRequest };
+    if (request.getHeader('Authorization') === `Bearer ${WITH_SECRET.auth.peerSecret}`)
+      upgrades.push(request);
+  };
+  subscribe('http.client.request.start', onRequest);
+  t.teardown(() => {
+    OLD_SECRETS.checkEveryMs = checkEveryMs;
+    unsubscribe('http.client.request.start', onRequest);
+  });
+  const nodes = await testNodes(t, 3);
+  for (const node of nodes) {
+    node.settings = WITH_SECRET;
+    node.start(peersOf(nodes));
+  }
+  await Promise.all(nodes.map((node) => node.waitUntilReady()));
+  const writeEverywhere = async (): Promise<void> => {
+    const answers = await Promise.all(nodes.map((node) => node.request('/set', { key: 'k', value: 'v' })));
+    for (const { status, text } of answers) t.is(status, 200, text);
+  };
+  await writeEverywhere();
+  for (const node of nodes) node.log.length = 0;
+
+  // The second rotation ends the first secret, as the end of the hour would.
+  for (const peerSecret of ['second-0123456789', 'third-0123456789']) {
+    for (const node of nodes) {
+      node.settings = { auth: { peerSecret } };
+      await node.reload(peersOf(nodes));
+      await writeEverywhere();
+    }
+    await waitFor('no connection shows the first secret', async () => {
+      await writeEverywhere();
+      return upgrades.every(({ socket }) => socket?.destroyed === true);
+    });
+  }
+  t.true(upgrades.length > 0);
+  t.notRegex(nodes.flatMap(({ log }) => log).join(''), /peer-lost/);
 });
 
 test('certificates replace the peer secret, unless their CA also vouches for clients', async (t) => {
