@@ -14,11 +14,14 @@ import { isWildcardHost, parseAddress } from '../../configs/address.js';
 import type { Config } from '../../configs/config.js';
 import { ConfigError } from '../../configs/problem.js';
 import { isLoopbackIp, isOwnIp } from '../../configs/system/own-machine.js';
+import { getAt } from '../../configs/tree.js';
 import { IDENTITY_FILE, findIdentity } from '../../persistence/directory/identity.js';
 import type { Recovered } from '../../persistence/recovery.js';
 import type { Credentials } from '../common/credentials.js';
 import { askStatus } from '../rpc/ask-status.js';
 import { findAddresses } from '../rpc/connection/resolve-host.js';
+import type { ControlClient } from '../rpc/control-client.js';
+import { askObserver } from '../rpc/methods/observe-methods.js';
 import { discover } from './cluster/discovery.js';
 import { RESTORE_FILE } from './data/restore-backup.js';
 
@@ -143,13 +146,13 @@ export function mayFindAuthEnabled({ auth, tls, backups, raft }: Config): boolea
 }
 
 /**
- * The last check of a start, for a node whose state doesn't require credentials. If that state is
- * incomplete, as on a new member or after a crash, the other members decide. If none of them
- * answers, the node starts in protected mode.
+ * The last check of a start, for a node whose state doesn't require credentials. It may have missed
+ * `kv auth enable`, so the other members decide. If none of them knows, the node starts in
+ * protected mode.
  */
 export async function requireCredentialsOfCluster(
   config: Config,
-  { credentials, hasRemoteClients }: { credentials: Credentials; hasRemoteClients?: boolean | undefined },
+  { control, hasRemoteClients }: { control: ControlClient; hasRemoteClients?: boolean | undefined },
   { seed, applied, log }: Recovered,
 ): Promise<void> {
   const { members = [] } = seed.configurations.at(-1)?.configuration ?? {};
@@ -157,11 +160,17 @@ export async function requireCredentialsOfCluster(
   if (refusal === undefined) return;
   // Authentication can't be enabled unless the nodes authenticate each other.
   if (config.auth.peerSecret === '' && config.tls.caFile === '') throw refusal;
-  // The first entry of a log is the configuration of a new cluster.
-  if (log.last > 0 && log.last <= Math.max(applied.index, 1)) throw refusal;
   const others = members.filter(({ id }) => id !== config.raft.nodeID);
-  const answers = await Promise.all(others.map(({ http }) => askAnonymously(http, credentials)));
-  if (answers.some(({ kind }) => kind === 'served' || kind === 'protected')) throw refusal;
+  // The first entry of a log is the configuration of a new cluster.
+  if (log.last === 1 || (others.length === 0 && log.last <= applied.index)) throw refusal;
+  const answers = await Promise.all(others.map(({ id }) => askClientAccess(control, id)));
+  if (!answers.includes('users') && answers.some((access) => access !== undefined)) throw refusal;
+}
+
+/** The member's `NodeFacts.clientAccess`; undefined if it doesn't answer. */
+async function askClientAccess(control: ControlClient, id: string): Promise<unknown> {
+  const facts = await askObserver(control, id, { what: 'facts' }).catch(() => undefined);
+  return getAt(facts, ['clientAccess']);
 }
 
 const statusSchema = z.object({
@@ -171,7 +180,7 @@ const statusSchema = z.object({
 
 type AnonymousAnswer =
   | { readonly kind: 'served'; readonly status: z.infer<typeof statusSchema> }
-  | { readonly kind: 'protected' | 'requires-credentials' | 'unknown' };
+  | { readonly kind: 'requires-credentials' | 'unknown' };
 
 async function askAnonymously(address: string, { tls }: Credentials): Promise<AnonymousAnswer> {
   try {
@@ -179,9 +188,7 @@ async function askAnonymously(address: string, { tls }: Credentials): Promise<An
     const status = await askStatus(address, anonymous, ASK_TIMEOUT_MS, PATHS.clusterStatus);
     return { kind: 'served', status: statusSchema.parse(status) };
   } catch (error) {
-    const httpStatus = error instanceof Error ? error.cause : undefined;
-    if (httpStatus === 401) return { kind: 'requires-credentials' };
-    return { kind: httpStatus === 403 ? 'protected' : 'unknown' };
+    return { kind: error instanceof Error && error.cause === 401 ? 'requires-credentials' : 'unknown' };
   }
 }
 

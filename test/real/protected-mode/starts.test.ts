@@ -112,3 +112,32 @@ test.serial('a peer secret is enough only once the cluster requires credentials'
   await last.startReady([SERVER, ...configure(2, SECRET)]);
   t.is((await last.ask(8080, '/kv')).status, 401);
 });
+
+test.serial('a member that missed kv auth enable learns of it from its peers', async (t) => {
+  const network = new Network(t);
+  const machines = [0, 1, 2].map(() => new Machine(t, network));
+  const [first, , last] = machines as [Machine, Machine, Machine];
+  const configure = (at: number, auth: object) => machines[at]!.configure(describeMember(machines, at, auth));
+  const start = (at: number) =>
+    machines[at]!.startReady([SERVER, ...configure(at, { ...SECRET, clients: CLIENTS })]);
+  const [one, two, three] = await Promise.all([start(0), start(1), start(2)]);
+  await three.stop(WAIT_MS);
+  // The others ask for tokens, but only because of their own settings.
+  await assertRefused(t, last, configure(2, SECRET));
+
+  const token = await first.run(process.execPath, SERVER, '--config', 'node.json', '--add-admin', 'root');
+  await waitForLog(one, /access-changed/);
+  const client = new KVClient(`${first.address}:8080`, { auth: { token }, timeoutMs: WAIT_MS });
+  t.teardown(() => client.close());
+  await client.auth.require(true);
+
+  for (const node of [one, two]) node.signal('SIGSTOP');
+  const alone = last.start([SERVER, ...configure(2, SECRET)]);
+  const isUp = async () => (await last.ask(8080, '/kv?consistency=stale')).status === 403;
+  await alone.waitUntil('it refuses strangers', isUp, WAIT_MS);
+  await alone.kill();
+
+  for (const node of [one, two]) node.signal('SIGCONT');
+  await last.startReady([SERVER, ...configure(2, SECRET)]);
+  t.is((await last.ask(8080, '/kv')).status, 401);
+});
