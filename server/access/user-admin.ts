@@ -23,7 +23,6 @@ import { digestOf } from '../common/bearer.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Caller, ClientService } from '../service/service.js';
 import type { CallContext } from '../service/call-context.js';
-import { UNREACHED_REVISION } from '../service/writes/commit-if-unchanged.js';
 import { hashPassword } from './password.js';
 import {
   ENTRIES_MAX,
@@ -294,6 +293,8 @@ export class UserAdmin {
       const record = next === undefined ? {} : { record: encodeValidRecord(kind, name, next) };
       const ifRevision = before?.revision ?? 0;
       const result = await service.changeAuth({ op: 'auth', kind, name, ifRevision, ...record }, { request });
+      if (result.status === 'txn')
+        throw conflict('this request was refused before; send the change again with a new sequence number');
       if (result.status !== 'revision-mismatch') {
         if (!isNoop) this.#log(requester, kind, name, change);
         return;
@@ -314,8 +315,9 @@ export class UserAdmin {
 }
 
 /**
- * Waits for a change of a user, a role or a setting. A repeated request succeeds even if the change
- * is refused now, as when its first attempt has already revoked the token.
+ * Waits for a change of a user, a role or a setting. A refusal is recorded in the session, as the
+ * result of an empty transaction, so that a late copy of the request changes nothing. A result that
+ * the session already has wins, as when the first attempt has revoked the token.
  */
 export async function changeOnce({ service, request }: Requester, change: Promise<void>): Promise<void> {
   try {
@@ -323,14 +325,8 @@ export async function changeOnce({ service, request }: Requester, change: Promis
   } catch (error) {
     const isRefused = error instanceof ServiceError && error.code === 'auth-conflict';
     if (!isRefused || request === undefined) throw error;
-    const probe = {
-      op: 'auth',
-      kind: 'setting',
-      name: REQUIRED_SETTING,
-      ifRevision: UNREACHED_REVISION,
-    } as const;
-    const { status } = await service.changeAuth(probe, { request });
-    if (status === 'revision-mismatch') throw error;
+    const { status } = await service.changeAuth({ op: 'txn', checks: [], ops: [] }, { request });
+    if (status === 'txn') throw error;
   }
 }
 

@@ -128,6 +128,19 @@ for (const [name, { prepare, request, between }] of Object.entries(CASES))
     t.deepEqual((await network.run(readState(kv))).value, state);
   });
 
+test('a late copy of a refused change is refused too, after the cause is gone', async (t) => {
+  const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
+  const send = await openSession(network);
+  const request: Request = ['PUT', '/auth/users/alice', { roles: ['reader'] }];
+  const refusal = { body: { code: 'auth-conflict', detail: 'role reader does not exist; create it first' } };
+  t.like(await send(request, '0/0'), refusal);
+  t.like(await send(request, '0/0'), refusal);
+  await network.run(setRole(kv));
+  t.like(await send(request, '0/0', findFollower(network)), { body: { code: 'auth-conflict' } });
+  t.deepEqual((await network.run(kv.auth.status())).value.users, []);
+  t.is((await send(request, '1/0')).status, 200);
+});
+
 test('the SDK repeats the revocation of a token whose response is lost', async (t) => {
   const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
   await network.run(setUser(kv));

@@ -107,7 +107,8 @@ export class Administrator {
       timeout: [0.2, 1],
     } as const;
     const host = this.#cluster.leader() ?? this.#random.pick(hostList);
-    exchange(parts, host, (service) => service.changeAuth({ op: 'auth', ...change }), then);
+    const command = { op: 'auth', ...change } as const;
+    exchange(parts, host, (service) => service.changeAuth(command) as Promise<AuthResult>, then);
   }
 
   #later(task: () => void, withinMs = 150): void {
