@@ -157,7 +157,8 @@ export function checkDate(name: string, value: unknown): number {
   if (fault !== undefined) throw invalidArgument(name, `${name} ${fault}`);
   if (typeof value === 'number' && value < DATE_NUMBER_MIN)
     throw invalidArgument(name, `${name} is too small for milliseconds since 1970; pass a Date`);
-  return Math.ceil(date);
+  // Nodes refuse an expiry of 0, but `new Date(0)` clearly means a past date.
+  return Math.max(1, Math.ceil(date));
 }
 
 export function checkInteger(name: string, value: unknown): number {

@@ -6,7 +6,7 @@ import type { Config } from '../../../configs/config.js';
 import { describeConfigForSharing } from '../../../configs/describe.js';
 import { ANSWERED, answerBody, answerJson } from '../answer.js';
 import { params } from '../schema/requests.js';
-import { STALL_MS, refuseBody } from './request.js';
+import { STALL_MS } from './request.js';
 import { route } from './route.js';
 
 /** The idle timeout while a backup is prepared. The server renews it if the client still waits. */
@@ -73,7 +73,6 @@ export const statusRoutes = [
   route('takeSnapshot', {
     answers: { 200: 'SnapshotAnswer', 202: 'WaitingAnswer' },
     async answer(ctx, _, { service }) {
-      await refuseBody(ctx);
       const snapshot = await ctx.state.service.takeSnapshot();
       if (snapshot !== undefined) return { ...snapshot, node: service.status().id };
       return answerJson(ctx, 202, { waitingFor: 'the snapshot, which is still being created' });

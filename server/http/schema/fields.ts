@@ -128,9 +128,20 @@ export const dateField = customField<number>(dateError).meta({
   maximum: DATE_MS_MAX,
 });
 
+/** 0 is what Go sends for an unset number, and it would delete the key. */
+function expiryError(date: unknown): string | undefined {
+  return date === 0 ? 'must not be 0; omit it for no date, or pass 1 to expire the key now' : dateError(date);
+}
+
+export const expiryField = customField<number>(expiryError).meta({
+  type: 'integer',
+  minimum: 1,
+  maximum: DATE_MS_MAX,
+});
+
 /** The same in a query, for a body of raw bytes. */
 export const dateParam = customField<string>((date) =>
-  dateError(/^[0-9]+$/.test(String(date)) ? Number(date) : date),
+  expiryError(/^[0-9]+$/.test(String(date)) ? Number(date) : date),
 )
   .meta({
     description: 'The expiry date in milliseconds since 1970, instead of ttlMs',

@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import { listOptions, type MapOptions, type OptionKind, type WriteName } from '../../../api/write-options.js';
-import { booleanField, dateField, leaseField, optional, revisionField, ttlField } from './fields.js';
+import { booleanField, expiryField, leaseField, optional, revisionField, ttlField } from './fields.js';
 
 export const integerField = z.int({ error: 'must be a whole number within ±(2^53 - 1)' });
 
@@ -10,7 +10,7 @@ const KINDS = {
   flag: booleanField,
   integer: integerField,
   ttl: ttlField,
-  date: dateField,
+  date: expiryField,
   revision: revisionField,
   lease: leaseField,
 } satisfies Record<OptionKind, z.ZodType>;

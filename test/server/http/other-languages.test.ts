@@ -42,6 +42,35 @@ test('a field that belongs in a header, a list or the query of a route without a
   t.regex(await exchange(t, port, get), /in the query, as in \/get\?key=/);
 });
 
+test('every route that reads no body refuses one', async (t) => {
+  const { port, service } = await startNode(t);
+  const send = (line: string) =>
+    exchange(t, port, `${line} HTTP/1.0\r\nContent-Length: 15\r\n\r\n{"prefix":"a/"}`);
+  t.regex(await send('GET /kv'), /body is not read by this route; use the query/);
+  for (const { method, path } of ROUTES.filter(({ body }) => body === undefined))
+    t.regex(await send(`${method} ${path.replaceAll(/\{\w+\}/g, '1')}`), /^HTTP\/1\.1 400 /, path);
+  t.deepEqual(service.proposed, []);
+});
+
+test('an expiry date of 0 is refused on every route, and other past dates are not', async (t) => {
+  const { url, service } = await startNode(t);
+  const zero = { ...SET, expiresAt: 0 };
+  const raw = { method: 'PUT', headers: { 'Content-Type': 'application/octet-stream' }, body: 'v' };
+  const answers = await Promise.all([
+    postJson(`${url}/set`, zero),
+    postJson(`${url}/kv/k`, { value: 'v', expiresAt: 0 }, { method: 'PUT' }),
+    fetch(`${url}/kv/k?expiresAt=0`, raw),
+    postJson(`${url}/increment`, { key: 'k', expiresAt: 0 }),
+    postJson(`${url}/expire`, { key: 'k', expiresAt: 0 }),
+    postJson(`${url}/txn`, { ops: [{ op: 'set', ...zero }] }),
+    postJson(`${url}/txn`, { then: [{ op: 'set', ...zero }] }),
+    postJson(`${url}/pipeline`, { ops: [{ op: 'set', ...zero }] }),
+  ]);
+  for (const answer of answers) t.regex(await answer.text(), /expiresAt must not be 0; omit it/, answer.url);
+  t.deepEqual(service.proposed, []);
+  t.is((await postJson(`${url}/set`, { ...SET, expiresAt: 1 })).status, 200);
+});
+
 test('every answer of a text type names its charset, and JSON keeps its type', async (t) => {
   const { url } = await startNode(t);
   for (const path of ['/watch?key=k', '/events', '/metrics']) {

@@ -246,7 +246,7 @@ test('an empty chunked body counts as no body', async (t) => {
   t.regex(await send('DELETE /kv/a', chunked()), /^HTTP\/1\.1 200 /);
   t.is((await fetch(`${url}/kv/a`)).status, 404);
   const deletes = ['DELETE /history?key=a', 'DELETE /history/rules?prefix=a'];
-  for (const line of [...deletes, 'POST /sessions', 'POST /cluster/transfer']) {
+  for (const line of [...deletes, 'GET /kv', 'POST /sessions', 'POST /cluster/transfer']) {
     const [status] = (await send(line, 'Content-Length: 0\r\n\r\n')).split('\r\n');
     t.is((await send(line, chunked())).split('\r\n')[0], status, line);
   }

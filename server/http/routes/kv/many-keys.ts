@@ -11,7 +11,7 @@ import { badField } from '../../errors.js';
 import { anyTxnBody, params } from '../../schema/requests.js';
 import { timeSliced } from '../../time-slices.js';
 import { refuseConditions } from './conditions.js';
-import { pathParam, readJson, refuseBody, refuseOctetStream, sessionOf } from '../request.js';
+import { pathParam, readJson, refuseOctetStream, sessionOf } from '../request.js';
 import { route } from '../route.js';
 import { countReturnedBytes, parseTxn } from './txn.js';
 
@@ -57,7 +57,6 @@ export const manyKeysRoutes = [
   route('openSession', {
     answers: 'SessionAnswer',
     async answer(ctx, _, { service }) {
-      await refuseBody(ctx);
       return { clientId: String(await ctx.state.service.openSession()), ttlMsMin: service.sessionTtlMsMin() };
     },
   }),
