@@ -61,14 +61,27 @@ export function configuration(clusterId: string, members: readonly Member[]): Co
 }
 
 export function voters(config: Configuration): readonly NodeId[] {
-  return config.members.filter((member) => member.voter).map((member) => member.id);
+  return electorate(config)[0];
 }
 
 /** The groups that must each have a majority: one, or two in a joint configuration (§6). */
-export type Electorate = readonly (readonly NodeId[])[];
+export type Electorate = readonly [voters: readonly NodeId[], ...outgoing: (readonly NodeId[])[]];
+
+/** A leader needs the electorate for every message, and a configuration never changes. */
+const electorates = new WeakMap<Configuration, Electorate>();
 
 export function electorate(config: Configuration): Electorate {
-  return config.outgoing === undefined ? [voters(config)] : [voters(config), config.outgoing];
+  let groups = electorates.get(config);
+  if (groups === undefined) {
+    groups = listGroups(config);
+    electorates.set(config, groups);
+  }
+  return groups;
+}
+
+function listGroups(config: Configuration): Electorate {
+  const ids = config.members.filter((member) => member.voter).map((member) => member.id);
+  return config.outgoing === undefined ? [ids] : [ids, config.outgoing];
 }
 
 /** Whether the node votes in either group. */

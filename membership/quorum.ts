@@ -10,9 +10,16 @@ export function majority(voters: number): number {
  * voter, 0 if it is unknown. Without voters: 0.
  */
 export function quorumValue<Id>(voters: readonly Id[], valueOf: (id: Id) => number): number {
-  if (voters.length === 0) return 0;
-  const values = voters.map(valueOf).sort((a, b) => b - a);
-  return values[majority(voters.length) - 1] ?? 0;
+  // There are few voters, and `sort` would allocate a kilobyte.
+  const values = voters.map(valueOf);
+  let best = 0;
+  for (let at = 0; at < values.length; at += 1) {
+    const value = values[at] ?? 0;
+    let reached = 0;
+    for (let other = 0; other < values.length; other += 1) if ((values[other] ?? 0) >= value) reached += 1;
+    if (reached >= majority(voters.length)) best = Math.max(best, value);
+  }
+  return best;
 }
 
 export type VoteResult = 'won' | 'lost' | 'pending';

@@ -177,5 +177,5 @@ export function isResponse(message: Message): message is Response {
 
 /** The envelope of the response to a request, in the term of the node that responds. */
 export function replyTo({ from, to, call }: Request, term: Term): Envelope {
-  return { from: to, to: from, term, ...(call !== undefined && { call }) };
+  return call === undefined ? { from: to, to: from, term } : { from: to, to: from, term, call };
 }

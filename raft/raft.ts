@@ -178,6 +178,17 @@ export class Raft {
     if (progress !== undefined) progress.awaitedCommit = log.commit;
   }
 
+  /**
+   * A leader has reported, outside of Raft's messages, that this entry is committed. If this log
+   * has the entry, it matches the leader's up to there (§5.3). A traced node waits for a message,
+   * since the specification has no such step.
+   */
+  learnCommit(position: Position): void {
+    const { current, log, lostEnd, options } = this.#state;
+    if (current.role !== 'follower' || lostEnd !== undefined || options.trace !== undefined) return;
+    if (log.holds(position)) log.commitTo(position.index);
+  }
+
   /** Records that a follower has clients, so a thrifty leader must not delay its entries. */
   noteClientsOf(follower: NodeId): void {
     const { current } = this.#state;

@@ -179,7 +179,7 @@ export function isMajority(state: Readonly<RaftState>, holds: (id: NodeId) => bo
 
 /** Whether the leader has not heard from the member for one maximum election timeout. */
 export function isInactive(state: Readonly<RaftState>, lead: LeaderState, id: NodeId): boolean {
-  const [, maxTicks] = state.options.electionTicks;
+  const maxTicks = state.options.electionTicks[1];
   const contact = id === state.id ? state.now : lead.progress.get(id)?.contactTick;
   return contact === undefined || state.now - contact > maxTicks;
 }

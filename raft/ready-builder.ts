@@ -11,7 +11,7 @@ import { awaitMajority, chooseSpares, isMajorityLate, withholdsRound } from './r
 import type { RaftState } from './state.js';
 import { isTraced, ownAck, traceResponses, traceReady, traceSent } from './trace.js';
 
-const NOTHING: readonly never[] = Object.freeze([]);
+const NOTHING: readonly never[] = [];
 
 /** Empties `list`, and returns its elements. */
 function drain<T>(list: T[]): readonly T[] {
@@ -50,13 +50,20 @@ export function takeReady(state: RaftState): Ready {
   };
 }
 
+/** Whether the end of a write or of an apply has left something to write, send or apply. */
+export function hasFollowUp(state: Readonly<RaftState>): boolean {
+  const { log, outbox, messagesAfterAppend, applyingIndex, pendingSnapshot } = state;
+  if (outbox.length + messagesAfterAppend.length > 0 || pendingSnapshot !== undefined) return true;
+  return mustAppend(state) || (applyingIndex === undefined && log.applicable > log.applied);
+}
+
 function nextMessages(state: RaftState): readonly Message[] {
   const { outbox, messagesAfterAppend } = state;
   // If nothing is being written, there is nothing to wait for.
   const durable = state.pendingAppend === undefined ? drain(messagesAfterAppend) : NOTHING;
   if (outbox.length + durable.length === 0) return NOTHING;
-  const messages = [...outbox.splice(0), ...durable];
-  if (messages.some(isTraced)) traceReady(state);
+  const messages = outbox.splice(0).concat(durable);
+  if (state.options.trace !== undefined && messages.some(isTraced)) traceReady(state);
   traceResponses(state, messages);
   return messages;
 }

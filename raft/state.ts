@@ -292,7 +292,7 @@ export function hasOwnVote(
 
 /** Starts a new random timeout (§5.2). */
 export function resetElectionTimer(state: RaftState): void {
-  const [min, max] = chooseElectionTicks(state);
+  const { 0: min, 1: max } = chooseElectionTicks(state);
   state.electionTick = state.now + min + Math.floor(state.options.random() * (max - min + 1));
 }
 

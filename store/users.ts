@@ -50,10 +50,9 @@ export function followUsers(state: SharedState, listener: AuthListener): void {
 
 /** Returns copies of the records, since a restore reuses its buffers. */
 export function findAuthRecords(rows: RowChanges['puts']): AuthRecord[] {
-  const records: AuthRecord[] = [];
-  for (const [row, stored] of rows)
-    if (isAuthRow(row)) records.push(decodeAuthRecord(row, Buffer.from(stored)));
-  return records;
+  return rows
+    .filter((put) => isAuthRow(put[0]))
+    .map(([row, stored]) => decodeAuthRecord(row, Buffer.from(stored)));
 }
 
 /** The revision of the latest change that may have taken a right away. */

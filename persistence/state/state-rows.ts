@@ -153,12 +153,12 @@ function decodeRow(key: Buffer, record: Buffer): Buffer {
 
 export function operationsOf({ deletes, puts, applied }: StateBatch): RowOperation[] {
   const operations = deletes.map((userKey): RowOperation => ({ type: 'del', key: rowKey(userKey) }));
-  for (const [userKey, value] of puts) {
+  puts.forEach(({ 0: userKey, 1: value }) => {
     const key = rowKey(userKey);
     if (value.length < BLOB_FILE_BYTES_MIN)
       operations.push({ type: 'put', key, value: withChecksum(key, value) });
     else operations.push({ type: 'put', key, value, checksum: checksumOf(key, value) });
-  }
+  });
   operations.push(putApplied(applied));
   return operations;
 }

@@ -18,8 +18,8 @@ export function sendHeartbeatsForReads(state: RaftState, lead: LeaderState): voi
 export function sendHeartbeats(state: RaftState, lead: LeaderState, omitsSpares = false): void {
   const round = startRound(state, lead);
   if (!omitsSpares) lead.releasedRound = round;
-  for (const [to, progress] of lead.progress) {
-    if (omitsSpares && isSpare(progress, 'reads')) continue;
+  lead.progress.forEach((progress, to) => {
+    if (omitsSpares && isSpare(progress, 'reads')) return;
     // The commit index sent is capped at what the follower has acknowledged, since the rest of its
     // log may differ.
     const commit = Math.min(progress.match, state.log.commit);
@@ -27,7 +27,7 @@ export function sendHeartbeats(state: RaftState, lead: LeaderState, omitsSpares 
     const request: Heartbeat = { type: 'heartbeat', from: state.id, to, term: state.term, commit, round };
     state.outbox.push(request);
     traceSent(state, request);
-  }
+  });
 }
 
 /**

@@ -24,8 +24,8 @@ import { traceSent, traceStep } from '../trace.js';
  */
 export function sendAppends(state: RaftState, lead: LeaderState, fetches: Fetch[]): void {
   const through = state.stalled ? state.log.lastIndex : state.offsetInProgress;
-  for (const [to, progress] of lead.progress) {
-    if (isSpare(progress, 'entries') && progress.next > lead.releasedIndex) continue;
+  lead.progress.forEach((progress, to) => {
+    if (isSpare(progress, 'entries') && progress.next > lead.releasedIndex) return;
     while (progress.next <= through && !progress.paused) {
       if (progress.next <= state.log.base.index) {
         progress.awaitSnapshot();
@@ -47,7 +47,7 @@ export function sendAppends(state: RaftState, lead: LeaderState, fetches: Fetch[
       progress.next - 1,
     );
     if (progress.mode === 'replicate' && progress.sentCommit < awaited) sendAppend(state, to, progress, []);
-  }
+  });
 }
 
 function sendAppend(

@@ -19,13 +19,13 @@ import { traceChunkSent, traceSnapshotReceived } from '../trace.js';
 /** The members that need a snapshot, and are not receiving one. */
 export function nextSnapshotTransfers(state: RaftState, lead: LeaderState): readonly SnapshotTransfer[] {
   const transfers: SnapshotTransfer[] = [];
-  for (const [to, progress] of lead.progress) {
-    if (!progress.isSnapshotDue(state.now)) continue;
+  lead.progress.forEach((progress, to) => {
+    if (!progress.isSnapshotDue(state.now)) return;
     const atLeast = progress.mode === 'snapshot' ? state.log.base.index : progress.needsSnapshot;
-    if (atLeast === 0) continue;
+    if (atLeast === 0) return;
     progress.sendingSnapshot = true;
     transfers.push({ to, atLeast });
-  }
+  });
   return transfers;
 }
 

@@ -6,7 +6,7 @@
  * This file only decides when a message is sent. No rule of commits, reads or votes reads from it.
  */
 
-import { voters } from '../../membership/configuration.js';
+import { voters, type NodeId } from '../../membership/configuration.js';
 import { majority } from '../../membership/quorum.js';
 import { isChangePending } from '../log/configurations.js';
 import type { LeaderState, RaftState } from '../state.js';
@@ -40,25 +40,47 @@ export function hasSpares(lead: LeaderState, traffic: Traffic): boolean {
 /** Chooses the spares. Must run before the leader sends anything, and so after every response. */
 export function chooseSpares(state: RaftState, lead: LeaderState): void {
   if (state.options.thrifty !== true) return;
+  if (canDeferFollowers(state, lead)) {
+    chooseSparesFor(state, lead, 'entries');
+    chooseSparesFor(state, lead, 'reads');
+  } else for (const { thrift } of lead.progress.values()) thrift.spareFor = { entries: false, reads: false };
+}
+
+/** A responsive voter is a spare if enough others are ahead of it to complete a majority. */
+function chooseSparesFor(state: RaftState, lead: LeaderState, traffic: Traffic): void {
   const ids = voters(state.configuration);
   const needed = majority(ids.length) - 1;
-  const candidates = canDeferFollowers(state, lead)
-    ? [...lead.progress].filter(([id, progress]) => ids.includes(id) && isResponsive(state, progress))
-    : [];
-  const choose = (traffic: Traffic, answered: (id: string, progress: Progress) => number): void => {
-    // Rank the followers by how much they have acknowledged. In a tie, a follower that isn't a
-    // spare stays ahead, so the follower that answered first keeps its place.
-    const ranked = candidates.toSorted(
-      (one, other) =>
-        answered(...other) - answered(...one) ||
-        Number(isSpare(one[1], traffic)) - Number(isSpare(other[1], traffic)),
-    );
-    for (const { thrift } of lead.progress.values()) thrift.spareFor[traffic] = false;
-    for (const [, { thrift }] of ranked.slice(needed))
-      thrift.spareFor[traffic] = state.now >= thrift.clientsUntilTick;
-  };
-  choose('entries', (_, { match }) => match);
-  choose('reads', (id) => lead.reads.acks.get(id) ?? 0);
+  const scores = ids.map((id) => scoreFollower(state, lead, id, traffic));
+  for (let at = 0; at < ids.length; at += 1) {
+    const thrift = lead.progress.get(ids[at] ?? '')?.thrift;
+    if (thrift === undefined) continue;
+    const isUnneeded = scores[at] !== UNRESPONSIVE && countAhead(scores, at) >= needed;
+    thrift.spareFor[traffic] = isUnneeded && state.now >= thrift.clientsUntilTick;
+  }
+}
+
+const UNRESPONSIVE = -1;
+
+/**
+ * Ranks a follower by how much it has acknowledged. In a tie, a follower that isn't a spare stays
+ * ahead, so the follower that answered first keeps its place.
+ */
+function scoreFollower(state: RaftState, lead: LeaderState, id: NodeId, traffic: Traffic): number {
+  const progress = lead.progress.get(id);
+  if (progress === undefined || !isResponsive(state, progress)) return UNRESPONSIVE;
+  const answered = traffic === 'entries' ? progress.match : (lead.reads.acks.get(id) ?? 0);
+  return 2 * answered + Number(!isSpare(progress, traffic));
+}
+
+/** Counts the higher scores, and the equal ones that come earlier. */
+function countAhead(scores: readonly number[], at: number): number {
+  const own = scores[at] ?? UNRESPONSIVE;
+  let count = 0;
+  for (let other = 0; other < scores.length; other += 1) {
+    const score = scores[other] ?? UNRESPONSIVE;
+    if (score > own || (score === own && other < at)) count += 1;
+  }
+  return count;
 }
 
 /**

@@ -13,7 +13,7 @@ export async function metricsPage(): Promise<string> {
     log: () => ({ files: 0, bytes: 0 }),
     space: () => undefined,
   });
-  node.request('GET', '/get')(200, 0);
+  node.request('GET', '/get', 200, 0);
   // Some metrics have samples only in a running node.
   const declared = node.registry.getMetricsAsArray() as readonly { name: string; labelNames?: string[] }[];
   const labels = new Map(declared.map(({ name, labelNames }) => [name, labelNames ?? []]));

@@ -70,7 +70,8 @@ function lengthOf(field: unknown): number {
 
 /** In small writes. */
 export function calculateWriteCost(commands: readonly Command[]): number {
-  let [operations, bytes] = [0, 0];
+  let operations = 0;
+  let bytes = 0;
   for (const command of commands) {
     const amount = measureCall(command);
     const isOpenEnded = command.op === 'claim' || command.op === 'delete-prefix' || command.op === 'drain';

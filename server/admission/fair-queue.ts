@@ -116,7 +116,8 @@ export class FairQueue {
   }
 
   #addToTag(flow: Flow, cost: number): void {
-    this.#change(flow, () => (flow.tag += cost));
+    if (flow.waiting === undefined) flow.tag += cost;
+    else this.#change(flow, () => (flow.tag += cost));
   }
 
   /** Changes a flow, and moves it to its new place among those that wait. */

@@ -1,6 +1,7 @@
 /** The time limit for a request that has begun to arrive. */
 
 import type { Socket } from 'node:net';
+import { systemClock } from '../../configs/system/clock.js';
 
 /** A connection that delivers this much within the time limit is busy. */
 const BUSY_BYTES = 64 * 1024;
@@ -11,13 +12,13 @@ export const BUSY_FACTOR = 12;
 export function limitArrival(socket: Socket, timeoutMs: number, onTimeout: () => void): () => void {
   let { bytesRead } = socket;
   let periodCount = 0;
-  const timer = setInterval(() => {
+  const check = (): void => {
     const isBusy = socket.bytesRead - bytesRead >= BUSY_BYTES;
     ({ bytesRead } = socket);
     periodCount += 1;
-    if (isBusy && periodCount < BUSY_FACTOR) return;
-    clearInterval(timer);
-    onTimeout();
-  }, timeoutMs).unref();
-  return () => clearInterval(timer);
+    if (isBusy && periodCount < BUSY_FACTOR) cancel = systemClock.background(timeoutMs, check);
+    else onTimeout();
+  };
+  let cancel = systemClock.background(timeoutMs, check);
+  return () => cancel();
 }

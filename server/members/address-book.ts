@@ -10,11 +10,14 @@ import type { Index } from '../../raft/entry.js';
 /** The oldest release whose nodes may share a cluster with this one. */
 const OLDEST_PEER_VERSION = '0.16.0';
 
+/** The node learns from the `term` in an outcome of `kv.propose` that the entry is committed. */
+export const COMMIT_FEATURE = 'commit-in-outcome';
+
 /**
  * What a node reports in `raft.hello`. A follower of 0.16.0 reports its watches only to a leader
  * with `watched-followers`.
  */
-export const FEATURES: readonly string[] = ['watched-followers', `state-${STATE_FORMAT}`];
+export const FEATURES: readonly string[] = ['watched-followers', COMMIT_FEATURE, `state-${STATE_FORMAT}`];
 
 /** A node and its disk; see `Member.incarnation`. */
 export interface Identity {

@@ -8,15 +8,16 @@ const WINDOW_MS = 60_000;
 
 export class RecentSyncs {
   readonly #syncs: { readonly startMs: number; readonly endMs: number }[] = [];
+  #count = 0;
 
   record(startMs: number, endMs: number): void {
-    this.#syncs.push({ startMs, endMs });
-    if (this.#syncs.length > SYNCS_MAX) this.#syncs.shift();
+    this.#syncs[this.#count % SYNCS_MAX] = { startMs, endMs };
+    this.#count += 1;
   }
 
   /** Undefined before the first sync. */
   summarize(): StatusResponse['sync'] {
-    const latestMs = this.#syncs.at(-1)?.endMs ?? 0;
+    const latestMs = this.#syncs[(this.#count - 1) % SYNCS_MAX]?.endMs ?? 0;
     const durations = this.#syncs
       .filter(({ endMs }) => latestMs - endMs <= WINDOW_MS)
       .map(({ startMs, endMs }) => Math.round((endMs - startMs) * 100) / 100)

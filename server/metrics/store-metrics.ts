@@ -1,36 +1,33 @@
 /** Measures the latency of the disk. */
 
-import { Counter, Histogram, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import type { LogStore } from '../../persistence/log-store.js';
 import { bytesOfEntries } from '../../raft/entry.js';
+import { addCounter } from './collected.js';
+import { addHistogram } from './histogram.js';
 import { RecentSyncs } from './recent-syncs.js';
 
 const BUCKETS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 
 export function storeMetrics(registry: Registry) {
-  const registers = [registry];
-  const syncs = new Histogram({
+  const observeSync = addHistogram(registry, {
     name: 'kv_log_sync_duration_seconds',
     help: 'Time to write one batch of entries, term and vote to the log, including fsync',
     buckets: BUCKETS,
-    registers,
-  });
-  const entries = new Counter({
-    name: 'kv_log_entries_written_total',
-    help: 'Entries written to the log',
-    registers,
-  });
-  const bytes = new Counter({
-    name: 'kv_log_written_bytes_total',
-    help: 'Bytes of entries written to the log',
-    registers,
-  });
-  const applies = new Histogram({
+  })();
+  const written = { entries: 0, bytes: 0 };
+  addCounter(registry, 'kv_log_entries_written_total', 'Entries written to the log', () => written.entries);
+  addCounter(
+    registry,
+    'kv_log_written_bytes_total',
+    'Bytes of entries written to the log',
+    () => written.bytes,
+  );
+  const observeApply = addHistogram(registry, {
     name: 'kv_apply_duration_seconds',
     help: 'Time to write one batch of applied entries to the state',
     buckets: BUCKETS,
-    registers,
-  });
+  })();
   const recentSyncs = new RecentSyncs();
   let writeStartMs = 0;
   return {
@@ -41,17 +38,17 @@ export function storeMetrics(registry: Registry) {
         const startMs = performance.now();
         store.append(batch, () => {
           const endMs = performance.now();
-          syncs.observe((endMs - startMs) / 1000);
+          observeSync((endMs - startMs) / 1000);
           recentSyncs.record(startMs, endMs);
-          entries.inc(batch.entries.length);
-          bytes.inc(bytesOfEntries(batch.entries));
+          written.entries += batch.entries.length;
+          written.bytes += bytesOfEntries(batch.entries);
           done();
         });
       },
     }),
     state: {
       beforeWrite: () => void (writeStartMs = performance.now()),
-      afterWrite: () => applies.observe((performance.now() - writeStartMs) / 1000),
+      afterWrite: () => observeApply((performance.now() - writeStartMs) / 1000),
     },
   };
 }

@@ -1,7 +1,8 @@
 /** Measures the stages of writes on the leader, by sampling one write at a time, which is cheap. */
 
-import { Histogram, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import type { WriteStages } from '../node/proposals/proposals.js';
+import { addHistogram } from './histogram.js';
 
 const BUCKETS = [0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1];
 
@@ -21,14 +22,13 @@ const ABANDON_AFTER_MS = 5000;
 
 /** @param nowMs a monotonic clock */
 export function writeStages(registry: Registry, nowMs: () => number): WriteStages {
-  const histogram = new Histogram({
+  const addStage = addHistogram(registry, {
     name: 'kv_write_stage_seconds',
     help: 'Duration of each stage of a write on the leader, sampled one write at a time',
     labelNames: ['stage'],
     buckets: BUCKETS,
-    registers: [registry],
   });
-  const [queue, sync, replicate, apply] = WRITE_STAGES.map((stage) => histogram.labels(stage));
+  const [queue, sync, replicate, apply] = WRITE_STAGES.map((stage) => addStage({ stage }));
   /** The index of the sampled write, and when it reached each stage; 0: none, or not yet. */
   let sampled = 0;
   let proposedMs = 0;
@@ -48,21 +48,21 @@ export function writeStages(registry: Registry, nowMs: () => number): WriteStage
     sent(index) {
       if (sampled === 0 || index < sampled || sentMs !== 0) return;
       sentMs = nowMs();
-      queue?.observe((sentMs - proposedMs) / 1000);
+      queue?.((sentMs - proposedMs) / 1000);
     },
     durable(index) {
       if (sentMs === 0 || index < sampled || isDurable) return;
       isDurable = true;
-      sync?.observe((nowMs() - sentMs) / 1000);
+      sync?.((nowMs() - sentMs) / 1000);
     },
     committed(index) {
       if (sentMs === 0 || index < sampled || committedMs !== 0) return;
       committedMs = nowMs();
-      replicate?.observe((committedMs - sentMs) / 1000);
+      replicate?.((committedMs - sentMs) / 1000);
     },
     applied(index) {
       if (committedMs === 0 || index < sampled) return;
-      apply?.observe((nowMs() - committedMs) / 1000);
+      apply?.((nowMs() - committedMs) / 1000);
       sampled = 0;
       sentMs = 0;
       committedMs = 0;

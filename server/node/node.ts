@@ -9,10 +9,11 @@ import { findFootprint } from '../../state-machine/codec/batch-keys.js';
 import type { Command } from '../../state-machine/command.js';
 import type { MembershipChange } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
-import { entryBytes, type Entry, type Index, type Snapshot } from '../../raft/entry.js';
+import { entryBytes, type Entry, type Index, type Position, type Snapshot } from '../../raft/entry.js';
 import type { Message } from '../../raft/messages.js';
 import { Raft } from '../../raft/raft.js';
 import type { ReadSender } from '../../raft/reads.js';
+import { hasFollowUp } from '../../raft/ready-builder.js';
 import type { Append, CommittedEntries, Fetch } from '../../raft/ready.js';
 import type { RaftInitialState, RaftState } from '../../raft/state.js';
 import type { AppliedEntry, Store } from '../../store/store.js';
@@ -30,8 +31,8 @@ import { NEXT_INTERVAL, Scheduler, type Task } from './scheduler.js';
 import { Ticker } from './ticker.js';
 import { SlowDiskHandover } from './watchdog/slow-disk-handover.js';
 import { Watchdog } from './watchdog/watchdog.js';
-import { AwaitableValue, type Watch } from './awaitable-value.js';
 import { TICK_MS } from './raft-options.js';
+import { AwaitableValue } from './awaitable-value.js';
 
 export class Node implements Inbox {
   readonly store: Store;
@@ -187,12 +188,12 @@ export class Node implements Inbox {
     return this.#isAbandoned;
   }
 
-  watchRaftStatus(condition: (raftStatus: RaftStatus) => boolean, timeoutMs: number): Watch {
-    return this.#status.watch(condition, timeoutMs);
-  }
+  /** See `AwaitableValue.watch`. */
+  readonly watchRaftStatus: AwaitableValue<RaftStatus>['watch'] = (condition, timeoutMs, done) =>
+    this.#status.watch(condition, timeoutMs, done);
 
   whenRaftStatus(condition: (raftStatus: RaftStatus) => boolean, timeoutMs: number): Promise<boolean> {
-    return this.#status.watch(condition, timeoutMs).reached;
+    return new Promise((resolve) => this.#status.watch(condition, timeoutMs, resolve));
   }
 
   get raftStatus(): RaftStatus {
@@ -304,9 +305,10 @@ export class Node implements Inbox {
   /** Resolves when `index` is applied here (true), or after `timeoutMs` or at the stop (false). */
   whenApplied(index: Index, timeoutMs: number): Promise<boolean> {
     if (index <= this.appliedIndex) return Promise.resolve(true);
-    const { reached } = this.#appliedTo.watch((applied) => applied >= index, timeoutMs);
-    this.#lazyApply.noteClient();
-    return reached;
+    return new Promise((resolve) => {
+      this.#appliedTo.watch((applied) => applied >= index, timeoutMs, resolve);
+      this.#lazyApply.noteClient();
+    });
   }
 
   /** See `LazyApply.noteClient`. */
@@ -322,6 +324,11 @@ export class Node implements Inbox {
   /** See `Raft.sendCommit`. */
   sendCommit(to: NodeId): void {
     this.#drive(() => this.#core.sendCommit(to));
+  }
+
+  /** See `Raft.learnCommit`. */
+  learnCommit(position: Position): void {
+    this.#drive(() => this.#core.learnCommit(position));
   }
 
   /** See `Raft.transfer`. */
@@ -418,12 +425,12 @@ export class Node implements Inbox {
     if (ready.messages.length > 0) this.#ports.transport.send(ready.messages);
     if (ready.append !== undefined) this.#append(ready.append);
     this.#lazyApply.handleReady(ready);
-    for (const { id, index } of ready.reads) this.#reads.settle(id, { status: 'confirmed', index });
-    for (const id of ready.failedReads) this.#reads.settle(id, { status: 'lost' });
-    for (const fetch of ready.fetches) this.#fetch(fetch);
+    ready.reads.forEach(({ id, index }) => this.#reads.settle(id, { status: 'confirmed', index }));
+    ready.failedReads.forEach((id) => this.#reads.settle(id, { status: 'lost' }));
+    ready.fetches.forEach((fetch) => this.#fetch(fetch));
     this.#snapshots.handleReady(ready);
     if (ready.install !== undefined) this.#install(ready.install);
-    for (const refusal of ready.refusals) this.#events.refused(refusal);
+    ready.refusals.forEach((refusal) => this.#events.refused(refusal));
     this.#ticker.afterReady(nowMs);
     const before = this.raftStatus;
     const now = raftStatusOf(this.#core, before);
@@ -444,9 +451,11 @@ export class Node implements Inbox {
     this.#events.stages?.sent(last);
     this.#logWriter.append(append, () => {
       this.#events.stages?.durable(last);
+      const { commit } = this.state.log;
       this.#core.durable();
       if (append.messages.length > 0) this.#ports.transport.send(append.messages);
-      this.#wake();
+      if (this.state.log.commit > commit || this.#proposals.hasQueued || hasFollowUp(this.state))
+        this.#wake();
     });
   }
 
@@ -497,7 +506,7 @@ export class Node implements Inbox {
     this.#appliedTo.set(this.appliedIndex);
     this.#events.applied?.(applied);
     this.wakeTasks();
-    this.#wake();
+    if (this.#proposals.hasQueued || hasFollowUp(this.state)) this.#wake();
   }
 
   #fetch(fetch: Fetch): void {

@@ -42,7 +42,8 @@ export class CallLog {
   readonly #self: string;
   /** Monotonic, in milliseconds. */
   readonly #now: () => number;
-  readonly #series = new Map<string, Series>();
+  /** Never pruned, since there are few peers and types. */
+  readonly #series: Series[] = [];
   /** Called for every call that is recorded. */
   onCall: ((call: FinishedCall) => void) | undefined;
 
@@ -80,7 +81,7 @@ export class CallLog {
 
   /** Statistics since the start of this node. */
   stats(): readonly CallStats[] {
-    return [...this.#series.values()].map(({ type, to, isHeartbeat, durations, errors }) => ({
+    return this.#series.map(({ type, to, isHeartbeat, durations, errors }) => ({
       type,
       from: this.#self,
       to,
@@ -94,13 +95,13 @@ export class CallLog {
     }));
   }
 
-  /** The map is never pruned, since there are few peers and types. */
   #seriesOf(type: CallType, to: string, isHeartbeat: boolean): Series {
-    const name = `${type} ${isHeartbeat ? 'heartbeat ' : ''}${to}`;
-    let series = this.#series.get(name);
+    let series = this.#series.find(
+      (one) => one.to === to && one.type === type && one.isHeartbeat === isHeartbeat,
+    );
     if (series === undefined) {
       series = { type, to, isHeartbeat, durations: createHistogram(), errors: 0, calls: 0, nextEventMs: 0 };
-      this.#series.set(name, series);
+      this.#series.push(series);
     }
     return series;
   }

@@ -71,10 +71,10 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     methods: raftMethods(settings.roster, settings.electionTimeoutMs, calls),
     send(messages) {
       if (closed) return;
-      for (const message of messages) dispatch(message);
+      messages.forEach(dispatch);
       // All requests of one turn of the node's loop are sent here, before it continues with the
       // disk.
-      for (const link of links.values()) link.flush();
+      links.forEach((link) => link.flush());
     },
     isConnected: (peer) => links.get(peer)?.isOpen === true || calls.hasChannelOf(peer),
     dialer: (peer) => prepareDial(closed ? [] : addressesOf(peer)),

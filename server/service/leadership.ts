@@ -3,6 +3,7 @@
 import { memberOf, type NodeId } from '../../membership/configuration.js';
 import type { Deadline } from '../common/deadline.js';
 import type { Node } from '../node/node.js';
+import type { RaftStatus } from '../node/raft-status.js';
 import { ServiceError, shuttingDown } from '../../api/service-error.js';
 
 export interface LeadershipOptions {
@@ -73,16 +74,18 @@ export class Leadership {
   }
 
   /** Resolves like `asked`, or with undefined once this node learns that `leader` has changed. */
-  async whileLeading<T>(leader: NodeId, asked: Promise<T>, deadline: Deadline): Promise<T | undefined> {
-    const gone = this.#node.watchRaftStatus(
-      (raftStatus) => raftStatus.leader !== leader,
-      deadline.remainingMs(),
-    );
-    try {
-      return await Promise.race([asked, gone.reached.then(() => undefined)]);
-    } finally {
-      gone.cancel();
-    }
+  whileLeading<T>(leader: NodeId, asked: Promise<T>, deadline: Deadline): Promise<T | undefined> {
+    return new Promise((resolve, reject) => {
+      const isGone = (raftStatus: RaftStatus): boolean => raftStatus.leader !== leader;
+      const cancel = this.#node.watchRaftStatus(isGone, deadline.remainingMs(), () => resolve(undefined));
+      const settle =
+        <V>(then: (value: V) => void) =>
+        (value: V): void => {
+          cancel();
+          then(value);
+        };
+      asked.then(settle(resolve), settle(reject));
+    });
   }
 }
 

@@ -146,17 +146,20 @@ export function rowsToFetch<C extends NamedCommand>(
   const order = keyOrderOf(format);
   // This row can't be cached with the metadata, since a node also changes it when pruning history.
   const rows = new Set<Row>([HISTORY_TRIMMED_ROW]);
-  const clients = new Set<number>();
+  const addRow = (row: Row): unknown => rows.add(row);
+  const addKey = (key: string): unknown => rows.add(order.keyRow(key));
+  let lastClientId: number | undefined;
   for (const { commands, index: revision } of entries) {
     const at = { revision, order, format, idCount: 0 };
     for (const command of commands) {
       const definition = machine.definitionOf(command);
-      for (const key of definition.keys?.(command, format) ?? []) rows.add(order.keyRow(key));
-      for (const row of definition.rows?.(command, at) ?? []) rows.add(row);
-      if (command.session !== undefined) clients.add(command.session.clientId);
+      definition.keys?.(command, format).forEach(addKey);
+      definition.rows?.(command, at).forEach(addRow);
+      const clientId = command.session?.clientId;
+      if (clientId !== undefined && clientId !== lastClientId) rows.add(sessionRow(clientId));
+      lastClientId = clientId;
     }
   }
-  for (const clientId of clients) rows.add(sessionRow(clientId));
   return [...rows];
 }
 
@@ -169,6 +172,7 @@ function* fetchWorkingSet<C extends NamedCommand>(
     facts.metadata === undefined ? [] : METADATA_ROWS,
     facts.metadata?.records ?? [],
     machine.createHooks,
+    facts.metadata?.quotas,
   );
   if (facts.stretches !== undefined) workingSet.stretches = facts.stretches;
   const rows = rowsToFetch(machine, entries, facts.stateFormat);
@@ -176,16 +180,13 @@ function* fetchWorkingSet<C extends NamedCommand>(
   const isWhole = needsWholeRecords(facts.stateFormat, facts.previousSince);
   yield* readRows(workingSet, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
   if (!isWhole && workingSet.get(QUOTAS_ROW) !== undefined) yield* readRows(workingSet, [QUOTAS_ROW]);
-  if (facts.metadata !== undefined) workingSet.quotas = facts.metadata.quotas;
-  else if (workingSet.getCounter(QUOTA_COUNT_ROW) > 0)
+  if (facts.metadata === undefined && workingSet.getCounter(QUOTA_COUNT_ROW) > 0)
     yield* scanRows(QUOTA_ROWS, (_row, record) => {
       for (const quota of decodeQuotas(record)) workingSet.quotas.set(quota);
       return true;
     });
-  yield* fetchRows(workingSet, [
-    ...resultRowsToFetch(workingSet, entries),
-    ...leaseCountRows(workingSet, rows),
-  ]);
+  const further = resultRowsToFetch(workingSet, entries).concat(leaseCountRows(workingSet, rows));
+  if (further.length > 0) yield* fetchRows(workingSet, further);
   return workingSet;
 }
 
@@ -355,6 +356,7 @@ function* applyCommands<C extends NamedCommand, Result extends object>(
     const following = workingSet.hooks.afterCommand();
     if (following !== undefined) yield* following;
   }
-  yield* workingSet.hooks.afterEntry() ?? [];
+  const closing = workingSet.hooks.afterEntry();
+  if (closing !== undefined) yield* closing;
   return results;
 }

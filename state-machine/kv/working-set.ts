@@ -98,11 +98,11 @@ export class WorkingSet {
   /** The cells to write, in the order of their first change. */
   readonly #changed: Cell[] = [];
   readonly #counters = new Map<Row, DecodedRow<number>>();
-  readonly #sessions = new Map<number, DecodedRow<Session | undefined>>();
+  #sessions: Map<number, DecodedRow<Session | undefined>> | undefined;
   /** By session and bucket. */
-  readonly #results = new Map<number, Map<number, DecodedRow<ResultBucket>>>();
+  #results: Map<number, Map<number, DecodedRow<ResultBucket>>> | undefined;
   /** The buckets that `endBatch` writes, each with the `lowestPending` of its last result. */
-  readonly #changedBuckets = new Map<Row, readonly [ResultBucket, number]>();
+  #changedBuckets: Map<Row, readonly [ResultBucket, number]> | undefined;
   #pendingDeletes: DecodedRow<readonly PendingDelete[]> | undefined;
   #keepRules: DecodedRow<readonly KeepRule[]> | undefined;
   /** Callbacks that write back what the current entry has changed in these decoded rows. */
@@ -144,7 +144,7 @@ export class WorkingSet {
   readonly usageChanges: UsageChange[] = [];
   readonly hooks: Hooks;
   /** All quotas that have their own rows. Code that changes a quota must also write its row. */
-  quotas = new PrefixMap<Quota>();
+  quotas: PrefixMap<Quota>;
   /** The store's key counts by range, which let `measureKeys` skip most rows. */
   stretches: readonly Stretch[] = [];
 
@@ -153,7 +153,9 @@ export class WorkingSet {
     rows: readonly Row[],
     values: readonly (Buffer | undefined)[],
     createHooks: (workingSet: WorkingSet) => Hooks,
+    quotas = new PrefixMap<Quota>(),
   ) {
+    this.quotas = quotas;
     this.hooks = createHooks(this);
     rows.forEach((row, at) => this.addFetched(row, values[at]));
   }
@@ -328,19 +330,20 @@ export class WorkingSet {
     if (supports(this.format, 'chainedResults')) {
       hashBytes(this.chain, added);
       this.#recordBytes += added.length;
+      this.#changedBuckets ??= new Map();
       this.#changedBuckets.set(bucket.row, [bucket.value, lowestPending]);
     } else this.#update(bucket, bucket.value);
   }
 
   deleteResults(clientId: number, bucket: number): void {
     const row = resultsRow(clientId, bucket);
-    this.#changedBuckets.delete(row);
+    this.#changedBuckets?.delete(row);
     this.delete(row);
   }
 
   /** Call after the last entry. */
   endBatch(): void {
-    for (const [row, [bucket, lowest]] of this.#changedBuckets) this.#write(row, bucket.encodeFrom(lowest));
+    this.#changedBuckets?.forEach(([bucket, lowest], row) => this.#write(row, bucket.encodeFrom(lowest)));
   }
 
   /** Call after each entry: writes back the counters, sessions and results that it changed. */
@@ -397,10 +400,10 @@ export class WorkingSet {
   changes(): { readonly puts: [row: Row, value: Buffer, isNew: boolean][]; readonly deletes: Row[] } {
     const puts: [Row, Buffer, boolean][] = [];
     const deletes: Row[] = [];
-    for (const { row, record, isNew } of this.#changed) {
+    this.#changed.forEach(({ row, record, isNew }) => {
       if (record !== undefined) puts.push([row, record, isNew]);
       else if (!isNew) deletes.push(row);
-    }
+    });
     return { puts, deletes };
   }
 
@@ -432,6 +435,7 @@ export class WorkingSet {
   }
 
   #session(clientId: number): DecodedRow<Session | undefined> {
+    this.#sessions ??= new Map();
     let session = this.#sessions.get(clientId);
     if (session === undefined) {
       const row = sessionRow(clientId);
@@ -445,6 +449,7 @@ export class WorkingSet {
 
   /** When the bucket is written, results below `lowestPending` are dropped: the client has them. */
   #bucket(clientId: number, bucket: number): DecodedRow<ResultBucket> {
+    this.#results ??= new Map();
     const buckets = this.#results.get(clientId) ?? new Map<number, DecodedRow<ResultBucket>>();
     let results = buckets.get(bucket);
     if (results === undefined) {

@@ -13,9 +13,9 @@ import { updateQueueIndexes } from './indexes/indexes.js';
 import { updateJobIndexes, storeSummaries } from './indexes/job-indexes.js';
 import { beginConversion } from './older-formats/conversion.js';
 import { keepJobDeadline } from './plain-writes.js';
-import { QueueBatch } from './queue-batch.js';
+import { type QueueBatch, QueueBatchHolder } from './queue-batch.js';
 
-export class QueueHooks extends QueueBatch implements Hooks {
+export class QueueHooks extends QueueBatchHolder implements Hooks {
   readonly #workingSet: WorkingSet;
 
   constructor(workingSet: WorkingSet) {
@@ -54,19 +54,20 @@ export class QueueHooks extends QueueBatch implements Hooks {
   }
 
   afterCommand(): RowReads | undefined {
-    return this.childEnds.length > 0 || this.isChanged ? this.#followCommand() : undefined;
+    const { batch } = this;
+    return batch && (batch.childEnds.length > 0 || batch.isChanged) ? this.#followCommand(batch) : undefined;
   }
 
-  *#followCommand(): RowReads {
-    if (this.childEnds.length > 0) yield* reportChildEnds(this.#workingSet);
-    if (this.isChanged) yield* updateJobIndexes(this.#workingSet);
+  *#followCommand(batch: QueueBatch): RowReads {
+    if (batch.childEnds.length > 0) yield* reportChildEnds(this.#workingSet);
+    if (batch.isChanged) yield* updateJobIndexes(this.#workingSet);
   }
 
   afterEntry(): RowReads | undefined {
-    return this.ends.size > 0 ? announceEnds(this.#workingSet) : undefined;
+    return (this.batch?.ends.size ?? 0) > 0 ? announceEnds(this.#workingSet) : undefined;
   }
 
   afterBatch(): void {
-    storeSummaries(this.#workingSet);
+    if (this.batch !== undefined) storeSummaries(this.#workingSet);
   }
 }

@@ -74,7 +74,17 @@ export class QueueBatch {
   }
 }
 
+/** The base of the queue hooks. A batch of entries that touches no queue has no `QueueBatch`. */
+export class QueueBatchHolder {
+  batch: QueueBatch | undefined;
+}
+
+export function findBatch({ hooks }: WorkingSet): QueueBatch | undefined {
+  return hooks instanceof QueueBatchHolder ? hooks.batch : undefined;
+}
+
 export function batchOf({ hooks }: WorkingSet): QueueBatch {
-  invariant(hooks instanceof QueueBatch, 'a working set is missing the queue hooks');
-  return hooks;
+  invariant(hooks instanceof QueueBatchHolder, 'a working set is missing the queue hooks');
+  hooks.batch ??= new QueueBatch();
+  return hooks.batch;
 }

@@ -1,11 +1,11 @@
 /** Reads the stored keys. The gets of one turn of the event loop share one read of the state. */
 
-import { decodeHeader } from '../../state-machine/kv/layout/records.js';
+import { blobRowOf, decodeHeader } from '../../state-machine/kv/layout/records.js';
 import { keyRow } from '../../state-machine/kv/key-order.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import { createListings, type Listings } from '../counts/range-counter.js';
 import type { StoreHost } from '../host.js';
-import { decodeEntry, retryOnMissingBlob, type MissingBlob } from './entries.js';
+import { decodeEntry, retryOnMissingBlob, type Blobs, type MissingBlob } from './entries.js';
 import type { ListResult, ReadResult, RowMeter, StoredEntry } from '../queries.js';
 import { RangeReader, type RangeQuery } from './range-reader.js';
 import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
@@ -56,14 +56,14 @@ export class Reader {
   get(keys: readonly string[]): Promise<ReadResult> {
     return new Promise((resolve, reject) => {
       this.#pending.push({ keys, resolve, reject });
-      if (this.#pending.length === 1) this.#clock.soon(() => void this.#flush());
+      if (this.#pending.length === 1) this.#clock.soon(() => this.#flush());
     });
   }
 
-  async #flush(): Promise<void> {
+  #flush(): void {
     const requests = this.#pending;
     this.#pending = [];
-    await this.#answer(requests);
+    void this.#answer(requests);
   }
 
   async #answer(requests: readonly PendingRead[]): Promise<void> {
@@ -98,7 +98,7 @@ export class Reader {
     }
     const partCount = maySplit ? Math.ceil(sumValueBytes(records) / BATCH_BYTES_MAX) : 1;
     if (partCount > 1) return { partCount };
-    const blobs = await this.state.blobs(records);
+    const blobs = records.some(hasBlob) ? await this.state.blobs(records) : NO_BLOBS;
     const now = this.store.now();
     const entries: (StoredEntry | undefined)[] = [];
     for (const key of keys) {
@@ -116,6 +116,12 @@ export class Reader {
   list(query: RangeQuery): Promise<ListResult> {
     return new RangeReader(this.state, this.store, this.#listings).list(query);
   }
+}
+
+const NO_BLOBS: Blobs = new Map();
+
+function hasBlob(record: Buffer | undefined): boolean {
+  return record !== undefined && blobRowOf(decodeHeader(record)) !== undefined;
 }
 
 function sumValueBytes(records: ReadonlyArray<Buffer | undefined>): number {

@@ -98,7 +98,7 @@ test('a snapshot is counted with its time and size, a change of leader once', as
 
 test('every series of the dashboard is exported by a node', async (t) => {
   const metrics = emptyMetrics();
-  metrics.request('GET', '/get')(200, 0.001);
+  metrics.request('GET', '/get', 200, 0.001);
   const names = new Set(
     (await metrics.text()).split('\n').flatMap((line) => /^# TYPE (\S+)/.exec(line)?.[1] ?? []),
   );

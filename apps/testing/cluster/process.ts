@@ -1,5 +1,6 @@
 /** What a simulated process has around its node (`server/assembly/`), in place of a server's. */
 
+import { FEATURES } from '../../../server/members/address-book.js';
 import { DEFAULTS } from '../../../configs/config.js';
 import type { Member } from '../../../membership/configuration.js';
 import type { Users } from '../../../server/access/users.js';
@@ -65,9 +66,10 @@ export function peersWithoutHello(
 export function serveMethods(
   { node, members, space, service }: AssembledNode,
   { peers, clock, settings: { config } }: NodeParts,
-  more?: Pick<ControlMethodsOptions, 'awaitsFirstBackup'>,
+  more?: Partial<Pick<ControlMethodsOptions, 'awaitsFirstBackup' | 'featuresOf'>>,
 ): Methods {
   return controlMethods({
+    featuresOf: () => FEATURES,
     ...more,
     roster: peers.roster,
     clock,

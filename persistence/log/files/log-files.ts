@@ -8,7 +8,7 @@ import { statfs } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import type { Index, Snapshot } from '../../../raft/entry.js';
 import type { LogChecks } from '../../checks/log-checks.js';
-import { StorageError, openError, storageError, orWriteError, type Fatal } from '../../errors.js';
+import { StorageError, openError, storageError, orWriteError, writeError, type Fatal } from '../../errors.js';
 import { Lifecycle } from '../../lifecycle.js';
 import { LogLedger } from '../log-ledger.js';
 import { checkRead, type LogShape } from '../log-shape.js';
@@ -211,8 +211,10 @@ class FilesLogStore implements LogStore {
   /** @param encode called once the earlier writes are done */
   #write(encode: () => EncodedWrite, complete: (written: WritePosition) => void, done: () => void): void {
     this.#lifecycle.run(() => {
-      this.#writing = this.#writing.then(async () =>
-        complete(await orWriteError('writing', this.#writer.write(encode()))),
+      this.#writing = this.#writing.then(() =>
+        this.#writer.write(encode()).then(complete, (error: unknown) => {
+          throw writeError('writing', error);
+        }),
       );
       return this.#writing;
     }, done);

@@ -62,9 +62,9 @@ export class SegmentWriter {
   }
 
   /** Resolves once the whole write is on disk. Only one write may be in progress. */
-  async write(encoded: EncodedWrite): Promise<WritePosition> {
-    if (this.#file === undefined || this.#end >= this.#files.segmentBytes) await this.#beginSegment();
-    return this.#put(encoded);
+  write(encoded: EncodedWrite): Promise<WritePosition> {
+    if (this.#file !== undefined && this.#end < this.#files.segmentBytes) return this.#put(encoded);
+    return this.#beginSegment().then(() => this.#put(encoded));
   }
 
   async close(): Promise<void> {

@@ -124,7 +124,8 @@ export class BufferedStateStore implements StateStore, RowCounter {
     const values = new Array<Buffer | undefined>(keys.length);
     const missing: RowKey[] = [];
     const positions: number[] = [];
-    for (const [at, key] of keys.entries()) {
+    for (let at = 0; at < keys.length; at += 1) {
+      const key = keys[at] ?? '';
       let row = this.#cache.get(key, bytesMax);
       if (row === undefined) row = this.#unwrittenRow(key);
       if (row !== undefined) {
@@ -182,7 +183,9 @@ export class BufferedStateStore implements StateStore, RowCounter {
       pending.delete(key, this.#isMissing);
       if (this.#options.isRarelyRead?.(key) !== true) this.#cache.update(key, null);
     }
-    for (const [key, value, isNew = false] of puts) {
+    for (const put of puts) {
+      // Destructuring an array would allocate an iterator for each row.
+      const { 0: key, 1: value, 2: isNew = false } = put;
       this.#listedKeys.noteWrite(key, value);
       if (this.#options.isRarelyRead?.(key) === true) {
         pending.put(key, value, isNew);

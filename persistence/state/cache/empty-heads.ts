@@ -91,7 +91,7 @@ export function withEmptyHeads(store: StateStore): StateStore {
     ...store,
     scan,
     write(batch, done) {
-      for (const [key] of batch.puts) heads.shorten(key);
+      batch.puts.forEach((put) => heads.shorten(put[0]));
       for (const head of candidates) for (const [key] of batch.puts) endAt(head, key);
       putsInFlight = batch.puts;
       store.write(batch, () => {

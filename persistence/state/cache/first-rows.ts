@@ -88,8 +88,8 @@ function readWindow({ rows, end }: Window, range: Range): Omit<Scan, 'applied'> 
 }
 
 function follow(windows: Heads<Window>, { puts, deletes }: StateBatch): void {
-  for (const key of deletes) replaceRow(windows.find(key), key);
-  for (const [key, value] of puts) replaceRow(windows.find(key), key, value);
+  deletes.forEach((key) => replaceRow(windows.find(key), key));
+  puts.forEach(({ 0: key, 1: value }) => replaceRow(windows.find(key), key, value));
 }
 
 function replaceRow(window: Window | undefined, key: string, value?: Buffer): void {

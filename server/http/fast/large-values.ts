@@ -19,12 +19,14 @@ const BACKSLASH = 0x5c;
 
 export const largeValueCodec: ValueCodec = {
   parse: splitValue,
-  async stringify(before, value, after) {
-    if (value.length < LARGE_BYTES) return undefined;
-    const parts = joinValue(before, value, after);
-    return parts ?? ((await escapeValue(value)) ? joinValue(before, value, after) : undefined);
-  },
+  stringify: (before, value, after) =>
+    value.length < LARGE_BYTES ? undefined : stringifyLarge(before, value, after),
 };
+
+async function stringifyLarge(before: object, value: Buffer, after: object): Promise<Buffer[] | undefined> {
+  const parts = joinValue(before, value, after);
+  return parts ?? ((await escapeValue(value)) ? joinValue(before, value, after) : undefined);
+}
 
 /**
  * Splits a body into its `value` and the rest, in which `value` is empty. Returns undefined, and

@@ -2,17 +2,16 @@
 
 import type { IncomingMessage } from 'node:http';
 import { ServiceError } from '../../../api/service-error.js';
-import type { Middleware } from '../context.js';
+import type { Context } from '../context.js';
 import { badField } from '../errors.js';
 import { parseTarget } from '../target.js';
 
-export const checkSyntax: Middleware = ({ req, state }, next) => {
+export function checkSyntax({ req, state }: Context): void {
   const { path, query } = (state.target = parseTarget(req.url ?? '/'));
   // The router parses the URL again, and would normalise the absolute form.
   if (req.url?.startsWith('/') !== true) req.url = query === undefined ? path : `${path}?${query}`;
   checkHeaders(req);
-  return next();
-};
+}
 
 /** `host[:port]` as in RFC 3986; it may be empty. */
 const HOST = /^(?:\[[0-9a-z:.%_~-]+\]|[\w.~!$&'()*+,;=%-]*)(?::\d*)?$/i;

@@ -4,28 +4,12 @@ import { randomBytes } from 'node:crypto';
 import { PATHS } from '../../../api/paths.js';
 import { HEADERS } from '../../../api/types.js';
 import type { Service } from '../../service/service.js';
-import type { Middleware } from '../context.js';
-
-/** Gives the request an id, and tells the client what the node knows when it answers. */
-export function nodeHeaders(service: Service): Middleware {
-  return async ({ req, res, state }, next) => {
-    state.requestId = requestIdOf(req.headers['x-request-id']);
-    // Without this, a proxy may cache the answer (RFC 9111 §4.2.2).
-    res.setHeader('Cache-Control', 'no-store');
-    await next();
-    // Koa itself ends the response if its connection fails.
-    if (res.headersSent) return;
-    setNodeHeaders(res, service, state.requestId, state.revision);
-    // A TCP balancer takes a node without a leader out of rotation, but leaves connections open.
-    if (service.isLeaderless() && !keepsConnection(req.url)) res.setHeader('Connection', 'close');
-  };
-}
 
 /**
  * Stale reads need no leader, and neither do the polls that every waiting SDK client sends during
  * an outage. A TLS handshake for each would take the CPU time that the node needs for an election.
  */
-function keepsConnection(url = ''): boolean {
+export function keepsConnection(url = ''): boolean {
   return url === PATHS.livez || url === PATHS.members || url.includes('consistency=stale');
 }
 

@@ -3,6 +3,7 @@
 import type { z } from 'zod';
 import { ServiceError } from '../../../api/service-error.js';
 import { isPlainObject } from '../../../configs/tree.js';
+import { compileSchema } from '../../common/compile-schema.js';
 import { badField, displayName } from '../errors.js';
 
 /** A field that the schema lacks. Its route may take it in another place. */
@@ -33,7 +34,7 @@ const NEVER_NULL: ReadonlySet<string> = new Set([
 
 /** Returns the converted input. Throws for the first invalid field, unknown ones first. */
 export function validate<Schema extends z.ZodType>(schema: Schema, given: unknown): z.output<Schema> {
-  const result = schema.safeParse(given);
+  const result = compileSchema(schema).safeParse(given);
   if (result.success) return result.data;
   const { issues } = result.error;
   const unknown = issues.find((issue) => issue.code === 'unrecognized_keys');

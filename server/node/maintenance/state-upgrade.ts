@@ -23,10 +23,11 @@ export type FormatOf = (id: NodeId) => number | undefined;
 /** Runs until the state has the newest format, or the node stops. */
 export function upgradeState(node: Node, formatOf: FormatOf, wallMs?: () => number): void {
   let isProposed = false;
+  let cancelFirst = (): void => undefined;
   const check = (): void => {
     if (node.isStopped || node.stateFormat >= STATE_FORMAT) {
       stop();
-      first.cancel();
+      cancelFirst();
       return;
     }
     const format = findSharedFormat(node, formatOf);
@@ -43,8 +44,9 @@ export function upgradeState(node: Node, formatOf: FormatOf, wallMs?: () => numb
     return node.raftStatus.role === 'leader' ? NEXT_INTERVAL : UNTIL_CHANGE;
   });
   // Run immediately after an election, since clients wait for the upgrade entry.
-  const first = node.watchRaftStatus(({ role }) => role === 'leader', FIRST_ELECTION_MS);
-  void first.reached.then(check);
+  void new Promise((resolve) => {
+    cancelFirst = node.watchRaftStatus(({ role }) => role === 'leader', FIRST_ELECTION_MS, resolve);
+  }).then(check);
 }
 
 /**

@@ -249,12 +249,16 @@ export class QuotaGuard {
       node.pendingProposals === 0
         ? node.whenApplied(node.state.log.lastIndex, timeoutMs)
         : node.propose(BARRIER).then(({ status }) => status === 'applied');
-    const deposed = node.watchRaftStatus(
-      (status) => status.term > term || (status.term === term && status.role === 'follower'),
-      timeoutMs,
-    );
-    const isDrained = await Promise.race([applied, deposed.reached.then(() => false)]);
-    deposed.cancel();
+    let cancel = (): void => undefined;
+    const deposed = new Promise<false>((resolve) => {
+      cancel = node.watchRaftStatus(
+        (status) => status.term > term || (status.term === term && status.role === 'follower'),
+        timeoutMs,
+        () => resolve(false),
+      );
+    });
+    const isDrained = await Promise.race([applied, deposed]);
+    cancel();
     return isDrained;
   }
 

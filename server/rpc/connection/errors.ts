@@ -8,6 +8,7 @@ import { ERRORS, type ErrorCode, type Outcome } from '../../../api/errors.js';
 import type { Departure } from '../../../membership/configuration.js';
 import { errorCode } from '../../../persistence/files.js';
 import { ServiceError } from '../../../api/service-error.js';
+import { compileSchema } from '../../common/compile-schema.js';
 
 /** The codes of JSON-RPC 2.0 (section 5.1), and our own in the range for implementations. */
 export const RPC_CODES = Object.freeze({
@@ -67,9 +68,9 @@ export function firstFault(error: z.ZodError): { field: string; message: string 
 
 /** The params as the schema has checked them. @throws RpcError -32602, which names the field */
 export function parseParams<T>(schema: z.ZodType<T>, params: unknown): T {
-  const { success, data, error } = schema.safeParse(params);
-  if (success) return data;
-  const { field, message } = firstFault(error);
+  const parsed = compileSchema(schema).safeParse(params);
+  if (parsed.success) return parsed.data;
+  const { field, message } = firstFault(parsed.error);
   throw invalidParams(field, message);
 }
 

@@ -90,7 +90,7 @@ export function decodeEntries(
     last = entry.term;
     const data = reader.read(entry.data, `${at}.data`);
     if (entry.type === 'configuration') checkConfiguration(data, `${at}.data`);
-    return { ...entry, data };
+    return { index: entry.index, term: entry.term, type: entry.type, data };
   });
   reader.end('entries');
   return decoded;

@@ -6,6 +6,7 @@
  */
 
 import { z } from 'zod';
+import { compileSchema } from '../../common/compile-schema.js';
 import { isPlainObject } from '../../../configs/tree.js';
 import { classifyDeparture, type NodeId } from '../../../membership/configuration.js';
 import type { ConfigurationAt } from '../../../raft/entry.js';
@@ -114,7 +115,7 @@ export function checkSender(
 /** Separates the envelope of a call from its other fields. Throws if it has none. */
 function splitParams(params: unknown, implied: Envelope | undefined): [Envelope, fields: object] {
   if (implied !== undefined && isPlainObject(params) && !('from' in params)) return [implied, params];
-  const parsed = envelopeSchema.safeParse(params);
+  const parsed = compileSchema(envelopeSchema).safeParse(params);
   if (!parsed.success) {
     const { field, message } = firstFault(parsed.error);
     throw new RpcError(

@@ -7,6 +7,7 @@ import { z } from 'zod';
 import { JOBS_MAX } from '../../../api/queues.js';
 import type { MembersReport } from '../../../api/types.js';
 import { decodeResult, encodeResult } from '../../../state-machine/codec/results.js';
+import { compileSchema } from '../../common/compile-schema.js';
 import { dataSchema } from './entries-wire.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
 
@@ -28,10 +29,13 @@ export const COMMANDS_MAX = 1024;
 
 const index = z.int().nonnegative();
 
-export function wireOutcome(outcome: ProposalOutcome): object {
+/** @param term that of an applied command's entry, for a caller that has `COMMIT_FEATURE` */
+export function wireOutcome(outcome: ProposalOutcome, term?: number): object {
   if (outcome.status === 'overwritten') return { status: 'displaced' };
   if (outcome.status !== 'applied') return outcome;
-  return { ...outcome, result: encodeResult(outcome.result).toString('base64') };
+  const result = encodeResult(outcome.result).toString('base64');
+  const applied = { status: 'applied', index: outcome.index, result };
+  return term === undefined ? applied : { term, ...applied };
 }
 
 const resultSchema = z.string().transform((text, context) => {
@@ -54,7 +58,12 @@ const refusalCause = z.union([
 
 const proposalOutcomes = z.array(
   z.union([
-    z.strictObject({ status: z.literal('applied'), index, result: resultSchema }),
+    z.strictObject({
+      status: z.literal('applied'),
+      index,
+      result: resultSchema,
+      term: index.exactOptional(),
+    }),
     z.strictObject({ status: z.literal('refused'), why: z.union([refusal, stopping]) }),
     z.strictObject({ status: z.literal('refused'), why: z.literal('disk-full'), cause: refusalCause }),
     // The name on the wire differs.
@@ -92,12 +101,12 @@ export function readProposalOutcomes(
   answer: unknown,
   commands: number,
 ): readonly ProposalOutcome[] | undefined {
-  const parsed = proposalOutcomes.safeParse(answer);
+  const parsed = compileSchema(proposalOutcomes).safeParse(answer);
   return parsed.success && parsed.data.length === commands ? parsed.data : undefined;
 }
 
 export function readReadIndexOutcome(answer: unknown): ReadIndexOutcome | undefined {
-  return readIndexOutcome.safeParse(answer).data;
+  return compileSchema(readIndexOutcome).safeParse(answer).data;
 }
 
 const historySpan = z.object({ lost: index, applied: index });

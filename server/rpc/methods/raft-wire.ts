@@ -6,7 +6,9 @@
 
 import { z } from 'zod';
 import type { NodeId } from '../../../membership/configuration.js';
+import type { Entry } from '../../../raft/entry.js';
 import type { Request, Response } from '../../../raft/messages.js';
+import { compileSchema } from '../../common/compile-schema.js';
 import { invalidParams } from '../connection/errors.js';
 import type { Attached } from '../connection/frames.js';
 import { counter, DataReader, dataSchema, decodeEntries, entrySchema } from './entries-wire.js';
@@ -61,19 +63,19 @@ type WireRequest = {
 
 /** The fields of a request beside the envelope, and the attached bytes. */
 export function encodeRequest(message: Request): { readonly fields: object; readonly attached: Attached } {
-  const fields = fieldsOf(message);
   if (message.type === 'appendEntries') {
-    const entries = message.entries.map(({ index, term, type, data }) => ({
-      index,
-      term,
-      type,
-      data: data.length,
-    }));
-    return { fields: { ...fields, entries }, attached: message.entries.map(({ data }) => data) };
+    const { term, prevIndex, prevTerm, commit, ahead } = message;
+    const entries = message.entries.map(describeEntry);
+    const fields = { term, prevIndex, prevTerm, entries, commit, ...(ahead && { ahead }) };
+    return { fields, attached: message.entries.map(({ data }) => data) };
   }
-  if (message.type !== 'installSnapshot') return { fields, attached: [] };
+  if (message.type !== 'installSnapshot') return { fields: fieldsOf(message), attached: [] };
   const { term, snapshot, chunk } = message;
   return { fields: { term, snapshot, ...chunk, data: chunk.data.length }, attached: [chunk.data] };
+}
+
+function describeEntry({ index, term, type, data }: Entry): z.infer<typeof entrySchema> {
+  return { index, term, type, data: data.length };
 }
 
 /** @param fields in the shape for this type */
@@ -83,8 +85,9 @@ export function decodeRequest(
   fields: object,
   attached: Buffer | undefined,
 ): Request {
-  const request = { type, ...ends, ...fields } as WireRequest;
-  if (request.type === 'appendEntries') return { ...request, entries: decodeEntries(request, attached) };
+  const request = { type, from: ends.from, to: ends.to, ...fields } as WireRequest;
+  if (request.type === 'appendEntries')
+    return Object.assign(request, { entries: decodeEntries(request, attached) });
   if (request.type !== 'installSnapshot') return request;
   const { term, snapshot, snapshotId, bytesTotal, offset, checksum } = request;
   const reader = new DataReader(attached);
@@ -134,8 +137,18 @@ const results = {
   }),
 };
 
+/** Constant strings, since V8 compares one that it has just joined character by character. */
+const RESPONSE_TYPES = {
+  preVote: 'preVoteResponse',
+  requestVote: 'requestVoteResponse',
+  appendEntries: 'appendEntriesResponse',
+  heartbeat: 'heartbeatResponse',
+  installSnapshot: 'installSnapshotResponse',
+} as const;
+
 /** Decodes the answer to a request of `type`; undefined if that has none. Throws if invalid. */
 export function decodeResponse(type: RequestType, result: unknown, ends: Endpoints): Response | undefined {
   if (type === 'timeoutNow') return undefined;
-  return { type: `${type}Response`, ...ends, ...results[type].parse(result) } as Response;
+  const fields = compileSchema(results[type]).parse(result);
+  return { type: RESPONSE_TYPES[type], from: ends.from, to: ends.to, ...fields } as Response;
 }

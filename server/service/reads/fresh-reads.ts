@@ -71,7 +71,9 @@ export class FreshReads {
 
   /** Resolves once the state is fresh enough, with an index that it reflects. */
   async wait(consistency: Consistency, deadline: Deadline): Promise<Index> {
-    return await this.applied(await this.index(consistency, deadline), deadline);
+    const index = await this.#findIndex(consistency, deadline);
+    if (index !== undefined && index <= this.#parts.node.appliedIndex) return index;
+    return await this.applied(index, deadline);
   }
 
   /**
@@ -99,12 +101,17 @@ export class FreshReads {
    * Resolves with the index that a read starting now must reflect, or with undefined on timeout.
    */
   async index(consistency: Consistency, deadline: Deadline): Promise<Index | undefined> {
+    return await this.#findIndex(consistency, deadline);
+  }
+
+  #findIndex(consistency: Consistency, deadline: Deadline): Index | Promise<Index | undefined> {
     const { node, readIndexes, leaseIndexes } = this.#parts;
     this.#checkHasState(consistency);
     const postponed = node.noteClient();
     // Wait for the upgrade before asking for the read index. The leader's answer then also covers
     // the time correction that follows the upgrade.
-    if (!node.hasServedFormat) await waitForServedFormat(this.#parts, deadline);
+    if (!node.hasServedFormat)
+      return waitForServedFormat(this.#parts, deadline).then(() => this.#findIndex(consistency, deadline));
     if (consistency === 'stale') return Math.max(this.#knownCommit, postponed);
     return deadline.race((consistency === 'lease' ? leaseIndexes : readIndexes).get());
   }

@@ -4,7 +4,7 @@
  */
 
 import type { Index } from '../../../raft/entry.js';
-import { deadlineAfter, type Deadline } from '../../common/deadline.js';
+import { deadlineAfter } from '../../common/deadline.js';
 import type { ReadIndexOutcome } from '../../node/proposals/waiters.js';
 import type { LeaderParts } from '../parts.js';
 import { ServiceError, shuttingDown } from '../../../api/service-error.js';
@@ -19,8 +19,8 @@ const BATCH_TURNS = 4;
 export class ReadIndexes {
   readonly #parts: LeaderParts;
   readonly #lease: boolean;
-  /** The pending request, which may have been answered already. */
-  #asking: Promise<Index> | undefined;
+  /** The latest request, which may have been answered already. */
+  #latest: Promise<Index> | undefined;
   /** The next request; new reads share it. */
   #gathering: Promise<Index> | undefined;
   /** The reads that have joined the latest request. */
@@ -38,26 +38,26 @@ export class ReadIndexes {
     // fresh enough.
     if (this.#gathering === undefined) {
       // If the last request served only one read, don't wait for more reads to join this one.
-      this.#gathering = this.#gather(this.#readCount > 1 ? BATCH_TURNS : 0);
+      this.#gathering = this.#fetch(this.#latest, this.#readCount > 1 ? BATCH_TURNS : 0);
+      this.#latest = this.#gathering;
       this.#readCount = 0;
     }
     this.#readCount += 1;
     return this.#gathering;
   }
 
-  async #gather(turns: number): Promise<Index> {
-    const { clock, requestTimeoutMs } = this.#parts;
-    await this.#asking?.catch(() => undefined);
+  async #fetch(previous: Promise<Index> | undefined, turns: number): Promise<Index> {
+    const { node, leadership, link, clock, requestTimeoutMs } = this.#parts;
+    try {
+      await previous;
+    } catch {
+      // Its own reads get the error.
+    }
     for (let turn = 0; turn < turns; turn += 1) await new Promise<void>((resolve) => clock.soon(resolve));
     this.#gathering = undefined;
-    this.#asking = this.#fetch(deadlineAfter(clock, requestTimeoutMs));
-    return this.#asking;
-  }
-
-  async #fetch(deadline: Deadline): Promise<Index> {
-    const { node, leadership, link } = this.#parts;
+    const deadline = deadlineAfter(clock, requestTimeoutMs);
     for (;;) {
-      const leader = await leadership.leader(deadline);
+      const leader = leadership.known ?? (await leadership.leader(deadline));
       const { term } = node.state;
       const asked =
         leader === node.state.id

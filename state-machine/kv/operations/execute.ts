@@ -88,7 +88,9 @@ export function* executeOps<Op extends NamedOp, Refusal extends object, Outcome 
 }
 
 function findFailedChecks(workingSet: WorkingSet, checks: readonly Check[]): number[] {
-  return checks.flatMap(({ key, revision }, at) =>
-    (findKey(workingSet, key).header?.revision ?? 0) === revision ? [] : at,
-  );
+  const failed: number[] = [];
+  checks.forEach(({ key, revision }, at) => {
+    if ((findKey(workingSet, key).header?.revision ?? 0) !== revision) failed.push(at);
+  });
+  return failed;
 }

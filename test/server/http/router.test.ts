@@ -16,7 +16,7 @@ test('a malformed escape in a key is refused, and is not taken for another key',
 
 test('a request that is refused before the routing is counted for its route', async (t) => {
   const counted: string[] = [];
-  const request = (method: string, route: string) => (status: number) =>
+  const request = (method: string, route: string, status: number) =>
     void counted.push(`${method} ${route} ${status}`);
   const { url } = await startNode(t, { metrics: { ...emptyMetrics(), request } });
   await fetch(`${url}/kv/a`, { headers: { Origin: 'https://other.example' } });

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { AwaitableValue } from '../../../server/node/awaitable-value.js';
 
-test('callers wait until the value meets their condition, they time out, they cancel, or it stops', async (t) => {
+test('callers wait until the value meets their condition, they time out, they cancel, or it stops', (t) => {
   const timers: (() => void)[] = [];
   const after = (_: number, task: () => void): (() => void) => {
     timers.push(task);
@@ -9,11 +9,12 @@ test('callers wait until the value meets their condition, they time out, they ca
   };
   const applied = new AwaitableValue({ after }, 3);
   const events: string[] = [];
-  const watch = (name: string, index: number): (() => void) => {
-    const { reached, cancel } = applied.watch((value) => value >= index, 100);
-    void reached.then((isReached) => events.push(`${name} ${isReached}`));
-    return cancel;
-  };
+  const watch = (name: string, index: number): (() => void) =>
+    applied.watch(
+      (value) => value >= index,
+      100,
+      (isReached) => events.push(`${name} ${isReached}`),
+    );
   watch('now', 3);
   watch('a', 5);
   watch('b', 5);
@@ -22,16 +23,13 @@ test('callers wait until the value meets their condition, they time out, they ca
   const cancel = watch('e', 9);
   timers[2]?.();
   applied.set(4);
-  await Promise.resolve();
   t.deepEqual(events, ['now true', 'b false']);
   applied.set(6);
   cancel();
-  await Promise.resolve();
-  t.deepEqual(events.slice(2), ['a true', 'c true', 'e false']);
+  t.deepEqual(events.slice(2), ['a true', 'c true']);
   t.is(applied.size, 1);
   applied.stop();
   watch('late', 9);
-  await Promise.resolve();
-  t.deepEqual(events.slice(5), ['d false', 'late false']);
+  t.deepEqual(events.slice(4), ['d false', 'late false']);
   t.is(applied.size, 0);
 });

@@ -84,6 +84,6 @@ test('every result of a command is returned unchanged by the leader, whatever sh
     index: 1,
     result,
   }));
-  const sent: unknown = JSON.parse(JSON.stringify(outcomes.map(wireOutcome)));
+  const sent: unknown = JSON.parse(JSON.stringify(outcomes.map((outcome) => wireOutcome(outcome))));
   t.deepEqual(readProposalOutcomes(sent, outcomes.length), outcomes);
 });

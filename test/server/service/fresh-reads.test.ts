@@ -34,7 +34,7 @@ class Bench {
     hasServedFormat: true,
     noteClient: () => 0,
     whenApplied: (index: Index, timeoutMs: number) =>
-      this.watched.watch((applied) => applied >= index, timeoutMs).reached,
+      new Promise((resolve) => this.watched.watch((applied) => applied >= index, timeoutMs, resolve)),
   };
   readonly #reads: FreshReads;
   #asked = ask();

@@ -42,8 +42,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'empty-head-hides-rows',
     breaks: 'a write into the empty head of a range shortens it',
-    original: 'heads.shorten(key);',
-    replacement: ';',
+    original: 'heads.shorten(put[0])',
+    replacement: 'put',
   },
   {
     name: 'older-claim-holds',

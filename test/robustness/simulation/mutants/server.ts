@@ -103,15 +103,8 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-shares-an-asked-index',
     breaks: 'a read uses only an index that was requested after its arrival (thesis §6.4)',
-    original:
-      '        this.#gathering = undefined;\n' +
-      '        this.#asking = this.#fetch(deadlineAfter(clock, requestTimeoutMs));\n' +
-      '        return this.#asking;',
-    replacement:
-      '        this.#asking = this.#fetch(deadlineAfter(clock, requestTimeoutMs));\n' +
-      '        return this.#asking.finally(() => {\n' +
-      '            this.#gathering = undefined;\n' +
-      '        });',
+    original: 'this.#gathering = undefined;',
+    replacement: 'void this.#latest.catch(() => undefined).then(() => (this.#gathering = undefined));',
     faults: ['slow-network'],
   },
 ];

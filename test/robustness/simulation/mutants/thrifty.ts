@@ -19,8 +19,8 @@ const FAULTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'one-spare-too-many',
     breaks: 'the followers that are no spares complete a majority',
-    original: 'ranked.slice(needed)',
-    replacement: 'ranked.slice(needed - 1)',
+    original: 'countAhead(scores, at) >= needed',
+    replacement: 'countAhead(scores, at) >= needed - 1',
   },
   {
     name: 'spare-misses-heartbeat',

@@ -4,25 +4,17 @@ import type { Logger } from 'pino';
 import { PROBLEM_TYPE } from '../../../api/errors.js';
 import { parseTraceparent, TRACEPARENT } from '../../../api/types/trace-context.js';
 import type { Service } from '../../service/service.js';
-import type { Context, Middleware } from '../context.js';
+import type { Context } from '../context.js';
 import { ClientGone, problemFor } from '../errors.js';
 
-export function answerErrors(service: Service, logger: Logger): Middleware {
-  return async (ctx, next) => {
-    try {
-      await next();
-    } catch (error) {
-      if (error instanceof ClientGone) {
-        logger.debug({ requestId: ctx.state.requestId }, error.message);
-        ctx.respond = false;
-        ctx.res.destroy();
-      } else answerError(ctx, error, service, logger);
-    }
-  };
-}
-
-function answerError(ctx: Context, error: unknown, service: Service, logger: Logger): void {
+export function answerError(ctx: Context, error: unknown, service: Service, logger: Logger): void {
   const { requestId } = ctx.state;
+  if (error instanceof ClientGone) {
+    logger.debug({ requestId }, error.message);
+    ctx.respond = false;
+    ctx.res.destroy();
+    return;
+  }
   const { problem, headers } = problemFor(error, requestId, service.leader());
   if (problem.code === 'internal') {
     const { method, url, headers: given } = ctx.req;
