@@ -13,6 +13,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   backups: 'probes/backups.js',
   bullmq: 'queues/bullmq.js',
   cost: 'cost/main.js',
+  counts: 'counts/main.js',
   etcd: 'etcd/main.js',
   failover: 'failover/main.js',
   growth: 'sizes/growth.js',
