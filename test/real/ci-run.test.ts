@@ -33,6 +33,11 @@ function runCi(t: ExecutionContext, args: readonly string[], npm = 'echo "npm $*
 test('.ci/run runs the short tests, the checks and the long tests, or the script that it is given', async (t) => {
   const listScripts = async (...args: string[]) => (await runCi(t, args)).match(/^npm (test|run).*/gm);
   t.deepEqual(await listScripts(), ['npm test', 'npm run check', 'npm run test:long']);
+  t.deepEqual(await listScripts('test'), [
+    'npm test',
+    'npm run test:long -- --without-real',
+    'npm run test:real -- slow',
+  ]);
   t.deepEqual(await listScripts('test:release', '--minutes', '15'), ['npm run test:release -- --minutes 15']);
 });
 
