@@ -92,7 +92,7 @@ export function planRuns(root, list, names = []) {
     short: () => group(short),
     long: () => [
       ...group(without(selectFiles(real, LONG), ofRelease)),
-      ...group(containing(without(short, whole), /^import .*\blongTest\b/m)).map(keepLongTests),
+      ...group(containing(without(short, whole), /^import .*\b(long|table)Test\b/m)).map(keepLongTests),
       ...group(whole).map((run) => ({ ...run, name: `${run.name}-whole` })),
     ],
     release: () =>

@@ -10,6 +10,7 @@ import { readObject, type Target } from '../../backup/targets/target.js';
 import { s3Error } from '../../scripts/bench/systems/memory-s3.js';
 import { listAll } from '../support/contracts/target.js';
 import { certificates } from '../support/certificates.js';
+import { longTest } from '../support/size.js';
 import { listen, openS3, startProxy, startS3 } from './s3.js';
 
 const LARGE = Buffer.alloc(6 * 2 ** 20, 'large');
@@ -108,19 +109,22 @@ test('S3: a server that answers If-None-Match with 400 NotImplemented, as OSS do
   t.is(String(await readObject(target, 'marker')), 'one');
 });
 
-test('S3: NoSuchUpload for the repeated end of an upload, as MinIO sends it, is no failure if the object is stored', async (t) => {
-  const s3 = await startS3(t);
-  s3.intercept = ({ method, url }, serve) => {
-    if (method !== 'POST' || !url!.includes('uploadId')) return serve();
-    if (url!.includes('lost')) return s3Error(404, 'NoSuchUpload');
-    const reply = serve();
-    return reply.status === 200 ? undefined : reply;
-  };
-  const target = openS3(t, s3);
-  await target.put('full/stored', LARGE);
-  t.true(s3.objects.get('full/stored')?.equals(LARGE));
-  await t.throwsAsync(target.put('full/lost', LARGE), { message: /NoSuchUpload/ });
-});
+longTest(
+  'S3: NoSuchUpload for the repeated end of an upload, as MinIO sends it, is no failure if the object is stored',
+  async (t) => {
+    const s3 = await startS3(t);
+    s3.intercept = ({ method, url }, serve) => {
+      if (method !== 'POST' || !url!.includes('uploadId')) return serve();
+      if (url!.includes('lost')) return s3Error(404, 'NoSuchUpload');
+      const reply = serve();
+      return reply.status === 200 ? undefined : reply;
+    };
+    const target = openS3(t, s3);
+    await target.put('full/stored', LARGE);
+    t.true(s3.objects.get('full/stored')?.equals(LARGE));
+    await t.throwsAsync(target.put('full/lost', LARGE), { message: /NoSuchUpload/ });
+  },
+);
 
 test('S3: a page that has only delete markers counts as progress', async (t) => {
   const s3 = await startS3(t);

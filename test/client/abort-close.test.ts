@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import { AbortedError, ClosedError, KVClient } from 'quorumkv-client';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { broken, found, hung, problem, refusing, scripted, written } from './scripted-server.js';
@@ -96,7 +97,7 @@ test('after close(): ClosedError, and nothing is sent', async (t) => {
   t.is(node.openings.length, 0);
 });
 
-test('close() during calls: they reject at once, with the known outcome', async (t) => {
+longTest('close() during calls: they reject at once, with the known outcome', async (t) => {
   const node = await scripted(t, hung);
   const kv = new KVClient({ endpoints: node.address, autoPipeline: false });
   const refused = new KVClient({
@@ -132,7 +133,7 @@ test('close() ends the session once, also if a node refuses that or never answer
   }
 });
 
-test('a write that is in flight at close() is not sent again', async (t) => {
+longTest('a write that is in flight at close() is not sent again', async (t) => {
   const node = await scripted(t, hung);
   const kv = clientOf(t, node.address);
   const error = errorOf(t, kv.set('k', 'v'));

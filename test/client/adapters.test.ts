@@ -12,6 +12,7 @@ import { rateLimitStore } from 'quorumkv-client/rate-limit';
 import { expressSessionStore, fastifySessionStore } from 'quorumkv-client/session';
 import { createAdapter } from 'quorumkv-client/socket.io';
 import { waitFor } from '../support/wait-for.js';
+import { longTest, tableTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { shareClock, startProxiedNode } from './proxied-node.js';
 import { problem } from './scripted-server.js';
@@ -94,17 +95,20 @@ for (const [what, path] of [
   ['touches', '/slow'],
   ['saves', '/slow?change'],
 ] as const)
-  test(`express-session: a request that ${what} its session after a logout does not undo it`, async (t) => {
-    const { request, pending, readActive } = await startSessions(t);
-    await request('/login');
-    const slow = request(path);
-    const finish = await waitFor('the request has its session', () => pending[0]);
-    await request('/logout');
-    finish();
-    t.is((await slow).status, 200);
-    t.deepEqual(await readActive(), []);
-    t.is((await request('/user')).text, 'nobody');
-  });
+  tableTest(
+    `express-session: a request that ${what} its session after a logout does not undo it`,
+    async (t) => {
+      const { request, pending, readActive } = await startSessions(t);
+      await request('/login');
+      const slow = request(path);
+      const finish = await waitFor('the request has its session', () => pending[0]);
+      await request('/logout');
+      finish();
+      t.is((await slow).status, 200);
+      t.deepEqual(await readActive(), []);
+      t.is((await request('/user')).text, 'nobody');
+    },
+  );
 
 test('express-session: sessions are listed, counted and cleared for good', async (t) => {
   const { store, request, pending, readActive } = await startSessions(t);
@@ -177,7 +181,7 @@ test('the store for rate limits leaves no counter without an expiry, and resets 
   t.deepEqual([...(await node.entries()).keys()], ['limits/other']);
 });
 
-test('express-rate-limit: limiters with another window or limit have their own counters', async (t) => {
+longTest('express-rate-limit: limiters with another window or limit have their own counters', async (t) => {
   const { kv } = await setUp(t);
   const createLimiter = (windowMs: number, limit: number) => {
     const store = rateLimitStore(kv);

@@ -2,6 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { TooLargeError } from 'quorumkv-client';
+import { longTest } from '../support/size.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -103,7 +104,7 @@ test('only the write that is too large for a proxy by itself fails', async (t) =
   t.is(await kv.get('k'), 'after');
 });
 
-test('jobs that are too large for a proxy together are enqueued once, in order', async (t) => {
+longTest('jobs that are too large for a proxy together are enqueued once, in order', async (t) => {
   for (const hasOtherCalls of [false, true]) {
     const { kv } = await startBehindBodyLimit(t);
     const queue = kv.queue('mail');
@@ -114,7 +115,7 @@ test('jobs that are too large for a proxy together are enqueued once, in order',
   }
 });
 
-test('jobs whose results are too large for a proxy together are completed', async (t) => {
+longTest('jobs whose results are too large for a proxy together are completed', async (t) => {
   const { kv, countRefusals } = await startBehindBodyLimit(t);
   const queue = kv.queue('mail');
   const options = { keepResultMs: 60_000, maxAttempts: 1 };

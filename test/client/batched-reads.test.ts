@@ -5,6 +5,7 @@ import type { KVClient } from 'quorumkv-client';
 import { PIPELINE_LIST_LIMIT_MAX } from '../../api/limits.js';
 import type { ListResponse, PipelineResponse } from '../../api/types.js';
 import { MIB, startNode } from '../server/http/harness.js';
+import { longTest, tableTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -42,7 +43,7 @@ const READS: Record<string, readonly [(kv: KVClient, key: string) => Promise<unk
 };
 
 for (const [name, [read, trips]] of Object.entries(READS))
-  test(`concurrent calls of ${name} share their requests, and take no entry`, async (t) => {
+  tableTest(`concurrent calls of ${name} share their requests, and take no entry`, async (t) => {
     const { node, kv, countRequests } = await setUp(t);
     const revision = node.service.revision();
     t.is(
@@ -71,7 +72,7 @@ test('long listings are whole, and stop taking an extra round trip', async (t) =
   t.deepEqual(await times(2, () => kv.transact((tx) => tx.count())), [100, 100]);
 });
 
-test('listings that are too large for one response all succeed', async (t) => {
+longTest('listings that are too large for one response all succeed', async (t) => {
   const { kv } = await setUp(t);
   await kv.set('large', 'v'.repeat(MIB));
   for (const keys of await times(12, () => listKeys(kv.list({ prefix: 'large' }))))

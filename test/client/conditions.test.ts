@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { checkLock, codecs, type Atomic, type KVClient } from 'quorumkv-client';
 import { waitFor } from '../support/wait-for.js';
+import { longTest, tableTest } from '../support/size.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientWithStoppedClock } from './stopped-clock.js';
@@ -58,7 +59,7 @@ test('a condition that is undefined is refused in every call, unless another app
 });
 
 for (const autoPipeline of [true, false])
-  test(`ifRevision: null requires a missing key, with autoPipeline: ${autoPipeline}`, async (t) => {
+  tableTest(`ifRevision: null requires a missing key, with autoPipeline: ${autoPipeline}`, async (t) => {
     const { kv } = await setUp(t, autoPipeline);
     await using lease = await kv.lease(LONG);
     const writes = {
@@ -91,7 +92,7 @@ const HOLDS = {
 };
 
 for (const [key, acquire] of Object.entries(HOLDS))
-  test(`the check of ${key} holds until it is released, taken over or overwritten`, async (t) => {
+  tableTest(`the check of ${key} holds until it is released, taken over or overwritten`, async (t) => {
     const { kv } = await setUp(t);
     const locks = kv.namespace('locks/');
     const write = (held: Awaited<ReturnType<typeof acquire>>, value: string) =>
@@ -113,7 +114,7 @@ for (const [key, acquire] of Object.entries(HOLDS))
     t.is(await kv.get('data'), 'second');
   });
 
-test('the check of a lock outlasts a renewal, but no expiry that its holder has missed', async (t) => {
+longTest('the check of a lock outlasts a renewal, but no expiry that its holder has missed', async (t) => {
   const { store, node, kv: other } = await setUp(t);
   const { kv, advance } = clientWithStoppedClock(t, node.address);
   const lock = await kv.lock('lock', { ttlMs: 60_000 });

@@ -2,6 +2,7 @@ import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { kv as run } from '../apps/cli/kv.js';
 import { assertProblem, postJson, startNode } from '../server/http/harness.js';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 
 test('expire moves or removes the end of a key, and never creates one', async (t) => {
@@ -44,7 +45,7 @@ test('POST /expire takes only a time to live or null, so that no mistake removes
   t.deepEqual(service.proposed, []);
 });
 
-test('kv expire sets and removes an expiry, and exits with 2 for a missing key', async (t) => {
+longTest('kv expire sets and removes an expiry, and exits with 2 for a missing key', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve();
   await node.put('a', 'v');

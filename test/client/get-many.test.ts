@@ -2,6 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { codecs } from 'quorumkv-client';
+import { longTest, tableTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 import { raw, type Step } from './scripted-server.js';
@@ -36,7 +37,7 @@ for (const [count, consistency] of [
   [2100, 'linearizable'],
   [2100, 'stale'],
 ] as const)
-  test(`a ${consistency} getMany of ${count} keys never shows half of a transaction`, async (t) => {
+  tableTest(`a ${consistency} getMany of ${count} keys never shows half of a transaction`, async (t) => {
     const { server, interleave, kv, other } = await setUp(t);
     const keys = keysUpTo(count);
     const [first = '', last = ''] = [keys[0], keys.at(-1)];
@@ -102,7 +103,7 @@ test('getMany sees earlier writes and no later ones, even if its request has to 
   t.deepEqual([values.length, values.at(-1)], [1200, 'earlier']);
 });
 
-test('getMany reads more values than fit into one response', async (t) => {
+longTest('getMany reads more values than fit into one response', async (t) => {
   const { store, kv } = await setUp(t);
   await store.put('large', 'v'.repeat(VALUE_BYTES_MAX));
   const values = await kv.getMany(Array.from({ length: 34 }, () => 'large'));

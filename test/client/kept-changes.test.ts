@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { codecs, type KVClient } from 'quorumkv-client';
 import { assertProblem, startNode } from '../server/http/harness.js';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 
 const TOKEN = 'the-token-of-the-administrator';
@@ -110,7 +111,7 @@ test('a revert says when it leaves the key as it was, and does not skip back', a
   t.like(await kv.revert('a', { to: deletion!.revision }), { type: 'delete', isUnchanged: true });
 });
 
-test('a revert takes back an expiry or a lease, and says when it cannot put one back', async (t) => {
+longTest('a revert takes back an expiry or a lease, and says when it cannot put one back', async (t) => {
   const { admin, compact } = await start(t);
   await admin.keepHistory('config/');
   const kv = admin.namespace('config/');
@@ -217,7 +218,7 @@ test('the changes of a prefix are merged from its rules, and have only keys that
     await t.throwsAsync(call, { code: 'forbidden' });
 });
 
-test('an expiry has no author, the end of a lease has, and renewals and jobs are not kept', async (t) => {
+longTest('an expiry has no author, the end of a lease has, and renewals and jobs are not kept', async (t) => {
   const { service, admin, ann, bob, compact } = await start(t);
   await admin.keepHistory('config/');
   for (let count = 0; count < 3; count += 1) await ann.set('config/held', 'a', { ttlMs: 60_000 });

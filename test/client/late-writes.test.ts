@@ -6,6 +6,7 @@ import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
 import type { KVClient } from '../../client/client.js';
 import { USER_AGENT } from '../../client/transport/http-transport.js';
 import { createGateway } from '../robustness/simulation/swarm/servers/gateway.js';
+import { longTest, tableTest } from '../support/size.js';
 import { startFaultyNetwork } from './faulty-network.js';
 
 type Step = (kv: KVClient) => Promise<unknown>;
@@ -72,7 +73,7 @@ const CASES: Record<string, Case> = {
 };
 
 for (const [name, { prepare, first, second, read }] of Object.entries(CASES))
-  test(`${name}: a late attempt of the first call changes nothing`, async (t) => {
+  tableTest(`${name}: a late attempt of the first call changes nothing`, async (t) => {
     const { network, kv } = await startFaultyNetwork({}, {}, { servesUsers: true });
     if (prepare !== undefined) await network.run(prepare(kv));
     const deliver = network.holdNextWrite();
@@ -83,7 +84,7 @@ for (const [name, { prepare, first, second, read }] of Object.entries(CASES))
     t.deepEqual((await network.run(read(kv))).value, value);
   });
 
-test("a suspended leader's revocation can't end the lease that was granted again", async (t) => {
+longTest("a suspended leader's revocation can't end the lease that was granted again", async (t) => {
   const MOMENTS = 40;
   const { network, kv } = await startFaultyNetwork();
   await network.run(grant(kv));
@@ -103,7 +104,7 @@ test("a suspended leader's revocation can't end the lease that was granted again
   t.deepEqual(lost, []);
 });
 
-test('a late attempt of the gateway does not pause a queue again', async (t) => {
+longTest('a late attempt of the gateway does not pause a queue again', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
   const configure = async (paused: boolean) => {
@@ -156,19 +157,26 @@ test("a new client's revocation that has timed out can't end the lease that it g
 
 for (const autoPipeline of [true, false])
   for (const end of ['times out', 'is aborted'])
-    test(`a write that ${end} behind a pending one can't undo the next (autoPipeline: ${autoPipeline})`, async (t) => {
-      const { network, kv } = await startFaultyNetwork({ autoPipeline }, WITHOUT_BACKOFF);
-      const deliveries = [network.holdNextWrite(), ...(autoPipeline ? [] : [network.holdNextWrite()])];
-      const abort = new AbortController();
-      network.platform.clock.after(100, () => abort.abort());
-      const other = kv.set('other', 'x');
-      const older = kv.set('k', 'older', end === 'times out' ? { timeoutMs: 100 } : { signal: abort.signal });
-      const failed = t.throwsAsync(older);
-      const setNewer = () => kv.set('k', 'newer');
-      await network.run(Promise.all([other, failed, autoPipeline ? setNewer() : failed.then(setNewer)]));
-      for (const deliver of deliveries) await deliver();
-      t.is((await network.run(kv.get('k'))).value, 'newer');
-    });
+    longTest(
+      `a write that ${end} behind a pending one can't undo the next (autoPipeline: ${autoPipeline})`,
+      async (t) => {
+        const { network, kv } = await startFaultyNetwork({ autoPipeline }, WITHOUT_BACKOFF);
+        const deliveries = [network.holdNextWrite(), ...(autoPipeline ? [] : [network.holdNextWrite()])];
+        const abort = new AbortController();
+        network.platform.clock.after(100, () => abort.abort());
+        const other = kv.set('other', 'x');
+        const older = kv.set(
+          'k',
+          'older',
+          end === 'times out' ? { timeoutMs: 100 } : { signal: abort.signal },
+        );
+        const failed = t.throwsAsync(older);
+        const setNewer = () => kv.set('k', 'newer');
+        await network.run(Promise.all([other, failed, autoPipeline ? setNewer() : failed.then(setNewer)]));
+        for (const deliver of deliveries) await deliver();
+        t.is((await network.run(kv.get('k'))).value, 'newer');
+      },
+    );
 
 test("a registration's update that has timed out can't undo a return to the old value", async (t) => {
   const { network, kv } = await startFaultyNetwork({}, WITHOUT_BACKOFF);
@@ -223,7 +231,7 @@ const HOLDS: Record<string, (kv: KVClient) => Promise<AsyncDisposable>> = {
 };
 
 for (const [kind, acquire] of Object.entries(HOLDS))
-  test(`a write that was given up under a ${kind} can't arrive after its release`, async (t) => {
+  longTest(`a write that was given up under a ${kind} can't arrive after its release`, async (t) => {
     const { network } = await startFaultyNetwork();
     const [kv, next] = [network.connect({}), network.connect({})];
     // As the first write, this opens the session of renewals and releases.
@@ -263,7 +271,7 @@ test('calls on a schedule keep their order without an await, and survive lost re
   t.deepEqual((await network.run(listSchedules(kv))).value, []);
 });
 
-test('many clients configure one queue at once, even with a single attempt', async (t) => {
+longTest('many clients configure one queue at once, even with a single attempt', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const clients = Array.from({ length: 12 }, () =>
     network.connect({ endpoints: [network.leader], retry: { attemptsMax: 1 } }),
@@ -295,7 +303,7 @@ test('a lease that has expired before the retry of its grant is replaced', async
   t.deepEqual((await network.run(listLeases(kv))).value, [lease.id]);
 });
 
-test('a lease is revoked even if the session has expired, and a response is lost', async (t) => {
+longTest('a lease is revoked even if the session has expired, and a response is lost', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const { value: lease } = await network.run(kv.lease({ ttlMs: 600_000 }));
   await network.idle(REAL_LIMITS.sessions.ttlMs + 5000);

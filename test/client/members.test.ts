@@ -5,6 +5,7 @@ import test from 'ava';
 import { PATHS } from '../../api/paths.js';
 import { systemPlatform } from '../../client/platform.js';
 import { NodePool } from '../../client/nodes/pool.js';
+import { longTest } from '../support/size.js';
 import { clientOf, SHORT_ATTEMPTS } from './helpers.js';
 import {
   broken,
@@ -125,7 +126,7 @@ test('no call waits for a leader with an unreachable address', async (t) => {
   t.is(calls(unreachable), 0);
 });
 
-test('a leader that was unreachable is used once it answers', async (t) => {
+longTest('a leader that was unreachable is used once it answers', async (t) => {
   const leader = await scripted(t);
   leader.script(broken, either(membersAt(leader), found('from the leader', hints(5, leader))));
   const endpoint = await scripted(t);
@@ -135,7 +136,7 @@ test('a leader that was unreachable is used once it answers', async (t) => {
   t.is(memberRequests(leader), 2);
 });
 
-test('an endpoint that hangs is tried again in the background, not by calls', async (t) => {
+longTest('an endpoint that hangs is tried again in the background, not by calls', async (t) => {
   const hanging = await scripted(t, hung);
   const endpoint = await scripted(t);
   endpoint.script(either(membersAt(hanging, endpoint), found('v', hints(5))));

@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import { KVClient, type MirrorChange } from 'quorumkv-client';
 import { startCluster } from '../support/cluster.js';
 import { shared } from '../support/shared-fixture.js';
+import { longTest, tableTest } from '../support/size.js';
 import { waitFor } from '../support/wait-for.js';
 
 const node = shared(async (scope) => {
@@ -45,7 +46,7 @@ const CASES = {
 };
 
 for (const [name, { before, after, keys }] of Object.entries(CASES)) {
-  test.serial(`after its rights were ${name}, a synced mirror has what a listing has`, async (t) => {
+  longTest.serial(`after its rights were ${name}, a synced mirror has what a listing has`, async (t) => {
     const user = await createUser(before);
     const { mirror } = await openMirror(t, user);
     await user.allow(...after);
@@ -53,7 +54,7 @@ for (const [name, { before, after, keys }] of Object.entries(CASES)) {
     t.deepEqual([...mirror.keys()].sort(), keys);
   });
 
-  test.serial(`after its rights were ${name}, a mirror follows them without a sync`, async (t) => {
+  tableTest.serial(`after its rights were ${name}, a mirror follows them without a sync`, async (t) => {
     const user = await createUser(before);
     const { mirror } = await openMirror(t, user);
     await user.allow(...after);

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { codecs, type MirrorChange, type MirrorOptions } from 'quorumkv-client';
 import { waitFor } from '../support/wait-for.js';
+import { tableTest } from '../support/size.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { ok, problem, raw as page } from './scripted-server.js';
@@ -155,7 +156,7 @@ test("a key without a valid value doesn't look missing after a start from the ca
 });
 
 for (const code of ['unauthenticated', 'forbidden'] as const)
-  test(`the refusal ${code} empties the cache of a mirror until it is admitted again`, async (t) => {
+  tableTest(`the refusal ${code} empties the cache of a mirror until it is admitted again`, async (t) => {
     const { store, node, kv, writer, cache } = await setUp(t);
     node.script(problem(code));
     t.is((await errorOf(t, kv.mirror('', { cache }))).code, code);

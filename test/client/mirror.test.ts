@@ -7,6 +7,7 @@ import { PATHS } from '../../api/paths.js';
 import { progressComment } from '../../api/watch-stream.js';
 import { startProxiedNode } from './proxied-node.js';
 import { waitFor } from '../support/wait-for.js';
+import { longTest, tableTest } from '../support/size.js';
 import { clientOf, errorOf } from './helpers.js';
 import { collectWarnings } from './warnings.js';
 import { hung, ok, problem, scripted, type Step } from './scripted-server.js';
@@ -265,7 +266,7 @@ const keysOf = async (events: AsyncIterable<{ key: string }>): Promise<string[]>
 };
 
 for (const count of [0, 16])
-  test(`existing() ends after ${count} entries, and the watch goes on with the changes`, async (t) => {
+  tableTest(`existing() ends after ${count} entries, and the watch goes on with the changes`, async (t) => {
     const { kv } = await setUp(t);
     const keys = Array.from({ length: count }, (_, at) => `a/${at.toString(16)}`);
     await Promise.all(keys.map((key) => kv.set(key, '1')));
@@ -280,7 +281,7 @@ for (const count of [0, 16])
     }
   });
 
-test('no change follows a part of the existing entries', async (t) => {
+longTest('no change follows a part of the existing entries', async (t) => {
   const { kv } = await setUp(t);
   await Promise.all([kv.set('n/a', '1'), kv.set('n/b', '{')]);
   const numbers = kv.namespace('n/', { codec: codecs.json() });
@@ -294,7 +295,7 @@ test('no change follows a part of the existing entries', async (t) => {
   );
 });
 
-test('sync lists the keys if the client may read only some of the prefix', async (t) => {
+longTest('sync lists the keys if the client may read only some of the prefix', async (t) => {
   const { store, node, kv } = await setUp(t);
   await Promise.all(Array.from({ length: 9 }, (_, at) => kv.set(`a/${at}`, '1')));
   const mirror = await kv.mirror('a/');

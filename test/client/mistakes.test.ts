@@ -3,6 +3,7 @@
 import { runInNewContext } from 'node:vm';
 import test, { type ExecutionContext } from 'ava';
 import { codecs } from 'quorumkv-client';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -48,7 +49,7 @@ test('a watch names the forms of its target and its position', async (t) => {
   t.throws(() => kv.watch({ key: 'k' }, { after: '7' }), { message: /fromRevision/ });
 });
 
-test('a transaction whose callback writes through the client is told to use tx', async (t) => {
+longTest('a transaction whose callback writes through the client is told to use tx', async (t) => {
   const kv = await connect(t);
   await kv.set('a', '1');
   const copied = kv.transact(

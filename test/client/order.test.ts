@@ -2,7 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { type KVClient, KVError } from 'quorumkv-client';
-import { longTest, thinOut } from '../support/size.js';
+import { longTest, tableTest, thinOut } from '../support/size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { opsOf, PIPELINED } from './pipelines.js';
 import { startProxiedNode } from './proxied-node.js';
@@ -73,7 +73,7 @@ test('an increment follows the set before it', async (t) => {
 });
 
 for (const [name, first] of thinOut(Object.entries({ ...WRITES, ...READS }), 3))
-  test(`no call overtakes a slow ${name}`, async (t) => {
+  tableTest(`no call overtakes a slow ${name}`, async (t) => {
     const { kv, delay } = await setUp(t);
     const others = Object.entries(name in WRITES ? { ...WRITES, ...READS, ...FOLLOWERS } : WRITES);
     for (const [other, second] of thinOut(others, 3)) {
@@ -90,7 +90,7 @@ for (const [name, first] of thinOut(Object.entries({ ...WRITES, ...READS }), 3))
     }
   });
 
-test('calls of one turn keep their order, although every other response is lost', async (t) => {
+longTest('calls of one turn keep their order, although every other response is lost', async (t) => {
   const { store, node, kv } = await setUp(t);
   const calls = Object.values({ ...WRITES, ...READS }).flatMap((call) => [WRITES['increment']!, call]);
   const expected: unknown[] = [];
@@ -148,7 +148,7 @@ test('increments share requests, and one that is refused does not affect later c
   t.is(node.seen.length, 2);
 });
 
-test('transactions of both forms on one counter share a request with jobs', async (t) => {
+longTest('transactions of both forms on one counter share a request with jobs', async (t) => {
   const { node, kv } = await setUp(t);
   const queue = kv.queue('q');
   const calls = Array.from({ length: 80 }, (_, at) => [

@@ -6,6 +6,7 @@ import { KVClient } from '../../client/client.js';
 import { KVError } from '../../client/errors.js';
 import { createContext, Namespace } from '../../client/namespace.js';
 import { settingsOf } from '../../client/settings.js';
+import { longTest } from '../support/size.js';
 import { startFaultyNetwork } from './faulty-network.js';
 
 test('without a majority, the error says so, names every node, and is retryable', async (t) => {
@@ -27,7 +28,7 @@ test('without a majority, the error says so, names every node, and is retryable'
   }
 });
 
-test('a bad certificate comes first in the error, whichever endpoint was tried last', async (t) => {
+longTest('a bad certificate comes first in the error, whichever endpoint was tried last', async (t) => {
   const refused = Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED' });
   const expired = Object.assign(new Error('certificate has expired'), { code: 'CERT_HAS_EXPIRED' });
   for (const bad of [0, 1, 2]) {

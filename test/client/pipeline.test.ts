@@ -3,6 +3,7 @@
 import test from 'ava';
 import { AbortedError, ConflictError, TimeoutError, TooLargeError } from 'quorumkv-client';
 import { waitFor } from '../support/wait-for.js';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, held, SHORT_ATTEMPTS, LONG_TIMEOUTS } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
@@ -246,7 +247,7 @@ test('a call aborted before it is sent was not applied, and is not sent', async 
   t.is(node.seen.length, 3);
 });
 
-test('close() ends the calls of a batch: unknown', async (t) => {
+longTest('close() ends the calls of a batch: unknown', async (t) => {
   const node = await scripted(t, hung);
   const kv = clientOf(t, node.address, PIPELINED);
   const errors = [kv.set('a', '1'), kv.get('b')].map((call) => errorOf(t, call));
@@ -258,7 +259,7 @@ test('close() ends the calls of a batch: unknown', async (t) => {
   t.is(read!.outcome, 'not-applied');
 });
 
-test('closing a namespace ends its own calls of a batch, and no others', async (t) => {
+longTest('closing a namespace ends its own calls of a batch, and no others', async (t) => {
   const store = await startProxiedNode(t);
   const batch = held(store.step);
   const node = await store.serve(store.step, batch.step);

@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { type CallTrace, codecs, type Job, type KVError } from 'quorumkv-client';
 import { waitFor } from '../support/wait-for.js';
-import { longTest } from '../support/size.js';
+import { longTest, tableTest } from '../support/size.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 import type { Seen } from './scripted-server.js';
@@ -139,7 +139,7 @@ for (const [ending, end] of Object.entries({
   returns: () => undefined,
   commits: (job: Job) => job.atomic().increment('done').commit(),
 }))
-  test(`queue: when a handler ${ending}, its result and the next claim share a request`, async (t) => {
+  tableTest(`queue: when a handler ${ending}, its result and the next claim share a request`, async (t) => {
     const { kv, countRequests } = await setUp(t);
     const queue = kv.queue('mail');
     await Promise.all(NUMBERS.slice(0, 20).map(() => queue.enqueue('')));

@@ -6,7 +6,6 @@
 
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import test from 'ava';
 import { blocksOf } from '../docs/blocks.js';
 import { bySize, longTest } from '../support/size.js';
 import { checkProgram, examplesOf } from './check-program.js';
@@ -17,7 +16,7 @@ const skipLibCheck = bySize({ short: true, long: false });
 const readPrograms = (page: string) =>
   blocksOf(readFileSync(page, 'utf8')).filter(({ language }) => language === 'ts');
 
-test('the examples compile and print what they show', async (t) => {
+longTest('the examples compile and print what they show', async (t) => {
   const documented = readdirSync('client')
     .filter((name) => name.endsWith('.ts'))
     .flatMap((name) => examplesOf(readFileSync(join('client', name), 'utf8')));

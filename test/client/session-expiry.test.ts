@@ -172,21 +172,24 @@ test('writes on one key that meet an expired session are applied in the order of
   t.deepEqual(applied, ['0', '1', '2']);
 });
 
-test('a session expires during more writes on a few keys than it has numbers: all complete, in order', async (t) => {
-  const { step, applied } = without41();
-  const node = await scripted(t, written(), step);
-  node.scriptSessions(granted('41'), granted('42'));
-  const kv = clientOf(t, node.address, PIPELINED);
-  await kv.set('k', 'before');
-  const values = Array.from({ length: 4 * SESSION_WINDOW }, (_, i) => `${i % 3} ${i}`);
-  await Promise.all(values.map((value) => kv.set(value.slice(0, 1), value)));
-  const onKey = (all: readonly string[], key: string) => all.filter((value) => value.startsWith(key));
-  for (const key of ['0', '1', '2']) t.deepEqual(onKey(applied, key), onKey(values, key));
-  t.is(node.openings.length, 2);
-  for (const seen of node.seen.filter(({ path }) => path === '/pipeline')) {
-    for (const { session } of opsOf(seen)) {
-      const [, number, lowest] = session!.split('/').map(Number);
-      t.true(number! < lowest! + SESSION_WINDOW);
+longTest(
+  'a session expires during more writes on a few keys than it has numbers: all complete, in order',
+  async (t) => {
+    const { step, applied } = without41();
+    const node = await scripted(t, written(), step);
+    node.scriptSessions(granted('41'), granted('42'));
+    const kv = clientOf(t, node.address, PIPELINED);
+    await kv.set('k', 'before');
+    const values = Array.from({ length: 4 * SESSION_WINDOW }, (_, i) => `${i % 3} ${i}`);
+    await Promise.all(values.map((value) => kv.set(value.slice(0, 1), value)));
+    const onKey = (all: readonly string[], key: string) => all.filter((value) => value.startsWith(key));
+    for (const key of ['0', '1', '2']) t.deepEqual(onKey(applied, key), onKey(values, key));
+    t.is(node.openings.length, 2);
+    for (const seen of node.seen.filter(({ path }) => path === '/pipeline')) {
+      for (const { session } of opsOf(seen)) {
+        const [, number, lowest] = session!.split('/').map(Number);
+        t.true(number! < lowest! + SESSION_WINDOW);
+      }
     }
-  }
-});
+  },
+);

@@ -347,7 +347,7 @@ test('opening a session is cancelled when no call waits for it', async (t) => {
   t.is(node.openings.length, 2);
 });
 
-test('close() while a session is being opened', async (t) => {
+longTest('close() while a session is being opened', async (t) => {
   const node = await scripted(t, written());
   node.scriptSessions(hung);
   const kv = new KVClient(node.address, LONG_TIMEOUTS);

@@ -141,7 +141,7 @@ test('a message that the cluster refuses is reported, and the local sockets get 
   t.like(a.errors[0], { code: 'closed' });
 });
 
-test('local sockets are served at the call, by the rooms that they have then', async (t) => {
+longTest('local sockets are served at the call, by the rooms that they have then', async (t) => {
   const { a } = await setUp(t);
   const socket = a.io.sockets.sockets.get(a.browser.id!)!;
   const seen: unknown[] = [];
@@ -158,26 +158,29 @@ test('local sockets are served at the call, by the rooms that they have then', a
   t.deepEqual(seen, ['before leaving', 'after joining', 'direct', 'end']);
 });
 
-test('a request in a new namespace reaches the servers that have it, and waits for no other', async (t) => {
-  const { a, b } = await setUp(t);
-  b.io.of('/new').on('name', (answer: (name: string) => void) => answer('b'));
-  const browser = b.browser.io.socket('/new');
-  t.teardown(() => void browser.close());
-  await receive(browser, 'connect');
-  t.like(await a.io.of('/new').timeout(60_000).fetchSockets(), [{ id: browser.id }]);
-  t.deepEqual(await a.io.of('/new').serverSideEmitWithAck('name'), ['b']);
-  t.deepEqual(await a.io.of('/only-a').timeout(60_000).fetchSockets(), []);
-  t.deepEqual(await a.io.of('/only-a').timeout(60_000).emitWithAck('anybody'), []);
-  t.deepEqual(await a.io.of('/only-a').serverSideEmitWithAck('name'), []);
-});
+longTest(
+  'a request in a new namespace reaches the servers that have it, and waits for no other',
+  async (t) => {
+    const { a, b } = await setUp(t);
+    b.io.of('/new').on('name', (answer: (name: string) => void) => answer('b'));
+    const browser = b.browser.io.socket('/new');
+    t.teardown(() => void browser.close());
+    await receive(browser, 'connect');
+    t.like(await a.io.of('/new').timeout(60_000).fetchSockets(), [{ id: browser.id }]);
+    t.deepEqual(await a.io.of('/new').serverSideEmitWithAck('name'), ['b']);
+    t.deepEqual(await a.io.of('/only-a').timeout(60_000).fetchSockets(), []);
+    t.deepEqual(await a.io.of('/only-a').timeout(60_000).emitWithAck('anybody'), []);
+    t.deepEqual(await a.io.of('/only-a').serverSideEmitWithAck('name'), []);
+  },
+);
 
-test('a local broadcast with acknowledgements waits for no other server', async (t) => {
+longTest('a local broadcast with acknowledgements waits for no other server', async (t) => {
   const { a } = await setUp(t);
   a.browser.on('who', (answer: (name: string) => void) => answer('a'));
   t.deepEqual(await a.io.local.timeout(60_000).emitWithAck('who'), ['a']);
 });
 
-test('requests to a crashed server succeed without it within their default timeout', async (t) => {
+longTest('requests to a crashed server succeed without it within their default timeout', async (t) => {
   const { node, a, b } = await setUp(t, {});
   a.browser.on('who', (answer: (name: string) => void) => answer('a'));
   await b.kv.close();
@@ -198,7 +201,7 @@ longTest('fetchSockets returns sockets whose data exceed the size of a value', a
   t.true(sockets.length === 2 && sockets[1]!.data === data);
 });
 
-test('a server has one lease and one key, and its idle namespaces write nothing', async (t) => {
+longTest('a server has one lease and one key, and its idle namespaces write nothing', async (t) => {
   const { node, a, b } = await setUp(t);
   // Its response comes behind the greetings of both servers.
   await a.io.timeout(60_000).fetchSockets();
@@ -232,7 +235,7 @@ longTest('the end of a lease does not drop a large message that is under way', a
   t.deepEqual(seen, ['small', 'large', 'small']);
 });
 
-test('a server that closes lets its listeners ask who is left, and tell the others', async (t) => {
+longTest('a server that closes lets its listeners ask who is left, and tell the others', async (t) => {
   const { a, b } = await setUp(t);
   const outcomes: unknown[] = [];
   const announce = async () =>
@@ -262,7 +265,7 @@ test('a message that is lost while its server closes is reported', async (t) => 
   t.like(a.errors, [{ code: 'forbidden' }]);
 });
 
-test('a server whose key was deleted shows its presence again', async (t) => {
+longTest('a server whose key was deleted shows its presence again', async (t) => {
   const { node, a, b } = await setUp(t);
   await a.kv.deletePrefix('socket.io/');
   await waitFor('both keys are back', async () => (await node.entries()).size === 2);
@@ -302,7 +305,7 @@ test('a server that starts without a cluster serves its own sockets', async (t) 
   t.not(errors.length, 0);
 });
 
-test('a request reaches a new server although the watch of the asker has not shown it', async (t) => {
+longTest('a request reaches a new server although the watch of the asker has not shown it', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve();
   const streams: Writable[] = [];
@@ -357,25 +360,28 @@ test('init resolves when the other servers can count this one', async (t) => {
   t.is((await node.entries()).size, 1);
 });
 
-test('what a server emits before it acknowledges arrives first, and only the asker gets the answer', async (t) => {
-  const { a, b } = await setUp(t);
-  const c = await startInstance(t, a.address);
-  await Promise.all([a, c].map(({ io }) => whenServers(io, 3)));
-  for (const { io } of [a, b, c])
-    io.on('report', (asker: string, answer: (asker: string) => void) => {
-      for (let n = 0; n < 20; n += 1) io.serverSideEmit(`for ${asker}`);
-      answer(asker);
-    });
-  const ask = async (io: Server, name: string) => {
-    let heard = 0;
-    io.on(`for ${name}`, () => (heard += 1));
-    return [await io.serverSideEmitWithAck('report', name), heard];
-  };
-  t.deepEqual(await Promise.all([ask(a.io, 'a'), ask(c.io, 'c')]), [
-    [['a', 'a'], 40],
-    [['c', 'c'], 40],
-  ]);
-});
+longTest(
+  'what a server emits before it acknowledges arrives first, and only the asker gets the answer',
+  async (t) => {
+    const { a, b } = await setUp(t);
+    const c = await startInstance(t, a.address);
+    await Promise.all([a, c].map(({ io }) => whenServers(io, 3)));
+    for (const { io } of [a, b, c])
+      io.on('report', (asker: string, answer: (asker: string) => void) => {
+        for (let n = 0; n < 20; n += 1) io.serverSideEmit(`for ${asker}`);
+        answer(asker);
+      });
+    const ask = async (io: Server, name: string) => {
+      let heard = 0;
+      io.on(`for ${name}`, () => (heard += 1));
+      return [await io.serverSideEmitWithAck('report', name), heard];
+    };
+    t.deepEqual(await Promise.all([ask(a.io, 'a'), ask(c.io, 'c')]), [
+      [['a', 'a'], 40],
+      [['c', 'c'], 40],
+    ]);
+  },
+);
 
 test('a server that was counted as gone adds no acknowledgement to those of the others', (t) => {
   const requests = new Requests();
@@ -391,7 +397,7 @@ test('a server that was counted as gone adds no acknowledgement to those of the 
   t.deepEqual(types, [TYPES.clientCount, TYPES.noNamespace, TYPES.clientAck]);
 });
 
-test('a server whose subscription has failed subscribes again', async (t) => {
+longTest('a server whose subscription has failed subscribes again', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve();
   node.service.failure = new ServiceError('forbidden', 'not yet');

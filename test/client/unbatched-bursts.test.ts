@@ -84,7 +84,7 @@ async function setUp(options: Partial<KVClientOptions> = {}) {
   return { kv, namespace, line, settle, sleep };
 }
 
-test('a burst of any operation in the table outlasts the time limit', async (t) => {
+longTest('a burst of any operation in the table outlasts the time limit', async (t) => {
   const { namespace, line, settle } = await setUp();
   const { id } = namespace.cluster;
   const rows = Object.entries<OperationSpec>(OPERATIONS).filter(([, spec]) => spec.isLongPoll !== true);
@@ -122,7 +122,7 @@ const METHODS: Record<string, Method> = {
 };
 
 for (const [name, call] of Object.entries(METHODS))
-  test(`without pipelines, a burst of ${name} outlasts the time limit`, async (t) => {
+  longTest(`without pipelines, a burst of ${name} outlasts the time limit`, async (t) => {
     const { kv, settle } = await setUp({ autoPipeline: false });
     t.deepEqual(await settle(repeat((key) => call(kv, key))), ['ok']);
   });
@@ -154,14 +154,14 @@ longTest('a client keeps 80 locks while answers take 1.6 s', async (t) => {
   t.is((await Promise.all(locks)).filter((lock) => lock.isHeld()).length, 80);
 });
 
-test('a burst of mirror.sync outlasts the time limit', async (t) => {
+longTest('a burst of mirror.sync outlasts the time limit', async (t) => {
   const { kv, settle } = await setUp();
   const mirror = kv.mirror('');
   await settle([mirror]);
   t.deepEqual(await settle(repeat(async () => (await mirror).sync())), ['ok']);
 });
 
-test('reads, writes and leases pass a burst of listings, but a further listing waits', async (t) => {
+longTest('reads, writes and leases pass a burst of listings, but a further listing waits', async (t) => {
   const { kv, settle } = await setUp();
   // Unlike `list`, `listPage` sends a request of its own.
   const burst = Promise.allSettled(repeat((prefix) => kv.listPage({ prefix })));
@@ -187,7 +187,7 @@ test('unbatched calls fail within their limit once the cluster stops answering',
   t.deepEqual(await settle([kv.count()]), ['ok']);
 });
 
-test('a write that is aborted while it waits behind a burst is never sent', async (t) => {
+longTest('a write that is aborted while it waits behind a burst is never sent', async (t) => {
   const { kv, line, settle } = await setUp();
   const stop = new AbortController();
   const burst = repeat(() => kv.count({ prefix: 'a' }));

@@ -150,7 +150,7 @@ test('the function of an update may call the client, also on keys that wait for 
   t.deepEqual(await kv.getMany(['a', 'b', 'runs']), ['ab', undefined, '2']);
 });
 
-test('an update that waits for its turn ends by its signal, its time limit or a close', async (t) => {
+longTest('an update that waits for its turn ends by its signal, its time limit or a close', async (t) => {
   const { kv } = await start(t, { timeoutMs: 600_000 });
   let release: (value: string) => void = () => undefined;
   const value = new Promise<string>((resolve) => (release = resolve));

@@ -10,7 +10,7 @@ import {
   KVClient,
   type WatchEvent,
 } from 'quorumkv-client';
-import { longTest } from '../support/size.js';
+import { longTest, tableTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { clientWithClock } from './manual-clock.js';
@@ -102,7 +102,7 @@ for (const [name, answer] of Object.entries({
   'what a proxy says': raw(502, ''),
   nothing: broken,
 })) {
-  test.serial(`a watch without changes stays with a node that answers: ${name}`, async (t) => {
+  tableTest.serial(`a watch without changes stays with a node that answers: ${name}`, async (t) => {
     const { store, clock, kv, events, node, next } = await silentWatch(t);
     node.script(answer, store.step);
     const arrived = node.arrived(node.seen.length + 1);

@@ -10,6 +10,7 @@ import test, { type ExecutionContext } from 'ava';
 import { build } from 'esbuild';
 import type * as Sdk from 'quorumkv-client';
 import { readCallerTimeout } from '../../api/caller-timeout.js';
+import { tableTest } from '../support/size.js';
 import { errorOf, QUICK, SHORT_ATTEMPTS } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { broken, hung, problem, redirect, scripted, written } from './scripted-server.js';
@@ -24,7 +25,7 @@ async function webClient(t: ExecutionContext, endpoints: string, options: Partia
 const NODE_GLOBALS = ['Buffer', 'process', 'setImmediate', 'global', 'require'];
 
 for (const condition of ['browser', 'worker', 'edge-light', 'workerd'])
-  test(`a bundle for the condition ${condition} has nothing of Node.js`, async (t) => {
+  tableTest(`a bundle for the condition ${condition} has nothing of Node.js`, async (t) => {
     const entries = ['quorumkv', 'quorumkv/keyv', 'quorumkv-client', 'quorumkv-client/keyv'];
     const contents = entries.map((entry, at) => `export * as entry${at} from '${entry}';`).join('\n');
     // For this platform, the import of a module of Node.js is an error.

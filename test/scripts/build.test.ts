@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
+import { longTest } from '../support/size.js';
 
 /** One process for each tool would take most of the time. */
 const PREPARE = `
@@ -64,7 +65,7 @@ test('a build runs the steps whose input has changed, or that have failed', (t) 
   t.is(build(), 'compile bundle audit');
 });
 
-test('a test file gets the programs only if it might use them, and never outdated ones', (t) => {
+longTest('a test file gets the programs only if it might use them, and never outdated ones', (t) => {
   const { write, build } = createProject(t);
   write('dist/test/a.test.js', "import '../kv/a.js';");
   write('dist/kv/a.js', "const url = '/ui/';");

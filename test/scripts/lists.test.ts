@@ -73,8 +73,8 @@ test('whatever has a longer size or more variants runs again in a later list', a
     .filter((name) => name.endsWith('.ts'))
     .map((name) => `test/${name.replaceAll(path.sep, '/')}`);
   for (const [list, name] of [
-    ['long', /^import .*\blongTest\b/m],
-    ['release', /^import .*\b(bySize|thinOut|longTest)\b/m],
+    ['long', /^import .*\b(longTest|tableTest)\b/m],
+    ['release', /^import .*\b(bySize|thinOut|longTest|tableTest)\b/m],
     ['release', /^import .*\b(isFullMatrix|firstOrAll|releaseTest)\b/m],
   ] as const) {
     const users = sources.filter((file) => name.test(readFileSync(path.join(ROOT, file), 'utf8')));

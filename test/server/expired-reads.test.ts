@@ -73,7 +73,7 @@ const READERS = [
 ] as const;
 
 for (const [role, consistency, seed] of thinOut(READERS, 4))
-  test.serial(`all ${consistency} reads of a ${role} find the same keys around an expiry`, async (t) => {
+  longTest.serial(`all ${consistency} reads of a ${role} find the same keys around an expiry`, async (t) => {
     const { walk, [role]: node } = await setUp(t, seed);
     await walk({ ...KEY_WAYS, ...RANGE_WAYS, ...DELETING_WAYS }, node, consistency);
   });

@@ -122,7 +122,7 @@ longTest('restarts delay no expiry: neither one after the other, nor of all at o
   t.true(cluster.clock.nowMs() >= setMs + 200_000 - 20, 'not early');
 });
 
-test('without a leader, a lock keeps its time, but a key expires', async (t) => {
+longTest('without a leader, a lock keeps its time, but a key expires', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const leader = await cluster.leader();
   await cluster.clock.until(
@@ -162,7 +162,7 @@ longTest(
   },
 );
 
-test('a delete by prefix counts no expired key, also if a follower answers it', async (t) => {
+longTest('a delete by prefix counts no expired key, also if a follower answers it', async (t) => {
   const cluster = await startCluster({ pendingMax: 10_000 });
   const leader = await cluster.leader();
   const keys = Array.from({ length: 1200 }, (_, at) => `k${at}`);

@@ -94,35 +94,38 @@ test('nobody sees a large delete half applied, and other keys are read meanwhile
   );
 });
 
-test('a watch gets every key of an entry with continuations once, at one revision, and goes on', async (t) => {
-  const cluster = await startWithContinuations({ size: 1 });
-  const { clock } = cluster;
-  const keys = numbered(KEY_COUNT);
-  const leader = await cluster.leader();
-  const { service } = leader;
-  const lease = await clock.until(service.grantLease(1_000_000), 'a lease');
-  const ends = [() => service.update(DELETE), () => service.revokeLease(lease.id)];
-  for (const end of thinOut(ends, 2)) {
-    await fill(cluster, keys, lease.id);
-    const items = await clock.until(service.watch({ prefix: 'p/' }, undefined), 'a watch');
-    const collect = async (): Promise<string[]> => {
-      const seen: string[] = [];
-      for await (const item of items) {
-        if (item.type !== 'event') continue;
-        if (item.change.kind === 'put') break;
-        seen.push(`${item.revision} ${item.change.key}`);
-      }
-      return seen;
-    };
-    const collecting = collect();
-    const { revision } = await clock.until<{ readonly revision: number }>(end(), 'the keys go');
-    await write(cluster, leader, keys[0]!, 'again');
-    t.deepEqual(
-      await clock.until(collecting, 'the events'),
-      keys.map((key) => `${revision} ${key}`),
-    );
-  }
-});
+longTest(
+  'a watch gets every key of an entry with continuations once, at one revision, and goes on',
+  async (t) => {
+    const cluster = await startWithContinuations({ size: 1 });
+    const { clock } = cluster;
+    const keys = numbered(KEY_COUNT);
+    const leader = await cluster.leader();
+    const { service } = leader;
+    const lease = await clock.until(service.grantLease(1_000_000), 'a lease');
+    const ends = [() => service.update(DELETE), () => service.revokeLease(lease.id)];
+    for (const end of thinOut(ends, 2)) {
+      await fill(cluster, keys, lease.id);
+      const items = await clock.until(service.watch({ prefix: 'p/' }, undefined), 'a watch');
+      const collect = async (): Promise<string[]> => {
+        const seen: string[] = [];
+        for await (const item of items) {
+          if (item.type !== 'event') continue;
+          if (item.change.kind === 'put') break;
+          seen.push(`${item.revision} ${item.change.key}`);
+        }
+        return seen;
+      };
+      const collecting = collect();
+      const { revision } = await clock.until<{ readonly revision: number }>(end(), 'the keys go');
+      await write(cluster, leader, keys[0]!, 'again');
+      t.deepEqual(
+        await clock.until(collecting, 'the events'),
+        keys.map((key) => `${revision} ${key}`),
+      );
+    }
+  },
+);
 
 test('a user lists exactly the keys of a prefix', async (t) => {
   const cluster = await startCluster({ size: 1 });
@@ -166,26 +169,29 @@ test('a range delete that makes no progress times out', async (t) => {
   t.true(ms <= REQUEST_TIMEOUT_MS + 10, `${ms} ms`);
 });
 
-test('a node that stops between two batches of a delete finishes it at its start, with the chain of the others', async (t) => {
-  const cluster = await startWithContinuations({
-    stateDelaysMs: new Map(['n1', 'n2', 'n3'].map((id) => [id, 10])),
-  });
-  const leader = await fill(cluster, [...numbered(KEY_COUNT), 'other']);
-  const deleting = leader.service.update(DELETE);
-  const stopped = cluster.followers()[0]!;
-  await halfApplied(cluster, stopped);
-  await cluster.stop(stopped.id);
-  t.not(rowOf(stopped, REMAINDER_ROW), undefined);
-  await cluster.clock.until(deleting, 'the delete');
-  await write(cluster, leader, 'p/new', 'v');
-  const started = await cluster.start(stopped.id);
-  t.is(started.node.keyCount, 1);
-  await caughtUp(cluster);
-  t.deepEqual(started.stateDisk.rows.map(([row]) => row).filter(isKeyRow), ['kother', 'kp/new']);
-  t.deepEqual(rowOf(started, CHAIN_ROW), rowOf(leader, CHAIN_ROW));
-});
+longTest(
+  'a node that stops between two batches of a delete finishes it at its start, with the chain of the others',
+  async (t) => {
+    const cluster = await startWithContinuations({
+      stateDelaysMs: new Map(['n1', 'n2', 'n3'].map((id) => [id, 10])),
+    });
+    const leader = await fill(cluster, [...numbered(KEY_COUNT), 'other']);
+    const deleting = leader.service.update(DELETE);
+    const stopped = cluster.followers()[0]!;
+    await halfApplied(cluster, stopped);
+    await cluster.stop(stopped.id);
+    t.not(rowOf(stopped, REMAINDER_ROW), undefined);
+    await cluster.clock.until(deleting, 'the delete');
+    await write(cluster, leader, 'p/new', 'v');
+    const started = await cluster.start(stopped.id);
+    t.is(started.node.keyCount, 1);
+    await caughtUp(cluster);
+    t.deepEqual(started.stateDisk.rows.map(([row]) => row).filter(isKeyRow), ['kother', 'kp/new']);
+    t.deepEqual(rowOf(started, CHAIN_ROW), rowOf(leader, CHAIN_ROW));
+  },
+);
 
-test('a node that stops while keys move to byte order finishes that at its start', async (t) => {
+longTest('a node that stops while keys move to byte order finishes that at its start', async (t) => {
   const formats = new Map(['n1', 'n2', 'n3'].map((id) => [id, 4]));
   const cluster = await startCluster({
     formats,

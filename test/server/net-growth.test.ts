@@ -10,7 +10,7 @@ import type { KeyOp } from '../../state-machine/operation.js';
 import { decodeJob, decodeStoredJob } from '../../state-machine/queues/records.js';
 import { SHORT_DISK_WRITE_BYTES_MAX } from '../../server/node/proposals/quota-ledger.js';
 import { ServiceError } from '../../api/service-error.js';
-import { bySize } from '../support/size.js';
+import { bySize, longTest, tableTest } from '../support/size.js';
 import { startCluster } from './cluster.js';
 import { setOf } from './requests.js';
 
@@ -112,7 +112,7 @@ test('a completion frees nothing if its transaction deletes the record first', a
 });
 
 for (const what of ['quota', 'disk'])
-  test(`at a full ${what}, a lock is renewed, waited for, handed over and released`, async (t) => {
+  tableTest(`at a full ${what}, a lock is renewed, waited for, handed over and released`, async (t) => {
     const { run, read, fillQuota, fillDisks } = await start({ fullDiskBytes: 48 * 1024 * 1024 });
     await run(lock('a'));
     await (what === 'quota' ? fillQuota() : fillDisks());
@@ -158,29 +158,32 @@ test('the errors of jobs are cut to the room of the quota, which later writes th
 });
 
 for (const what of ['quota', 'limits.dataBytes', 'disk'])
-  test(`at a full ${what}, a queue is paused and its job completed, without a step or a result`, async (t) => {
-    const dataBytesMax = what === 'limits.dataBytes' ? 1000 : 0;
-    const { run, read, claim, fillQuota, fillDisks } = await start({
-      fullDiskBytes: 48 * 1024 * 1024,
-      dataBytesMax,
-    });
-    await run(txn({ ...SUCCESSOR, keepResultMs: 60_000 }));
-    if (dataBytesMax === 0) await (what === 'quota' ? fillQuota() : fillDisks());
-    const job = (await claim())[0]!;
-    const value = Buffer.alloc(1000);
-    t.is(await run(setOf(QUEUE, '{"paused":true}')), 'set');
-    t.is(await run(txn({ op: 'step', key: QUEUE, ...job, name: 's', value })), 'disk-full');
-    t.is(await run(txn({ op: 'send', key: QUEUE, id: job.id, name: 's', value })), 'disk-full');
-    t.is(await run(txn({ op: 'complete', key: QUEUE, ...job, result: value })), 'disk-full');
-    t.is(
-      await run({ op: 'settle', key: QUEUE, jobs: [{ action: 'complete', ...job, result: value }] }),
-      'settled',
-    );
-    t.like(decodeStoredJob(job.id, (await read(`${QUEUE}records/${job.id}`))!), {
-      state: 'completed',
-      resultDropped: true,
-    });
-  });
+  tableTest(
+    `at a full ${what}, a queue is paused and its job completed, without a step or a result`,
+    async (t) => {
+      const dataBytesMax = what === 'limits.dataBytes' ? 1000 : 0;
+      const { run, read, claim, fillQuota, fillDisks } = await start({
+        fullDiskBytes: 48 * 1024 * 1024,
+        dataBytesMax,
+      });
+      await run(txn({ ...SUCCESSOR, keepResultMs: 60_000 }));
+      if (dataBytesMax === 0) await (what === 'quota' ? fillQuota() : fillDisks());
+      const job = (await claim())[0]!;
+      const value = Buffer.alloc(1000);
+      t.is(await run(setOf(QUEUE, '{"paused":true}')), 'set');
+      t.is(await run(txn({ op: 'step', key: QUEUE, ...job, name: 's', value })), 'disk-full');
+      t.is(await run(txn({ op: 'send', key: QUEUE, id: job.id, name: 's', value })), 'disk-full');
+      t.is(await run(txn({ op: 'complete', key: QUEUE, ...job, result: value })), 'disk-full');
+      t.is(
+        await run({ op: 'settle', key: QUEUE, jobs: [{ action: 'complete', ...job, result: value }] }),
+        'settled',
+      );
+      t.like(decodeStoredJob(job.id, (await read(`${QUEUE}records/${job.id}`))!), {
+        state: 'completed',
+        resultDropped: true,
+      });
+    },
+  );
 
 test('steps and the hold of a cancelled job never exceed a quota of keys', async (t) => {
   const { run, runAll, claim, limit, usage } = await start();
@@ -245,7 +248,7 @@ test('a prefix delete keeps its place among writes that wait for a recount', asy
   t.deepEqual([await read('q/a'), String(await read('qb'))], [undefined, '4']);
 });
 
-test('no mix of concurrent writes takes a prefix beyond its quota', async (t) => {
+longTest('no mix of concurrent writes takes a prefix beyond its quota', async (t) => {
   const key = fc.constantFrom('q/a', 'q/b', 'q/c', 'q/d', 'q/lock/permit-1');
   const id = fc.constantFrom('a', 'bb', 'c'.repeat(40));
   const op: fc.Arbitrary<KeyOp> = fc.oneof(

@@ -1,7 +1,7 @@
-import test from 'ava';
+import { longTest } from '../support/size.js';
 import { startCluster } from './cluster.js';
 
-test('if half of all sessions are open, further ones expire after a minute', async (t) => {
+longTest('if half of all sessions are open, further ones expire after a minute', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const { service } = await cluster.leader();
   const open = async (count: number): Promise<void> => {

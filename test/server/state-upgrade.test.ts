@@ -10,6 +10,7 @@ import { FORMAT_ROW, STATE_FORMAT } from '../../state-machine/kv/state-format.js
 import { encodeCount } from '../../state-machine/kv/rows.js';
 import type { NodeId } from '../../membership/configuration.js';
 import { appliedAt, written } from '../support/contracts/state-store.js';
+import { longTest } from '../support/size.js';
 import { temporaryDirectory } from '../persistence/directories.js';
 import { closed, openOn } from '../persistence/test-data.js';
 import type { Cluster, TestNode } from './cluster.js';
@@ -93,7 +94,7 @@ async function requestAll(cluster: Cluster, { service }: TestNode): Promise<stri
 }
 
 for (let format = 1; format < OLDEST_SERVED_FORMAT; format += 1)
-  test(`two of three nodes serve data of format ${format}, and the third follows later`, async (t) => {
+  longTest(`two of three nodes serve data of format ${format}, and the third follows later`, async (t) => {
     const { cluster, formats } = await startOnOldData(format);
     for (const id of ['n1', 'n2', 'n3']) await cluster.stop(id);
     for (const id of ['n1', 'n2']) formats.delete(id);

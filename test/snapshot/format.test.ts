@@ -17,7 +17,7 @@ import {
   encodeRows,
 } from '../../snapshot/format.js';
 import { readSnapshot, type ReadSnapshot } from '../../snapshot/read.js';
-import { bySize, longTest } from '../support/size.js';
+import { bySize, longTest, tableTest } from '../support/size.js';
 import { APPLIED, PLAIN, rowsOf, sample, sourceOf } from './samples.js';
 
 const HEADER: SnapshotHeader = {
@@ -58,7 +58,7 @@ for (const [name, codec] of [
   ['plain', PLAIN],
   ['compressed', ZLIB_CODEC],
 ] as const) {
-  test(`${name}: written snapshots can be read`, async (t) => {
+  tableTest(`${name}: written snapshots can be read`, async (t) => {
     for (const rows of [[], rowsOf(1, 0), rowsOf(3, 200_000), rowsOf(5000, 60)]) {
       const bytes = await sample(rows, codec);
       const found = await rowsFrom(bytes, codec);
@@ -138,7 +138,7 @@ test('rows out of order, duplicates and wrong counts are refused, even with corr
   t.regex((await errorIn(file))?.message ?? '', /1 rows, not 2/);
 });
 
-test('a block whose decompressed size is wrong takes no more memory than it claims', async (t) => {
+longTest('a block whose decompressed size is wrong takes no more memory than it claims', async (t) => {
   const bomb = deflateRawSync(Buffer.alloc(50_000_000));
   const rows = rowsOf(2, 10);
   for (const compressed of [bomb, deflateRawSync(Buffer.alloc(3)), Buffer.from('not deflated')]) {

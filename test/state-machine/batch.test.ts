@@ -5,7 +5,7 @@ import type { Command } from '../../state-machine/command.js';
 import type { Write } from '../../state-machine/kv/commands/command.js';
 import { CommandFormatError } from '../../state-machine/kv/codec/cursor.js';
 import { commandsOf, encodeBatch, bytesInBatch } from '../../state-machine/codec/batch.js';
-import { bySize } from '../support/size.js';
+import { bySize, longTest } from '../support/size.js';
 import { commands, fewKeys, keys } from './arbitraries.js';
 import { Machine } from './machine.js';
 
@@ -72,7 +72,7 @@ test('malformed batches are refused', (t) => {
     t.throws(() => commandsOf(good.subarray(0, end)), { instanceOf: CommandFormatError }, `cut at ${end}`);
 });
 
-test('batched writes have the same effect as separate entries, except for the revision', (t) => {
+longTest('batched writes have the same effect as separate entries, except for the revision', (t) => {
   fc.assert(
     fc.property(fc.array(writes(fewKeys), { maxLength: 5 }), (entries) => {
       const machine = new Machine();

@@ -10,7 +10,7 @@ import type { KeyOp } from '../../state-machine/operation.js';
 import { KEY_COUNT_ROW } from '../../state-machine/kv/rows.js';
 import { FIRST_FORMAT } from '../../state-machine/kv/state-format.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../state-machine/kv/large-entries/deferred-deletes.js';
-import { bySize } from '../support/size.js';
+import { bySize, longTest } from '../support/size.js';
 import { fewKeys as key } from './arbitraries.js';
 import { Machine } from './machine.js';
 
@@ -64,24 +64,27 @@ const anyOp: fc.Arbitrary<KeyOp> = fc.oneof(
   ),
 );
 
-test('both forms of a transaction keep every operation through their codecs, and leave the same rows', (t) => {
-  fc.assert(
-    fc.property(fc.array(fc.array(anyOp, { maxLength: 4 })), (lists) => {
-      const [one, other] = [withChecks, withCompares].map((form) => {
-        const machine = new Machine();
-        for (const [at, ops] of lists.entries()) {
-          const command = form(...ops);
-          t.deepEqual(decodeCommand(encodeCommand(command)), command);
-          const [result] = machine.apply(at * 600, command);
-          t.deepEqual(decodeResult(encodeResult(result!)), result);
-        }
-        return machine.rows;
-      });
-      t.deepEqual(one, other);
-    }),
-    { seed: 1 },
-  );
-});
+longTest(
+  'both forms of a transaction keep every operation through their codecs, and leave the same rows',
+  (t) => {
+    fc.assert(
+      fc.property(fc.array(fc.array(anyOp, { maxLength: 4 })), (lists) => {
+        const [one, other] = [withChecks, withCompares].map((form) => {
+          const machine = new Machine();
+          for (const [at, ops] of lists.entries()) {
+            const command = form(...ops);
+            t.deepEqual(decodeCommand(encodeCommand(command)), command);
+            const [result] = machine.apply(at * 600, command);
+            t.deepEqual(decodeResult(encodeResult(result!)), result);
+          }
+          return machine.rows;
+        });
+        t.deepEqual(one, other);
+      }),
+      { seed: 1 },
+    );
+  },
+);
 
 test('a transaction does what its operations do one by one, or nothing', (t) => {
   const contentOf = (machine: Machine) => machine.entries().map((entry) => ({ ...entry, revision: 0 }));
@@ -114,7 +117,7 @@ test('only what older members could not read waits for their upgrade', (t) => {
   for (const command of newer) t.is(formatOf(command), FIRST_FORMAT.operations);
 });
 
-test('a transaction empties a large queue, and enqueues an id that it had', (t) => {
+longTest('a transaction empties a large queue, and enqueues an id that it had', (t) => {
   const machine = new Machine();
   const jobs = Array.from({ length: FIRST_BATCH_KEYS_MAX }, (_, at) => ({ ...JOB, id: `a${at}` }));
   const last = { ...JOB, id: 'z' };

@@ -5,7 +5,7 @@
 
 import { MACHINE } from '../../state-machine/machine.js';
 import { inspect } from 'node:util';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { takeBatch } from '../../state-machine/kv/apply.js';
 import type { CommandEntry } from '../../state-machine/command.js';
 import { commandsOf } from '../../state-machine/codec/batch.js';
@@ -14,7 +14,7 @@ import { encodeResult } from '../../state-machine/codec/results.js';
 import { CHAIN_ROW } from '../../state-machine/kv/hash-chain.js';
 import type { Row } from '../../state-machine/kv/rows.js';
 import { applyToRows } from '../../apps/testing/invariants/apply-to-rows.js';
-import { bySize } from '../support/size.js';
+import { bySize, tableTest } from '../support/size.js';
 import { hashRows, readLogs, type RecordedLog } from './released/logs.js';
 
 const LOGS = readLogs();
@@ -34,19 +34,22 @@ test('there are logs of the state formats up to 6, and of 7, 9, 10, 11 and 12', 
 
 for (const log of LOGS)
   for (const entriesMax of bySize({ short: [64], long: [1, 64] }))
-    test(`a log of ${log.version} has the same effect: ${log.name}, in batches of ${entriesMax}`, (t) => {
-      const rows = new Map<Row, Buffer>();
-      for (const left = decodeEntries(log); left.length > 0;) {
-        const applied = applyToRows(rows, takeBatch(MACHINE, left.slice(0, entriesMax)));
-        const batch = left.splice(0, applied.results.length);
-        const recorded = batch.map(({ index }) => log.entries[index - 1]!);
-        const expected = [...recorded.map(([, results]) => results), recorded.at(-1)![2]];
-        const actual = applied.results.map((results) =>
-          results.map((result) => encodeResult(result).toString('hex')).join(' '),
-        );
-        actual.push(rows.get(CHAIN_ROW)?.toString('hex') ?? '');
-        if (actual.join() !== expected.join())
-          t.deepEqual(actual, expected, `the results and the chain of ${inspect(batch, { depth: 8 })}`);
-      }
-      t.is(hashRows(rows), log.rowsHash);
-    });
+    (entriesMax === 64 ? tableTest : test)(
+      `a log of ${log.version} has the same effect: ${log.name}, in batches of ${entriesMax}`,
+      (t: ExecutionContext) => {
+        const rows = new Map<Row, Buffer>();
+        for (const left = decodeEntries(log); left.length > 0;) {
+          const applied = applyToRows(rows, takeBatch(MACHINE, left.slice(0, entriesMax)));
+          const batch = left.splice(0, applied.results.length);
+          const recorded = batch.map(({ index }) => log.entries[index - 1]!);
+          const expected = [...recorded.map(([, results]) => results), recorded.at(-1)![2]];
+          const actual = applied.results.map((results) =>
+            results.map((result) => encodeResult(result).toString('hex')).join(' '),
+          );
+          actual.push(rows.get(CHAIN_ROW)?.toString('hex') ?? '');
+          if (actual.join() !== expected.join())
+            t.deepEqual(actual, expected, `the results and the chain of ${inspect(batch, { depth: 8 })}`);
+        }
+        t.is(hashRows(rows), log.rowsHash);
+      },
+    );

@@ -73,7 +73,7 @@ const KEYS = 5000;
 const large = fill(KEYS);
 const exists = (at: number): Compare => ({ start: keyAt(at), target: 'version', operator: '>', operand: 0 });
 
-test('thirty compares of overlapping ranges read each key once', (t) => {
+longTest('thirty compares of overlapping ranges read each key once', (t) => {
   const hasValue = (at: number): Compare => ({ ...exists(at), target: 'value', operand: Buffer.from('a') });
   for (const create of [exists, hasValue]) {
     const compares = times(30, create);
@@ -112,7 +112,7 @@ test('a count in a transaction reads only the ends of its range', (t) => {
   t.true(scannedRows <= 300, `${scannedRows} rows`);
 });
 
-test('a count leaves out expired keys, also if there are more than a page of them', (t) => {
+longTest('a count leaves out expired keys, also if there are more than a page of them', (t) => {
   for (const expired of [900, 1100]) {
     const machine = fill(KEYS);
     machine.apply(0, ...times(expired, (at) => ({ ...set(keyAt(2000 + at)), ttlMs: NOW_MS })));
@@ -223,7 +223,7 @@ function keepCompares({ compares, then, else: otherwise }: Branches): Branches {
   return { compares, then: keep(then), else: keep(otherwise) };
 }
 
-test('compares that are evaluated together choose the branches that each does by itself', (t) => {
+longTest('compares that are evaluated together choose the branches that each does by itself', (t) => {
   const { compare, write, branches } = createArbitraries(fc.nat(12), EXPIRIES);
   const writes = fc.array(write, { maxLength: 30, size: 'max' });
   // Alone in a nested transaction, each compare shows in the result.

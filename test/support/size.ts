@@ -30,3 +30,20 @@ function addSuffix(declare: Test['serial']): Test['serial'] {
 export const longTest: Test = isLong
   ? Object.assign(addSuffix(test), { serial: addSuffix(test.serial) })
   : leftOut;
+
+/** The places in the test files that have called `tableTest`. */
+const tables = new Set<string | undefined>();
+
+function splitRows(first: Test['serial'], further: Test['serial']): Test['serial'] {
+  return (title, body) => {
+    const caller = new Error().stack?.split('\n')[2];
+    const declare = tables.has(caller) ? further : first;
+    tables.add(caller);
+    declare(title, body);
+  };
+}
+
+/** For tests in a loop: the first is a plain test, and each further one is a `longTest`. */
+export const tableTest: Test = Object.assign(splitRows(test, longTest), {
+  serial: splitRows(test.serial, longTest.serial),
+});

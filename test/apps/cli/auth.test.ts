@@ -121,7 +121,7 @@ longTest.serial('a grant that narrows a right names both rules', async (t) => {
   );
 });
 
-test.serial('a token is revoked by its own text, and only its id is printed', async (t) => {
+longTest.serial('a token is revoked by its own text, and only its id is printed', async (t) => {
   const { node, client } = await startScene(t);
   await client.auth.setUser('ann', { roles: [] });
   const leaked = await client.auth.createToken('ann');
@@ -150,7 +150,7 @@ test.serial('a token is revoked by its own text, and only its id is printed', as
   );
 });
 
-test.serial('a token in place of a user or a role is refused, and is not printed', async (t) => {
+longTest.serial('a token in place of a user or a role is refused, and is not printed', async (t) => {
   const { node, client } = await startScene(t);
   await client.auth.setUser('ann', { roles: [] });
   const { id, token } = await client.auth.createToken('ann');

@@ -50,7 +50,7 @@ function backUp(file: string, ...endpoints: string[]): Promise<void> {
   );
 }
 
-test.serial('without a leader, the message explains how to back up a single node', async (t) => {
+longTest.serial('without a leader, the message explains how to back up a single node', async (t) => {
   const node = await scripted(t, liveNode(problem('no-leader', { body: { detail: 'nobody leads' } })));
   const { code, stderr } = await kv(t, node.address, ['backup', join(await directory(t), 'all.snap')]);
   t.is(code, 1);
@@ -100,7 +100,7 @@ function mockTimers(t: ExecutionContext): void {
   });
 }
 
-test.serial('a node that accepts connections but does not answer is skipped', async (t) => {
+longTest.serial('a node that accepts connections but does not answer is skipped', async (t) => {
   const silent = await scripted(t, hung);
   const node = await scripted(t, liveNode(whole));
   const file = join(await directory(t), 'all.snap');
@@ -116,15 +116,18 @@ test.serial('a node that accepts connections but does not answer is skipped', as
   );
 });
 
-test.serial('if no node answers, it ends within --timeout and names the node and the remedy', async (t) => {
-  const node = await scripted(t, hung);
-  const file = join(await directory(t), 'all.snap');
-  const { code, stderr } = await kv(t, node.address, ['backup', file, '--timeout', '300ms']);
-  t.is(code, 1);
-  t.true(
-    stderr.includes(`${node.address}: no response within 300 ms; are these nodes running? Use --endpoints`),
-  );
-});
+longTest.serial(
+  'if no node answers, it ends within --timeout and names the node and the remedy',
+  async (t) => {
+    const node = await scripted(t, hung);
+    const file = join(await directory(t), 'all.snap');
+    const { code, stderr } = await kv(t, node.address, ['backup', file, '--timeout', '300ms']);
+    t.is(code, 1);
+    t.true(
+      stderr.includes(`${node.address}: no response within 300 ms; are these nodes running? Use --endpoints`),
+    );
+  },
+);
 
 test.serial('a node that hangs while creating the snapshot is skipped, too', async (t) => {
   const stuck = await scripted(t, liveNode(hung));
@@ -144,7 +147,7 @@ test.serial('a node that hangs while creating the snapshot is skipped, too', asy
   );
 });
 
-test.serial('a backup waits while the snapshot grows, and fails once it no longer does', async (t) => {
+longTest.serial('a backup waits while the snapshot grows, and fails once it no longer does', async (t) => {
   const growingMs = 700_000;
   let nowMs = 0;
   const growing: Step = (response, seen, socket) => {

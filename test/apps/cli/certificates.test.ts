@@ -38,7 +38,7 @@ async function errorsOf(
   return [text, ...(await Promise.all(asked)).map(({ stderr }) => stderr)];
 }
 
-test('a certificate of an unknown authority: the error names --ca', async (t) => {
+longTest('a certificate of an unknown authority: the error names --ca', async (t) => {
   for (const error of await errorsOf(t, {}, false)) {
     // Later releases of Node.js add a hint of their own in between.
     t.regex(error, /unable to verify the first certificate;.* CA certificate with --ca\n$/);
@@ -57,14 +57,14 @@ longTest('an expired certificate or CA: the error says to renew it', async (t) =
   }
 });
 
-test('a file without a certificate is not accepted as an authority', async (t) => {
+longTest('a file without a certificate is not accepted as an authority', async (t) => {
   const { keyFile } = await certificates(t);
   const { code, stderr } = await kv(t, 'https://127.0.0.1:1', ['get', 'k', '--ca', keyFile]);
   t.is(code, 1);
   t.is(stderr, `kv: --ca: ${keyFile} contains no PEM certificate\n`);
 });
 
-test('--ca is refused with an http:// endpoint', async (t) => {
+longTest('--ca is refused with an http:// endpoint', async (t) => {
   const { caFile } = await certificates(t);
   const { url } = await startNode(t);
   const { code, stderr } = await kv(t, url, ['get', 'k', '--ca', caFile]);

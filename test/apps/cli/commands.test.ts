@@ -3,7 +3,7 @@ import { hung, ok, problem, refusing, scripted } from '../../client/scripted-ser
 import { kv, startKv } from './kv.js';
 import { serveEvents } from './scripted-events.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { twoMembers } from './two-members.js';
 
 test.serial('set, get, delete: a pipe gets exactly the bytes of a value', async (t) => {
@@ -32,7 +32,7 @@ longTest.serial('a value from standard input is stored byte for byte', async (t)
   });
 });
 
-test.serial('a missing key: exit code 2, one line, nothing on standard output', async (t) => {
+longTest.serial('a missing key: exit code 2, one line, nothing on standard output', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const missing = { code: 2, stdout: Buffer.alloc(0), stderr: 'kv: key not found: nope\n' };
   t.deepEqual(await kv(t, address, ['get', 'nope']), missing);
@@ -65,7 +65,7 @@ test.serial('status in every format', async (t) => {
   t.is((json as { members: unknown[] }).members.length, 2);
 });
 
-test.serial('status of a node that waits for its peers before the first start', async (t) => {
+longTest.serial('status of a node that waits for its peers before the first start', async (t) => {
   const report = { id: 'n1', leader: null, isLeader: false, addresses: { http: 'h:1' }, members: [] };
   const { address } = await scripted(t, ok(report));
   const { code, stdout, stderr } = await kv(t, address, ['status']);
@@ -81,7 +81,7 @@ longTest.serial('a table is safe for the terminal', async (t) => {
   t.regex(stdout.toString(), /\\u\{1b\}\[2Jgone\\u\{a\}line/);
 });
 
-test.serial('no node answers: exit code 1, and one line with the reason', async (t) => {
+longTest.serial('no node answers: exit code 1, and one line with the reason', async (t) => {
   const started = Date.now();
   const { code, stderr } = await kv(t, '', [
     'get',
@@ -96,7 +96,7 @@ test.serial('no node answers: exit code 1, and one line with the reason', async 
   t.true(Date.now() - started < 30_000);
 });
 
-test.serial('a write with an unknown outcome is reported as such', async (t) => {
+longTest.serial('a write with an unknown outcome is reported as such', async (t) => {
   const { address } = await scripted(t, problem('timeout'));
   const { stderr } = await kv(t, address, ['set', 'k', 'v', '--keep-ttl', '--timeout', '1s']);
   t.regex(stderr, /it is unknown whether the write was applied\n$/);
@@ -136,7 +136,7 @@ for (const [signal, code] of [
   ['SIGINT', 130],
   ['SIGTERM', 143],
 ] as const) {
-  test.serial(`${signal}: exit code ${code}, no noise`, async (t) => {
+  tableTest.serial(`${signal}: exit code ${code}, no noise`, async (t) => {
     const node = await scripted(t, hung);
     const { child, done } = startKv(t, node.address, ['get', 'k']);
     await node.arrived(1);
@@ -145,7 +145,7 @@ for (const [signal, code] of [
   });
 }
 
-test.serial('Ctrl-C while waiting for standard input', async (t) => {
+longTest.serial('Ctrl-C while waiting for standard input', async (t) => {
   const node = await scripted(t, hung);
   const status = startKv(t, node.address, ['status']);
   await node.arrived(1);
@@ -160,14 +160,14 @@ test.serial('Ctrl-C while waiting for standard input', async (t) => {
   t.is((await status.done).code, 130);
 });
 
-test.serial('get --verbose shows the expiry in its table', async (t) => {
+longTest.serial('get --verbose shows the expiry in its table', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const lines = ['set a 1 --ttl 90m', 'set b 1', 'get a --verbose', 'get b --verbose'];
   const { stdout } = await kv(t, address, ['--output', 'table'], lines.join('\n'));
   t.regex(stdout.toString(), /expires[^]*in 1h \d+min[^]*never/);
 });
 
-test.serial('in a pipe, only the table of all events leaves out the calls between nodes', async (t) => {
+longTest.serial('in a pipe, only the table of all events leaves out the calls between nodes', async (t) => {
   const node = await serveEvents(t);
   const lines = ['events list -o table', 'events filter X -o table', 'events list'];
   const text = String((await kv(t, node.address, [], lines.join('\n'))).stdout);

@@ -2,7 +2,6 @@
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { directory, kv } from './kv.js';
 import { longTest } from '../../support/size.js';
@@ -57,7 +56,7 @@ longTest.serial('an import with a key that the user may not write changes nothin
   t.is((await kv(t, url, args, 'key,value\nshop/a,1\n')).code, 0);
 });
 
-test.serial('an export keeps the deadline of a TTL, so an import does not restart it', async (t) => {
+longTest.serial('an export keeps the deadline of a TTL, so an import does not restart it', async (t) => {
   const { url, client } = await node();
   await client.set('timed/token', 'v', { ttlMs: HOUR_MS });
   const { expiresAt } = (await client.getEntry('timed/token'))!;
@@ -68,7 +67,7 @@ test.serial('an export keeps the deadline of a TTL, so an import does not restar
   t.like(await client.getEntry('timed/token'), { expiresAt });
 });
 
-test.serial('a key on a lease is exported with its remaining time, or left out', async (t) => {
+longTest.serial('a key on a lease is exported with its remaining time, or left out', async (t) => {
   const { url, client } = await node();
   const lease = await client.leases.grant(HOUR_MS);
   await client.set('copy/held', 'me', { lease });

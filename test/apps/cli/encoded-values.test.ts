@@ -1,8 +1,8 @@
-import test from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
+import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 
-test('kv import warns once about values that look like base64, and stores them as text', async (t) => {
+longTest('kv import warns once about values that look like base64, and stores them as text', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const entries = [
     { key: 'consul', flags: 0, value: 'Ymx1ZQ==' },

@@ -409,7 +409,7 @@ test('entries', (t) => {
   t.deepEqual(parseEntry('{"key":"a","value":"v","ttlMs":5}'), { key: 'a', value: 'v', ttlMs: 5 });
 });
 
-test('a binary value of many megabytes is exported and imported again', async (t) => {
+longTest('a binary value of many megabytes is exported and imported again', async (t) => {
   const value = Buffer.alloc(8 << 20, 0xff);
   const [[, , imported] = []] = await read(textOfEntry('jsonl', { key: 'a', value }));
   t.true(value.equals(imported as Buffer));

@@ -73,7 +73,7 @@ longTest.serial('kv points to the recovery from a lost majority, and names a spl
   t.notRegex(stderr, /cluster\.peers/);
 });
 
-test('health check says what a node waits for that has no cluster yet', async (t) => {
+longTest('health check says what a node waits for that has no cluster yet', async (t) => {
   const nodes = await testNodes(t, 2);
   const [waiting] = nodes;
   waiting!.start(peersOf(nodes));

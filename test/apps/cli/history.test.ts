@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { KVClient } from 'quorumkv-client';
 import { clientOf } from '../../client/helpers.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
+import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 
 async function startPrompt(t: ExecutionContext) {
@@ -30,7 +31,7 @@ function assertLines(t: ExecutionContext, text: string, patterns: readonly strin
   t.regex(text, new RegExp(`^${patterns.map((pattern) => `kv: ${pattern}\n`).join('')}$`));
 }
 
-test('scripts get four columns under a rule too, and never an erased value', async (t) => {
+longTest('scripts get four columns under a rule too, and never an erased value', async (t) => {
   const { run } = await startPrompt(t);
   const written = await run('keep c/', 'set c/a secret', 'set c/a 2', 'set c/a 3', 'delete c/a');
   t.deepEqual(written.rows[0], ['c/', '0', '20', '0', String(64 * 1024 * 1024)]);
@@ -47,7 +48,7 @@ test('scripts get four columns under a rule too, and never an erased value', asy
   t.regex(stderr, /^kv: .*backups.*Rotate it\.\nkv: line 5: --to must be a revision.*\n$/);
 });
 
-test('history says when versions are gone, and where to turn', async (t) => {
+longTest('history says when versions are gone, and where to turn', async (t) => {
   const { run } = await startPrompt(t);
   const { rows } = await run('set a 1', 'set a 2', 'set b 1', 'delete b', 'set x 1', 'set new 1');
   const { stderr } = await run(`compact ${rows.at(-1)![0]}`, 'history new', 'history a', 'history b');
@@ -84,50 +85,56 @@ test('keep changes only the given limit, removes a rule, and explains mistakes',
     t.regex(stderr.split('\n').filter((line) => !line.includes('exited with code'))[at] ?? '', message);
 });
 
-test('revert refuses to lose an expiry, and a dry run refuses the empty prefix as a delete does', async (t) => {
-  const { run } = await startPrompt(t);
-  const { stderr } = await run('set a 1 --ttl 1h', 'delete a', 'revert a', 'delete --prefix "" --dry-run');
-  t.regex(stderr, /^kv: line 3: nothing was changed.*--ttl 1h\nkv: line 4: --prefix must not be empty\n$/);
-});
+longTest(
+  'revert refuses to lose an expiry, and a dry run refuses the empty prefix as a delete does',
+  async (t) => {
+    const { run } = await startPrompt(t);
+    const { stderr } = await run('set a 1 --ttl 1h', 'delete a', 'revert a', 'delete --prefix "" --dry-run');
+    t.regex(stderr, /^kv: line 3: nothing was changed.*--ttl 1h\nkv: line 4: --prefix must not be empty\n$/);
+  },
+);
 
-test('a revert says when it has not brought an earlier value back, and names the command that does', async (t) => {
-  const { run, client } = await startPrompt(t);
-  await client.set('lost/a', 'good');
-  await client.atomic().deletePrefix('lost/').set('lost/a', 'bad').commit();
-  await client.compact((await client.set('other', '')).revision);
-  const good = await commit(client.atomic().set('a b', 'good').set('-d/a', 'good').set('gone', 'good'));
-  await client.atomic().set('a b', 'never seen').set('a b', 'bad').commit();
-  const bad = await client.set('a b', 'bad');
-  const deletion = await commit(client.atomic().deletePrefix('-d/').delete('gone'));
-  await client.set('-d/a', 'bad');
-  for (const ttlMs of [7_200_000, 3_600_000]) await client.set('ttl', String(ttlMs), { ttlMs });
-  const { code, stdout, stderr } = await run(
-    'revert "a b" --json',
-    `revert "a b" --to ${bad.revision}`,
-    'revert -- -d/a',
-    'revert lost/a',
-    'revert ttl',
-    `revert gone --to ${deletion.revision}`,
-  );
-  assertLines(t, stderr, [
-    'the value of a b is the same as before',
-    `.*: kv revert 'a b' --to ${good.revision}`,
-    'the value of a b is the same as before',
-    '-d/a is now deleted.*',
-    `.*: kv revert --to ${good.revision} -- -d/a`,
-    'lost/a is now deleted.*',
-    'if the key existed before, its earlier values may be gone.*',
-    'the key keeps its current expiry.*',
-    'gone still .* exist.*',
-    `.*: kv revert gone --to ${good.revision}`,
-  ]);
-  t.is(code, 0);
-  t.is(
-    stdout.replace(/\d+/g, 'N'),
-    '{"success":true,"key":"a b","type":"put","revision":"N","restored":"N"}\nN\ndeleted\ndeleted\nN\ndeleted\n',
-  );
-  t.is(await client.get('a b'), 'bad');
-});
+longTest(
+  'a revert says when it has not brought an earlier value back, and names the command that does',
+  async (t) => {
+    const { run, client } = await startPrompt(t);
+    await client.set('lost/a', 'good');
+    await client.atomic().deletePrefix('lost/').set('lost/a', 'bad').commit();
+    await client.compact((await client.set('other', '')).revision);
+    const good = await commit(client.atomic().set('a b', 'good').set('-d/a', 'good').set('gone', 'good'));
+    await client.atomic().set('a b', 'never seen').set('a b', 'bad').commit();
+    const bad = await client.set('a b', 'bad');
+    const deletion = await commit(client.atomic().deletePrefix('-d/').delete('gone'));
+    await client.set('-d/a', 'bad');
+    for (const ttlMs of [7_200_000, 3_600_000]) await client.set('ttl', String(ttlMs), { ttlMs });
+    const { code, stdout, stderr } = await run(
+      'revert "a b" --json',
+      `revert "a b" --to ${bad.revision}`,
+      'revert -- -d/a',
+      'revert lost/a',
+      'revert ttl',
+      `revert gone --to ${deletion.revision}`,
+    );
+    assertLines(t, stderr, [
+      'the value of a b is the same as before',
+      `.*: kv revert 'a b' --to ${good.revision}`,
+      'the value of a b is the same as before',
+      '-d/a is now deleted.*',
+      `.*: kv revert --to ${good.revision} -- -d/a`,
+      'lost/a is now deleted.*',
+      'if the key existed before, its earlier values may be gone.*',
+      'the key keeps its current expiry.*',
+      'gone still .* exist.*',
+      `.*: kv revert gone --to ${good.revision}`,
+    ]);
+    t.is(code, 0);
+    t.is(
+      stdout.replace(/\d+/g, 'N'),
+      '{"success":true,"key":"a b","type":"put","revision":"N","restored":"N"}\nN\ndeleted\ndeleted\nN\ndeleted\n',
+    );
+    t.is(await client.get('a b'), 'bad');
+  },
+);
 
 test('no command prints an erased value, with or without a rule, and a misspelt key is an error', async (t) => {
   const { run, client } = await startPrompt(t);
@@ -152,30 +159,33 @@ test('no command prints an erased value, with or without a rule, and a misspelt 
   t.regex(misspelt.stderr, /plian has no versions to erase/);
 });
 
-test('a deleted folder and a kept version lead to their commands, and a pipe gets whole values', async (t) => {
-  const { run, client } = await startPrompt(t);
-  await client.keepHistory('c/');
-  const long = `a${'😀'.repeat(150)}`;
-  const { revision } = await commit(client.atomic().set('c/d/a', long).set('other', ''));
-  await client.deletePrefix('c/d/');
-  await client.set('other', '1');
-  await client.compact((await client.set('other', '2')).revision);
-  const { rows, stdout, stderr } = await run(
-    'history c/d/',
-    'revert c/d/',
-    'revert c/d',
-    `get c/d/a --rev ${revision}`,
-    `get other --rev ${revision}`,
-    'history c/d/a --output table',
-    'history c/d/a',
-  );
-  const folder = '.*"kv history --prefix c/d/".*"kv revert --prefix c/d/".*';
-  assertLines(t, stderr, [
-    'key not found: c/d/',
-    ...[folder, 'line 1: history exited with code 2', folder, folder],
-    `.*revision ${revision} in: kv history c/d/a`,
-    '(?!.*kv history).*',
-  ]);
-  t.true(stdout.includes(`│ ${long} │`));
-  t.is(rows.at(-1)![3], long);
-});
+longTest(
+  'a deleted folder and a kept version lead to their commands, and a pipe gets whole values',
+  async (t) => {
+    const { run, client } = await startPrompt(t);
+    await client.keepHistory('c/');
+    const long = `a${'😀'.repeat(150)}`;
+    const { revision } = await commit(client.atomic().set('c/d/a', long).set('other', ''));
+    await client.deletePrefix('c/d/');
+    await client.set('other', '1');
+    await client.compact((await client.set('other', '2')).revision);
+    const { rows, stdout, stderr } = await run(
+      'history c/d/',
+      'revert c/d/',
+      'revert c/d',
+      `get c/d/a --rev ${revision}`,
+      `get other --rev ${revision}`,
+      'history c/d/a --output table',
+      'history c/d/a',
+    );
+    const folder = '.*"kv history --prefix c/d/".*"kv revert --prefix c/d/".*';
+    assertLines(t, stderr, [
+      'key not found: c/d/',
+      ...[folder, 'line 1: history exited with code 2', folder, folder],
+      `.*revision ${revision} in: kv history c/d/a`,
+      '(?!.*kv history).*',
+    ]);
+    t.true(stdout.includes(`│ ${long} │`));
+    t.is(rows.at(-1)![3], long);
+  },
+);

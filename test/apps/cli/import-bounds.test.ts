@@ -47,7 +47,7 @@ test('an import remembers only its first keys, and finds their repeats anywhere'
   }
 });
 
-test('an import of many tiny entries passes a proxy that takes 10 kB', async (t) => {
+longTest('an import of many tiny entries passes a proxy that takes 10 kB', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve((response, seen, socket) => {
     if (seen.bytes.length > 10_000) response.writeHead(413).end('Request Entity Too Large');

@@ -1,8 +1,9 @@
 import test from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
+import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 
-test('a listing of several pages prints each entry once, in order, in every format', async (t) => {
+longTest('a listing of several pages prints each entry once, in order, in every format', async (t) => {
   const store = await startProxiedNode(t);
   const { address } = await store.serve();
   const keys = Array.from({ length: 1100 }, (_, at) => `k${String(at).padStart(4, '0')}`);

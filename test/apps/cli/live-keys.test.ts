@@ -4,6 +4,7 @@ import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
+import { longTest } from '../../support/size.js';
 import { TOKEN, startScene } from './config/scene.js';
 import { directory, kv, startKv } from './kv.js';
 
@@ -16,7 +17,7 @@ async function start(t: ExecutionContext) {
   return { ...scene, run, inspect, file: path.join(await directory(t), 'all.jsonl') };
 }
 
-test("set and apply don't make a key on a lease permanent", async (t) => {
+longTest("set and apply don't make a key on a lease permanent", async (t) => {
   const { client, write, run, inspect } = await start(t);
   const lease = await client.leases.grant(HOUR_MS);
   await client.set('services/a', 'up', { lease });
@@ -28,7 +29,7 @@ test("set and apply don't make a key on a lease permanent", async (t) => {
   t.like(await inspect('services/a'), { value: 'down', lease });
 });
 
-test('revert brings a deleted key that had an expiry back only with a new expiry', async (t) => {
+longTest('revert brings a deleted key that had an expiry back only with a new expiry', async (t) => {
   const { client, run, inspect } = await start(t);
   const { revision } = await client.set('session', 'ann', { ttlMs: HOUR_MS });
   const { stderr } = await run('delete session', 'revert session', `revert session --to ${revision}`);
@@ -83,7 +84,7 @@ test("an import counts expired entries by the cluster's clock", async (t) => {
   t.is((await store.entries()).size, 2);
 });
 
-test('an import brings jobs back into an existing queue only on request', async (t) => {
+longTest('an import brings jobs back into an existing queue only on request', async (t) => {
   const { client, run, file } = await start(t);
   const queue = client.queue('mail');
   const countWaiting = async () => (await queue.stats()).waiting;
@@ -98,18 +99,21 @@ test('an import brings jobs back into an existing queue only on request', async 
   t.is(await countWaiting(), 1);
 });
 
-test('an import that stops says how to finish its queues, and one that skips queues says so', async (t) => {
-  const { client, run, file } = await start(t);
-  await run('queue add mail one', 'queue add mail two', `export '${file}'`, 'queue delete mail');
-  writeFileSync(`${file}.cut`, `${readFileSync(file, 'utf8').split('\n')[0]}\n{"key":1}\n`);
-  const stopped = await run(`import '${file}.cut' --no-check`);
-  t.regex(stopped.stderr, /stopped after 1 entries.*again, with --queues restore/);
-  t.regex((await run(`import '${file}' --queues skip`)).stderr, /skipped .*queues\/mail\//);
-  t.like(await run(`import '${file}' --queues restore`), { code: 0, stderr: '' });
-  t.like(await client.queue('mail').stats(), { waiting: 2 });
-});
+longTest(
+  'an import that stops says how to finish its queues, and one that skips queues says so',
+  async (t) => {
+    const { client, run, file } = await start(t);
+    await run('queue add mail one', 'queue add mail two', `export '${file}'`, 'queue delete mail');
+    writeFileSync(`${file}.cut`, `${readFileSync(file, 'utf8').split('\n')[0]}\n{"key":1}\n`);
+    const stopped = await run(`import '${file}.cut' --no-check`);
+    t.regex(stopped.stderr, /stopped after 1 entries.*again, with --queues restore/);
+    t.regex((await run(`import '${file}' --queues skip`)).stderr, /skipped .*queues\/mail\//);
+    t.like(await run(`import '${file}' --queues restore`), { code: 0, stderr: '' });
+    t.like(await client.queue('mail').stats(), { waiting: 2 });
+  },
+);
 
-test('an export fails if its revision is compacted, and keeps the old file', async (t) => {
+longTest('an export fails if its revision is compacted, and keeps the old file', async (t) => {
   const node = await startProxiedNode(t);
   for (let at = 0; at < 10; at += 1) await node.put(`k/${at}`, 'old');
   const { address } = await node.serve((response, seen, socket) => {

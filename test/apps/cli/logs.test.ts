@@ -1,8 +1,8 @@
-import test from 'ava';
 import { startCluster } from '../../support/cluster.js';
+import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 
-test('kv status shows a snapshot and the compacted log, which is also an event', async (t) => {
+longTest('kv status shows a snapshot and the compacted log, which is also an event', async (t) => {
   const cluster = await startCluster(t, { nodes: 1, raft: { trailingLog: '20KiB' } });
   const url = cluster.url('n1');
   const print = async (...args: string[]) => String((await kv(t, url, args)).stdout).replaceAll('│', '');

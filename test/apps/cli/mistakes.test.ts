@@ -7,7 +7,7 @@ import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 import { twoMembers } from './two-members.js';
 
-test('a refusal of the request is told once, and a fault of all nodes has its reason once', async (t) => {
+longTest('a refusal of the request is told once, and a fault of all nodes has its reason once', async (t) => {
   const detail = 'nod1 is not a member; kv members lists them';
   const steps = [problem('membership-conflict', { body: { detail } }), problem('overloaded')];
   const nodes = await Promise.all([1, 2, 3].map(() => scripted(t, steps[0]!)));
@@ -54,7 +54,7 @@ async function listErrors(t: ExecutionContext, address: string, lines: readonly 
   return lines.map((_, at) => new RegExp(`^kv: line ${at + 1}: (.*)`, 'm').exec(stderr)?.[1] ?? '');
 }
 
-test('a prefix with a * is refused, unless keys have it or it is called literal', async (t) => {
+longTest('a prefix with a * is refused, unless keys have it or it is called literal', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const refused = [
     'auth allow shop write a/*',
@@ -107,7 +107,7 @@ test('a repeated option or an extra argument is refused instead of dropped', asy
   t.deepEqual([...(await node.entries()).keys()], ['same']);
 });
 
-test('JSON that would lose its quotes at the prompt is refused, with the line to type', async (t) => {
+longTest('JSON that would lose its quotes at the prompt is refused, with the line to type', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve();
   const bare = ['set f {"on":true}', `set {g} ["it's", 1] --ttl 1h`];

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import test from 'ava';
 import { testNodes, type TestNode } from '../../server/startup/nodes.js';
+import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 
-test.serial('kv refuses endpoints in different clusters, and tolerates a silent one', async (t) => {
+longTest.serial('kv refuses endpoints in different clusters, and tolerates a silent one', async (t) => {
   const nodes = (await testNodes(t, 2)) as [TestNode, TestNode];
   for (const node of nodes) node.start();
   await Promise.all(nodes.map((node) => node.waitUntilReady()));

@@ -77,7 +77,7 @@ test('every command, with its options', async (t) => {
   t.is(seen.filter(({ method }) => method === 'POST').length, 3);
 });
 
-test('the options and the exit code of a line do not affect later lines', async (t) => {
+longTest('the options and the exit code of a line do not affect later lines', async (t) => {
   const store = await startProxiedNode(t);
   const { address } = await store.serve();
   const script = [
@@ -99,7 +99,7 @@ test('the options and the exit code of a line do not affect later lines', async 
   t.deepEqual(Object.fromEntries(days), { a: 1, b: 2, c: 0, e: 3 });
 });
 
-test('a dash is an ordinary value, since standard input is the script', async (t) => {
+longTest('a dash is an ordinary value, since standard input is the script', async (t) => {
   const store = await startProxiedNode(t);
   const { address } = await store.serve();
   const { code, stdout, stderr } = await kv(t, address, [], 'set k -\nget k\nall\n');
@@ -107,7 +107,7 @@ test('a dash is an ordinary value, since standard input is the script', async (t
   t.regex(stdout.toString(), /^(\d+)\n-\nk\t-\t\1\n$/);
 });
 
-test('Ctrl-C ends a watch without an error', async (t) => {
+longTest('Ctrl-C ends a watch without an error', async (t) => {
   const node = await (await startProxiedNode(t)).serve();
   const { child, done } = startKv(t, node.address, []);
   child.stdin!.end('watch a\n');

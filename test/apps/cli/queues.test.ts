@@ -132,7 +132,7 @@ longTest('kv queue: limits a queue, and follows a job through its steps to its r
   }
 });
 
-test('kv queue: explains a name with its namespace, and a queue that does not exist', async (t) => {
+longTest('kv queue: explains a name with its namespace, and a queue that does not exist', async (t) => {
   const { origin: url } = await (await startProxiedNode(t)).serve();
   const script = [
     'jobs shop/mail',

@@ -2,11 +2,11 @@
 
 import { cpSync } from 'node:fs';
 import path from 'node:path';
-import test from 'ava';
 import { setUp, write } from '../../server/backups/restoring-nodes.js';
 import { set } from '../../server/backups/steps.js';
 import { testNodes, type TestNode } from '../../server/startup/nodes.js';
 import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 
 /** A time that is clearly after all earlier writes, and before all later ones. */
@@ -16,7 +16,7 @@ async function markTime(): Promise<string> {
   return new Date(timeMs).toISOString();
 }
 
-test.serial('a time past the end of an archive is restored only if no write is missing', async (t) => {
+longTest.serial('a time past the end of an archive is restored only if no write is missing', async (t) => {
   const { create, folder, target } = setUp(t);
   const { first: node, start } = await create(1);
   start();

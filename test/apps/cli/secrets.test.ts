@@ -90,14 +90,14 @@ test('the SDK shows no secret of its options', async (t) => {
   ]);
 });
 
-test('the refusal of credentials in an endpoint names the place for a token', async (t) => {
+longTest('the refusal of credentials in an endpoint names the place for a token', async (t) => {
   const url = `http://app:${SECRET}@${await startBrokenServer(t)}`;
   t.throws(() => new KVClient(url), { message: /"http:\/\/\*+@127[\d.:]+".* auth\.token/ });
   t.throws(() => gatewaySettings({ endpoints: url }, {}, '/'), { message: /@127.* KV_TOKEN/ });
   t.regex((await kv(t, url, ['status'])).stderr, /@127.* KV_TOKEN/);
 });
 
-test('no setting, variable or option that refuses a URL shows its password', async (t) => {
+longTest('no setting, variable or option that refuses a URL shows its password', async (t) => {
   const names = [...SETTINGS.map(variableOf), 'PEER_URLS', 'HTTP_PORT', 'GATEWAY_ADDR', 'KV_ENDPOINTS'];
   for (const url of listUrls(await startBrokenServer(t))) {
     const attempts = [
@@ -117,7 +117,7 @@ test('no setting, variable or option that refuses a URL shows its password', asy
   }
 });
 
-test('a mistake beside a secret does not show the secret', async (t) => {
+longTest('a mistake beside a secret does not show the secret', async (t) => {
   const values = [`“${SECRET}”`, `*${SECRET}`, `!${SECRET}`, `|${SECRET}`, `"a" ${SECRET}`, `"${SECRET}`];
   const files = [
     ...[...values, `\${PEER:${SECRET}}`, `${SECRET}!`].map((value) => `auth:\n  peerSecret: ${value}`),
@@ -182,7 +182,7 @@ test('a backup target shows no secret of its address, its key or its proxy', asy
   ]);
 });
 
-test('kv shows no secret of its arguments', async (t) => {
+longTest('kv shows no secret of its arguments', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const bundle = fileWith(t, '', 'bundle.gz');
   const commands = [

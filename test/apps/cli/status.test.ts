@@ -22,7 +22,7 @@ test('kv status has a line for each member at 80 columns', async (t) => {
   );
 });
 
-test('kv status has a line for each member with the long addresses of pods, too', async (t) => {
+longTest('kv status has a line for each member with the long addresses of pods, too', async (t) => {
   const pod = 'quorumkv-1.quorumkv-nodes.payments.svc.cluster.local:8080';
   const { address } = await scripted(t, twoMembers(ok({}), pod));
   const [, ...lines] = await linesAt80Columns(t, address, ['status']);
@@ -42,7 +42,7 @@ longTest('the latencies and the backups have a line for each row at 80 columns',
   t.regex(backups.join('\n'), /^3 +2026-12-26T16:27:45.*\n6 +2026-12-26T16:27:49/m);
 });
 
-test('kv top has two lines of headings at 80 columns, and sizes with units', async (t) => {
+longTest('kv top has two lines of headings at 80 columns, and sizes with units', async (t) => {
   const perSecond = { operations: 1200, bytes: 3_500_000, waitedMs: 12, refused: 0 };
   const tenants = [{ name: 'shop', perSecond, total: { ...perSecond, operations: 98_765 } }];
   const { address } = await scripted(t, ok({ nodes: [{ id: 'node1', tenants }] }));

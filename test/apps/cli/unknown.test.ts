@@ -40,7 +40,7 @@ longTest('health check fails if it can’t read the alarms', async (t) => {
   }
 });
 
-test('health check names the member whose own alarms are unknown', async (t) => {
+longTest('health check names the member whose own alarms are unknown', async (t) => {
   const member = await startNode(t, { '/cluster/alarms': problem('overloaded') });
   const { code, stdout, stderr } = await kv(t, await startNode(t, {}, { http: member }), ['health']);
   t.is(code, 1);
@@ -59,7 +59,7 @@ longTest('kv status fails if the leader or the named node has not reported', asy
   t.false('requestId' in (JSON.parse(String(node.stdout)) as object));
 });
 
-test('the other reports say which part is missing', async (t) => {
+longTest('the other reports say which part is missing', async (t) => {
   const address = await startNode(
     t,
     {

@@ -68,7 +68,7 @@ test("completion offers each command's own values for an option", async (t) => {
   t.deepEqual(offered.stdout.split('\n'), [...Object.values(cases), '']);
 });
 
-test('kv says why it could not write its output', (t) => {
+longTest('kv says why it could not write its output', (t) => {
   // Like a full disk, a file that is open for reading refuses every write.
   const output = openSync('package.json', 'r');
   t.teardown(() => closeSync(output));

@@ -5,6 +5,7 @@ import { PATHS } from '../../../api/paths.js';
 import { REAL_LIMITS } from '../../../apps/testing/cluster/settings.js';
 import { type FaultyNetwork, startFaultyNetwork } from '../../client/faulty-network.js';
 import { createGateway } from '../../robustness/simulation/swarm/servers/gateway.js';
+import { longTest } from '../../support/size.js';
 
 type Request = readonly [method: string, url: string, fields?: object];
 
@@ -45,7 +46,7 @@ const OLDER: Record<string, Request> = {
 };
 
 for (const [name, older] of Object.entries(OLDER))
-  test(`a ${name} that was given up behind a pending write can't undo the next write`, async (t) => {
+  longTest(`a ${name} that was given up behind a pending write can't undo the next write`, async (t) => {
     const { network, kv, send, other, deliver } = await abandon(older);
     t.is((await network.run(send(set('a/k', 'newer')))).value?.status, 200);
     await deliver();
@@ -60,7 +61,7 @@ test('a write that was given up does not hold up other keys', async (t) => {
   t.true(ms < 100, `${ms} ms`);
 });
 
-test('a gateway says so when the sessions have run out', async (t) => {
+longTest('a gateway says so when the sessions have run out', async (t) => {
   const sessions = { ...REAL_LIMITS.sessions, max: 1 };
   const { network } = await startFaultyNetwork({}, {}, { sessions });
   const { value } = await network.run(openGateway(network)(set('k', 'v')));

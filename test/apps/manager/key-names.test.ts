@@ -16,6 +16,7 @@ import { hideStoredKeyNames } from '../../../apps/manager/hide-stored-key-names.
 import { startManager } from '../../../apps/manager/manager.js';
 import { waitFor } from '../../support/wait-for.js';
 import { fakeNode } from '../gateway/fake-node.js';
+import { longTest } from '../../support/size.js';
 
 const ALL = { limit: 10_000, type: undefined, heartbeats: true, calls: true, since: '' };
 const DAY_MS = 24 * 3_600_000;
@@ -57,7 +58,7 @@ test('a delete is stored with its client, count and revision, but without its ke
   t.deepEqual(findLeaks(), []);
 });
 
-test('a manager hides the key names that 0.14.0 has stored, and keeps every event', async (t) => {
+longTest('a manager hides the key names that 0.14.0 has stored, and keeps every event', async (t) => {
   const { folder, file, findLeaks } = setUp(t);
   (await EventStore.open(file, folder)).close();
   const election = { ...createDelete(0), type: 'election-won', message: 'won', details: {} };

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import test from 'ava';
 import { simulateCluster } from '../../../apps/testing/index.js';
 import { collectWarnings } from '../../client/warnings.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
@@ -44,7 +45,7 @@ test('close lets the close of a registration finish', async (t) => {
 });
 
 for (const first of ['worker', 'client'])
-  test(`a running job finishes if the ${first} is the first of the two to close`, async (t) => {
+  tableTest(`a running job finishes if the ${first} is the first of the two to close`, async (t) => {
     const { cluster, kv, other } = setUp();
     const gate = new AbortController();
     const worker = kv.queue('q').work(async () => {
@@ -61,16 +62,19 @@ for (const first of ['worker', 'client'])
     t.deepEqual(await cluster.until(readBack), ['done', undefined]);
   });
 
-test.serial("close waits for a closing worker only for the client's timeout, and then warns", async (t) => {
-  const { cluster, kv, other, measureMs } = setUp();
-  const warnings = collectWarnings(t, /await worker\.close\(\) first/);
-  const worker = kv.queue('q').work(({ signal }) => once(signal, 'abort'));
-  await cluster.until(() => other.queue('q').enqueue('job'));
-  await cluster.run('1s');
-  void worker.close();
-  t.is(Math.floor((await measureMs(() => kv.close())) / 1000), 10);
-  t.is((await warnings()).length, 1);
-});
+longTest.serial(
+  "close waits for a closing worker only for the client's timeout, and then warns",
+  async (t) => {
+    const { cluster, kv, other, measureMs } = setUp();
+    const warnings = collectWarnings(t, /await worker\.close\(\) first/);
+    const worker = kv.queue('q').work(({ signal }) => once(signal, 'abort'));
+    await cluster.until(() => other.queue('q').enqueue('job'));
+    await cluster.run('1s');
+    void worker.close();
+    t.is(Math.floor((await measureMs(() => kv.close())) / 1000), 10);
+    t.is((await warnings()).length, 1);
+  },
+);
 
 test('in an outage, close gives writes 2 s, and no time if it has a cause', async (t) => {
   const { cluster, kv, other, measureMs } = setUp();

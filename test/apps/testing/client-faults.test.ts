@@ -3,6 +3,7 @@ import test from 'ava';
 import type { KVClient } from 'quorumkv';
 import { codecs } from 'quorumkv-client';
 import { simulateCluster, type SimulationOptions } from '../../../apps/testing/index.js';
+import { longTest } from '../../support/size.js';
 
 function setUp(options: Partial<SimulationOptions> = {}) {
   const cluster = simulateCluster({ seed: 1, nodes: 1, ...options });
@@ -219,7 +220,7 @@ test('a signal wakes the sleep of a paused client only after the pause', async (
   t.is(await cluster.until(() => woken), 1500);
 });
 
-test('the same seed gives the same run with faults of clients', async (t) => {
+longTest('the same seed gives the same run with faults of clients', async (t) => {
   const play = async (seed: number) => {
     const { cluster, a, b, lead } = setUp({ seed, nodes: 3, faults: ['crash-leader'], faultsEveryMs: 900 });
     const leaders = [lead(a), lead(b)];

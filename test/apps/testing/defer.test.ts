@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import type { Job, JobOptions, Worker } from 'quorumkv-client';
+import { tableTest } from '../../support/size.js';
 import { never, setUp } from './simulated-queue.js';
 
 const TTL_MS = 3000;
@@ -30,13 +31,16 @@ async function hang(options: JobOptions, defer?: (job: Job) => void) {
 }
 
 for (const group of [undefined, 'g'])
-  test(`the retry of a hanging job ${group ? 'with' : 'without'} a group finds its lock free`, async (t) => {
-    const { cluster, log, errors, stats } = await hang({ runTimeoutMs: 1000, group });
-    await cluster.run(1000 + TTL_MS);
-    t.deepEqual(log, ['locked', 'released', 'locked', 'released']);
-    t.deepEqual(errors, ['the handler timed out after 1000 ms (runTimeoutMs)', FORCED]);
-    t.like(await stats(), { completed: 1, failed: 1 });
-  });
+  tableTest(
+    `the retry of a hanging job ${group ? 'with' : 'without'} a group finds its lock free`,
+    async (t) => {
+      const { cluster, log, errors, stats } = await hang({ runTimeoutMs: 1000, group });
+      await cluster.run(1000 + TTL_MS);
+      t.deepEqual(log, ['locked', 'released', 'locked', 'released']);
+      t.deepEqual(errors, ['the handler timed out after 1000 ms (runTimeoutMs)', FORCED]);
+      t.like(await stats(), { completed: 1, failed: 1 });
+    },
+  );
 
 test('a close waits until a run that has timed out has released its lock', async (t) => {
   const { cluster, worker, log } = await hang({ runTimeoutMs: 1000 });
@@ -50,7 +54,7 @@ const STOPS: Record<string, (scene: Scene) => Promise<unknown>> = {
 };
 
 for (const [name, stop] of Object.entries(STOPS))
-  test(`one ttlMs after ${name}, a step that hangs holds nothing`, async (t) => {
+  tableTest(`one ttlMs after ${name}, a step that hangs holds nothing`, async (t) => {
     const scene = await hang({});
     await scene.cluster.until(() => stop(scene));
     await scene.cluster.run(TTL_MS / 2);
@@ -61,7 +65,7 @@ for (const [name, stop] of Object.entries(STOPS))
   });
 
 for (const cause of ['its runTimeoutMs', 'the time limit of a close'])
-  test(`the functions of a handler that has succeeded keep their order beyond ${cause}`, async (t) => {
+  tableTest(`the functions of a handler that has succeeded keep their order beyond ${cause}`, async (t) => {
     const { cluster, queue, work, runUntil, stats, errors } = setUp(1);
     const runTimeoutMs = cause === 'its runTimeoutMs' ? 1000 : undefined;
     await cluster.until(() => queue.enqueue('', { runTimeoutMs }));
@@ -92,7 +96,7 @@ test('a function of defer that hangs holds back neither the others nor the job',
 });
 
 for (const hangs of [false, true])
-  test(`a handler that ${hangs ? 'hangs' : 'works'} keeps what it holds during an outage`, async (t) => {
+  tableTest(`a handler that ${hangs ? 'hangs' : 'works'} keeps what it holds during an outage`, async (t) => {
     const { cluster, enqueue, work, runUntil, stats } = setUp(1);
     await enqueue('a');
     const log: string[] = [];

@@ -6,11 +6,11 @@ import { transformSync } from 'esbuild';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { FAULT_KINDS } from '../../../apps/testing/faults/fault-kinds.js';
 import { blocksOf } from '../../docs/blocks.js';
-import { thinOut } from '../../support/size.js';
+import { longTest, thinOut } from '../../support/size.js';
 
 const GUIDE = path.join(ROOT, 'docs/applications/testing-your-application.md');
 
-test('the examples of the guide print what their comments say', (t) => {
+longTest('the examples of the guide print what their comments say', (t) => {
   const examples = blocksOf(readFileSync(GUIDE, 'utf8')).filter(({ language }) => language === 'ts');
   t.is(examples.length, 5);
   // Within the package, so that it finds itself by its name.

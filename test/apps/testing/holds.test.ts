@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import test from 'ava';
 import type { CallOptions, KVClient, KVError } from 'quorumkv';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
@@ -30,19 +31,22 @@ const KINDS: Readonly<Record<string, (kv: KVClient) => Promise<Held>>> = {
 };
 
 for (const [kind, acquire] of Object.entries(KINDS)) {
-  test(`the signal of a ${kind} aborts before its release is sent, and tells it from a loss`, async (t) => {
-    const { cluster, kv } = setUp();
-    const held = await cluster.until(() => acquire(kv));
-    const released = held.release();
-    t.like(held.signal.reason, { name: 'AbortedError', code: 'released' });
-    await cluster.until(() => released);
-    const lost = await cluster.until(() => acquire(kv));
-    cluster.crash('n1');
-    await cluster.run('10s');
-    t.like(lost.signal.reason, { code: 'timeout' });
-  });
+  tableTest(
+    `the signal of a ${kind} aborts before its release is sent, and tells it from a loss`,
+    async (t) => {
+      const { cluster, kv } = setUp();
+      const held = await cluster.until(() => acquire(kv));
+      const released = held.release();
+      t.like(held.signal.reason, { name: 'AbortedError', code: 'released' });
+      await cluster.until(() => released);
+      const lost = await cluster.until(() => acquire(kv));
+      cluster.crash('n1');
+      await cluster.run('10s');
+      t.like(lost.signal.reason, { code: 'timeout' });
+    },
+  );
 
-  test(`the release of a ${kind} follows pending writes, even those with its signal`, async (t) => {
+  tableTest(`the release of a ${kind} follows pending writes, even those with its signal`, async (t) => {
     const { cluster, kv } = setUp();
     await cluster.until(async () => {
       const { signal, release } = await acquire(kv);
@@ -55,23 +59,26 @@ for (const [kind, acquire] of Object.entries(KINDS)) {
   });
 
   for (const hasWrite of [false, true])
-    test(`the release of a ${kind} obeys its options ${hasWrite ? 'behind' : 'without'} a write`, async (t) => {
-      for (const code of ['timeout', 'aborted']) {
-        const { cluster, kv, other } = setUp();
-        const held = await cluster.until(() => acquire(kv));
-        cluster.pause('n1', '2s');
-        const write = hasWrite ? kv.set('k', 'v') : undefined;
-        const options = code === 'timeout' ? { timeoutMs: 500 } : { signal: AbortSignal.abort() };
-        await cluster.until(() => t.throwsAsync(held.release(options), { code }), 600);
-        t.true(held.signal.aborted);
-        await cluster.run('4s');
-        await write;
-        t.is(await cluster.until(() => other.count({ prefix: 'held' })), 0);
-      }
-    });
+    longTest(
+      `the release of a ${kind} obeys its options ${hasWrite ? 'behind' : 'without'} a write`,
+      async (t) => {
+        for (const code of ['timeout', 'aborted']) {
+          const { cluster, kv, other } = setUp();
+          const held = await cluster.until(() => acquire(kv));
+          cluster.pause('n1', '2s');
+          const write = hasWrite ? kv.set('k', 'v') : undefined;
+          const options = code === 'timeout' ? { timeoutMs: 500 } : { signal: AbortSignal.abort() };
+          await cluster.until(() => t.throwsAsync(held.release(options), { code }), 600);
+          t.true(held.signal.aborted);
+          await cluster.run('4s');
+          await write;
+          t.is(await cluster.until(() => other.count({ prefix: 'held' })), 0);
+        }
+      },
+    );
 }
 
-test('no locked increment is lost if its write is returned instead of awaited', async (t) => {
+longTest('no locked increment is lost if its write is returned instead of awaited', async (t) => {
   const cluster = simulateCluster({ seed: 1, nodes: 3 });
   const increment = async (kv: KVClient) => {
     const lock = await kv.lock('lock', { waitMs: '1m' });
@@ -105,7 +112,7 @@ test('a release also follows the write of a loop that has not yet seen the signa
   });
 });
 
-test('a release does not wait for writes from before the lock', async (t) => {
+longTest('a release does not wait for writes from before the lock', async (t) => {
   const { cluster, kv } = setUp();
   await cluster.until(async () => {
     await kv.lock('other');

@@ -8,7 +8,7 @@ import { KVClient } from '../../../client/client.js';
 import { createNamespace } from '../../../apps/testing/client.js';
 import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import { Random } from '../../../apps/testing/random.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { EMPTY, never, setUp } from './simulated-queue.js';
 
 const EIGHT = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
@@ -173,7 +173,7 @@ test('a failure names its causes, and keeps their stacks within bounds', async (
   );
 });
 
-test('a job that crashes its process takes no sound job with it', async (t) => {
+longTest('a job that crashes its process takes no sound job with it', async (t) => {
   const { cluster, queue, enqueue, work, stats } = setUp(1);
   await enqueue(...EIGHT);
   const startProcess = (): void => {
@@ -212,7 +212,7 @@ test('claims are renewed between handlers that compute', async (t) => {
   );
 });
 
-test('no handler starts on a claim that has ended', async (t) => {
+longTest('no handler starts on a claim that has ended', async (t) => {
   const runs = await runComputingJobs(({ id, attempt }) => (id === 'a' && attempt === 1 ? 2000 : 0));
   t.deepEqual(
     runs
@@ -235,7 +235,7 @@ test('a worker says so if its claims keep running out before they are answered',
 });
 
 for (const isShared of [false, true])
-  test(`four idle workers of ${isShared ? 'one client' : 'four clients'} share a burst`, async (t) => {
+  tableTest(`four idle workers of ${isShared ? 'one client' : 'four clients'} share a burst`, async (t) => {
     const { cluster, kv, enqueue, work } = setUp(1);
     const counts = [0, 0, 0, 0];
     for (const at of counts.keys())
@@ -246,7 +246,7 @@ for (const isShared of [false, true])
     t.deepEqual(counts, [2, 2, 2, 2]);
   });
 
-test('a worker soon leaves a leader that is paused', async (t) => {
+longTest('a worker soon leaves a leader that is paused', async (t) => {
   const { cluster, work, runUntil } = setUp();
   let startedMs = 0;
   work(() => (startedMs = cluster.nowMs));

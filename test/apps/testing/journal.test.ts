@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { type Job, UnrecoverableError } from 'quorumkv-client';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { never, setUp, setUpJob } from './simulated-queue.js';
 
 const times = (length: number) => Array.from({ length }, (_, at) => String(at));
@@ -58,7 +58,7 @@ test('a look-up keeps what it has deferred when a close stops another branch', a
   t.deepEqual(log, ['fast', 'ended', 'released']);
 });
 
-test('a job returns if its worker dies during work that it could not see', async (t) => {
+longTest('a job returns if its worker dies during work that it could not see', async (t) => {
   const { cluster, queue, work, get } = await setUpJob();
   const client = cluster.client();
   const handler = (job: Job) =>
@@ -125,7 +125,7 @@ test('an error with the text of a caught one is another error', async (t) => {
 });
 
 for (const between of ['step', 'sleep', 'plain await'] as const)
-  test(`a step that follows a ${between} in another branch does not make a failure final`, async (t) => {
+  longTest(`a step that follows a ${between} in another branch does not make a failure final`, async (t) => {
     const { cluster, log, work, note, failOnce, get } = await setUpJob();
     let open = 0;
     work(async (job) => {
@@ -144,7 +144,7 @@ for (const between of ['step', 'sleep', 'plain await'] as const)
   });
 
 for (const end of ['an error of its own', 'a snooze'])
-  test(`all failed steps of an allSettled run again after ${end}`, async (t) => {
+  longTest(`all failed steps of an allSettled run again after ${end}`, async (t) => {
     const { cluster, log, work, note, failOnce, get } = await setUpJob();
     work(async (job) => {
       const slow = job.step('slow', () => cluster.sleep(100));
@@ -199,7 +199,7 @@ for (const [title, options, waitMs] of [
   ['waits only once', {}, 65_000],
   ['with idleMs does not wait', { idleMs: 0 }, 5000],
 ] as const)
-  test(`a retried saga ${title} for the step that has undone it`, async (t) => {
+  longTest(`a retried saga ${title} for the step that has undone it`, async (t) => {
     const { cluster, queue, work, note, failOnce, get, runUntil } = await setUpJob();
     work(async (job) => {
       const [, charge] = await Promise.allSettled([note(job, 'reserve'), failOnce(job, 'charge')]);
@@ -231,7 +231,7 @@ test('a dry run commits nothing, and leaves no rejection unhandled', async (t) =
   t.false(await cluster.until(() => kv.has('k')));
 });
 
-test('no charge follows a bill that was cut off, even if the next run fails before it', async (t) => {
+longTest('no charge follows a bill that was cut off, even if the next run fails before it', async (t) => {
   const { cluster, log, work, failOnce, get } = await setUpJob();
   const client = cluster.client();
   const handler = (job: Job) =>
@@ -265,26 +265,29 @@ test('a message that came before a timer wins, even if its receive is called aft
 });
 
 for (const hasSteps of [false, true])
-  test(`a loop ${hasSteps ? 'with' : 'without'} steps gets all timely messages from a late worker`, async (t) => {
-    const { cluster, log, work, send } = await setUpJob();
-    const handler = async (job: Job) => {
-      const limit = job.sleep('limit', '3s').then(() => 'limit');
+  tableTest(
+    `a loop ${hasSteps ? 'with' : 'without'} steps gets all timely messages from a late worker`,
+    async (t) => {
+      const { cluster, log, work, send } = await setUpJob();
+      const handler = async (job: Job) => {
+        const limit = job.sleep('limit', '3s').then(() => 'limit');
+        for (const name of times(4)) {
+          log.push(await Promise.race([job.receive(name), limit]));
+          if (hasSteps) await job.step(`after ${name}`, () => undefined);
+        }
+      };
+      const worker = work(handler);
+      await cluster.run(500);
+      await cluster.until(() => worker.close());
       for (const name of times(4)) {
-        log.push(await Promise.race([job.receive(name), limit]));
-        if (hasSteps) await job.step(`after ${name}`, () => undefined);
+        await send(name, name);
+        await cluster.run(1000);
       }
-    };
-    const worker = work(handler);
-    await cluster.run(500);
-    await cluster.until(() => worker.close());
-    for (const name of times(4)) {
-      await send(name, name);
+      work(handler);
       await cluster.run(1000);
-    }
-    work(handler);
-    await cluster.run(1000);
-    t.deepEqual(log, ['0', '1', '2', 'limit']);
-  });
+      t.deepEqual(log, ['0', '1', '2', 'limit']);
+    },
+  );
 
 test('a parent that races its children against a timer leaves them its slot', async (t) => {
   const { cluster, queue, log, work } = await setUpJob();
@@ -316,30 +319,33 @@ test('a step that has lost its race does not make a later wait reach runTimeoutM
 });
 
 for (const others of [0, 40])
-  test(`messages and timers keep their order while no worker runs, beside ${others} timers`, async (t) => {
-    const { cluster, log, work, send } = await setUpJob();
-    const handler = (job: Job) => {
-      const waits = {
-        last: job.receive('last'),
-        '4s': job.receive('4s', { waitMs: '4s' }),
-        second: job.receive('second'),
-        '2s': job.sleep('2s', '2s'),
-        first: job.receive('first'),
+  tableTest(
+    `messages and timers keep their order while no worker runs, beside ${others} timers`,
+    async (t) => {
+      const { cluster, log, work, send } = await setUpJob();
+      const handler = (job: Job) => {
+        const waits = {
+          last: job.receive('last'),
+          '4s': job.receive('4s', { waitMs: '4s' }),
+          second: job.receive('second'),
+          '2s': job.sleep('2s', '2s'),
+          first: job.receive('first'),
+        };
+        const logged = Object.entries(waits).map(([name, wait]) => wait.then(() => log.push(name)));
+        return Promise.all([...logged, ...times(others).map((name) => job.sleep(name, '1h'))]);
       };
-      const logged = Object.entries(waits).map(([name, wait]) => wait.then(() => log.push(name)));
-      return Promise.all([...logged, ...times(others).map((name) => job.sleep(name, '1h'))]);
-    };
-    const worker = work(handler);
-    await cluster.run(1000);
-    await cluster.until(() => worker.close());
-    for (const name of ['first', 'second', 'last']) {
-      await send(name);
-      await cluster.run(2000);
-    }
-    work(handler);
-    await cluster.run(500);
-    t.deepEqual(log, ['first', '2s', 'second', '4s', 'last']);
-  });
+      const worker = work(handler);
+      await cluster.run(1000);
+      await cluster.until(() => worker.close());
+      for (const name of ['first', 'second', 'last']) {
+        await send(name);
+        await cluster.run(2000);
+      }
+      work(handler);
+      await cluster.run(500);
+      t.deepEqual(log, ['first', '2s', 'second', '4s', 'last']);
+    },
+  );
 
 test('a job that awaits a message is listed at the end of its wait', async (t) => {
   const { cluster, queue, work } = await setUpJob();
@@ -440,17 +446,20 @@ test('a step has attempts of its own, whose pauses hold no worker', async (t) =>
 });
 
 for (const isAwaited of [true, false])
-  test(`a step keeps to its attempts if it is ${isAwaited ? 'awaited after a sleep' : 'never awaited'}`, async (t) => {
-    const { cluster, log, work, get } = await setUpJob();
-    work(async (job) => {
-      const fail = () => Promise.reject(new Error(String(log.push('charge'))));
-      const charge = job.step('charge', fail, { maxAttempts: 1 });
-      await job.sleep('rest', 500);
-      if (isAwaited) await charge;
-    });
-    await cluster.run(5000);
-    t.deepEqual([log, (await get())?.state], [['charge'], 'dead']);
-  });
+  longTest(
+    `a step keeps to its attempts if it is ${isAwaited ? 'awaited after a sleep' : 'never awaited'}`,
+    async (t) => {
+      const { cluster, log, work, get } = await setUpJob();
+      work(async (job) => {
+        const fail = () => Promise.reject(new Error(String(log.push('charge'))));
+        const charge = job.step('charge', fail, { maxAttempts: 1 });
+        await job.sleep('rest', 500);
+        if (isAwaited) await charge;
+      });
+      await cluster.run(5000);
+      t.deepEqual([log, (await get())?.state], [['charge'], 'dead']);
+    },
+  );
 
 test('a step within a step runs once, however many attempts the outer one takes', async (t) => {
   const { cluster, log, work, note, failOnce, get } = await setUpJob();

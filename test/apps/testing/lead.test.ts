@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import test from 'ava';
 import { type Election, type Leadership, type LeadOptions } from 'quorumkv-client';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { longTest } from '../../support/size.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
@@ -18,7 +19,7 @@ function setUp() {
 
 const untilAborted = ({ signal }: Leadership) => once(signal, 'abort');
 
-test('lead waits for a cluster that is down, and leads again after an outage of an hour', async (t) => {
+longTest('lead waits for a cluster that is down, and leads again after an outage of an hour', async (t) => {
   const { cluster, lead, errors } = setUp();
   const tokens: number[] = [];
   await cluster.run('1s');
@@ -91,20 +92,23 @@ test('lead resigns and ends when the work returns or throws while still leading'
   t.is(await readLeader(), undefined);
 });
 
-test('the work runs again if one of its calls fails in an outage that the leadership outlasts', async (t) => {
-  const { cluster, kv, lead } = setUp();
-  let runs = 0;
-  const work = async () => {
-    runs += 1;
-    if (runs === 1) cluster.crash('n1');
-    await kv.set('report', 'done');
-  };
-  const leading = lead(work, { ttlMs: '1h' });
-  await cluster.run('30s');
-  cluster.heal();
-  await cluster.until(() => leading, '3s');
-  t.is(runs, 2);
-});
+longTest(
+  'the work runs again if one of its calls fails in an outage that the leadership outlasts',
+  async (t) => {
+    const { cluster, kv, lead } = setUp();
+    let runs = 0;
+    const work = async () => {
+      runs += 1;
+      if (runs === 1) cluster.crash('n1');
+      await kv.set('report', 'done');
+    };
+    const leading = lead(work, { ttlMs: '1h' });
+    await cluster.run('30s');
+    cluster.heal();
+    await cluster.until(() => leading, '3s');
+    t.is(runs, 2);
+  },
+);
 
 test('lead rejects for invalid arguments, and when its client is closed', async (t) => {
   const { cluster, kv, lead, errors } = setUp();

@@ -1,8 +1,8 @@
 /** Calls that wait for each other on one key, while the cluster loses its majority. */
 
-import test from 'ava';
 import { ConflictError, type KVClient, KVError } from 'quorumkv';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 const TIMEOUT_MS = 10_000;
 
@@ -39,7 +39,7 @@ const CALLS: Readonly<Record<string, (kv: KVClient) => Promise<unknown>>> = {
 };
 
 for (const [name, call] of Object.entries(CALLS))
-  test(`without a majority, each ${name} on one key fails within its timeout`, async (t) => {
+  tableTest(`without a majority, each ${name} on one key fails within its timeout`, async (t) => {
     const { kv, loseMajority, runAll } = await setUp();
     loseMajority();
     // An earlier call that gives up first, so that the next one starts late.
@@ -54,22 +54,25 @@ for (const [name, call] of Object.entries(CALLS))
 
 for (const timeoutMs of [undefined, 2000])
   for (const successes of [1, 4])
-    test(`transactions report an outage that begins after ${successes}, with timeoutMs ${timeoutMs}`, async (t) => {
-      const { cluster, kv, loseMajority, runAll } = await setUp();
-      let done = 0;
-      const failures = await runAll(10, async () => {
-        await kv.transact(async (tx) => void tx.set('k', `${await tx.get('k')}1`), { timeoutMs });
-        done += 1;
-        if (done === successes) void cluster.sleep(1).then(loseMajority);
-      });
-      t.true(failures.length >= 5);
-      for (const { error, afterMs } of failures) {
-        t.true(isOutage(error), error.message);
-        t.true(afterMs < (timeoutMs ?? TIMEOUT_MS) + 100, `${afterMs} ms`);
-      }
-    });
+    longTest(
+      `transactions report an outage that begins after ${successes}, with timeoutMs ${timeoutMs}`,
+      async (t) => {
+        const { cluster, kv, loseMajority, runAll } = await setUp();
+        let done = 0;
+        const failures = await runAll(10, async () => {
+          await kv.transact(async (tx) => void tx.set('k', `${await tx.get('k')}1`), { timeoutMs });
+          done += 1;
+          if (done === successes) void cluster.sleep(1).then(loseMajority);
+        });
+        t.true(failures.length >= 5);
+        for (const { error, afterMs } of failures) {
+          t.true(isOutage(error), error.message);
+          t.true(afterMs < (timeoutMs ?? TIMEOUT_MS) + 100, `${afterMs} ms`);
+        }
+      },
+    );
 
-test('a burst on one key may take much longer than the timeout while the cluster responds', async (t) => {
+longTest('a burst on one key may take much longer than the timeout while the cluster responds', async (t) => {
   const { cluster, kv, runAll } = await setUp();
   const addSlowly = async (value: string | undefined): Promise<string> => {
     await cluster.sleep(1000);
@@ -83,7 +86,7 @@ test('a burst on one key may take much longer than the timeout while the cluster
   t.is(await cluster.until(() => kv.get('k')), '60');
 });
 
-test('a burst of transactions is also extended by callbacks that throw', async (t) => {
+longTest('a burst of transactions is also extended by callbacks that throw', async (t) => {
   const { cluster, kv, runAll } = await setUp();
   const failures = await runAll(30, () =>
     kv.transact(async (tx) => {

@@ -198,30 +198,33 @@ for (const seed of thinOut([1, 2, 3], 3))
     }, 600_000);
   });
 
-test('sync does not wait for a heartbeat after writes of other keys, and calls share a scan', async (t) => {
-  const { kv, source, until } = startWithSource(6);
-  let scans = 0;
-  const counting: WatchSource<string> = {
-    ...source,
-    pinned: () => counting,
-    summarize(...args) {
-      scans += 1;
-      return source.summarize(...args);
-    },
-  };
-  for (const prefix of ['m/', 'none/', '']) {
-    const mirror = await until(() => openMirror(counting, prefix, {}));
-    await until(async () => {
-      await writeRound(kv, 1);
-      await mirror.sync({ timeoutMs: 500 });
-      await kv.set('other', 'x');
-      await kv.leases.grant(60_000);
-    });
-    scans = 0;
-    await until(() => Promise.all(Array.from({ length: 20 }, () => mirror.sync({ timeoutMs: 500 }))));
-    t.is(scans, 1);
-  }
-});
+longTest(
+  'sync does not wait for a heartbeat after writes of other keys, and calls share a scan',
+  async (t) => {
+    const { kv, source, until } = startWithSource(6);
+    let scans = 0;
+    const counting: WatchSource<string> = {
+      ...source,
+      pinned: () => counting,
+      summarize(...args) {
+        scans += 1;
+        return source.summarize(...args);
+      },
+    };
+    for (const prefix of ['m/', 'none/', '']) {
+      const mirror = await until(() => openMirror(counting, prefix, {}));
+      await until(async () => {
+        await writeRound(kv, 1);
+        await mirror.sync({ timeoutMs: 500 });
+        await kv.set('other', 'x');
+        await kv.leases.grant(60_000);
+      });
+      scans = 0;
+      await until(() => Promise.all(Array.from({ length: 20 }, () => mirror.sync({ timeoutMs: 500 }))));
+      t.is(scans, 1);
+    }
+  },
+);
 
 test('sync ends with its time limit, its signal, and its mirror', async (t) => {
   const cluster = simulateCluster({ seed: 7 });
@@ -236,7 +239,7 @@ test('sync ends with its time limit, its signal, and its mirror', async (t) => {
   t.deepEqual([code, await codeOf(mirror.sync())], ['closed', 'closed']);
 });
 
-test('a mirror reports within four seconds that a partition has cut off its node', async (t) => {
+longTest('a mirror reports within four seconds that a partition has cut off its node', async (t) => {
   const cluster = simulateCluster({ seed: 1 });
   const kv = cluster.client();
   const mirror = await cluster.until(() => kv.mirror('m/'));

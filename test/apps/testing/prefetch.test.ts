@@ -60,7 +60,7 @@ test('slow jobs are not claimed ahead', async (t) => {
   t.is(countClaims(), 9);
 });
 
-test('the jobs behind a slow one are given back, with their places and attempts', async (t) => {
+longTest('the jobs behind a slow one are given back, with their places and attempts', async (t) => {
   const { work, ran, attempts, runUntil, until, sleep, stats, hasGivenBack } = await setUp(120, (at) => ({
     group: at % 2 === 0 ? `g${at}` : undefined,
   }));
@@ -73,7 +73,7 @@ test('the jobs behind a slow one are given back, with their places and attempts'
   t.deepEqual([ran, [...attempts]], [count(120), [1]]);
 });
 
-test('no job starts long after its claim, also behind a handler that computes', async (t) => {
+longTest('no job starts long after its claim, also behind a handler that computes', async (t) => {
   const { cluster, work, ran, runUntil, hasGivenBack } = await setUp(120);
   work((at) => at === 40 && cluster.world.leap(200));
   await runUntil(() => ran.length === 120);
@@ -88,7 +88,7 @@ test('a close gives back the jobs that were claimed ahead', async (t) => {
   t.like(await stats(), { completed: 41, active: 0, waiting: 79, failed: 0 });
 });
 
-test('a crash makes no job dead that was claimed ahead on its last attempt', async (t) => {
+longTest('a crash makes no job dead that was claimed ahead on its last attempt', async (t) => {
   const { kv, work, ran, runUntil, until, sleep, stats, hasGivenBack } = await setUp(120, (at) => ({
     maxAttempts: at > 40 ? 1 : 10,
   }));
@@ -100,7 +100,7 @@ test('a crash makes no job dead that was claimed ahead on its last attempt', asy
   t.like(await stats(), { dead: 0, active: 0, failed: 1 });
 });
 
-test('jobs with one attempt are claimed one by one', async (t) => {
+longTest('jobs with one attempt are claimed one by one', async (t) => {
   const { work, ran, runUntil, hasGivenBack, countClaims } = await setUp(30, () => ({ maxAttempts: 1 }));
   work();
   await runUntil(() => ran.length === 30);

@@ -67,7 +67,7 @@ test('a failed job is tried again after growing pauses, ends up dead, and can be
   t.like(await stats(), { ...EMPTY, waiting: 1 });
 });
 
-test('whatever a handler throws or a codec refuses, the worker goes on', async (t) => {
+longTest('whatever a handler throws or a codec refuses, the worker goes on', async (t) => {
   const { cluster, kv, queue, errors, stats, runUntil } = setUp();
   const thrown: unknown[] = [
     undefined,
@@ -94,7 +94,7 @@ test('whatever a handler throws or a codec refuses, the worker goes on', async (
   t.like(await stats(), EMPTY);
 });
 
-test('a handler that returns after a failed check has not completed its job', async (t) => {
+longTest('a handler that returns after a failed check has not completed its job', async (t) => {
   const { cluster, kv, errors, enqueue, work, stats } = setUp();
   await enqueue('ignores', 'repeats', 'gives up', 'does not await');
   work(async (job) => {
@@ -182,7 +182,7 @@ test('close waits for running jobs, and gives back those that take too long', as
   t.deepEqual([waiting, jobs.length, errors], [['endless 0', 'not started 0'], 2, []]);
 });
 
-test('closing the client stops its workers, and their jobs return', async (t) => {
+longTest('closing the client stops its workers, and their jobs return', async (t) => {
   const { cluster, errors, enqueue, work, runUntil, stats } = setUp();
   await enqueue('a');
   const client = cluster.client();

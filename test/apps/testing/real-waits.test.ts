@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import type { SimulatedCluster } from '../../../apps/testing/index.js';
+import { longTest } from '../../support/size.js';
 import { setUp } from './simulated-queue.js';
 
 async function collectWarnings(step: (cluster: SimulatedCluster) => unknown): Promise<string> {
@@ -22,7 +23,10 @@ test.serial('a step that awaits a file or a real timer is explained, once', asyn
     t.regex(await collectWarnings(step), /^SimulationWarning: a job in queues\/jobs\/ .* real I\/O .*$/);
 });
 
-test.serial('a step that waits in simulated time, or does not await its I/O, gets no warning', async (t) => {
-  t.is(await collectWarnings((cluster) => cluster.sleep('1h')), '');
-  t.is(await collectWarnings(() => void readFile('package.json')), '');
-});
+longTest.serial(
+  'a step that waits in simulated time, or does not await its I/O, gets no warning',
+  async (t) => {
+    t.is(await collectWarnings((cluster) => cluster.sleep('1h')), '');
+    t.is(await collectWarnings(() => void readFile('package.json')), '');
+  },
+);

@@ -28,7 +28,7 @@ function recordChanges(registration: Registration): string[] {
 }
 
 for (const outage of ['12s', '1h'])
-  test(`a registered key is not deleted by an outage of ${outage}`, async (t) => {
+  longTest(`a registered key is not deleted by an outage of ${outage}`, async (t) => {
     const { cluster, register, readHistory } = setUp();
     const { registration, changes } = await register('a');
     cluster.crash('n1');
@@ -120,7 +120,7 @@ test('register rejects while the cluster is down, and writes nothing later', asy
   t.deepEqual(await readHistory(), []);
 });
 
-test('clients that have lost their registrations together return at different times', async (t) => {
+longTest('clients that have lost their registrations together return at different times', async (t) => {
   const { cluster, register } = setUp();
   const timesMs: number[] = [];
   for (let at = 0; at < 30; at += 1) {
@@ -138,7 +138,7 @@ test('clients that have lost their registrations together return at different ti
 
 const TOO_LARGE = 'x'.repeat(2 ** 21);
 
-test('a refused update leaves the old value registered, and undoes no other update', async (t) => {
+longTest('a refused update leaves the old value registered, and undoes no other update', async (t) => {
   const { cluster, other, register, readHistory } = setUp();
   const { registration, changes } = await register('a');
   const update = (value: string) =>
@@ -160,7 +160,7 @@ test('a refused update leaves the old value registered, and undoes no other upda
   t.deepEqual(await readHistory(), ['a', 'b', 'c', 'deleted', 'c']);
 });
 
-test('an update that fails in an outage has an unknown outcome, and is written afterwards', async (t) => {
+longTest('an update that fails in an outage has an unknown outcome, and is written afterwards', async (t) => {
   const { cluster, register, readHistory } = setUp();
   const { registration } = await register('a');
   cluster.crash('n1');

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { type KVClient, KVError } from 'quorumkv';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 function setUp(nodes = 1) {
   const cluster = simulateCluster({ seed: 1, nodes });
@@ -41,7 +42,7 @@ const KINDS: Readonly<Record<string, (kv: KVClient, ttlMs: string) => Promise<He
 };
 
 for (const [kind, acquire] of Object.entries(KINDS)) {
-  test(`the release of a ${kind} that fails in an outage is finished afterwards`, async (t) => {
+  longTest(`the release of a ${kind} that fails in an outage is finished afterwards`, async (t) => {
     const { cluster, kv, stop, countKeys } = setUp();
     const held = await cluster.until(() => acquire(kv, '1h'));
     stop();
@@ -55,20 +56,23 @@ for (const [kind, acquire] of Object.entries(KINDS)) {
     t.is(await countKeys(), 0);
   });
 
-  test(`the block of a lost ${kind} is left promptly, and its key is deleted after the outage`, async (t) => {
-    const { cluster, kv, stop, countKeys, measureMs } = setUp();
-    const held = await cluster.until(() => acquire(kv, '20s'));
-    stop();
-    await cluster.run('19s');
-    t.true(held.signal.aborted);
-    t.true((await measureMs(() => held[Symbol.asyncDispose]())) <= 500);
-    await cluster.run('15s');
-    cluster.heal();
-    await cluster.run('3s');
-    t.is(await countKeys(), 0);
-  });
+  longTest(
+    `the block of a lost ${kind} is left promptly, and its key is deleted after the outage`,
+    async (t) => {
+      const { cluster, kv, stop, countKeys, measureMs } = setUp();
+      const held = await cluster.until(() => acquire(kv, '20s'));
+      stop();
+      await cluster.run('19s');
+      t.true(held.signal.aborted);
+      t.true((await measureMs(() => held[Symbol.asyncDispose]())) <= 500);
+      await cluster.run('15s');
+      cluster.heal();
+      await cluster.run('3s');
+      t.is(await countKeys(), 0);
+    },
+  );
 
-  test(`a background release of a ${kind} leaves the same client's next one alone`, async (t) => {
+  longTest(`a background release of a ${kind} leaves the same client's next one alone`, async (t) => {
     const { cluster, kv, other, stop, countKeys } = setUp();
     const first = await cluster.until(() => acquire(kv, '1h'));
     await cluster.until(() => other.deletePrefix('held', { allowOverlap: true }));
@@ -82,7 +86,7 @@ for (const [kind, acquire] of Object.entries(KINDS)) {
   });
 
   for (const release of [false, true])
-    test(`close with release: ${release} and the background release of a ${kind}`, async (t) => {
+    tableTest(`close with release: ${release} and the background release of a ${kind}`, async (t) => {
       const { cluster, kv, stop, countKeys } = setUp();
       const held = await cluster.until(() => acquire(kv, '1h'));
       stop();
@@ -94,7 +98,7 @@ for (const [kind, acquire] of Object.entries(KINDS)) {
     });
 }
 
-test('the next candidate leads within 3 s if the leader has resigned during an outage', async (t) => {
+longTest('the next candidate leads within 3 s if the leader has resigned during an outage', async (t) => {
   const { cluster, kv, other, stop, measureMs } = setUp(3);
   const leadership = await cluster.until(() => kv.election('leader').campaign('first'));
   const next = other.election('leader').campaign('second');
@@ -125,7 +129,7 @@ test('leaving the block of a lease stops waiting once the lease is lost', async 
   t.true((await measureMs(() => lease[Symbol.asyncDispose]())) <= 1500);
 });
 
-test('after an outage, the releases of 300 locks are all finished within 3 s', async (t) => {
+longTest('after an outage, the releases of 300 locks are all finished within 3 s', async (t) => {
   const { cluster, kv, stop, countKeys } = setUp();
   const keys = Array.from({ length: 300 }, (_, at) => `held/${at}`);
   const locks = await cluster.until(() => Promise.all(keys.map((key) => kv.lock(key, { ttlMs: '1h' }))));

@@ -3,7 +3,7 @@
 import test from 'ava';
 import type { JobOptions, Queue } from 'quorumkv-client';
 import { sortByEnqueue } from '../../../api/dead-jobs.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { setUp } from './simulated-queue.js';
 
 const EVENTS = ['created', 'paid', 'shipped', 'delivered'];
@@ -49,10 +49,13 @@ longTest('retryDead keeps the order of more jobs than a page has', async (t) => 
 });
 
 for (const [name, options] of Object.entries<JobOptions>({ 'a group': { group: 'g' }, 'an id': { id: 'a' } }))
-  test(`retryDead keeps the order of jobs with and without ${name} that were enqueued at once`, async (t) => {
-    const fill = addAll(EVENTS, (value) => ({ maxAttempts: 1, ...(value === 'paid' && options) }));
-    t.deepEqual(await retry(4, fill), EVENTS);
-  });
+  tableTest(
+    `retryDead keeps the order of jobs with and without ${name} that were enqueued at once`,
+    async (t) => {
+      const fill = addAll(EVENTS, (value) => ({ maxAttempts: 1, ...(value === 'paid' && options) }));
+      t.deepEqual(await retry(4, fill), EVENTS);
+    },
+  );
 
 test('chosen ids order dead jobs across groups, and deaths order them within a group', (t) => {
   const jobs = [

@@ -3,7 +3,7 @@
 import test from 'ava';
 import type { Job } from 'quorumkv-client';
 import { LOANS_MAX } from '../../../client/operations/queues/worker/slots.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { never, setUp, setUpJob } from './simulated-queue.js';
 
 /** After the first approval, the worker can't see whether that branch has ended. */
@@ -84,7 +84,7 @@ longTest('a job with plain work beside a wait gets on, though long jobs keep tak
   t.deepEqual(log, ['ask']);
 });
 
-test('the time in doubt does not make a later step reach runTimeoutMs', async (t) => {
+longTest('the time in doubt does not make a later step reach runTimeoutMs', async (t) => {
   const { cluster, queue, errors, work } = setUp(1);
   await cluster.until(() => queue.enqueue('', { id: 'a', runTimeoutMs: '10s' }));
   await cluster.until(() => queue.send('a', 'anna'));
@@ -138,43 +138,49 @@ for (const [timeoutMs, stepMs, state, steps] of [
   [10_000, 1000, 'completed', ['first', 'second']],
   [10_000, 6000, 'waiting', ['first']],
 ] as const)
-  test(`a close with the limit ${timeoutMs} during a step of ${stepMs} ms releases the lock`, async (t) => {
-    const { cluster, kv, log, errors, work, get } = await setUpJob();
-    const worker = work(async (job) => {
-      const lock = await kv.lock('account');
-      job.defer(() => lock.release());
-      for (const name of ['first', 'second'])
-        await job.step(name, () => (log.push(name), cluster.sleep(stepMs)));
-    });
-    await cluster.run(500);
-    await cluster.until(() => worker.close({ timeoutMs }));
-    t.false(await cluster.until(() => kv.has('account')));
-    t.deepEqual([log, errors], [steps, []]);
-    t.like(await get(), { state, attempt: state === 'completed' ? 1 : 0 });
-  });
+  tableTest(
+    `a close with the limit ${timeoutMs} during a step of ${stepMs} ms releases the lock`,
+    async (t) => {
+      const { cluster, kv, log, errors, work, get } = await setUpJob();
+      const worker = work(async (job) => {
+        const lock = await kv.lock('account');
+        job.defer(() => lock.release());
+        for (const name of ['first', 'second'])
+          await job.step(name, () => (log.push(name), cluster.sleep(stepMs)));
+      });
+      await cluster.run(500);
+      await cluster.until(() => worker.close({ timeoutMs }));
+      t.false(await cluster.until(() => kv.has('account')));
+      t.deepEqual([log, errors], [steps, []]);
+      t.like(await get(), { state, attempt: state === 'completed' ? 1 : 0 });
+    },
+  );
 
 for (const limit of ['group', 'concurrency'])
   // The claim is renewed every 2 s, which must not end it just at a timeout of 2 s or 4 s.
   for (const runTimeoutMs of limit === 'group' ? [500, 1990, 2000, 4000] : [500])
-    test(`a job that times out after ${runTimeoutMs} ms keeps its ${limit} until its handler or its claim has ended`, async (t) => {
-      const { cluster, queue, errors, work, runUntil } = setUp(1);
-      const options = { runTimeoutMs, maxAttempts: 1, group: limit === 'group' ? 'g' : undefined };
-      await cluster.until(async () => {
-        if (limit === 'concurrency') await queue.configure({ concurrency: 1 });
-        for (const id of ['slow', 'hangs', 'last']) await queue.enqueue('', { id, ...options });
-      });
-      const log: string[] = [];
-      work(
-        async ({ id }) => {
-          log.push(id);
-          if (id === 'last') return;
-          await (id === 'hangs' ? never() : cluster.sleep(runTimeoutMs + 1500));
-          log.push('ended');
-        },
-        { concurrency: 3, ttlMs: '6s' },
-      );
-      await runUntil(() => log.includes('last'));
-      t.deepEqual([log, errors.length], [['slow', 'ended', 'hangs', 'last'], 2]);
-      for (const id of ['slow', 'hangs'])
-        t.like(await cluster.until(() => queue.get(id)), { state: 'dead', error: errors[0] });
-    });
+    longTest(
+      `a job that times out after ${runTimeoutMs} ms keeps its ${limit} until its handler or its claim has ended`,
+      async (t) => {
+        const { cluster, queue, errors, work, runUntil } = setUp(1);
+        const options = { runTimeoutMs, maxAttempts: 1, group: limit === 'group' ? 'g' : undefined };
+        await cluster.until(async () => {
+          if (limit === 'concurrency') await queue.configure({ concurrency: 1 });
+          for (const id of ['slow', 'hangs', 'last']) await queue.enqueue('', { id, ...options });
+        });
+        const log: string[] = [];
+        work(
+          async ({ id }) => {
+            log.push(id);
+            if (id === 'last') return;
+            await (id === 'hangs' ? never() : cluster.sleep(runTimeoutMs + 1500));
+            log.push('ended');
+          },
+          { concurrency: 3, ttlMs: '6s' },
+        );
+        await runUntil(() => log.includes('last'));
+        t.deepEqual([log, errors.length], [['slow', 'ended', 'hangs', 'last'], 2]);
+        for (const id of ['slow', 'hangs'])
+          t.like(await cluster.until(() => queue.get(id)), { state: 'dead', error: errors[0] });
+      },
+    );

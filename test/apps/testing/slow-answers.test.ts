@@ -3,6 +3,7 @@
 import test from 'ava';
 import type { Job, KVClient, KVError } from '../../../client/index.js';
 import type { Exchange } from '../../../client/transport/transport.js';
+import { tableTest } from '../../support/size.js';
 import { isClaim, setUpWired } from './wired-queue.js';
 
 const OUTAGE_MS = 15_000;
@@ -74,45 +75,51 @@ const ENDINGS: Record<string, (job: Job) => unknown> = {
 
 for (const [name, end] of Object.entries(ENDINGS))
   for (const autoPipeline of [true, false])
-    test(`${name} that completes a job follows its last report, however slow the one before is (pipelines: ${autoPipeline})`, async (t) => {
+    tableTest(
+      `${name} that completes a job follows its last report, however slow the one before is (pipelines: ${autoPipeline})`,
+      async (t) => {
+        const { queue, kv, until, sleep } = setUpWired(
+          async (text, send) => {
+            if (text.includes('"progress":"50"')) await sleep(300);
+            return send();
+          },
+          { autoPipeline },
+        );
+        const { id } = await until(queue.enqueue('', { keepResultMs: '1h' }));
+        kv.queue('jobs').work(async (job) => {
+          void job.progress(50);
+          await sleep(10);
+          void job.progress(100);
+          await end(job);
+        });
+        await until(queue.result(id));
+        t.like(await until(queue.get(id)), { state: 'completed', progress: 100 });
+      },
+    );
+
+for (const autoPipeline of [true, false])
+  tableTest(
+    `with one slot, a slow commit lets no job pass the next urgent one (pipelines: ${autoPipeline})`,
+    async (t) => {
       const { queue, kv, until, sleep } = setUpWired(
         async (text, send) => {
-          if (text.includes('"progress":"50"')) await sleep(300);
+          if (text.includes('"op":"complete"')) await sleep(50);
           return send();
         },
         { autoPipeline },
       );
-      const { id } = await until(queue.enqueue('', { keepResultMs: '1h' }));
-      kv.queue('jobs').work(async (job) => {
-        void job.progress(50);
-        await sleep(10);
-        void job.progress(100);
-        await end(job);
+      for (const value of ['first', 'second']) await until(queue.enqueue(value, { group: 'g', priority: 1 }));
+      const { id } = await until(queue.enqueue('last', { keepResultMs: '1h' }));
+      const order: string[] = [];
+      kv.queue('jobs').work((job) => {
+        order.push(job.value);
+        // So large a transaction shares no request.
+        return job.atomic().set('k', 'v'.repeat(300_000)).commit();
       });
       await until(queue.result(id));
-      t.like(await until(queue.get(id)), { state: 'completed', progress: 100 });
-    });
-
-for (const autoPipeline of [true, false])
-  test(`with one slot, a slow commit lets no job pass the next urgent one (pipelines: ${autoPipeline})`, async (t) => {
-    const { queue, kv, until, sleep } = setUpWired(
-      async (text, send) => {
-        if (text.includes('"op":"complete"')) await sleep(50);
-        return send();
-      },
-      { autoPipeline },
-    );
-    for (const value of ['first', 'second']) await until(queue.enqueue(value, { group: 'g', priority: 1 }));
-    const { id } = await until(queue.enqueue('last', { keepResultMs: '1h' }));
-    const order: string[] = [];
-    kv.queue('jobs').work((job) => {
-      order.push(job.value);
-      // So large a transaction shares no request.
-      return job.atomic().set('k', 'v'.repeat(300_000)).commit();
-    });
-    await until(queue.result(id));
-    t.deepEqual(order, ['first', 'second', 'last']);
-  });
+      t.deepEqual(order, ['first', 'second', 'last']);
+    },
+  );
 
 test('without pipelines, the revocation of a lease follows a slow write with that lease', async (t) => {
   const { kv, until, sleep } = setUpWired(

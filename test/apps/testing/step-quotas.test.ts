@@ -25,7 +25,7 @@ async function fillQueue() {
   return { queue, run, until, limit, charges: [] as string[] };
 }
 
-longTest('jobs with small steps and messages finish at a full quota of keys', async (t) => {
+test('jobs with small steps and messages finish at a full quota of keys', async (t) => {
   const { queue, run, until, limit, charges } = await fillQueue();
   await limit(4, 0);
   await t.throwsAsync(until(queue.enqueue('d')), { code: 'disk-full' });
@@ -38,7 +38,7 @@ longTest('jobs with small steps and messages finish at a full quota of keys', as
   t.deepEqual([charges, (await until(queue.stats())).completed], [['a', 'b', 'c'], 3]);
 });
 
-test('a step without room runs once, says so, and is stored when room is made', async (t) => {
+longTest('a step without room runs once, says so, and is stored when room is made', async (t) => {
   const { queue, run, until, limit, charges } = await fillQueue();
   await limit(0, 500);
   queue.work((job) => job.step('charge', () => charges.push(job.id)), {

@@ -75,7 +75,7 @@ test('Promise.all runs steps and waits side by side, and a failure repeats no ot
   t.deepEqual([log, errors], [['slow', 'flaky', 'after m', 'after short', 3], ['once']]);
 });
 
-test('a race has the same winner in every run', async (t) => {
+longTest('a race has the same winner in every run', async (t) => {
   const { cluster, log, work, send, stats } = await setUpJob();
   work(async (job) => {
     const answer = await Promise.race([job.receive('yes'), job.receive('no')]);
@@ -92,7 +92,7 @@ test('a race has the same winner in every run', async (t) => {
   t.like(await stats(), EMPTY);
 });
 
-test('the loser of a race does not suspend the job, until it is awaited again', async (t) => {
+longTest('the loser of a race does not suspend the job, until it is awaited again', async (t) => {
   const { cluster, log, errors, work, note, send } = await setUpJob();
   work(async (job) => {
     await job.sleep('until noon', 12 * 3_600_000 - cluster.nowMs);
@@ -138,7 +138,7 @@ for (const [way, wrap] of Object.entries({
   'as a cause': (cause: Error) => new Error('not shipped', { cause }),
   'in an AggregateError': (error: Error) => new AggregateError([error], 'not shipped'),
 }))
-  test(`a final error that is thrown ${way} ends the job, and a retry runs only its steps`, async (t) => {
+  longTest(`a final error that is thrown ${way} ends the job, and a retry runs only its steps`, async (t) => {
     const { cluster, queue, log, work, note, failOnce, get } = await setUpJob();
     work(async (job) => {
       await failOnce(job, 'charge').catch(() => note(job, 'bill'));
@@ -158,7 +158,7 @@ for (const [way, wrap] of Object.entries({
     t.deepEqual([log.slice(5), (await get())?.state], [['ship', 'label'], 'completed']);
   });
 
-test('a final error that is only quoted stays until a retry names its steps', async (t) => {
+longTest('a final error that is only quoted stays until a retry names its steps', async (t) => {
   const { cluster, queue, log, work, note, failOnce, get } = await setUpJob();
   work(async (job) => {
     await failOnce(job, 'charge').catch(() => note(job, 'bill'));
@@ -317,7 +317,7 @@ test('a step outlasts an outage, without an error and without using an attempt',
   t.like(await get(), { state: 'completed' });
 });
 
-test('a mistake with steps fails its job with a clear error', async (t) => {
+longTest('a mistake with steps fails its job with a clear error', async (t) => {
   const { cluster, queue, work } = setUp(1);
   const mistakes: [RegExp, (job: Job) => unknown][] = [
     [/already has a step named "s"/, (job) => job.step('s', () => 1).then(() => job.sleep('s', 1))],

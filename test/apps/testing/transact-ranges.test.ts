@@ -5,7 +5,7 @@ import { codecs, type KVClient, type Tx, type TxListOptions } from 'quorumkv';
 import { KEY_BYTES_MAX, TXN_LISTED_KEYS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import { simulateCluster } from '../../../apps/testing/index.js';
 import { Random } from '../../../apps/testing/random.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 function setUp(nodes = 1) {
   const cluster = simulateCluster({ seed: 1, nodes });
@@ -44,7 +44,7 @@ const READS: Record<string, readonly [(tx: Tx) => Promise<unknown>, string]> = {
 };
 
 for (const [name, [read, letters]] of Object.entries(READS))
-  test(`a transaction runs again exactly if a key changes in what it has read: ${name}`, async (t) => {
+  tableTest(`a transaction runs again exactly if a key changes in what it has read: ${name}`, async (t) => {
     const { cluster, kv, other } = setUp();
     await cluster.until(async () => {
       for (const letter of 'abcdefg')
@@ -75,7 +75,7 @@ for (const [name, [read, letters]] of Object.entries(READS))
     });
   });
 
-test('a listing merges the writes of its transaction, in byte order', async (t) => {
+longTest('a listing merges the writes of its transaction, in byte order', async (t) => {
   const { cluster, kv } = setUp();
   const random = new Random(1);
   const keys = ['a', 'a\0', 'ab', 'b', 'é', '\uffff', '😀', '😁', 'z'.repeat(KEY_BYTES_MAX - 3)];
@@ -154,7 +154,7 @@ test('a listing has no expired key, and costs a run only if an earlier read is o
   });
 });
 
-test('concurrent transactions that count keys never exceed a limit', async (t) => {
+longTest('concurrent transactions that count keys never exceed a limit', async (t) => {
   const { cluster, kv, other } = setUp();
   let runs = 0;
   const book = (client: KVClient, seat: number) =>
@@ -204,44 +204,47 @@ const HOLDS = {
 };
 
 for (const [key, acquire] of Object.entries(HOLDS))
-  test(`a transaction that has lost ${key} rejects without another run, even without writes`, async (t) => {
-    const { cluster, kv, other } = setUp();
-    const lost = { name: 'ConflictError', message: /is no longer held/ };
-    await cluster.until(async () => {
-      for (const writes of [true, false]) {
-        const held = await acquire(kv);
-        let runs = 0;
-        const work = (disturb: () => Promise<unknown>) =>
-          kv.transact(async (tx) => {
-            runs += 1;
-            tx.check(held);
-            await Promise.all([tx.get('n'), tx.count({ prefix: 'r/' })]);
-            await disturb();
-            if (writes) tx.increment('writes');
-          });
-        // A conflict on a key or a range is no loss.
-        const conflicts = ['n', 'r/1'];
-        await work(async () => conflicts.length > 0 && other.increment(conflicts.pop()!));
-        t.is(runs, writes ? 3 : 1);
-        runs = 0;
-        t.like(
+  tableTest(
+    `a transaction that has lost ${key} rejects without another run, even without writes`,
+    async (t) => {
+      const { cluster, kv, other } = setUp();
+      const lost = { name: 'ConflictError', message: /is no longer held/ };
+      await cluster.until(async () => {
+        for (const writes of [true, false]) {
+          const held = await acquire(kv);
+          let runs = 0;
+          const work = (disturb: () => Promise<unknown>) =>
+            kv.transact(async (tx) => {
+              runs += 1;
+              tx.check(held);
+              await Promise.all([tx.get('n'), tx.count({ prefix: 'r/' })]);
+              await disturb();
+              if (writes) tx.increment('writes');
+            });
+          // A conflict on a key or a range is no loss.
+          const conflicts = ['n', 'r/1'];
+          await work(async () => conflicts.length > 0 && other.increment(conflicts.pop()!));
+          t.is(runs, writes ? 3 : 1);
+          runs = 0;
+          t.like(
+            await t.throwsAsync(
+              work(() => other.delete(key)),
+              lost,
+            ),
+            { retryable: false },
+          );
+          t.is(runs, 1);
+          t.true(held.signal.aborted);
           await t.throwsAsync(
-            work(() => other.delete(key)),
+            work(() => Promise.reject(new Error('too late'))),
             lost,
-          ),
-          { retryable: false },
-        );
-        t.is(runs, 1);
-        t.true(held.signal.aborted);
-        await t.throwsAsync(
-          work(() => Promise.reject(new Error('too late'))),
-          lost,
-        );
-        await held[Symbol.asyncDispose]();
-      }
-      t.is(await kv.get('writes'), '1');
-    });
-  });
+          );
+          await held[Symbol.asyncDispose]();
+        }
+        t.is(await kv.get('writes'), '1');
+      });
+    },
+  );
 
 test('the transaction of a job lists and is fenced too', async (t) => {
   const { cluster, kv, other } = setUp();
@@ -264,7 +267,7 @@ test('the transaction of a job lists and is fenced too', async (t) => {
   });
 });
 
-test('256 fenced commits on one counter take at most 60 ms', async (t) => {
+longTest('256 fenced commits on one counter take at most 60 ms', async (t) => {
   const { cluster, kv } = setUp(3);
   const lock = await cluster.until(() => kv.lock('lock'));
   await cluster.until(() => kv.set('n', '0'));

@@ -197,18 +197,21 @@ for (const seed of thinOut([1, 2], 2))
     t.is(await cluster.until(() => kv.get('transfers')), 80);
   });
 
-test('a lock on a key that holds data waits for its deletion, and otherwise names the cause', async (t) => {
-  const { cluster, kv } = setUp();
-  await cluster.until(async () => {
-    await kv.atomic().set('users/1', 1).set('busy', 1).set('brief', 1, { ttlMs: '5s' }).commit();
-    const refusal = { name: 'ConflictError', message: /holds a value that is not a lock.*"locks\// };
-    t.like(await t.throwsAsync(kv.lock('users/1', { waitMs: '1s' }), refusal), { retryable: false });
-    t.is(await kv.get('users/1'), 1);
-    await t.throwsAsync(kv.lock('brief', { waitMs: 100 }), refusal);
-    const waiting = kv.lock('busy');
-    await cluster.sleep(300);
-    await kv.delete('busy');
-    t.true(await (await waiting).release());
-    t.true(await (await kv.lock('brief')).release());
-  });
-});
+longTest(
+  'a lock on a key that holds data waits for its deletion, and otherwise names the cause',
+  async (t) => {
+    const { cluster, kv } = setUp();
+    await cluster.until(async () => {
+      await kv.atomic().set('users/1', 1).set('busy', 1).set('brief', 1, { ttlMs: '5s' }).commit();
+      const refusal = { name: 'ConflictError', message: /holds a value that is not a lock.*"locks\// };
+      t.like(await t.throwsAsync(kv.lock('users/1', { waitMs: '1s' }), refusal), { retryable: false });
+      t.is(await kv.get('users/1'), 1);
+      await t.throwsAsync(kv.lock('brief', { waitMs: 100 }), refusal);
+      const waiting = kv.lock('busy');
+      await cluster.sleep(300);
+      await kv.delete('busy');
+      t.true(await (await waiting).release());
+      t.true(await (await kv.lock('brief')).release());
+    });
+  },
+);

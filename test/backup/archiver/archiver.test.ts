@@ -24,7 +24,7 @@ import { NO_PROGRESS, describeProgress } from '../../../backup/archiver/report.j
 import { listNames, readEntries, setEntry, temporaryTarget } from '../archive.js';
 import { addSegment, openS3, startS3 } from '../s3.js';
 import { waitFor } from '../../support/wait-for.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 const DEADLINE_MS = 60_000;
 const TIMING = { shipMs: 5, checkMs: 50, stallMs: DEADLINE_MS, probeMs: 0 };
@@ -183,7 +183,7 @@ test('an idle cluster writes nothing, but notices that its target has gone', asy
   await assertComplete(t, target, archiver, log);
 });
 
-test('writes to the target that fail, hang, or succeed unnoticed leave no gap', async (t) => {
+longTest('writes to the target that fail, hang, or succeed unnoticed leave no gap', async (t) => {
   const { target, log, start } = setUp(t);
   const archiver = start(log, { timing: { ...TIMING, stallMs: 500 } });
   await whenArchived(archiver, log);
@@ -278,7 +278,7 @@ function largeStore(log: MemoryLog): Partial<ArchiverParts> {
   };
 }
 
-test('a full backup waits for changes of a quarter of its size, also across leaders', async (t) => {
+longTest('a full backup waits for changes of a quarter of its size, also across leaders', async (t) => {
   const { target, log, start } = setUp(t);
   let archiver = start(log, largeStore(log));
   await whenArchived(archiver, log);
@@ -536,7 +536,7 @@ for (const [where, history] of [
   ['the newest segment', [NEW_KEY, NEW_KEY, OLD_KEY]],
   ['an earlier segment', [NEW_KEY, OLD_KEY, NEW_KEY]],
 ] as const)
-  test(`a new leader completes a key rotation if ${where} has the old key`, async (t) => {
+  tableTest(`a new leader completes a key rotation if ${where} has the old key`, async (t) => {
     const { target, log, start } = setUp(t);
     for (const [at, key] of history.entries()) {
       log.append(2);

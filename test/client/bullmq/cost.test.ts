@@ -30,7 +30,7 @@ longTest.serial('counts and the end of a job read no range in a transaction, whi
   );
 });
 
-test.serial('jobs without children are removed without a listing', async (t) => {
+longTest.serial('jobs without children are removed without a listing', async (t) => {
   const { queue, service, ids } = await openQueue(t);
   await Promise.all(ids.map((id) => queue.remove(id)));
   t.deepEqual(service.callsOf('list'), []);

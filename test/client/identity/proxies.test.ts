@@ -6,6 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { kv as runKv } from '../../apps/cli/kv.js';
 import { clientOf, SHORT_ATTEMPTS } from '../helpers.js';
 import { waitFor } from '../../support/wait-for.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { CLIENTS, WRITERS } from './clients.js';
 import { startNamed, startProxy } from './proxy.js';
 
@@ -14,7 +15,7 @@ async function setUp(t: ExecutionContext, prefix = '') {
   return { node, proxy: await startProxy(t, node.url, { prefix }) };
 }
 
-test('a watch and a finished step outlast the 404 of a restarting proxy', async (t) => {
+longTest('a watch and a finished step outlast the 404 of a restarting proxy', async (t) => {
   const { node, proxy } = await setUp(t);
   const kv = clientOf(t, proxy.url);
   const event = kv.watch({ key: 'done' }).next();
@@ -42,12 +43,12 @@ test('an endpoint that has never led to a node fails at once', async (t) => {
 });
 
 for (const [name, connect] of WRITERS)
-  test(`${name} takes an endpoint with a path`, async (t) => {
+  tableTest(`${name} takes an endpoint with a path`, async (t) => {
     const { proxy } = await setUp(t, '/apps/store');
     t.is(await (await connect(t, `${proxy.url}/`))(), 1);
   });
 
-test('kv takes an endpoint with a path, also for its plain requests', async (t) => {
+longTest('kv takes an endpoint with a path, also for its plain requests', async (t) => {
   const { proxy } = await setUp(t, '/store');
   t.like(await runKv(t, proxy.url, ['events']), { code: 0 });
 });
@@ -56,7 +57,7 @@ const LARGE = 'x'.repeat(1_000_000);
 const PARTS = 10;
 
 for (const [name, connect] of CLIENTS)
-  test(`${name} waits longer than an attempt for large values on a slow line`, async (t) => {
+  longTest(`${name} waits longer than an attempt for large values on a slow line`, async (t) => {
     const { node, proxy } = await setUp(t);
     await node.service.put('k', LARGE);
     const partMs = (1.25 * SHORT_ATTEMPTS.attemptTimeoutMs) / PARTS;

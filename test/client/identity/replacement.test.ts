@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { CompactedError, type KVError } from 'quorumkv-client';
 import { clientOf } from '../helpers.js';
 import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { WRITERS } from './clients.js';
 import { readValues, startNamed, startProxy } from './proxy.js';
 
@@ -16,7 +17,7 @@ async function setUp(t: ExecutionContext) {
 }
 
 for (const [name, connect] of WRITERS) {
-  test(`${name} shares no session with a client of the new cluster`, async (t) => {
+  longTest(`${name} shares no session with a client of the new cluster`, async (t) => {
     const { proxy, replace, newcomer } = await setUp(t);
     const increment = await connect(t, proxy.url);
     await increment();
@@ -24,7 +25,7 @@ for (const [name, connect] of WRITERS) {
     t.deepEqual([await newcomer.increment('n'), await increment(), await newcomer.increment('n')], [1, 2, 3]);
   });
 
-  test(`${name} does not repeat a write of unknown outcome after a restore`, async (t) => {
+  longTest(`${name} does not repeat a write of unknown outcome after a restore`, async (t) => {
     const { next, proxy, replace } = await setUp(t);
     const increment = await connect(t, proxy.url);
     // The backup has the write whose answer is about to be lost.
@@ -96,7 +97,7 @@ test('sync waits until a mirror has loaded the new cluster, whose revisions are 
   t.deepEqual([...mirror.keys()], ['new']);
 });
 
-test('locks and leases are lost, and a waiter goes on in the new cluster', async (t) => {
+longTest('locks and leases are lost, and a waiter goes on in the new cluster', async (t) => {
   const { old, replace, kv, newcomer } = await setUp(t);
   const long = { ttlMs: '1h' };
   const [lock, lease] = [await kv.lock('job', long), await kv.lease(long)];
@@ -121,7 +122,7 @@ test('the release of a lost lock frees its copy in a restored cluster', async (t
   t.deepEqual(await readValues(old), {});
 });
 
-test('a registration replaces the outdated key of a restored cluster', async (t) => {
+longTest('a registration replaces the outdated key of a restored cluster', async (t) => {
   const { next, replace, kv, newcomer } = await setUp(t);
   await (await newcomer.lease({ ttlMs: '1h' })).set('web/1', 'outdated');
   const registration = await kv.register('web/1', 'current', { ttlMs: '1h' });
@@ -166,7 +167,7 @@ test('transact trusts no listing and no lock of the old cluster', async (t) => {
   }
 });
 
-test('a worker does not complete the job with the same claim, and goes on with new ones', async (t) => {
+longTest('a worker does not complete the job with the same claim, and goes on with new ones', async (t) => {
   const { replace, kv, newcomer } = await setUp(t);
   const [started, errors]: [string[], KVError[]] = [[], []];
   const finish = new AbortController();

@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { kv as runKv } from '../../apps/cli/kv.js';
 import { WAIT_MS, waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { CLIENTS } from './clients.js';
 import { startNamed, startProxy } from './proxy.js';
 
@@ -42,7 +43,7 @@ test('kv sends no token to a stranger at an advertised address', async (t) => {
   t.deepEqual([...new Set(received)], [undefined]);
 });
 
-test('kv export --to-etcd sends no token to a stranger at an advertised etcd address', async (t) => {
+longTest('kv export --to-etcd sends no token to a stranger at an advertised etcd address', async (t) => {
   const received: unknown[] = [];
   const stranger = createHttp2Server((request, response) => {
     received.push(request.headers['token']);

@@ -10,7 +10,7 @@ import { EventStore } from '../../../apps/manager/event-store.js';
 import { directory, kv as runKv } from '../../apps/cli/kv.js';
 import { QUICK, clientOf } from '../helpers.js';
 import { WAIT_MS, waitFor } from '../../support/wait-for.js';
-import { bySize, longTest } from '../../support/size.js';
+import { bySize, longTest, tableTest } from '../../support/size.js';
 import { WRITERS } from './clients.js';
 import { describeAs, readValues, startNamed, startProxy } from './proxy.js';
 
@@ -26,14 +26,17 @@ async function setUp(t: ExecutionContext, dropsHeaders = false) {
 
 for (const [name, connect] of WRITERS)
   for (const dropsHeaders of [false, true])
-    test(`${name} writes only through its tunnel${dropsHeaders ? ', behind proxies that drop headers' : ''}`, async (t) => {
-      const { local, remote, advertised, tunnel } = await setUp(t, dropsHeaders);
-      const increment = await connect(t, tunnel.url);
-      await increment();
-      await waitFor('the probe of the advertised address', () => advertised.paths.length > 0);
-      for (let n = 2; n <= 6; n += 1) t.is(await increment(), n);
-      t.deepEqual([await readValues(local), await readValues(remote)], [{}, { n: '6' }]);
-    });
+    tableTest(
+      `${name} writes only through its tunnel${dropsHeaders ? ', behind proxies that drop headers' : ''}`,
+      async (t) => {
+        const { local, remote, advertised, tunnel } = await setUp(t, dropsHeaders);
+        const increment = await connect(t, tunnel.url);
+        await increment();
+        await waitFor('the probe of the advertised address', () => advertised.paths.length > 0);
+        for (let n = 2; n <= 6; n += 1) t.is(await increment(), n);
+        t.deepEqual([await readValues(local), await readValues(remote)], [{}, { n: '6' }]);
+      },
+    );
 
 longTest('kv imports only through its tunnel, and takes no other cluster for a healthy member', async (t) => {
   const { local, remote, tunnel } = await setUp(t);
@@ -87,32 +90,35 @@ test('a client does not leave a cluster that still answers for an endpoint of an
 });
 
 for (const wasOwn of [false, true])
-  test(`an outage moves no client to the cluster of a ${wasOwn ? 'reused' : 'wrong'} endpoint`, async (t) => {
-    const [own, other] = [await startNamed(t, 'own'), await startNamed(t, 'other')];
-    const [right, wrong] = [await startProxy(t, own.url), await startProxy(t, own.url)];
-    describeAs(own.service, 'own', right.host);
-    const kv = clientOf(t, [right.url, wrong.url], {
-      timeoutMs: '1m',
-      retry: { attemptsMax: 4, attemptTimeoutMs: '1m' },
-    });
-    const askBoth = async () => {
-      for (let turn = 0; turn < 2; turn += 1) await kv.get('n', { consistency: 'stale' });
-    };
-    await kv.increment('n');
-    if (wasOwn) await askBoth();
-    else t.deepEqual(wrong.paths, []);
-    wrong.pointTo(other.url);
-    if (wasOwn) await askBoth();
+  tableTest(
+    `an outage moves no client to the cluster of a ${wasOwn ? 'reused' : 'wrong'} endpoint`,
+    async (t) => {
+      const [own, other] = [await startNamed(t, 'own'), await startNamed(t, 'other')];
+      const [right, wrong] = [await startProxy(t, own.url), await startProxy(t, own.url)];
+      describeAs(own.service, 'own', right.host);
+      const kv = clientOf(t, [right.url, wrong.url], {
+        timeoutMs: '1m',
+        retry: { attemptsMax: 4, attemptTimeoutMs: '1m' },
+      });
+      const askBoth = async () => {
+        for (let turn = 0; turn < 2; turn += 1) await kv.get('n', { consistency: 'stale' });
+      };
+      await kv.increment('n');
+      if (wasOwn) await askBoth();
+      else t.deepEqual(wrong.paths, []);
+      wrong.pointTo(other.url);
+      if (wasOwn) await askBoth();
 
-    right.pointTo(undefined);
-    await t.throwsAsync(kv.increment('n'));
-    right.pointTo(own.url);
-    t.is(await kv.increment('n'), 2);
-    t.deepEqual(await readValues(other), {});
+      right.pointTo(undefined);
+      await t.throwsAsync(kv.increment('n'));
+      right.pointTo(own.url);
+      t.is(await kv.increment('n'), 2);
+      t.deepEqual(await readValues(other), {});
 
-    right.pointTo(other.url);
-    t.is(await kv.increment('n'), 1);
-  });
+      right.pointTo(other.url);
+      t.is(await kv.increment('n'), 1);
+    },
+  );
 
 test('a node refuses a request for another cluster, and lets a page read why', async (t) => {
   const origin = 'https://shop.example';

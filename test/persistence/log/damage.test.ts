@@ -192,7 +192,7 @@ test('zeroed ranges are detected, wherever they are', async (t) => {
   );
 });
 
-test('an old version of a file is harmless, or refused', async (t) => {
+longTest('an old version of a file is harmless, or refused', async (t) => {
   const disk = simulatedDisk();
   const { store } = await open(disk);
   /** Every version of each file. */

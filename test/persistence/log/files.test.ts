@@ -16,6 +16,7 @@ import {
   plain,
   readOf,
 } from '../../support/contracts/log-store.js';
+import { longTest } from '../../support/size.js';
 import { waitFor } from '../../support/wait-for.js';
 import { inTemporaryDirectory, unexpected } from '../directories.js';
 
@@ -29,7 +30,7 @@ async function fill(store: LogStore, last: number): Promise<void> {
     await appended(store, { entries: entriesOf(index, index, 1), hardState: hardState(1, 'node1', index) });
 }
 
-test('a small log takes little disk space, and most writes do not extend its files', (t) =>
+longTest('a small log takes little disk space, and most writes do not extend its files', (t) =>
   inTemporaryDirectory(async (directory) => {
     const { store, size } = await open(directory);
     t.deepEqual(size(), { files: 0, bytes: 0 });
@@ -48,7 +49,8 @@ test('a small log takes little disk space, and most writes do not extend its fil
     await appended(store, { entries: [entry(1002, 1, 'x')], hardState: hardState(1) });
     t.is(size().bytes, bytes);
     await store.close();
-  }));
+  }),
+);
 
 test('a compaction deletes unused files, but none that is being read', (t) =>
   inTemporaryDirectory(async (directory) => {
@@ -65,7 +67,7 @@ test('a compaction deletes unused files, but none that is being read', (t) =>
     await store.close();
   }));
 
-test('files left by a compaction are deleted after the next start', (t) =>
+longTest('files left by a compaction are deleted after the next start', (t) =>
   inTemporaryDirectory(async (directory) => {
     const first = await open(directory, 1000);
     await fill(first.store, 300);
@@ -76,4 +78,5 @@ test('files left by a compaction are deleted after the next start', (t) =>
     t.is(recovered.base.index, 290);
     await waitFor('the other files are gone', async () => (await readdir(directory)).length <= 2);
     await store.close();
-  }));
+  }),
+);

@@ -11,6 +11,7 @@ import { openWatermarkFile } from '../../../persistence/log/watermark-file.js';
 import { watermarkOf, persisted, watermarkContract } from '../../support/contracts/watermark.js';
 import { inTemporaryDirectory, temporaryDirectory, unexpected } from '../directories.js';
 import { onLinux } from '../../support/needs.js';
+import { longTest } from '../../support/size.js';
 
 const defer = (task: () => void): void => void setImmediate(task);
 
@@ -59,7 +60,7 @@ async function flip(file: string, where: number): Promise<void> {
   await writeFile(file, bytes);
 }
 
-test('a vote survives damage to either of the two files', async (t) => {
+longTest('a vote survives damage to either of the two files', async (t) => {
   const fault = fc.oneof(
     fc.nat(100_000).map((where) => (file: string) => flip(file, where)),
     fc.nat(511).map((length) => (file: string) => truncate(file, length)),

@@ -10,6 +10,7 @@ import { withChecksum } from '../../../persistence/records.js';
 import { openBlobDatabase } from '../../../persistence/state/blobs/blob-database.js';
 import { decodeReference } from '../../../persistence/state/blobs/blob-files.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
+import { longTest } from '../../support/size.js';
 
 const [FILES, BLOBS_PER_FILE, BLOB_BYTES] = [20, 5, 1000];
 const OPTIONS = { isEnabled: () => true, isValue: () => true, bytesMin: 0 };
@@ -71,13 +72,16 @@ async function openWithGarbage(t: ExecutionContext, { isRestarted = false } = {}
 }
 
 for (const isRestarted of [false, true])
-  test(`a compaction leaves only live blobs, and no crash loses one (restarted: ${isRestarted})`, async (t) => {
-    const { database, countBlobs, compact } = await openWithGarbage(t, { isRestarted });
-    t.deepEqual(await compact(), []);
-    t.is(countBlobs(), 80);
-    const expected = KEYS.map((key, at) => (isDeleted(key, at) ? undefined : createRecord(key)));
-    t.deepEqual(await database.getMany(KEYS), expected);
-  });
+  longTest(
+    `a compaction leaves only live blobs, and no crash loses one (restarted: ${isRestarted})`,
+    async (t) => {
+      const { database, countBlobs, compact } = await openWithGarbage(t, { isRestarted });
+      t.deepEqual(await compact(), []);
+      t.is(countBlobs(), 80);
+      const expected = KEYS.map((key, at) => (isDeleted(key, at) ? undefined : createRecord(key)));
+      t.deepEqual(await database.getMany(KEYS), expected);
+    },
+  );
 
 test('a compaction brings back no blob that is deleted meanwhile', async (t) => {
   const { database, compact } = await openWithGarbage(t);

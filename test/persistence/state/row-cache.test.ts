@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { RowCache } from '../../../persistence/state/cache/row-cache.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 const id = fc.constantFrom('a', 'b', 'c', 'd', 'e', `${'\xff'.repeat(300)}a`, `${'\xff'.repeat(300)}b`);
 // Up to rows that have memory of their own.
@@ -132,7 +132,7 @@ test('the ring grows to its limit for rows that last, and for one that is larger
   t.is(large.get('key')?.length, 20 * MIB);
 });
 
-test('a bulk load fills 64 MiB of the cache, and reads of the loaded rows fill the rest', (t) => {
+longTest('a bulk load fills 64 MiB of the cache, and reads of the loaded rows fill the rest', (t) => {
   const cache = new RowCache(256 * MIB);
   const row = Buffer.alloc(8 * 1024);
   const keys = Array.from({ length: 20_000 }, (_, number) => `key${number}`);

@@ -7,6 +7,7 @@ import type { StoreService } from '../../../server/service/store-service.js';
 import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../apps/testing/cluster/host.js';
 import { Random } from '../../../apps/testing/random.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 const TTL_MS = 8000;
 const OUTAGE_MS = 12_000;
@@ -88,7 +89,7 @@ const OUTAGES: Record<string, readonly [nodes: number, start: (run: Run) => void
 };
 
 for (const [outage, [nodes, start]] of Object.entries(OUTAGES))
-  test(`a key's TTL counts the time while ${outage}`, async (t) => {
+  tableTest(`a key's TTL counts the time while ${outage}`, async (t) => {
     const run = await begin(nodes);
     for (const [key, ttlMs] of Object.entries({ short: TTL_MS, long: 60_000 }))
       await run.call((service) => service.update({ op: 'set', key, value: Buffer.from(key), ttlMs }));
@@ -103,7 +104,7 @@ for (const [outage, [nodes, start]] of Object.entries(OUTAGES))
   });
 
 for (const [outage, [nodes, start]] of Object.entries(OUTAGES))
-  test(`leases, locks and sessions do not age while ${outage}`, async (t) => {
+  longTest(`leases, locks and sessions do not age while ${outage}`, async (t) => {
     const run = await begin(nodes);
     start(run);
     await run.reach(OUTAGE_MS + TTL_MS - COUNTED_MS_MAX);
@@ -194,7 +195,7 @@ const FAILOVERS: Record<string, (run: Run) => void> = {
 };
 
 for (const [fault, start] of Object.entries(FAILOVERS))
-  test(`a lease ends on time while its first leader is ${fault}`, async (t) => {
+  longTest(`a lease ends on time while its first leader is ${fault}`, async (t) => {
     const run = await begin(3);
     start(run);
     await run.reach(TTL_MS - 200);

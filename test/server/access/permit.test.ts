@@ -11,6 +11,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster } from '../cluster.js';
 import { CONFIG } from '../http/harness.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 const LAG_MS = 40;
 const logger = pino({ level: 'silent' });
@@ -81,7 +82,7 @@ const REQUESTS: Readonly<Record<string, (service: ClientService) => Promise<unkn
 };
 
 for (const change of ['a deletion', 'the start of authentication'] as const) {
-  test(`nothing takes effect or is read on a follower that has yet to apply ${change}`, async (t) => {
+  tableTest(`nothing takes effect or is read on a follower that has yet to apply ${change}`, async (t) => {
     const isDeletion = change === 'a deletion';
     const parts = await start({ isRequired: isDeletion });
     const { follower, leader, admin, root, tokens, run } = parts;
@@ -176,7 +177,7 @@ test('callers without credentials share one call to the leader, and only so many
   t.is(rounds, 1);
 });
 
-test('writes go on while a script changes rights without a pause', async (t) => {
+longTest('writes go on while a script changes rights without a pause', async (t) => {
   const { stateDelaysMs, admin, root, tokens, run, as, follower } = await start();
   stateDelaysMs.delete(follower.id);
   let changes = 0;

@@ -230,7 +230,7 @@ longTest('a waiter leaves the line when its connection is closed, by gRPC and as
   plain.destroy();
 });
 
-test('the limit of a user holds for the etcd API too, and its calls are reported', async (t) => {
+longTest('the limit of a user holds for the etcd API too, and its calls are reported', async (t) => {
   const { ask, addUser, open } = await start(t);
   const [alice, bob] = [await addUser('alice'), await addUser('bob')];
   const limit = () => ask(ROOT, 'PUT /auth/users/alice', { operationsPerSecond: 0.001 });

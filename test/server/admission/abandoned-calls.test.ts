@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import type { KVClient } from '../../../client/client.js';
+import { tableTest } from '../../support/size.js';
 import { addNetwork, intercept, start } from './sdk-cluster.js';
 
 const CALLS: Readonly<Record<string, (kv: KVClient, signal: AbortSignal) => Promise<unknown>>> = {
@@ -11,21 +12,24 @@ const CALLS: Readonly<Record<string, (kv: KVClient, signal: AbortSignal) => Prom
 
 for (const [name, call] of Object.entries(CALLS))
   for (const code of ['aborted', 'closed'])
-    test(`a ${name} that is ${code} while its grant is under way rejects at once, and leaves no lease`, async (t) => {
-      const { clientOf, clock, run } = await start(t);
-      const [root, client] = [clientOf('root'), clientOf('ann')];
-      const [kv, abort] = [client.namespace('app/'), new AbortController()];
-      addNetwork(client, ({ url }) => (url.endsWith('/leases') ? 1000 : 0));
-      let error: unknown;
-      call(kv, abort.signal).catch((thrown: unknown) => (error = thrown));
-      await clock.run(500);
-      if (code === 'aborted') abort.abort();
-      else await run(kv.close());
-      await clock.run(1);
-      t.like(error, { code });
-      await clock.run(2000);
-      t.deepEqual(await run(root.leases.list()), []);
-    });
+    tableTest(
+      `a ${name} that is ${code} while its grant is under way rejects at once, and leaves no lease`,
+      async (t) => {
+        const { clientOf, clock, run } = await start(t);
+        const [root, client] = [clientOf('root'), clientOf('ann')];
+        const [kv, abort] = [client.namespace('app/'), new AbortController()];
+        addNetwork(client, ({ url }) => (url.endsWith('/leases') ? 1000 : 0));
+        let error: unknown;
+        call(kv, abort.signal).catch((thrown: unknown) => (error = thrown));
+        await clock.run(500);
+        if (code === 'aborted') abort.abort();
+        else await run(kv.close());
+        await clock.run(1);
+        t.like(error, { code });
+        await clock.run(2000);
+        t.deepEqual(await run(root.leases.list()), []);
+      },
+    );
 
 /** Each gets its grant too late to use it, and so gives that back. */
 const LATE_CALLS: typeof CALLS = {

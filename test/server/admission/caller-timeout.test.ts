@@ -18,19 +18,22 @@ for (const failFast of [false, true])
     [100, 0],
     [1000, 700],
   ] as const)
-    test(`a limit only slows down a client with a time limit of ${timeoutMs} ms and a network of ${networkMs} ms (failFast: ${failFast})`, async (t) => {
-      const { clientOf, time, run } = await start(t, LIMITED);
-      const kv = clientOf('ann', { timeoutMs, failFast });
-      addNetwork(kv, () => networkMs);
-      await run(kv.set('session', 'is open', { timeoutMs: 5000 }));
-      await run(overdraw(kv));
-      const seconds = await time(async () => {
-        await Promise.all([times(300, () => kv.increment('n')), times(20, (at) => kv.get(`k${at}`))]);
-        for (let at = 0; at < 5; at += 1) await kv.increment('n');
-      });
-      t.is(await run(kv.get('n')), '305');
-      t.true(seconds > 5, `the limit holds: ${seconds} s`);
-    });
+    longTest(
+      `a limit only slows down a client with a time limit of ${timeoutMs} ms and a network of ${networkMs} ms (failFast: ${failFast})`,
+      async (t) => {
+        const { clientOf, time, run } = await start(t, LIMITED);
+        const kv = clientOf('ann', { timeoutMs, failFast });
+        addNetwork(kv, () => networkMs);
+        await run(kv.set('session', 'is open', { timeoutMs: 5000 }));
+        await run(overdraw(kv));
+        const seconds = await time(async () => {
+          await Promise.all([times(300, () => kv.increment('n')), times(20, (at) => kv.get(`k${at}`))]);
+          for (let at = 0; at < 5; at += 1) await kv.increment('n');
+        });
+        t.is(await run(kv.get('n')), '305');
+        t.true(seconds > 5, `the limit holds: ${seconds} s`);
+      },
+    );
 
 longTest(
   'a client with a short time limit gets its turns beside one that keeps the limit used up',
@@ -93,7 +96,7 @@ test('a caller that will not wait at all is still held to the rate', async (t) =
   t.true(passed >= 60 && passed <= 72, `${passed} writes: two seconds' worth at once, and then the rate`);
 });
 
-test('large writes in turn are all served within their own time limits', async (t) => {
+longTest('large writes in turn are all served within their own time limits', async (t) => {
   const { clientOf, time } = await start(t, { limits: { bytesPerSecond: 100_000 } });
   const kv = clientOf('ann');
   addNetwork(kv);

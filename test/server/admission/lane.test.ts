@@ -13,7 +13,7 @@ import { leaseHandlers } from '../../../server/etcd/lease.js';
 import { CallRunner } from '../../../server/etcd/protocol/call-runner.js';
 import type { Exchange } from '../../../server/etcd/protocol/exchange.js';
 import { methodsOf } from '../../../server/etcd/protocol/methods.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { start } from './sdk-cluster.js';
 import { type SharedClusterOptions, codeOf, set, sets, startSharedCluster } from './shared-cluster.js';
 
@@ -76,17 +76,20 @@ const RELEASES: Readonly<Record<string, (rev: number) => readonly [MethodName, o
 };
 
 for (const limit of ['requestsPerSecond', 'operationsPerSecond', 'bytesPerSecond'])
-  test(`beyond ${limit}, etcd's clients keep and release their locks, and nothing else passes`, async (t) => {
-    for (const [name, release] of Object.entries(RELEASES)) {
-      const { call, read, rev, run } = await startEtcd({ limits: { [limit]: 0.01 } });
-      t.is(await run(call('etcdserverpb.KV/Put', { key: Buffer.from('other') })), 'done');
-      t.is(await run(call('v3lockpb.Lock/Unlock', { key: Buffer.from('other') })), REFUSED);
-      t.is(await run(call('etcdserverpb.KV/Put', { key, lease: LEASE })), REFUSED);
-      t.is(await run(call('etcdserverpb.Lease/LeaseKeepAlive', { ID: LEASE })), 'done');
-      t.is(await run(call(...release(rev))), 'done', name);
-      t.is(await read(), undefined, name);
-    }
-  });
+  tableTest(
+    `beyond ${limit}, etcd's clients keep and release their locks, and nothing else passes`,
+    async (t) => {
+      for (const [name, release] of Object.entries(RELEASES)) {
+        const { call, read, rev, run } = await startEtcd({ limits: { [limit]: 0.01 } });
+        t.is(await run(call('etcdserverpb.KV/Put', { key: Buffer.from('other') })), 'done');
+        t.is(await run(call('v3lockpb.Lock/Unlock', { key: Buffer.from('other') })), REFUSED);
+        t.is(await run(call('etcdserverpb.KV/Put', { key, lease: LEASE })), REFUSED);
+        t.is(await run(call('etcdserverpb.Lease/LeaseKeepAlive', { ID: LEASE })), 'done');
+        t.is(await run(call(...release(rev))), 'done', name);
+        t.is(await read(), undefined, name);
+      }
+    },
+  );
 
 longTest('the lane is no way around the rate of requests', async (t) => {
   const { call, run } = await startEtcd({ limits: { requestsPerSecond: 1 } });

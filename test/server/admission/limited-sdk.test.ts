@@ -6,7 +6,7 @@ import { Random } from '../../../apps/testing/random.js';
 import type { KVClient } from '../../../client/client.js';
 import type { KVError } from '../../../client/errors.js';
 import type { Exchange } from '../../../client/transport/transport.js';
-import { longTest, thinOut } from '../../support/size.js';
+import { longTest, tableTest, thinOut } from '../../support/size.js';
 import { contextOf, intercept, overdraw, REFUSED_CONNECTION, start } from './sdk-cluster.js';
 
 const times = <T>(count: number, call: (at: number) => Promise<T>): Promise<T[]> =>
@@ -33,7 +33,7 @@ function repeatNext(kv: KVClient, refusal: Exchange): void {
   });
 }
 
-test('a burst outlasts the time limit under a limit of requests', async (t) => {
+longTest('a burst outlasts the time limit under a limit of requests', async (t) => {
   const { clientOf, run } = await start(t, { limits: { requestsPerSecond: 2 } });
   const kv = clientOf('ann');
   await t.notThrowsAsync(run(times(40, () => kv.count())));
@@ -51,7 +51,7 @@ for (const count of [1, 5])
 
 for (const [name, refusal] of Object.entries({ limit: limited(), election: problem(503, 'no-leader') }))
   for (const count of [1, 5])
-    test(`${count} jobs whose repetition by a proxy meets the ${name} are added once`, async (t) => {
+    tableTest(`${count} jobs whose repetition by a proxy meets the ${name} are added once`, async (t) => {
       const { clientOf, clock, run } = await start(t);
       const kv = clientOf('ann');
       const queue = kv.queue('q');
@@ -78,7 +78,7 @@ for (const [waitMs, outcome] of [
   [5000, 'applied'],
   [70_000, 'unknown'],
 ] as const)
-  test(`a write whose session has expired after ${waitMs} ms of refusals is ${outcome}`, async (t) => {
+  tableTest(`a write whose session has expired after ${waitMs} ms of refusals is ${outcome}`, async (t) => {
     const { clientOf, clock, run } = await start(t);
     const kv = clientOf('ann');
     await run(kv.set('session', 'is open'));
@@ -216,23 +216,26 @@ for (const [name, range] of Object.entries(RANGES))
     await run(worker.close());
   });
 
-test('writes that get no answer hold up no renewal, and only then is a second session opened', async (t) => {
-  const { clientOf, clock, run } = await start(t, { sweeping: true });
-  const kv = clientOf('ann', { autoPipeline: false, timeoutMs: 100_000 });
-  let sessions = 0;
-  intercept(kv, async (request, send) => {
-    if (request.url.endsWith('/sessions')) sessions += 1;
-    return String(request.body?.()).includes('"key":"b')
-      ? problem(503, 'overloaded', {}, { 'retry-after': '60' })
-      : send(request);
-  });
-  const lock = await run(kv.lock('lock'));
-  await clock.run(10_000);
-  t.is(sessions, 1);
-  times(1100, (at) => kv.set(`b${at}`, 'v')).catch(ignore);
-  await clock.run(20_000);
-  t.deepEqual([lock.isHeld(), sessions], [true, 2]);
-});
+longTest(
+  'writes that get no answer hold up no renewal, and only then is a second session opened',
+  async (t) => {
+    const { clientOf, clock, run } = await start(t, { sweeping: true });
+    const kv = clientOf('ann', { autoPipeline: false, timeoutMs: 100_000 });
+    let sessions = 0;
+    intercept(kv, async (request, send) => {
+      if (request.url.endsWith('/sessions')) sessions += 1;
+      return String(request.body?.()).includes('"key":"b')
+        ? problem(503, 'overloaded', {}, { 'retry-after': '60' })
+        : send(request);
+    });
+    const lock = await run(kv.lock('lock'));
+    await clock.run(10_000);
+    t.is(sessions, 1);
+    times(1100, (at) => kv.set(`b${at}`, 'v')).catch(ignore);
+    await clock.run(20_000);
+    t.deepEqual([lock.isHeld(), sessions], [true, 2]);
+  },
+);
 
 longTest('a limited client keeps its lock if the leader fails during a burst', async (t) => {
   const { clientOf, clock, run } = await start(t, { limits: { operationsPerSecond: 10 }, sweeping: true });
@@ -265,7 +268,7 @@ longTest('calls that may pass a burst leave room for the others', async (t) => {
   t.true((await time(() => kv.set('k', 'v'))) < 20);
 });
 
-test('a lease whose grant has waited for a limit is alive', async (t) => {
+longTest('a lease whose grant has waited for a limit is alive', async (t) => {
   const { clientOf, run } = await start(t, { limits: { operationsPerSecond: 10 }, sweeping: true });
   const kv = clientOf('ann');
   await run(overdraw(kv));
@@ -278,7 +281,7 @@ const addOne = (kv: KVClient, key: string, options = {}) =>
   kv.transact(async (tx) => void tx.set(key, String(Number((await tx.get(key)) ?? 0) + 1)), options);
 
 for (const keys of thinOut([90, 1], 2))
-  test(`90 transactions on ${keys} keys only slow down`, async (t) => {
+  longTest(`90 transactions on ${keys} keys only slow down`, async (t) => {
     const { clientOf, run } = await start(t, TEN_OPERATIONS);
     const kv = clientOf('ann');
     await run(times(90, (at) => addOne(kv, `n${at % keys}`)));
@@ -295,7 +298,7 @@ test('a transaction outlasts reads that a node delays without a refusal', async 
   t.true((await time(readMany)) > 10);
 });
 
-test('only a time limit of its own ends a transaction under a limit', async (t) => {
+longTest('only a time limit of its own ends a transaction under a limit', async (t) => {
   const { clientOf, run } = await start(t, TEN_OPERATIONS);
   const kv = clientOf('ann');
   await run(overdraw(kv));
@@ -304,7 +307,7 @@ test('only a time limit of its own ends a transaction under a limit', async (t) 
   t.is(await run(kv.get('n')), '1');
 });
 
-test('an update that a limit has delayed goes on after a conflict', async (t) => {
+longTest('an update that a limit has delayed goes on after a conflict', async (t) => {
   const { clientOf, run } = await start(t, TEN_OPERATIONS);
   const [kv, other] = [clientOf('ann'), clientOf('root')];
   await run(overdraw(kv));
@@ -372,7 +375,7 @@ for (const options of [{}, { ttlMs: 500 }, { waitMs: 20_000 }])
     t.true(await run(lock.release()));
   });
 
-test('the wait for a held lock ends once the limit has passed', async (t) => {
+longTest('the wait for a held lock ends once the limit has passed', async (t) => {
   const { clientOf, time, run } = await start(t, TEN_OPERATIONS);
   const kv = clientOf('ann');
   await run(clientOf('root').lock('held'));

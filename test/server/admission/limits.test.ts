@@ -7,7 +7,7 @@ import { createMetrics } from '../../../server/metrics/metrics.js';
 import { TENANT_SERIES_MAX } from '../../../server/metrics/tenant-metrics.js';
 import { configuredPrincipal } from '../../../server/access/principal.js';
 import type { ClientService } from '../../../server/service/service.js';
-import { longTest, thinOut } from '../../support/size.js';
+import { longTest, tableTest, thinOut } from '../../support/size.js';
 import { codeOf, failuresOf, renewal, set } from './shared-cluster.js';
 import { overdraw, start } from './sdk-cluster.js';
 
@@ -15,18 +15,21 @@ const times = <T>(count: number, call: (at: number) => Promise<T>): Promise<T[]>
   Promise.all(Array.from({ length: count }, (_, at) => call(at)));
 
 for (const autoPipeline of [true, false])
-  test(`the SDK slows down to a limit of operations, in order and without a failure, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
-    const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 5 } });
-    const kv = clientOf('ann', { autoPipeline, retry: { attemptsMax: 2 } });
-    let counts: number[] = [];
-    const seconds = await time(async () => (counts = await times(100, () => kv.increment('n'))));
-    t.true(seconds > 18 && seconds < 30, `${seconds} s`);
-    t.deepEqual(
-      autoPipeline ? counts : counts.toSorted((a, b) => a - b),
-      counts.map((_, at) => at + 1),
-    );
-    t.is(await run(kv.get('n')), '100');
-  });
+  tableTest(
+    `the SDK slows down to a limit of operations, in order and without a failure, ${autoPipeline ? 'with' : 'without'} pipelines`,
+    async (t) => {
+      const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 5 } });
+      const kv = clientOf('ann', { autoPipeline, retry: { attemptsMax: 2 } });
+      let counts: number[] = [];
+      const seconds = await time(async () => (counts = await times(100, () => kv.increment('n'))));
+      t.true(seconds > 18 && seconds < 30, `${seconds} s`);
+      t.deepEqual(
+        autoPipeline ? counts : counts.toSorted((a, b) => a - b),
+        counts.map((_, at) => at + 1),
+      );
+      t.is(await run(kv.get('n')), '100');
+    },
+  );
 
 test('a user has limits of its own, and a value larger than its limit passes', async (t) => {
   const { clientOf, time, run } = await start(t);
@@ -78,31 +81,34 @@ const ENDINGS: Readonly<Record<string, (job: Job) => unknown>> = {
 
 for (const autoPipeline of [true, false])
   for (const [ending, end] of thinOut(Object.entries(ENDINGS), 3))
-    test(`a worker beyond its limit keeps its claims and delivers its results if a handler ${ending}, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
-      const { clientOf, clock, run } = await start(t, { sweeping: true });
-      const root = clientOf('root');
-      const queue = root.queue('q', { keepResultMs: '1h' });
-      const ids = ['big', 'long', ...Array.from({ length: 30 }, (_, at) => `short${at}`)];
-      await run(Promise.all(ids.map((id) => queue.enqueue('', { id }))));
-      await run(root.auth.setUser('ann', { operationsPerSecond: 10 }));
-      const kv = clientOf('ann', { autoPipeline });
-      const errors: unknown[] = [];
-      const handle = async (job: Job): Promise<unknown> => {
-        if (job.id === 'big') return overdraw(kv).then(() => end(job));
-        await new Promise<void>((resolve) => clock.after(job.id === 'long' ? 45_000 : 8000, resolve));
-        return void job.progress('done');
-      };
-      kv.queue('q').work(handle, { concurrency: 32, onError: (error) => void errors.push(error) });
-      const listOpen = async (): Promise<string[]> => {
-        const jobs = await run(Promise.all(ids.map((id) => queue.get(id))));
-        return ids.filter((_, at) => jobs[at]?.state !== 'completed' || jobs[at].attempt !== 1);
-      };
-      await clock.run(12_000);
-      t.deepEqual(await listOpen(), ending.startsWith('awaits') ? ['big', 'long'] : ['long']);
-      await clock.run(60_000);
-      t.deepEqual([await listOpen(), errors], [[], []]);
-      if (ending.startsWith('awaits')) t.is((await run(queue.get('big')))?.progress, 'written');
-    });
+    longTest(
+      `a worker beyond its limit keeps its claims and delivers its results if a handler ${ending}, ${autoPipeline ? 'with' : 'without'} pipelines`,
+      async (t) => {
+        const { clientOf, clock, run } = await start(t, { sweeping: true });
+        const root = clientOf('root');
+        const queue = root.queue('q', { keepResultMs: '1h' });
+        const ids = ['big', 'long', ...Array.from({ length: 30 }, (_, at) => `short${at}`)];
+        await run(Promise.all(ids.map((id) => queue.enqueue('', { id }))));
+        await run(root.auth.setUser('ann', { operationsPerSecond: 10 }));
+        const kv = clientOf('ann', { autoPipeline });
+        const errors: unknown[] = [];
+        const handle = async (job: Job): Promise<unknown> => {
+          if (job.id === 'big') return overdraw(kv).then(() => end(job));
+          await new Promise<void>((resolve) => clock.after(job.id === 'long' ? 45_000 : 8000, resolve));
+          return void job.progress('done');
+        };
+        kv.queue('q').work(handle, { concurrency: 32, onError: (error) => void errors.push(error) });
+        const listOpen = async (): Promise<string[]> => {
+          const jobs = await run(Promise.all(ids.map((id) => queue.get(id))));
+          return ids.filter((_, at) => jobs[at]?.state !== 'completed' || jobs[at].attempt !== 1);
+        };
+        await clock.run(12_000);
+        t.deepEqual(await listOpen(), ending.startsWith('awaits') ? ['big', 'long'] : ['long']);
+        await clock.run(60_000);
+        t.deepEqual([await listOpen(), errors], [[], []]);
+        if (ending.startsWith('awaits')) t.is((await run(queue.get('big')))?.progress, 'written');
+      },
+    );
 
 test('a lock is released at once beside a read that the limit refuses', async (t) => {
   const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 } });
@@ -115,7 +121,7 @@ test('a lock is released at once beside a read that the limit refuses', async (t
   await run(read);
 });
 
-test('a lock is renewed while its release waits for a write that the limit refuses', async (t) => {
+longTest('a lock is renewed while its release waits for a write that the limit refuses', async (t) => {
   const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 }, sweeping: true });
   const kv = clientOf('ann');
   const lock = await run(kv.lock('lock'));
@@ -150,7 +156,7 @@ test('calls that only look like renewals or results have an allowance, and are t
   t.deepEqual([await send('bob', results), await send('bob', results)], [0, 14]);
 });
 
-test('keep-alives and sessions are no way around a limit', async (t) => {
+longTest('keep-alives and sessions are no way around a limit', async (t) => {
   const { connect, run } = await start(t, { limits: { operationsPerSecond: 1 } });
   const request = (user: string): ClientService => connect(user).request();
   const { id } = await run(request('ann').grantLease(60_000));
@@ -176,7 +182,7 @@ longTest(
   },
 );
 
-test('a claim counts once for each job that it gets', async (t) => {
+longTest('a claim counts once for each job that it gets', async (t) => {
   const { clientOf, time, run } = await start(t);
   const root = clientOf('root');
   await run(times(100, () => root.queue('q').enqueue('job')));

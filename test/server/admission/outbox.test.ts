@@ -3,7 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Job, KVClientOptions, WorkOptions } from '../../../client/index.js';
 import type { Exchange, Request } from '../../../client/transport/transport.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { addNetwork, intercept, overdraw, start } from './sdk-cluster.js';
 
 const ignore = (): void => undefined;
@@ -78,7 +78,7 @@ const ENDS: Record<string, readonly [(job: Job) => unknown, string]> = {
 
 for (const obstacle of ['two slow writes', 'a limit'] as const)
   for (const [name, [rest, state]] of Object.entries(ENDS))
-    test(`after a shutdown behind ${obstacle}, a job whose handler ${name} is ${state}`, async (t) => {
+    longTest(`after a shutdown behind ${obstacle}, a job whose handler ${name} is ${state}`, async (t) => {
       const { kv, clock, run, worker, resume, obstacles, get, errors } = await startJob(t, rest);
       await obstacles[obstacle]();
       resume();
@@ -91,18 +91,21 @@ for (const obstacle of ['two slow writes', 'a limit'] as const)
     });
 
 for (const isCloseFirst of [false, true])
-  test(`a close waits while a limit holds a commit that ${isCloseFirst ? 'follows' : 'precedes'} it`, async (t) => {
-    const commit = (job: Job) => job.atomic().set('done', '').commit();
-    const { clock, run, worker, resume, obstacles, get, errors } = await startJob(t, commit);
-    await obstacles['a limit']();
-    clock.after(isCloseFirst ? 20 : 0, resume);
-    await clock.run(10);
-    await run(worker.close());
-    t.like(await get(), { state: 'completed' });
-    t.deepEqual(errors, []);
-  });
+  longTest(
+    `a close waits while a limit holds a commit that ${isCloseFirst ? 'follows' : 'precedes'} it`,
+    async (t) => {
+      const commit = (job: Job) => job.atomic().set('done', '').commit();
+      const { clock, run, worker, resume, obstacles, get, errors } = await startJob(t, commit);
+      await obstacles['a limit']();
+      clock.after(isCloseFirst ? 20 : 0, resume);
+      await clock.run(10);
+      await run(worker.close());
+      t.like(await get(), { state: 'completed' });
+      t.deepEqual(errors, []);
+    },
+  );
 
-test('a close gives all jobs back over a slow network, also those of a claim under way', async (t) => {
+longTest('a close gives all jobs back over a slow network, also those of a claim under way', async (t) => {
   for (const closeAtMs of [1400, 1500, 1570]) {
     const { kv, queue, clock, run, work, sleep } = await setUp(t);
     await run(Promise.all(Array.from({ length: 60 }, (_, at) => queue.enqueue(String(at)))));
@@ -139,7 +142,7 @@ test('a close ends although an outage holds an earlier result', async (t) => {
   t.is(errors.length, 1);
 });
 
-test('a result that a limit holds back is sent again in the lane, and counts once', async (t) => {
+longTest('a result that a limit holds back is sent again in the lane, and counts once', async (t) => {
   const { queue, clock, run, resume, obstacles, get, errors, fill } = await startJob(t);
   await obstacles['a limit']();
   resume();
@@ -181,7 +184,7 @@ for (const [fate, message] of [
   ['is refused', /^the job is lost/],
   ['has no answer', /^the job may be lost/],
 ] as const)
-  test(`a job whose claim runs out is reported, if the first copy of its result ${fate}`, async (t) => {
+  tableTest(`a job whose claim runs out is reported, if the first copy of its result ${fate}`, async (t) => {
     const { clock, run, worker, resume, proxy, sleep, get, errors } = await startJob(t);
     let copies = 0;
     proxy((body, pass) => {
@@ -232,7 +235,7 @@ for (const [name, handle] of Object.entries({
   returns: ignore,
   commits: (job: Job) => job.atomic().commit(),
 }))
-  test(`a worker with one slot makes one request for each job whose handler ${name}`, async (t) => {
+  tableTest(`a worker with one slot makes one request for each job whose handler ${name}`, async (t) => {
     const { kv, queue, clock, run, work, proxy, fill } = await setUp(t);
     await fill(20);
     await run(kv.set('session', 'is open'));
@@ -246,14 +249,17 @@ for (const [name, handle] of Object.entries({
   });
 
 for (const runTimeoutMs of [undefined, 1000, 60_000])
-  test(`a claim that outlasts 30 s of 502 does not waste the rate (runTimeoutMs: ${runTimeoutMs})`, async (t) => {
-    const { kv, queue, clock, run, work, proxy } = await setUp(t);
-    await run(queue.configure({ rate: { max: 1, perMs: 3_600_000 } }));
-    await run(queue.enqueue('', { runTimeoutMs }));
-    await run(kv.set('session', 'is open'));
-    const endMs = clock.nowMs() + 30_000;
-    proxy((_body, pass) => (clock.nowMs() < endMs ? refuse(502) : pass()));
-    work(ignore);
-    await clock.run(35_000);
-    t.like(await run(queue.stats()), { completed: 1, failed: 0 });
-  });
+  longTest(
+    `a claim that outlasts 30 s of 502 does not waste the rate (runTimeoutMs: ${runTimeoutMs})`,
+    async (t) => {
+      const { kv, queue, clock, run, work, proxy } = await setUp(t);
+      await run(queue.configure({ rate: { max: 1, perMs: 3_600_000 } }));
+      await run(queue.enqueue('', { runTimeoutMs }));
+      await run(kv.set('session', 'is open'));
+      const endMs = clock.nowMs() + 30_000;
+      proxy((_body, pass) => (clock.nowMs() < endMs ? refuse(502) : pass()));
+      work(ignore);
+      await clock.run(35_000);
+      t.like(await run(queue.stats()), { completed: 1, failed: 0 });
+    },
+  );

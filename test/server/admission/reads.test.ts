@@ -40,7 +40,7 @@ const LONG_READS: Readonly<Record<string, (service: ClientService, revision: num
 };
 
 for (const [name, read] of thinOut(Object.entries(LONG_READS), 3)) {
-  test(`${name} counts as one operation for each 100 rows`, async (t) => {
+  longTest(`${name} counts as one operation for each 100 rows`, async (t) => {
     const { connect, leader, revision, run } = await startWithKeys();
     await run(read(connect('ann').request(), revision));
     const { operations = 0 } = leader.service.admission().report(1).tenants[0]?.total ?? {};

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { ServiceError } from '../../../api/service-error.js';
 import type { PipelineOp } from '../../../server/service/service.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { start } from './sdk-cluster.js';
 import { set, sets, startSharedCluster } from './shared-cluster.js';
 
@@ -23,7 +24,7 @@ async function startWithSession(limit: string) {
 }
 
 for (const limit of ['requestsPerSecond', 'operationsPerSecond', 'bytesPerSecond']) {
-  test(`${limit} does not call a repeat of an applied write not-applied, on any node`, async (t) => {
+  tableTest(`${limit} does not call a repeat of an applied write not-applied, on any node`, async (t) => {
     const { follower, connect, run, send } = await startWithSession(limit);
     await run(connect('ann', follower).request().update(set('other')));
     t.is(await run(send(0)), 'done');
@@ -40,7 +41,7 @@ for (const limit of ['requestsPerSecond', 'operationsPerSecond', 'bytesPerSecond
   });
 }
 
-test('repeats pass a limit of requests only within the budget of the lane', async (t) => {
+longTest('repeats pass a limit of requests only within the budget of the lane', async (t) => {
   const { run, send } = await startWithSession('requestsPerSecond');
   await run(send(0));
   const results = await run(Promise.all(Array.from({ length: 2000 }, () => send(0))));

@@ -1,6 +1,6 @@
 /** A claim is renewed until the cluster has acknowledged its end, which a limit may delay. */
 
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import type { Job, JobOptions } from '../../../client/index.js';
 import { longTest } from '../../support/size.js';
 import { start } from './sdk-cluster.js';
@@ -36,5 +36,6 @@ longTest('each job runs once, although its result waits for longer than its clai
   runJobs(t, 100, {}, () => RESULT),
 );
 
-test('a commit that was in time keeps its claim beyond runTimeoutMs', (t) =>
-  runJobs(t, 16, { runTimeoutMs: 1000 }, (job) => job.atomic({ result: RESULT }).commit()));
+longTest('a commit that was in time keeps its claim beyond runTimeoutMs', (t) =>
+  runJobs(t, 16, { runTimeoutMs: 1000 }, (job) => job.atomic({ result: RESULT }).commit()),
+);

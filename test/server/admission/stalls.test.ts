@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import { FairQueue } from '../../../server/admission/fair-queue.js';
+import { longTest } from '../../support/size.js';
 import { codeOf, set, sets, startSharedCluster } from './shared-cluster.js';
 
 /** Resolves with the outcomes of 600 puts from these addresses, during a stall of the state. */
@@ -29,7 +30,7 @@ test('in a stall beyond their time limit, the puts of two tenants time out like 
   t.deepEqual(await putDuringStall(8000, ['10.0.0.1', '10.0.0.2']), new Set(['timeout']));
 });
 
-test('a get from a second address does not cut pipelines into pieces', async (t) => {
+longTest('a get from a second address does not cut pipelines into pieces', async (t) => {
   const { leader, connect, run } = await startSharedCluster([], { size: 1 });
   const countEntries = async (): Promise<number> => {
     const before = leader.service.revision();

@@ -5,6 +5,7 @@ import test from 'ava';
 import { LEASES_MAX } from '../../../api/limits.js';
 import { SHARED_FOR_MS } from '../../../server/admission/contention.js';
 import type { ListQuery } from '../../../store/queries.js';
+import { longTest } from '../../support/size.js';
 import { codeOf, failuresOf, renewal, set, sets, startSharedCluster } from './shared-cluster.js';
 
 const PAGE: ListQuery = { prefix: 'k', limit: 1000, bytesMax: Infinity, reverse: false, keysOnly: false };
@@ -22,20 +23,23 @@ for (const [bulkAt, quietAt] of [
   ['leader', 'follower'],
 ] as const)
   for (const users of [['bulk', 'quiet'], []])
-    test(`beside 40 pipelines on a ${bulkAt}, a quiet ${users.length > 0 ? 'user' : 'client'} on a ${quietAt} is not refused, and is not last`, async (t) => {
-      const shared = await startSharedCluster(users, { pendingMax: 400 });
-      let doneCount = 0;
-      const bulk = Array.from({ length: 40 }, async (_, at) => {
-        const service = shared.connect(users[0], shared[bulkAt]).request();
-        const result = await service.pipeline(sets(`bulk/${at}/`, 20), 'linearizable');
-        doneCount += 1;
-        return failuresOf(result);
-      });
-      const quiet = shared.connect(users[1], shared[quietAt]).request();
-      t.is(await shared.run(codeOf(quiet.update(set('quiet')))), 'done');
-      t.true(doneCount < 20, `${doneCount} pipelines came first`);
-      t.deepEqual((await shared.run(Promise.all(bulk))).flat(), []);
-    });
+    longTest(
+      `beside 40 pipelines on a ${bulkAt}, a quiet ${users.length > 0 ? 'user' : 'client'} on a ${quietAt} is not refused, and is not last`,
+      async (t) => {
+        const shared = await startSharedCluster(users, { pendingMax: 400 });
+        let doneCount = 0;
+        const bulk = Array.from({ length: 40 }, async (_, at) => {
+          const service = shared.connect(users[0], shared[bulkAt]).request();
+          const result = await service.pipeline(sets(`bulk/${at}/`, 20), 'linearizable');
+          doneCount += 1;
+          return failuresOf(result);
+        });
+        const quiet = shared.connect(users[1], shared[quietAt]).request();
+        t.is(await shared.run(codeOf(quiet.update(set('quiet')))), 'done');
+        t.true(doneCount < 20, `${doneCount} pipelines came first`);
+        t.deepEqual((await shared.run(Promise.all(bulk))).flat(), []);
+      },
+    );
 
 test('a renewal passes the pipelines of its own user', async (t) => {
   const { connect, run } = await startSharedCluster(['ann'], { pendingMax: 400 });
@@ -73,19 +77,22 @@ test('large requests run one at a time, small ones pass them, and a stop lets th
   t.deepEqual(await run(Promise.all(writes.map(codeOf))), ['done', 'done', 'done', 'done']);
 });
 
-test('on an overloaded node, a write that has waited for half of its time is refused, and never applied', async (t) => {
-  const stateDelaysMs = new Map<string, number>();
-  const { leader, connect, run } = await startSharedCluster(['ann'], { stateDelaysMs });
-  stateDelaysMs.set(leader.id, 150);
-  const ann = connect('ann');
-  const all = Array.from({ length: 40 }, (_, at) =>
-    ann.request().pipeline(sets(`${at}/`, 200), 'linearizable'),
-  );
-  const late = (await run(Promise.all(all)))[30]!;
-  t.like(late.outcomes[0], { error: { code: 'overloaded', outcome: 'not-applied' } });
-  stateDelaysMs.clear();
-  t.deepEqual((await run(leader.service.read(['30/0'], 'linearizable'))).entries, [undefined]);
-});
+longTest(
+  'on an overloaded node, a write that has waited for half of its time is refused, and never applied',
+  async (t) => {
+    const stateDelaysMs = new Map<string, number>();
+    const { leader, connect, run } = await startSharedCluster(['ann'], { stateDelaysMs });
+    stateDelaysMs.set(leader.id, 150);
+    const ann = connect('ann');
+    const all = Array.from({ length: 40 }, (_, at) =>
+      ann.request().pipeline(sets(`${at}/`, 200), 'linearizable'),
+    );
+    const late = (await run(Promise.all(all)))[30]!;
+    t.like(late.outcomes[0], { error: { code: 'overloaded', outcome: 'not-applied' } });
+    stateDelaysMs.clear();
+    t.deepEqual((await run(leader.service.read(['30/0'], 'linearizable'))).entries, [undefined]);
+  },
+);
 
 test('a write whose user is deleted while it waits is refused', async (t) => {
   const { leader, admin, root, connect, run } = await startSharedCluster(['eve']);
@@ -117,7 +124,7 @@ async function startWithKeys() {
   return { ...shared, scans };
 }
 
-test('beside 32 listers, a get and a listing of another user wait for few of their pages', async (t) => {
+longTest('beside 32 listers, a get and a listing of another user wait for few of their pages', async (t) => {
   const { connect, run, scans } = await startWithKeys();
   const lists = Array.from({ length: 32 }, () => connect('lister').request().list(PAGE, 'stale'));
   // Until then, the lister is alone.
@@ -195,22 +202,25 @@ function compareKeys(start: string) {
   return { op: 'compare-txn', compares, then: [set('x')], else: [] } as const;
 }
 
-test('beside 30 writes that compare a large range, the writes of another user wait for one each', async (t) => {
-  const { connect, run } = await startWithKeys();
-  const quiet = connect('quiet');
-  await run(quiet.request().update(set('first')));
-  let doneCount = 0;
-  const compares = Array.from({ length: 30 }, () =>
-    codeOf(connect('lister').request().update(compareKeys('k'))).finally(() => (doneCount += 1)),
-  );
-  await run(quiet.request().update(set('small')));
-  t.true(doneCount <= 1, `${doneCount} came before a small write`);
-  await run(quiet.request().pipeline(sets('bulk', 50), 'linearizable'));
-  t.true(doneCount <= 3, `${doneCount} came before a pipeline`);
-  t.deepEqual(new Set(await run(Promise.all(compares))), new Set(['done']));
-});
+longTest(
+  'beside 30 writes that compare a large range, the writes of another user wait for one each',
+  async (t) => {
+    const { connect, run } = await startWithKeys();
+    const quiet = connect('quiet');
+    await run(quiet.request().update(set('first')));
+    let doneCount = 0;
+    const compares = Array.from({ length: 30 }, () =>
+      codeOf(connect('lister').request().update(compareKeys('k'))).finally(() => (doneCount += 1)),
+    );
+    await run(quiet.request().update(set('small')));
+    t.true(doneCount <= 1, `${doneCount} came before a small write`);
+    await run(quiet.request().pipeline(sets('bulk', 50), 'linearizable'));
+    t.true(doneCount <= 3, `${doneCount} came before a pipeline`);
+    t.deepEqual(new Set(await run(Promise.all(compares))), new Set(['done']));
+  },
+);
 
-test('writes that compare small ranges run side by side, and so do all of a lone user', async (t) => {
+longTest('writes that compare small ranges run side by side, and so do all of a lone user', async (t) => {
   for (const [users, start] of [
     [['quiet', 'lister'], 'kc99'],
     [['lister'], 'k'],
@@ -302,7 +312,7 @@ test('a user that takes all the sessions it can leaves more, the more tenants a 
   for (const name of [...names, ...names]) t.is(await open(name), 'done');
 });
 
-test('no sessions are left for tenants that have gone', async (t) => {
+longTest('no sessions are left for tenants that have gone', async (t) => {
   const names = Array.from({ length: 20 }, (_, at) => `gone${at}`);
   const { clock, connect, run } = await startSharedCluster(['ann', ...names], { size: 1, sessionsMax: 100 });
   for (const name of names) await run(connect(name).request().read(['k'], 'stale'));

@@ -123,7 +123,7 @@ test('backups are encrypted, have the last write before a stop, and refuse a sec
   t.deepEqual(await listNames(target), names);
 });
 
-test('a leader without the key adds nothing to an encrypted archive, and raises an alarm', async (t) => {
+longTest('a leader without the key adds nothing to an encrypted archive, and raises an alarm', async (t) => {
   const { location: folder } = temporaryTarget(t);
   const [target, keyFile] = [new DirectoryTarget(path.join(folder, 'archive')), path.join(folder, 'key')];
   const key = Buffer.alloc(32, 7).toString('hex');

@@ -64,7 +64,7 @@ test('lease ids of all 64 bits are exact, from the grant to the expiry', async (
   t.is(service.health().keys, 0);
 });
 
-test('the keep-alives of a stream share log entries, and are answered in order', async (t) => {
+longTest('the keep-alives of a stream share log entries, and are answered in order', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const { service } = cluster.followers()[0]!;

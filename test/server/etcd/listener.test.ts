@@ -19,6 +19,7 @@ import type { MessageName } from '../../../api/etcd/messages.js';
 import { ETCD_VERSION } from '../../../api/etcd/version.js';
 import type { NodeTls } from '../../../server/common/credentials.js';
 import { certificates } from '../../support/certificates.js';
+import { longTest } from '../../support/size.js';
 import { Authenticator } from '../../../server/access/authenticator.js';
 import { encodeRecord } from '../../../server/access/records.js';
 import { UserAdmin } from '../../../server/access/user-admin.js';
@@ -107,7 +108,7 @@ test('the same answer by gRPC and as JSON', async (t) => {
   t.deepEqual(await (await fetch(`http://${address}/health`)).json(), { health: 'true', reason: '' });
 });
 
-test('a call as JSON may wait for longer than a request may take', async (t) => {
+longTest('a call as JSON may wait for longer than a request may take', async (t) => {
   const service = await startMemoryNode();
   service.gate = new Promise((resolve) => setTimeout(resolve, 1500));
   const address = await listen(t, { http: { requestTimeout: 500 } }, undefined, service);

@@ -178,26 +178,29 @@ test('the events of a revision are in one response, or in fragments with nothing
   );
 });
 
-test('a revision that the cluster never had cancels the watch; one that a follower lacks does not', async (t) => {
-  const delays = new Map<string, number>();
-  const cluster = await startCluster({ stateDelaysMs: delays });
-  const leader = await cluster.leader();
-  const [follower] = cluster.followers();
-  const stream = openStream(t, cluster, follower!);
-  delays.set(follower!.id, 100);
-  for (let count = 0; count < 3; count += 1) await put(cluster, leader);
-  const newest = leader.service.etcdRevision();
-  await stream.create({ key, start_revision: newest + 1 });
-  await stream.create({ key, start_revision: 2 ** 62 });
-  stream.request({ create_request: { key, start_revision: newest + 1_000_000 } });
-  t.like(await stream.until(({ canceled }) => canceled === true), [
-    { watch_id: 2, created: true },
-    { watch_id: 2, canceled: true, compact_revision: newest },
-  ]);
-  const next = await put(cluster, leader);
-  t.like(await stream.until(hasEvents), [{ watch_id: 0, events: [{ kv: { mod_revision: next } }] }]);
-  t.is(follower!.service.watchStats().watches, 2);
-});
+longTest(
+  'a revision that the cluster never had cancels the watch; one that a follower lacks does not',
+  async (t) => {
+    const delays = new Map<string, number>();
+    const cluster = await startCluster({ stateDelaysMs: delays });
+    const leader = await cluster.leader();
+    const [follower] = cluster.followers();
+    const stream = openStream(t, cluster, follower!);
+    delays.set(follower!.id, 100);
+    for (let count = 0; count < 3; count += 1) await put(cluster, leader);
+    const newest = leader.service.etcdRevision();
+    await stream.create({ key, start_revision: newest + 1 });
+    await stream.create({ key, start_revision: 2 ** 62 });
+    stream.request({ create_request: { key, start_revision: newest + 1_000_000 } });
+    t.like(await stream.until(({ canceled }) => canceled === true), [
+      { watch_id: 2, created: true },
+      { watch_id: 2, canceled: true, compact_revision: newest },
+    ]);
+    const next = await put(cluster, leader);
+    t.like(await stream.until(hasEvents), [{ watch_id: 0, events: [{ kv: { mod_revision: next } }] }]);
+    t.is(follower!.service.watchStats().watches, 2);
+  },
+);
 
 longTest(
   'a delete that is applied with continuations arrives in one response, and spares other watches',

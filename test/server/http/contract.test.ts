@@ -131,7 +131,7 @@ test('an independent validator accepts the document', async (t) => {
   t.true(ROUTES.flatMap(listDocumented).length > 300);
 });
 
-test('every valid request is answered as documented, with a body that matches its schema', async (t) => {
+longTest('every valid request is answered as documented, with a body that matches its schema', async (t) => {
   const node = await startNode(t);
   for (const operation of ROUTES) {
     for (const [status, answer] of Object.entries(operation.answers)) {

@@ -19,6 +19,7 @@ import {
   startNode,
 } from './harness.js';
 import { startMemoryNode } from '../memory-node.js';
+import { longTest } from '../../support/size.js';
 
 test('an address for JSON-RPC serves nothing else', async (t) => {
   const { url } = await startNode(t, {
@@ -105,7 +106,7 @@ test('a client that has closed its sending side still gets its answer, however l
   t.regex(await all, /"success":true/);
 });
 
-test('stopping gives a slow reader time to read its answer', async (t) => {
+longTest('stopping gives a slow reader time to read its answer', async (t) => {
   const { port, stop } = await startNode(t, { app: largeValueApp(32 * MIB) });
   const idle = await rawConnection(t, port);
   const { socket, all } = await rawConnection(t, port);

@@ -8,7 +8,7 @@ import type { KeyOp } from '../../../state-machine/operation.js';
 import { JOB_PRIORITY_MAX } from '../../../api/queues.js';
 import { KEY_OPERATIONS } from '../../../state-machine/operations.js';
 import { keyAnswers } from '../../../server/http/schema/answers/keys.js';
-import { longTest, thinOut } from '../../support/size.js';
+import { longTest, tableTest, thinOut } from '../../support/size.js';
 import { VALUE_BYTES_MAX, startNode, userAdmin } from './harness.js';
 
 const QUEUE = 'app/queues/q/';
@@ -192,7 +192,7 @@ async function start(t: ExecutionContext) {
 for (const [op, definition] of Object.entries(KEY_OPERATIONS)) {
   const cases = CASES[op as KeyOp['op']];
 
-  test(`${op} has the same effect and needs the same rights, by every way`, async (t) => {
+  tableTest(`${op} has the same effect and needs the same rights, by every way`, async (t) => {
     // A client gives the option `rank` as a priority below the others.
     const isTried = (name: string, fields: object): boolean =>
       name === 'rank' ? 'priority' in fields && Number(fields.priority) < -JOB_PRIORITY_MAX : name in fields;

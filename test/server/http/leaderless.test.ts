@@ -2,9 +2,10 @@
 
 import test from 'ava';
 import { startCluster } from '../cluster.js';
+import { longTest } from '../../support/size.js';
 import { startNode } from './harness.js';
 
-test('a node counts as leaderless while it is cut off, whether it led or followed', async (t) => {
+longTest('a node counts as leaderless while it is cut off, whether it led or followed', async (t) => {
   for (const role of ['leader', 'follower']) {
     const cluster = await startCluster();
     const leader = await cluster.leader();
@@ -20,7 +21,7 @@ test('a node counts as leaderless while it is cut off, whether it led or followe
   }
 });
 
-test('no node counts as leaderless during an ordinary election', async (t) => {
+longTest('no node counts as leaderless during an ordinary election', async (t) => {
   const cluster = await startCluster();
   for (let elections = 0; elections < 5; elections += 1) {
     const old = await cluster.leader();

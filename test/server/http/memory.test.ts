@@ -56,7 +56,7 @@ longTest('unread answers are charged, and refuse only large reads', async (t) =>
   await waitFor('the answers are released', () => pool.heldBytes < MIB);
 });
 
-test('a buffer that many streams send is charged once, for as long as one of them does', async (t) => {
+longTest('a buffer that many streams send is charged once, for as long as one of them does', async (t) => {
   const memory = new MemoryBudget({ poolBytes: 100 * MIB });
   const pool = memory.pools.client;
   let sendingCount = 0;

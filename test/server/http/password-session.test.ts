@@ -1,10 +1,10 @@
-import test from 'ava';
 import { PATHS } from '../../../api/paths.js';
 import { HEADERS } from '../../../api/types.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { peersOf, testNodes } from '../startup/nodes.js';
+import { longTest } from '../../support/size.js';
 
-test('the fingerprint that a session stores does not depend on a password', async (t) => {
+longTest('the fingerprint that a session stores does not depend on a password', async (t) => {
   const nodes = await testNodes(t, 1);
   const node = nodes[0]!;
   node.start(peersOf(nodes));

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import test from 'ava';
 import { WAIT_MS, waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { exchange, exchangeInTime, MIB, rawConnection, startNode } from './harness.js';
 
 const SET_BODY = '{"key":"k","value":"v"}';
@@ -133,7 +134,7 @@ test('an endless body is cut off', async (t) => {
   t.true(sentBytes < 100 * 1024 * 1024);
 });
 
-test('a body that keeps arriving may take longer than one that has stalled', async (t) => {
+longTest('a body that keeps arriving may take longer than one that has stalled', async (t) => {
   const { port, server } = await startNode(t, { valueBytes: MIB, limits: { requestTimeoutMs: 2000 } });
   const head = 'POST /set HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 300022\r\n\r\n';
   // If a busy machine stops the sender for seconds, its body has stalled too.

@@ -8,6 +8,7 @@ import type { Dial } from '../../../server/common/ports.js';
 import { HostProbes, PROBE_ATTEMPTS } from '../../../server/node/host-probes.js';
 import { prepareDial } from '../../../server/rpc/connection/dial-host.js';
 import { onLinux } from '../../support/needs.js';
+import { tableTest } from '../../support/size.js';
 import { waitFor } from '../../support/wait-for.js';
 import { startCluster } from '../cluster.js';
 import { read, write } from '../requests.js';
@@ -44,7 +45,7 @@ for (const [name, dial, setting] of [
   ['its name does not resolve', undefined, 'auto'],
   ['slowNodeTimeout is set', SILENT, 2000],
 ] as const)
-  test(`a silent leader keeps its grace period if ${name}`, async (t) => {
+  tableTest(`a silent leader keeps its grace period if ${name}`, async (t) => {
     const { cluster, old, followers } = await silenceLeader(dial, setting);
     await cluster.clock.run(1900);
     t.true(cluster.nodes.every(({ node }) => node.raftStatus.leader === old.id));

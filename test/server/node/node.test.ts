@@ -1,6 +1,7 @@
 import test from 'ava';
 import { LEADER_WAIT_MS, REQUEST_TIMEOUT_MS, startCluster } from '../cluster.js';
 import { ended, read, setOf, timesApplied, write } from '../requests.js';
+import { longTest } from '../../support/size.js';
 
 test('any node accepts writes and reads, and all reach the same state', async (t) => {
   const cluster = await startCluster();
@@ -259,7 +260,7 @@ test('reads that timed out are dropped while the state machine lags', async (t) 
   t.is(behind!.node.waitingReads, 0);
 });
 
-test('time without a quorum leaves nothing behind', async (t) => {
+longTest('time without a quorum leaves nothing behind', async (t) => {
   // These two keep looking at the disk, and asking the other members.
   const cluster = await startCluster({ without: ['space', 'membership'] });
   await cluster.leader();

@@ -1,10 +1,10 @@
 /** Whole nodes: clients that wait for a change on a follower get it without waiting for a tick. */
 
-import test from 'ava';
 import { JOB_DEFAULTS } from '../../../api/queues.js';
 import { CLIENTS_MS } from '../../../server/node/lazy-apply.js';
 import { startCluster } from '../cluster.js';
 import { write } from '../requests.js';
+import { tableTest } from '../../support/size.js';
 
 /** Each message takes 1 ms: the append, its response, and the commit index. A tick takes 10 ms. */
 const THREE_MESSAGES_MS = 3;
@@ -19,7 +19,7 @@ async function begin(thrifty: boolean) {
 }
 
 for (const thrifty of [true, false]) {
-  test(`a watch on a follower gets each event at once, with thrifty ${thrifty}`, async (t) => {
+  tableTest(`a watch on a follower gets each event at once, with thrifty ${thrifty}`, async (t) => {
     const { cluster, clock, leader } = await begin(thrifty);
     for (const { service } of cluster.followers()) {
       const items = await clock.until(service.watch({ key: 'k' }, undefined), 'the watch opens');
@@ -35,7 +35,7 @@ for (const thrifty of [true, false]) {
     }
   });
 
-  test(`a poll on a follower learns of each job at once, with thrifty ${thrifty}`, async (t) => {
+  tableTest(`a poll on a follower learns of each job at once, with thrifty ${thrifty}`, async (t) => {
     const { cluster, clock, leader } = await begin(thrifty);
     const { service } = cluster.followers()[1]!;
     // A spare reports its first poll with its next heartbeat response.

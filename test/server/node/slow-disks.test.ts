@@ -7,6 +7,7 @@ import { logFailingElections } from '../../../server/startup/status-log.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { ended, read, setOf, write } from '../requests.js';
 import { virtualClock } from '../virtual-clock.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 /** A cluster in which each write to a log takes `disks.writeMs(id)`. */
 async function start(size = 3, writeMs: (id: string) => number = () => 2) {
@@ -43,7 +44,7 @@ async function load(cluster: Cluster, durationMs: number): Promise<void> {
 }
 
 for (const size of [1, 3, 5])
-  test(`${size} nodes whose writes take 3 s elect a leader, and keep it`, async (t) => {
+  tableTest(`${size} nodes whose writes take 3 s elect a leader, and keep it`, async (t) => {
     const { cluster } = await start(size, () => 3000);
     const leader = await waitForLeader(cluster, 13_000);
     const { term } = leader.node.state;
@@ -121,7 +122,7 @@ for (const [writeMs, withinMs] of [
     t.true((await ended(cluster, findLeader(cluster)!.service.update(setOf('k', 'v')))).ms < 20);
   });
 
-test('the next leader keeps leading on a slow disk, but not on a stalled one', async (t) => {
+longTest('the next leader keeps leading on a slow disk, but not on a stalled one', async (t) => {
   const { cluster, disks, transfers } = await start(5);
   const first = await cluster.leader();
   disks.writeMs = (id) => (id === first.id ? 600 : 2);
@@ -145,7 +146,7 @@ test('a leader does not hand over if only a follower remembers the last handover
   t.deepEqual(transfers, []);
 });
 
-test('a leader hands over at its next attempt if only one follower permitted the first', async (t) => {
+longTest('a leader hands over at its next attempt if only one follower permitted the first', async (t) => {
   const { cluster, disks, transfers } = await start();
   const leader = await cluster.leader();
   const { handover } = cluster.followers()[0]!.node;
@@ -174,7 +175,7 @@ for (const [name, draw] of Object.entries<(random: Random) => number>({
   jittery: (random) => random.between(1, 600),
   'fast with spikes': (random) => (random.chance(0.2) ? 500 : 2),
 }))
-  test(`no leader hands over if all disks are ${name}`, async (t) => {
+  longTest(`no leader hands over if all disks are ${name}`, async (t) => {
     const random = new Random(1);
     const { cluster, disks, transfers } = await start();
     const leader = await cluster.leader();

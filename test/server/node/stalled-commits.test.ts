@@ -4,6 +4,7 @@ import test from 'ava';
 import { startCluster, type TestNode } from '../cluster.js';
 import { ended, read, setOf } from '../requests.js';
 import { virtualClock } from '../virtual-clock.js';
+import { longTest } from '../../support/size.js';
 
 const TTL_MS = 4000;
 const STALL_MS = 5000;
@@ -50,7 +51,7 @@ for (const [size, which] of [
   [3, 'all disks stall'],
   [3, "the followers' disks stall"],
 ] as const)
-  test(`a cluster of ${size} keeps a renewed lease if ${which} again and again`, async (t) => {
+  longTest(`a cluster of ${size} keeps a renewed lease if ${which} again and again`, async (t) => {
     const { cluster, clock, findLeader, renewFor, stall } = await start(size);
     // The last stall is long enough for a leader to step down, so a follower's clock takes over.
     for (const stallMs of [STALL_MS, STALL_MS, 3 * STALL_MS]) {
@@ -73,7 +74,7 @@ test("a follower that takes over from a stalled leader doesn't count the stall",
 });
 
 for (const size of [1, 3])
-  test(`a cluster of ${size} whose every write stalls still ends a dead holder's lease`, async (t) => {
+  longTest(`a cluster of ${size} whose every write stalls still ends a dead holder's lease`, async (t) => {
     const { cluster, clock, disks, findLeader } = await start(size);
     disks.writeMs = () => 2000;
     const sinceMs = clock.nowMs();
@@ -88,7 +89,7 @@ for (const size of [1, 3])
     t.true(livedMs > TTL_MS && livedMs < 6 * TTL_MS, `the lease lasted ${livedMs} ms`);
   });
 
-test('every node has the time of day during and after a stall of all disks', async (t) => {
+longTest('every node has the time of day during and after a stall of all disks', async (t) => {
   const { cluster, clock, findLeader, renewFor, stall } = await start(3);
   stall(STALL_MS);
   await renewFor(STALL_MS + 2000);

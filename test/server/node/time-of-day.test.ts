@@ -77,18 +77,21 @@ for (const size of [1, 3]) {
   });
 
   for (const skewMs of [FORTY_DAYS_MS, -FORTY_DAYS_MS])
-    test(`a jump of ${size} clocks by ${skewMs} ms for three seconds moves no job and no schedule`, async (t) => {
-      const { clock, leader, skew, stats } = await start(size);
-      await clock.until(leader.service.putSchedule(SCHEDULE), 'a schedule');
-      await clock.run(1500 - (clock.nowMs() % 1000));
-      const { waiting } = await stats(leader);
-      skew(skewMs);
-      await clock.run(3000);
-      t.true(Math.abs((await clock.until(leader.timeOfDay.measureSkewMs(), 'a skew'))! - skewMs) < 100);
-      skew(0);
-      await clock.run(3000);
-      t.like(await stats(leader), { delayed: 1, waiting: waiting + 6 });
-    });
+    longTest(
+      `a jump of ${size} clocks by ${skewMs} ms for three seconds moves no job and no schedule`,
+      async (t) => {
+        const { clock, leader, skew, stats } = await start(size);
+        await clock.until(leader.service.putSchedule(SCHEDULE), 'a schedule');
+        await clock.run(1500 - (clock.nowMs() % 1000));
+        const { waiting } = await stats(leader);
+        skew(skewMs);
+        await clock.run(3000);
+        t.true(Math.abs((await clock.until(leader.timeOfDay.measureSkewMs(), 'a skew'))! - skewMs) < 100);
+        skew(0);
+        await clock.run(3000);
+        t.like(await stats(leader), { delayed: 1, waiting: waiting + 6 });
+      },
+    );
 }
 
 for (const skewMs of [FORTY_DAYS_MS, -FORTY_DAYS_MS])

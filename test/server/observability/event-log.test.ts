@@ -114,7 +114,7 @@ test('calls displace no other event, in memory or in the files', async (t) => {
   t.is(readdirSync(given.directory).length, 4);
 });
 
-test('deletes displace no other event, and calls displace no delete', async (t) => {
+longTest('deletes displace no other event, and calls displace no delete', async (t) => {
   const given = options(t);
   const log = await openLog(given);
   log.record(event('access-changed'));

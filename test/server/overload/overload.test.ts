@@ -17,7 +17,7 @@ import { Flood } from './flood.js';
 import { CONNECTIONS_MAX, GRPC_LOADS, READER_TOKEN, VALUES } from './loads.js';
 import { ADMIN_TOKEN, call } from './victim.js';
 import { destroySession } from '../../support/destroy-session.js';
-import { thinOut } from '../../support/size.js';
+import { tableTest, thinOut } from '../../support/size.js';
 
 const MIB = 1024 * 1024;
 const SCALE = 1 / 50;
@@ -88,7 +88,7 @@ for (const fastPath of thinOut([true, false], 2)) {
   for (const [title, caller] of Object.entries(POOLS)) {
     // node:http2 does not tell what it holds of a field block; a session is charged the most.
     if (!fastPath && title.startsWith('field blocks')) continue;
-    test(`overload of ${path}: ${title}`, async (t) => {
+    (fastPath ? tableTest : test)(`overload of ${path}: ${title}`, async (t: ExecutionContext) => {
       const { pools, flood, target, put } = await listen(t, fastPath);
       const pool = pools[caller];
       const add = pool.add.bind(pool);

@@ -175,7 +175,7 @@ longTest('a schedule misses no time while commits take longer than its period', 
   );
 });
 
-test('a late schedule adds one job if its quota has no room for more', async (t) => {
+longTest('a late schedule adds one job if its quota has no room for more', async (t) => {
   const { clock, dueTimes, leader } = await startLateSchedule();
   const quota = { op: 'quota', prefix: key, keysMax: leader.node.keyCount + 2, bytesMax: 0 } as const;
   await clock.until(leader.service.changeQuota(quota), 'a quota');
@@ -185,7 +185,7 @@ test('a late schedule adds one job if its quota has no room for more', async (t)
   t.deepEqual(await dueTimes(), [1000, 2000]);
 });
 
-test('a late schedule whose jobs must not overlap adds one', async (t) => {
+longTest('a late schedule whose jobs must not overlap adds one', async (t) => {
   const { clock, dueTimes, update } = await startLateSchedule({ overlap: 'skip' });
   await clock.run(15_000);
   const cancel = { action: 'cancel', id: `s@${new Date(1000).toISOString()}` } as const;
@@ -208,7 +208,7 @@ test('a schedule that is deleted while the leader plans its job adds none, and s
   t.is(node.keyCount, 0);
 });
 
-test('a schedule may skip its times while its last job is waiting, active or delayed', async (t) => {
+longTest('a schedule may skip its times while its last job is waiting, active or delayed', async (t) => {
   const { clock, dueTimes, leader } = await startForSchedules();
   const { service } = leader;
   const schedule = { ...SCHEDULE, cron: '* * * * * *', overlap: 'skip', priority: 3 } as const;

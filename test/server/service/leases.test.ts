@@ -16,6 +16,7 @@ import { searchLocks } from '../../../store/leases/lock-search.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster } from '../cluster.js';
+import { longTest } from '../../support/size.js';
 
 const TTL_MS = 600_000;
 const UUID = '123e4567-e89b-42d3-a456-426614174000';
@@ -174,7 +175,7 @@ test('watches are summarized by client and by key, until they are closed', async
   t.deepEqual(await summarizeByClient(service.openWatches(), 1), { watches: 0, clientCount: 0, clients: [] });
 });
 
-test('a page of locks is not complete if it leaves out a lock with too many keys', async (t) => {
+longTest('a page of locks is not complete if it leaves out a lock with too many keys', async (t) => {
   const { service, until, grant } = await startNode();
   await grant(1, 'crowded/1');
   for (let batch = 0; batch < 10; batch += 1) {

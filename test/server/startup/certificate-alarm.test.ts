@@ -3,7 +3,6 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
-import test from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { KVClient } from 'quorumkv-client';
 import { certificates } from '../../support/certificates.js';
@@ -17,7 +16,7 @@ async function ask(address: string, ca: string, pathname: string): Promise<strin
   return text(response);
 }
 
-test('the alarm is about the certificate and the CAs in use, not about the files', async (t) => {
+longTest('the alarm is about the certificate and the CAs in use, not about the files', async (t) => {
   const [node] = (await testNodes(t, 1)) as readonly [TestNode];
   const [httpAddr = ''] = await freeAddresses(1);
   const { ca, caFile, certFile, keyFile } = await certificates(t, { days: 3, caDays: 5 });

@@ -72,7 +72,7 @@ test('a node whose saved data is gone from its place starts empty only on reques
   t.false(fs.existsSync(note));
 });
 
-test('a directory is repaired in place after a job has deleted its old files, or all', async (t) => {
+longTest('a directory is repaired in place after a job has deleted its old files, or all', async (t) => {
   for (const pattern of [/birthmark|identity/, /./]) {
     // After a restart, RocksDB rewrites its first table, which would be the case of the next test.
     const node = await startWithKey(t);
@@ -86,7 +86,7 @@ test('a directory is repaired in place after a job has deleted its old files, or
   }
 });
 
-test('a node saves beside its emptied folders once they have a table, which may be a copy', async (t) => {
+longTest('a node saves beside its emptied folders once they have a table, which may be a copy', async (t) => {
   const node = await startWithKey(t);
   const words = await stopAfter(node, () => {
     deleteFiles(node, /./);
@@ -146,7 +146,7 @@ longTest('the moved directories of all members work again once they are put back
     await node.waitForResponse('/get?key=a', ({ text }) => text.includes(write.value));
 });
 
-test('a stop saves nothing of a deleted directory, even if the node has noticed first', async (t) => {
+longTest('a stop saves nothing of a deleted directory, even if the node has noticed first', async (t) => {
   const node = await startWithKey(t);
   const errors: unknown[] = [];
   node.onFatal = (error) => void errors.push(error);

@@ -1,12 +1,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import test from 'ava';
 import type { NodeVitals } from '../../../api/observability.js';
 import { startMonitoring } from '../../../server/startup/monitoring.js';
 import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 
-test('samples report the free space that decides whether writes are refused', async (t) => {
+longTest('samples report the free space that decides whether writes are refused', async (t) => {
   const dataDir = mkdtempSync(path.join(tmpdir(), 'quorumkv-observer-'));
   t.teardown(() => rmSync(dataDir, { recursive: true }));
   const status = { freeBytes: 100 };

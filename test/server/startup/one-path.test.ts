@@ -1,19 +1,19 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { readFileSync } from 'node:fs';
 import Router, { type RouterContext } from '@koa/router';
-import test from 'ava';
 import Koa from 'koa';
 import { KVClient } from 'quorumkv-client';
 import { parse } from 'yaml';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { WAIT_MS } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { testNodes } from './nodes.js';
 
 const CALLS = ['POST /set', 'GET /get', 'DELETE /delete'];
 /** Of each file in `configs/`: for clients, for the control plane, and for consensus. */
 const PORTS = [8080, 8090, 8100, 8081, 8091, 8101, 8082, 8092, 8102];
 
-test("on the nodes of configs/, a default client's calls pass got, Koa and the router", async (t) => {
+longTest("on the nodes of configs/, a default client's calls pass got, Koa and the router", async (t) => {
   const nodes = await testNodes(t, 3);
   const addresses = [...nodes.map(({ address }) => address), ...(await freeAddresses(6))];
   for (const [at, node] of nodes.entries()) {

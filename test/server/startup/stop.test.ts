@@ -4,6 +4,7 @@ import { stopServer } from '../../../server/startup/stop.js';
 import type { Cluster, TestNode } from '../cluster.js';
 import { startCluster } from '../cluster.js';
 import { ended, read, setOf, write } from '../requests.js';
+import { longTest } from '../../support/size.js';
 
 /** Stops a node of the cluster like a server does, and records the order. */
 function stopNode(
@@ -58,7 +59,7 @@ test('a leader transfers its leadership, closes everything in order, and loses n
   t.is((await ended(cluster, leader.service.update(setOf('k', 'v')))).as, 'shutting-down not-applied');
 });
 
-test('a leader without a possible successor stops in time, and answers pending requests', async (t) => {
+longTest('a leader without a possible successor stops in time, and answers pending requests', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   // The first write of a leader waits for a recount.

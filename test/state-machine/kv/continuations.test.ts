@@ -15,7 +15,7 @@ import { listQuotas } from '../../../apps/testing/invariants/apply-to-rows.js';
 import type { KeyOp } from '../../../state-machine/operation.js';
 import { DATA_BYTES_ROW, KEY_COUNT_ROW } from '../../../state-machine/kv/rows.js';
 import { Machine } from '../machine.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 /** From the next one on, large deletes are pending (`pending-deletes.test.ts`). */
 const CONTINUATIONS_FORMAT = 5;
@@ -71,25 +71,28 @@ function usageOf(machine: Machine): [counted: unknown, expected: unknown] {
 
 const MANY = Array.from({ length: 1400 }, (_, at) => numbered(at));
 
-test('a prefix delete with continuations leaves counters, leases and deadlines right, and one chain for any continuation size', (t) => {
-  const before = machineWith(['a', 'b', ...MANY, 'q'], ['p', 'p/13']);
-  const chains = [37, 500].map((continuationRows) => {
-    const machine = copyOf(before, continuationRows);
-    const [result] = machine.apply(2, { op: 'delete-prefix', prefix: 'p/' });
-    t.deepEqual(result, { status: 'prefix-deleted', revision: machine.index, deleted: MANY.length });
-    t.deepEqual(keysOf(machine), ['a', 'b', 'q']);
-    t.deepEqual(...usageOf(machine));
-    t.is(machine.count(leaseKeysRow(LEASE)), 1);
-    t.is(machine.rowsOf('a').length, 1);
-    t.deepEqual(
-      machine.rowsOf('x').map((row) => keyOfExpiryRow(row)),
-      ['b'],
-    );
-    machine.apply(3, { op: 'set', key: 'later', value });
-    return chainOf(machine);
-  });
-  t.is(chains[0], chains[1]);
-});
+longTest(
+  'a prefix delete with continuations leaves counters, leases and deadlines right, and one chain for any continuation size',
+  (t) => {
+    const before = machineWith(['a', 'b', ...MANY, 'q'], ['p', 'p/13']);
+    const chains = [37, 500].map((continuationRows) => {
+      const machine = copyOf(before, continuationRows);
+      const [result] = machine.apply(2, { op: 'delete-prefix', prefix: 'p/' });
+      t.deepEqual(result, { status: 'prefix-deleted', revision: machine.index, deleted: MANY.length });
+      t.deepEqual(keysOf(machine), ['a', 'b', 'q']);
+      t.deepEqual(...usageOf(machine));
+      t.is(machine.count(leaseKeysRow(LEASE)), 1);
+      t.is(machine.rowsOf('a').length, 1);
+      t.deepEqual(
+        machine.rowsOf('x').map((row) => keyOfExpiryRow(row)),
+        ['b'],
+      );
+      machine.apply(3, { op: 'set', key: 'later', value });
+      return chainOf(machine);
+    });
+    t.is(chains[0], chains[1]);
+  },
+);
 
 test('a lease with many keys ends with continuations, unless it was kept alive', (t) => {
   const machine = machineWith([], ['p']);
@@ -118,7 +121,7 @@ test('a large delete that is repeated under its session gets its first result, a
   t.deepEqual(keysOf(machine), [numbered(1399)]);
 });
 
-test('the operations of a transaction see large range deletes in order', (t) => {
+longTest('the operations of a transaction see large range deletes in order', (t) => {
   const before = new Machine(CONTINUATIONS_FORMAT);
   before.apply(
     1,

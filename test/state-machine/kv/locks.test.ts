@@ -5,6 +5,7 @@ import { decodeCommand, encodeCommand } from '../../../state-machine/codec/comma
 import type { Command } from '../../../state-machine/command.js';
 import type { LockCommand } from '../../../state-machine/kv/commands/command.js';
 import { Machine } from '../machine.js';
+import { longTest } from '../../support/size.js';
 
 function lock(id: string, options: Partial<LockCommand> = {}): LockCommand {
   return { op: 'lock', key: 'l', id, holder: id, ttlMs: 1000, wait: true, ...options };
@@ -85,7 +86,7 @@ test('after a change of rights, a waiter keeps its place, but gets the lock only
   t.like(machine.apply(0, lock('b')), [{ status: 'locked' }]);
 });
 
-test('a full queue gives no further place, and its waiters keep theirs', (t) => {
+longTest('a full queue gives no further place, and its waiters keep theirs', (t) => {
   const machine = new Machine();
   const results = machine.apply(0, ...Array.from({ length: WAITERS_MAX + 2 }, (_, at) => lock(`w${at}`)));
   t.like(results.slice(-2), [{ position: WAITERS_MAX }, { position: 0 }]);

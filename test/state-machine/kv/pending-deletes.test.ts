@@ -220,21 +220,25 @@ longTest(
   },
 );
 
-test('a node whose floor is beyond a pending delete keeps no history of it, and has the same chain', (t) => {
-  const [machine, restored] = [createFilled(), createFilled()];
-  for (const one of [machine, restored]) one.apply(2, { op: 'delete-prefix', prefix: 'p/' }, { op: 'mark' });
-  restored.rows.set(HISTORY_TRIMMED_ROW, encodeCount(restored.index));
-  for (const one of [machine, restored]) one.purge();
-  t.deepEqual(
-    ['p', 'v'].map((table) => machine.rowsOf(table).length),
-    [KEY_COUNT, 33],
-  );
-  t.deepEqual(
-    ['p', 'v'].map((table) => restored.rowsOf(table).length),
-    [1000, 10],
-  );
-  t.deepEqual(restored.rows.get(CHAIN_ROW), machine.rows.get(CHAIN_ROW));
-});
+longTest(
+  'a node whose floor is beyond a pending delete keeps no history of it, and has the same chain',
+  (t) => {
+    const [machine, restored] = [createFilled(), createFilled()];
+    for (const one of [machine, restored])
+      one.apply(2, { op: 'delete-prefix', prefix: 'p/' }, { op: 'mark' });
+    restored.rows.set(HISTORY_TRIMMED_ROW, encodeCount(restored.index));
+    for (const one of [machine, restored]) one.purge();
+    t.deepEqual(
+      ['p', 'v'].map((table) => machine.rowsOf(table).length),
+      [KEY_COUNT, 33],
+    );
+    t.deepEqual(
+      ['p', 'v'].map((table) => restored.rowsOf(table).length),
+      [1000, 10],
+    );
+    t.deepEqual(restored.rows.get(CHAIN_ROW), machine.rows.get(CHAIN_ROW));
+  },
+);
 
 test('a range is split into the parts that may have keys', (t) => {
   const ranges = [{ gte: 'kc', lt: 'kx', next: 'kh', refilled: { gte: 'ke', lt: 'km' } }];

@@ -62,7 +62,7 @@ class Journals extends TestQueue {
   }
 }
 
-test('a long journal is deleted by several entries of a bounded size', (t) => {
+longTest('a long journal is deleted by several entries of a bounded size', (t) => {
   const queue = new Journals();
   queue.fill('a', 420);
   const { lookups } = queue.measure({ op: 'drain', queue: key });

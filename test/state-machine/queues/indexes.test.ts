@@ -14,6 +14,7 @@ import { decodeSteps, encodeSteps } from '../../../state-machine/queues/steps/st
 import type { RowReads } from '../../../state-machine/kv/row-reads.js';
 import { FIRST_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { factsOf, readFrom } from '../../../apps/testing/invariants/apply-to-rows.js';
+import { longTest } from '../../support/size.js';
 import { TestQueue, job, key, set } from './test-queue.js';
 
 const BASE = { attempt: 0, enqueuedAt: 0, ...JOB_DEFAULTS };
@@ -49,7 +50,7 @@ function countRows({ machine }: TestQueue, command: Command): number {
   return count;
 }
 
-test('a claim and a completion cost the same with few or many groups and blocked jobs', (t) => {
+longTest('a claim and a completion cost the same with few or many groups and blocked jobs', (t) => {
   const [few, many] = [3, 1000].map((length) => {
     const queue = new TestQueue();
     queue.enqueue(...Array.from({ length }, () => job('', { group: 'long' })));

@@ -13,6 +13,7 @@ import { decodeSteps, stepKeys } from '../../../state-machine/queues/steps/step-
 import { countJobs, findCapacity, listMinutes } from '../../../state-machine/queues/indexes/summary.js';
 import { DATA_BYTES_ROW } from '../../../state-machine/kv/rows.js';
 import { FIRST_FORMAT } from '../../../state-machine/kv/state-format.js';
+import { longTest } from '../../support/size.js';
 import { TestQueue, job, key, set } from './test-queue.js';
 
 const LARGE = 'x'.repeat(5000);
@@ -296,7 +297,7 @@ test('without room, jobs go on, and errors, progress and results are left out', 
   }
 });
 
-test('a queue that was deleted counts and serves its new jobs before the old ones are purged', (t) => {
+longTest('a queue that was deleted counts and serves its new jobs before the old ones are purged', (t) => {
   const queue = new TestQueue();
   for (let at = 0; at < 3; at += 1) queue.enqueue(...times(800, () => job('old')));
   queue.run({ op: 'delete-prefix', prefix: key });
@@ -325,7 +326,7 @@ function fillOlderQueue() {
 
 for (const way of ['an upgrade', 'an import'])
   for (const steps of [0, 3])
-    test(`claims, order and ids of format 6 survive ${way} and ${steps} steps of conversion`, (t) => {
+    longTest(`claims, order and ids of format 6 survive ${way} and ${steps} steps of conversion`, (t) => {
       const { queue: older, held, waiting } = fillOlderQueue();
       const queue = way === 'an upgrade' ? older : new TestQueue();
       if (queue === older) queue.run({ op: 'upgrade', format: FIRST_FORMAT.jobRecords });

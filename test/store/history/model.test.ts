@@ -4,7 +4,7 @@
  * below the floor of the node.
  */
 
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { keyFromBytes } from '../../../api/byte-keys.js';
 import { encodeCommand } from '../../../state-machine/codec/commands.js';
 import type { Write } from '../../../state-machine/kv/commands/command.js';
@@ -26,7 +26,7 @@ import { listUsedBlobs } from '../../../apps/testing/invariants/history-rows.js'
 import { Random } from '../../../apps/testing/random.js';
 import { startCluster, type Cluster, type TestNode } from '../../server/cluster.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 import { Model } from './model.js';
 
 /** Prefixes of each other, with the bytes that the rows of versions escape or end with. */
@@ -238,7 +238,7 @@ async function upgradeAfterWrites(run: Run, formats: Map<string, number>): Promi
 }
 
 for (const seed of bySize({ short: [4], long: [1, 2, 3, 4] }))
-  test(`the past of every key is that of a plain model, or compacted; seed ${seed}`, async (t) => {
+  longTest(`the past of every key is that of a plain model, or compacted; seed ${seed}`, async (t) => {
     const isUpgraded = seed > 2;
     const formats = new Map(isUpgraded ? IDS.map((id) => [id, 4]) : []);
     const cluster = await startCluster({

@@ -16,6 +16,7 @@ import { StateReads } from '../../../store/reads/state-reads.js';
 import { readHistoryTail, type SideReads } from '../../../snapshot/content/history-tail.js';
 import { startCluster, type ClusterOptions } from '../../server/cluster.js';
 import { setOf } from '../../server/requests.js';
+import { longTest } from '../../support/size.js';
 
 async function start(options: ClusterOptions = {}) {
   const cluster = await startCluster({ size: 1, sweeping: true, ...options });
@@ -55,7 +56,7 @@ function sideReadsOf(all: readonly StateRow[], state: StateReads): SideReads {
   };
 }
 
-test('a watch resumes anywhere within a revision of several rows', async (t) => {
+longTest('a watch resumes anywhere within a revision of several rows', async (t) => {
   const { service, stateDisk, run, revision } = await startWithLargeRevision();
   t.true(countRowsOf(stateDisk.rows, revision) > 2);
   const all = KEYS.map((key, at) => `${key} ${at + 1}/${KEYS.length} v`);
@@ -73,7 +74,7 @@ test('a watch resumes anywhere within a revision of several rows', async (t) => 
   }
 });
 
-test('a compaction keeps or drops all rows of a revision', async (t) => {
+longTest('a compaction keeps or drops all rows of a revision', async (t) => {
   const { service, stateDisk, state, run, revision } = await startWithLargeRevision();
   const rows = countRowsOf(stateDisk.rows, revision);
   await run(service.compact(lastEtcdRevisionOf(revision - 1) + 1, true));
@@ -86,7 +87,7 @@ test('a compaction keeps or drops all rows of a revision', async (t) => {
   t.like(await run(readExtent(state)), { revisions: 1 });
 });
 
-test('a snapshot holds all rows of a revision, or none', async (t) => {
+longTest('a snapshot holds all rows of a revision, or none', async (t) => {
   for (const valueBytes of [1, 1000]) {
     const { node, stateDisk, state, run, revision } = await startWithLargeRevision(valueBytes);
     const reads = sideReadsOf(stateDisk.rows, state);
@@ -109,44 +110,49 @@ test('a snapshot leaves out the changes that were purged after its view', async 
   t.is(tail.filter(([row]) => row.startsWith('p')).length, 1500);
 });
 
-test('a read of the past takes few rows, however many versions and deletions its keys have', async (t) => {
-  const { node, stateStore, run, commit } = await start();
-  const churn = (count: number): KeyOp[] =>
-    Array.from({ length: count }, (): KeyOp[] => [
-      ...Array.from({ length: 4 }, () => setOf('a', 'other')),
-      { op: 'delete', key: 'b' },
-      setOf('b', 'other'),
-    ]).flat();
-  await commit(churn(150), 6);
-  const revision = await commit(['a', 'b', 'c'].map((key) => setOf(key, 'wanted')));
-  await commit(churn(150), 6);
-  let rows = 0;
-  const counting: Pick<typeof stateStore, 'scan' | 'getMany'> = {
-    getMany: (...args) => stateStore.getMany(...args),
-    scan: (range, done) =>
-      stateStore.scan(range, (scan) => {
-        rows += scan.entries.length;
-        done(scan);
-      }),
-  };
-  const state = new StateReads(counting, node);
-  const ranges = [
-    { bounds: { gte: keyRow('a'), lt: keyRow('b') }, count: 1 },
-    { bounds: KEY_ROWS, count: 3 },
-    { bounds: { ...KEY_ROWS, reverse: true }, count: 3 },
-  ];
-  for (const { bounds, count } of ranges) {
-    rows = 0;
-    const { entries } = await run(scanAt(state, { ...bounds, limit: 10, bytesMax: Infinity }, { revision }));
-    t.deepEqual(
-      entries.map(([, record]) => record.toString('latin1').endsWith('wanted')),
-      Array(count).fill(true),
-    );
-    t.true(rows < 50, `${rows} rows`);
-  }
-});
+longTest(
+  'a read of the past takes few rows, however many versions and deletions its keys have',
+  async (t) => {
+    const { node, stateStore, run, commit } = await start();
+    const churn = (count: number): KeyOp[] =>
+      Array.from({ length: count }, (): KeyOp[] => [
+        ...Array.from({ length: 4 }, () => setOf('a', 'other')),
+        { op: 'delete', key: 'b' },
+        setOf('b', 'other'),
+      ]).flat();
+    await commit(churn(150), 6);
+    const revision = await commit(['a', 'b', 'c'].map((key) => setOf(key, 'wanted')));
+    await commit(churn(150), 6);
+    let rows = 0;
+    const counting: Pick<typeof stateStore, 'scan' | 'getMany'> = {
+      getMany: (...args) => stateStore.getMany(...args),
+      scan: (range, done) =>
+        stateStore.scan(range, (scan) => {
+          rows += scan.entries.length;
+          done(scan);
+        }),
+    };
+    const state = new StateReads(counting, node);
+    const ranges = [
+      { bounds: { gte: keyRow('a'), lt: keyRow('b') }, count: 1 },
+      { bounds: KEY_ROWS, count: 3 },
+      { bounds: { ...KEY_ROWS, reverse: true }, count: 3 },
+    ];
+    for (const { bounds, count } of ranges) {
+      rows = 0;
+      const { entries } = await run(
+        scanAt(state, { ...bounds, limit: 10, bytesMax: Infinity }, { revision }),
+      );
+      t.deepEqual(
+        entries.map(([, record]) => record.toString('latin1').endsWith('wanted')),
+        Array(count).fill(true),
+      );
+      t.true(rows < 50, `${rows} rows`);
+    }
+  },
+);
 
-test('a revision from before the upgrade is listed in byte order, until it is compacted', async (t) => {
+longTest('a revision from before the upgrade is listed in byte order, until it is compacted', async (t) => {
   const { node, service, run, commit } = await start({ formats: new Map([['n1', 4]]) });
   await run(node.propose(encodeCommand({ op: 'upgrade', format: 4 })));
   await run(service.maintain({ op: 'keep-previous' }));

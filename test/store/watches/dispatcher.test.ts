@@ -5,6 +5,7 @@ import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../../server/node/scheduler.js';
 import { iterateWatch } from '../../../server/service/watch-items.js';
 import type { ChangeEvent } from '../../../store/changes.js';
 import { virtualClock } from '../../server/virtual-clock.js';
+import { longTest } from '../../support/size.js';
 import { ModelNode, stateOf } from './model-node.js';
 
 setFlagsFromString('--expose-gc');
@@ -13,7 +14,7 @@ const collectGarbage = runInNewContext('gc') as () => void;
 const EVERYTHING = { prefix: '' };
 const clock = virtualClock(() => undefined);
 
-test.serial('a watch leaves no waiters behind', async (t) => {
+longTest.serial('a watch leaves no waiters behind', async (t) => {
   const node = new ModelNode();
   const items = iterateWatch(await node.dispatcher.open(EVERYTHING), clock);
   await items.next();

@@ -120,7 +120,7 @@ test('exec gives a command its variables and signals, and exits with its code', 
   t.regex(stderr, /^kv: skipped keys.*: c\/sub\/D\nkv: .* keep their current values: OWN\n$/);
 });
 
-test("exec doesn't start a command with an earlier prefix's value instead of a denied key", async (t) => {
+longTest("exec doesn't start a command with an earlier prefix's value instead of a denied key", async (t) => {
   const { write, deny, run } = await start(t);
   await write({ 'all/DB': 'test', 'all/A': '1', 'prod/DB': 'live', 'prod/B': '1', 'own/DB': 'own' });
   const exec = (token: string, ...prefixes: string[]) =>

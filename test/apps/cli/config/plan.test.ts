@@ -7,7 +7,7 @@ import { startScene } from './scene.js';
 const manyKeys = (count: number, value = ''): Keys =>
   new Map(Array.from({ length: count }, (_, at) => [`c/${at}`, { value }]));
 
-test('a plan changes nothing if one of its keys has changed meanwhile', async (t) => {
+longTest('a plan changes nothing if one of its keys has changed meanwhile', async (t) => {
   const { caller, write, read } = await startScene(t);
   const wanted: Keys = new Map([
     ['c/changed', { value: '2' }],

@@ -12,35 +12,38 @@ test('a revert of a prefix does what the model does, or is refused', async (t) =
   t.true(counts.planned > 0 && counts.refused > 0);
 });
 
-test('under a default rule, a deploy is undone after a compaction and beside other traffic', async (t) => {
-  const { client, caller, write, read, compact } = await startScene(t);
-  await client.keepHistory('c/');
-  const before = { 'c/prod/a': '1', 'c/prod/b': new Uint8Array([255]) };
-  await write(before, { 'c/prod/flag': 'off' });
-  const deploy = await write({ 'c/prod/a': '2', 'c/prod/b': null, 'c/prod/new': '1' });
-  const churn = (key: string) => write(...Array.from({ length: 25 }, (_, at) => ({ [key]: String(at) })));
-  await churn('c/staging/busy');
-  await write({ 'c/prod/flag': 'on' });
-  await compact();
-  const plan = await planUndo(caller, 'c/prod/', deploy);
+longTest(
+  'under a default rule, a deploy is undone after a compaction and beside other traffic',
+  async (t) => {
+    const { client, caller, write, read, compact } = await startScene(t);
+    await client.keepHistory('c/');
+    const before = { 'c/prod/a': '1', 'c/prod/b': new Uint8Array([255]) };
+    await write(before, { 'c/prod/flag': 'off' });
+    const deploy = await write({ 'c/prod/a': '2', 'c/prod/b': null, 'c/prod/new': '1' });
+    const churn = (key: string) => write(...Array.from({ length: 25 }, (_, at) => ({ [key]: String(at) })));
+    await churn('c/staging/busy');
+    await write({ 'c/prod/flag': 'on' });
+    await compact();
+    const plan = await planUndo(caller, 'c/prod/', deploy);
 
-  await write({ 'c/prod/later': '1' });
-  await t.throwsAsync(planUndo(caller, 'c/prod/', deploy), {
-    message: /busy key.*: c\/prod\/later; you can still apply/,
-  });
-  await churn('c/prod/flag');
-  await compact();
-  await t.throwsAsync(planUndo(caller, 'c/prod/', deploy), {
-    message: /too often.*: c\/prod\/flag; you can still/,
-  });
+    await write({ 'c/prod/later': '1' });
+    await t.throwsAsync(planUndo(caller, 'c/prod/', deploy), {
+      message: /busy key.*: c\/prod\/later; you can still apply/,
+    });
+    await churn('c/prod/flag');
+    await compact();
+    await t.throwsAsync(planUndo(caller, 'c/prod/', deploy), {
+      message: /too often.*: c\/prod\/flag; you can still/,
+    });
 
-  await commitPlan(caller, plan);
-  const { 'c/prod/b': bytes, ...texts } = await read('c/prod/');
-  t.deepEqual(texts, { 'c/prod/a': '1', 'c/prod/flag': '24', 'c/prod/later': '1' });
-  t.deepEqual(Buffer.from(bytes!), Buffer.from([255]));
-});
+    await commitPlan(caller, plan);
+    const { 'c/prod/b': bytes, ...texts } = await read('c/prod/');
+    t.deepEqual(texts, { 'c/prod/a': '1', 'c/prod/flag': '24', 'c/prod/later': '1' });
+    t.deepEqual(Buffer.from(bytes!), Buffer.from([255]));
+  },
+);
 
-test('a revert of a prefix brings back no erased value and no lock', async (t) => {
+longTest('a revert of a prefix brings back no erased value and no lock', async (t) => {
   const { client, caller, write, compact } = await startScene(t);
   await client.keepHistory('c/');
   const leaked = await write({ 'c/db': 'secret' });

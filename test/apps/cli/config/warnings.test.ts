@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { bySize } from '../../../support/size.js';
+import { bySize, longTest } from '../../../support/size.js';
 import { directory, kv } from '../kv.js';
 import { TOKEN, startScene } from './scene.js';
 
@@ -15,7 +15,7 @@ async function start(t: ExecutionContext) {
   return { ...scene, run };
 }
 
-test('a revert of the last revision of an import names the --to that undoes all of it', async (t) => {
+longTest('a revert of the last revision of an import names the --to that undoes all of it', async (t) => {
   const { node, client, write, read, deny, run } = await start(t);
   await node.service.setDate();
   await client.keepHistory('c/');
@@ -56,7 +56,7 @@ test('a plan that overwrites an expiring key warns, and prints no undo', async (
   t.deepEqual(await read('c/'), { 'c/A': 'new', 'c/B': 'new' });
 });
 
-test('an undo warns of the keys that a later deploy has set or deleted again', async (t) => {
+longTest('an undo warns of the keys that a later deploy has set or deleted again', async (t) => {
   const { write, read, run } = await start(t);
   const before = { 'c/A': '1', 'c/B': '1', 'c/C': '1', 'c/D': '1', 'c/E': '1' };
   await write(before);
@@ -68,7 +68,7 @@ test('an undo warns of the keys that a later deploy has set or deleted again', a
   t.deepEqual(await read('c/'), before);
 });
 
-test('set stores the line break of a piped line, and warns of it', async (t) => {
+longTest('set stores the line break of a piped line, and warns of it', async (t) => {
   const { node, client } = await startScene(t);
   const inputs = ['hunter\n', 'two\nlines\n', 'hunter\r\n', 'plain', '\xff\n'];
   for (const input of inputs.slice(0, bySize({ short: 1, long: inputs.length }))) {

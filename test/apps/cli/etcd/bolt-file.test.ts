@@ -102,7 +102,7 @@ longTest('a bbolt file yields the entries of its newest tree, whatever its shape
   await fc.assert(property, OPTIONS);
 });
 
-test('a truncated bbolt file is refused', async (t) => {
+longTest('a truncated bbolt file is refused', async (t) => {
   const property = fc.asyncProperty(files, fc.nat(), async ({ file }, length) => {
     await t.throwsAsync(readAll(file.subarray(0, length % file.length)), { instanceOf: DamagedError });
   });

@@ -1,12 +1,16 @@
 import test from 'ava';
+import { leftOut, type Test } from '../../../support/needs.js';
 import { bySize, longTest } from '../../../support/size.js';
 import { type Episode, runApplications } from './run.js';
 import { SOURCES } from './sources.js';
 
-for (let seed = 1; seed <= bySize({ short: 2, long: 7 }); seed += 1)
-  test.serial(`the examples recover from faults and outages without a restart, seed ${seed}`, async (t) => {
+for (let seed = 1; seed <= 7; seed += 1) {
+  // Only the release tests run the seeds after the second.
+  const { serial } = seed <= 2 ? longTest : bySize<Test>({ short: leftOut, long: test });
+  serial(`the examples recover from faults and outages without a restart, seed ${seed}`, async (t) => {
     await t.notThrowsAsync(runApplications(seed));
   });
+}
 
 function replaceIn(source: string, pattern: RegExp, replacement: string): string {
   if (!pattern.test(source)) throw new Error(`the example has no ${pattern}`);

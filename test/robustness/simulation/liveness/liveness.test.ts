@@ -31,7 +31,7 @@ for (const { nodes, syncMs } of thinOut(SLOW_CLUSTERS, 6))
     await scene.requireProgress(cluster.hostList.filter(({ isUp }) => isUp));
   });
 
-test('simulated nodes wait for a paused leader, but not for one without power', async (t) => {
+longTest('simulated nodes wait for a paused leader, but not for one without power', async (t) => {
   const { cluster } = await startScene(3, 1);
   const leader = leaderOf(cluster);
   leader.pause(900);
@@ -77,7 +77,7 @@ async function startBareMajority(nodes: number, syncMsMax = 1) {
   return { scene, cluster, leader, needed, others, unreachable };
 }
 
-test('a leader whose majority needs a stalled disk makes way for another majority', async (t) => {
+longTest('a leader whose majority needs a stalled disk makes way for another majority', async (t) => {
   const { scene, cluster, needed, others } = await startBareMajority(5);
   needed.disk.stall(Infinity, false);
   await scene.requireProgress(others);

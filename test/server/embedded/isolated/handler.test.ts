@@ -12,7 +12,7 @@ import Koa from 'koa';
 import mount from 'koa-mount';
 import type * as Embedded from '../../../../server/embedded/index.js';
 import { measureGrowth } from '../../memory/measure.js';
-import { bySize } from '../../../support/size.js';
+import { bySize, tableTest } from '../../../support/size.js';
 
 const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as typeof Embedded;
 
@@ -136,7 +136,7 @@ const FRAMEWORKS: Record<string, () => Server | Promise<Server>> = {
 };
 
 for (const [name, create] of Object.entries(FRAMEWORKS))
-  test(`the console loads and writes behind the login of ${name}`, async (t) => {
+  tableTest(`the console loads and writes behind the login of ${name}`, async (t) => {
     const base = `http://127.0.0.1:${await listen(t, await create())}/admin/store`;
     const page = await fetch(base, { headers: { cookie: LOGIN } });
     t.is(page.url, `${base}/ui/`);

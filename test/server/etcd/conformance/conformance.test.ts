@@ -3,6 +3,7 @@
 import test from 'ava';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { shared } from '../../../support/shared-fixture.js';
+import { tableTest } from '../../../support/size.js';
 import { waitFor } from '../../../support/wait-for.js';
 import { peersOf, testNodes } from '../../startup/nodes.js';
 import { CHECKS, Gateway } from './checks.js';
@@ -17,7 +18,7 @@ const started = shared(async (t) => {
 });
 
 for (const [title, check] of Object.entries(CHECKS))
-  test.serial(`as in etcd, ${title}`, async (t) => check(t, await started()));
+  tableTest.serial(`as in etcd, ${title}`, async (t) => check(t, await started()));
 
 test.serial('the version is 3.6, with its fields of Status, HashKV, Snapshot and /version', async (t) => {
   const gateway = await started();

@@ -88,7 +88,7 @@ longTest.serial('the chunks of a RangeStream add up to the response of a Range',
   }
 });
 
-test.serial('RangeStream refuses what etcd refuses', async (t) => {
+longTest.serial('RangeStream refuses what etcd refuses', async (t) => {
   const { open, gateway } = await started();
   for (const [options, message] of [
     [{ sort_order: 2 }, /UNIMPLEMENTED: RangeStream does not support custom sort orders/],

@@ -293,14 +293,17 @@ longTest('HTTP/2: a client that leaves its replies unread is disconnected', asyn
   }
 });
 
-test('HTTP/2: streams beyond the announced number are refused, and cancelled ones make room', async (t) => {
-  const client = await FrameClient.connect();
-  const opening = repeat(STREAMS_MAX + 1, headers(1, 0, zeros(0)));
-  for (let at = 0; at <= STREAMS_MAX; at += 1) opening.writeUInt32BE(2 * at + 1, 9 * at + 5);
-  await client.send(opening, cancel(1), headers(2 * STREAMS_MAX + 3));
-  t.deepEqual(client.errors, [`${2 * STREAMS_MAX + 1} REFUSED_STREAM`]);
-  t.is(client.accepted.length, STREAMS_MAX + 1);
-});
+longTest(
+  'HTTP/2: streams beyond the announced number are refused, and cancelled ones make room',
+  async (t) => {
+    const client = await FrameClient.connect();
+    const opening = repeat(STREAMS_MAX + 1, headers(1, 0, zeros(0)));
+    for (let at = 0; at <= STREAMS_MAX; at += 1) opening.writeUInt32BE(2 * at + 1, 9 * at + 5);
+    await client.send(opening, cancel(1), headers(2 * STREAMS_MAX + 3));
+    t.deepEqual(client.errors, [`${2 * STREAMS_MAX + 1} REFUSED_STREAM`]);
+    t.is(client.accepted.length, STREAMS_MAX + 1);
+  },
+);
 
 test('HTTP/2: after GOAWAY, new streams are refused and open ones completed', async (t) => {
   const client = await FrameClient.connect();

@@ -10,6 +10,7 @@ import { toJson } from '../../../../server/etcd/protocol/gateway/json.js';
 import { createGateway } from '../../../../server/etcd/protocol/gateway/gateway.js';
 import { splitJsonObjects } from '../../../../server/etcd/protocol/gateway/json-stream.js';
 import type { Handlers } from '../../../../server/etcd/protocol/methods.js';
+import { longTest } from '../../../support/size.js';
 import { transportOptions } from './serve.js';
 
 async function serveJson(t: ExecutionContext, handlers: Handlers) {
@@ -77,7 +78,7 @@ test('a stream as JSON that requires a leader ends without one', async (t) => {
   t.regex(await response.text(), /"created":true.*\n.*"etcdserver: no leader"/);
 });
 
-test('a long list in pieces is one JSON object', async (t) => {
+longTest('a long list in pieces is one JSON object', async (t) => {
   const keyValue = (length: number) => ({ value: Buffer.alloc(length, length) });
   const pages = [[], [keyValue(70_000), keyValue(1)], [], [keyValue(300_000)]];
   const pieces = pages.map((kvs) => encode('RangeResponse', { kvs }));

@@ -3,6 +3,7 @@ import { createReclaim } from '../../../../server/rpc/methods/reclaim-methods.js
 import { startCluster, type Cluster, type TestNode } from '../../cluster.js';
 import { caughtUp, read, write } from '../../requests.js';
 import { rosterOf } from '../../rpc/fixtures.js';
+import { longTest } from '../../../support/size.js';
 
 const HISTORY_BYTES = 80_000;
 
@@ -53,7 +54,7 @@ test('a node gives up history, snapshots and log once, and alone', async (t) => 
   t.is(await read(cluster, keeping!, 'k'), 'c'.repeat(900));
 });
 
-test('the log that the backups still need is kept', async (t) => {
+longTest('the log that the backups still need is kept', async (t) => {
   const cluster = await startWithGarbage();
   const leader = await cluster.leader();
   leader.snapshots.retainLog(10);

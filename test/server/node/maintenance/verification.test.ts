@@ -7,7 +7,7 @@ import { MARK_EVERY_MS } from '../../../../server/node/maintenance/verification.
 import type { Cluster, TestNode } from '../../cluster.js';
 import { startCluster } from '../../cluster.js';
 import { write } from '../../requests.js';
-import { longTest } from '../../../support/size.js';
+import { longTest, tableTest } from '../../../support/size.js';
 
 /**
  * Replaces the record of `key` by another valid one, as only a mistake in the program or
@@ -55,7 +55,7 @@ test('without a write there is no new mark', async (t) => {
 });
 
 for (const who of ['a follower', 'the leader'] as const) {
-  test(`${who} with a different state detects it, and the others name it`, async (t) => {
+  tableTest(`${who} with a different state detects it, and the others name it`, async (t) => {
     const cluster = await startCluster();
     const leader = await cluster.leader();
     await write(cluster, leader, 'a', 'so long that no counter goes below zero');
@@ -85,7 +85,7 @@ test('with three different states all nodes stop', async (t) => {
   );
 });
 
-test('while a node that could give a majority is away, no state counts as different', async (t) => {
+longTest('while a node that could give a majority is away, no state counts as different', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   await write(cluster, leader, 'a', 'so long that no counter goes below zero');

@@ -1,19 +1,19 @@
 /** Watches and mirrors on nodes that go silent or lose their leader. It replaces global timers. */
 
 import test from 'ava';
-import { createNamespace } from '../../../apps/testing/client.js';
-import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
-import { REAL_LIMITS } from '../../../apps/testing/cluster/settings.js';
-import type { Server } from '../../../apps/testing/http/server.js';
-import { type FindPeer, originOf } from '../../../apps/testing/http/transport.js';
-import { Random } from '../../../apps/testing/random.js';
-import { KVClient } from '../../../client/client.js';
-import type { KVClientOptions } from '../../../client/options.js';
-import type { Outages } from '../../robustness/simulation/swarm/checks/outages.js';
-import { FEATURES, Plan } from '../../robustness/simulation/swarm/plan.js';
-import { Servers } from '../../robustness/simulation/swarm/servers/servers.js';
-import { withSilentNodes } from '../../robustness/simulation/swarm/servers/silent-nodes.js';
-import { drainTicks, withSimulatedGlobals } from '../../robustness/simulation/swarm/simulated-globals.js';
+import { createNamespace } from '../../../../apps/testing/client.js';
+import { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
+import { REAL_LIMITS } from '../../../../apps/testing/cluster/settings.js';
+import type { Server } from '../../../../apps/testing/http/server.js';
+import { type FindPeer, originOf } from '../../../../apps/testing/http/transport.js';
+import { Random } from '../../../../apps/testing/random.js';
+import { KVClient } from '../../../../client/client.js';
+import type { KVClientOptions } from '../../../../client/options.js';
+import type { Outages } from '../../../robustness/simulation/swarm/checks/outages.js';
+import { FEATURES, Plan } from '../../../robustness/simulation/swarm/plan.js';
+import { Servers } from '../../../robustness/simulation/swarm/servers/servers.js';
+import { withSilentNodes } from '../../../robustness/simulation/swarm/servers/silent-nodes.js';
+import { drainTicks, withSimulatedGlobals } from '../../../robustness/simulation/swarm/simulated-globals.js';
 
 interface Options extends Pick<KVClientOptions, 'retry'> {
   /** The nodes ignore the request for keep-alives. */
