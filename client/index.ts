@@ -33,7 +33,7 @@ export type { SchemaOptions, StandardSchema } from './schema/codec.js';
 export type { ChannelMessage, ChannelSubscription, SubscribeOptions } from './operations/channels.js';
 export { checkLock } from './operations/check-lock.js';
 export { DELETE } from './operations/delete-marker.js';
-export type { Tx, TxListOptions, TxRange } from './operations/transact/types.js';
+export type { Tx, TxEntry, TxListOptions, TxRange } from './operations/transact/types.js';
 export {
   AbortedError,
   ClosedError,

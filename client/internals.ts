@@ -8,6 +8,9 @@ import type { KVEntry } from './types.js';
 /** A global symbol, since the client of an embedded node comes from another copy of the SDK. */
 export const INTERNALS = Symbol.for('quorumkv.internals');
 
+/** An option of `namespace` that only adapters pass. */
+export const FOR_ADAPTER = Symbol.for('quorumkv.forAdapter');
+
 export interface Internals {
   readonly namespace: Namespace<unknown>;
   readonly subscribe: (subscriber: Subscriber) => Poller;

@@ -1,6 +1,7 @@
 import type { KVClient } from '../client.js';
 import { invalidArgument } from '../errors.js';
 import type { NamespaceOptions } from '../options.js';
+import { FOR_ADAPTER } from '../internals.js';
 
 /** A `KVClient` with any codec, from either package. */
 export type AnyClient = Readonly<Record<'namespace' | 'atomic', unknown>>;
@@ -19,5 +20,6 @@ export function checkClient(kv: unknown): void {
 export function openNamespace<V>(kv: AnyClient, prefix: string, options: NamespaceOptions<V>): KVClient<V> {
   // Without a prefix, an adapter would overwrite or clear the other keys of its client.
   if (prefix === '') throw invalidArgument('prefix', 'prefix must not be empty');
-  return (kv as KVClient).namespace(prefix, { allowOverlap: true, ...options });
+  const all = { allowOverlap: true, [FOR_ADAPTER]: true, ...options };
+  return (kv as KVClient).namespace(prefix, all);
 }

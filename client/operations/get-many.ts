@@ -12,6 +12,7 @@ import { stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
 import { checkKeys, checkRevision, decodeValue, entryOf, fullKey } from './encoding.js';
 import { entryIfFound, getOperation, isFound, readKey } from './keys.js';
+import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 /** The entries of the first keys that were asked for. */
 interface Part {
@@ -29,13 +30,13 @@ export async function getMany<V>(
   const [only] = keys;
   if (only !== undefined && keys.length === 1) {
     const read = (body: ResponseBody) => [entryIfFound(namespace, body)?.value];
-    return readKey(namespace, only, options, read, 'batch');
+    return readKey(namespace, 'getMany', only, options, read, 'batch');
   }
   checkOptions('read', options);
   checkRevision(options.revision, 'revision');
   const all = Array.from(keys, (key) => fullKey(namespace.prefix, key));
   if (all.length === 0) return [];
-  const reads = options.revision === undefined ? namespace.context.outsideReads.current : undefined;
+  refuseInCallback(namespace, 'getMany', options);
   const { timeoutMs, isDefault } = namespace.limitsFor(options, undefined);
   const limit = new TimeLimit(namespace.context, timeoutMs, isDefault);
   // Only the first read is ordered among the client's calls, so it names all the keys.
@@ -57,8 +58,6 @@ export async function getMany<V>(
     };
     entries.push(...(await Promise.all(part.entries.map(dropIfExpired))));
   }
-  if (reads !== undefined)
-    for (const [at, key] of all.entries()) reads.push([key, entries[at]?.revision ?? null]);
   return entries.map((entry) => entry && decodeValue(namespace.codec, entry.key, entry.value));
 }
 

@@ -20,6 +20,8 @@ export class Hold {
   #state: 'held' | 'releasing' | 'released' = 'held';
   /** The number of the client's last write before the hold. */
   #since = Infinity;
+  /** A release is letting the transactions whose callbacks have returned send their commits. */
+  #awaitsCommits = false;
 
   constructor(namespace: Namespace<unknown>, target: Omit<Renewable, 'closed'>) {
     this.namespace = namespace;
@@ -39,6 +41,11 @@ export class Hold {
 
   isHeld(): boolean {
     return this.renewer.isHeld() && this.#state === 'held';
+  }
+
+  /** Like `isHeld`, but also true for the commits that a release waits for. */
+  passesChecks(): boolean {
+    return this.isHeld() || (this.#awaitsCommits && this.#state === 'releasing' && this.renewer.isHeld());
   }
 
   /** Ends a hold that the cluster has shown to be gone. */
@@ -91,8 +98,16 @@ export class Hold {
   }
 
   #waitForWrites(): Promise<unknown> | undefined {
-    const writes = this.renewer.isHeld() ? this.namespace.context.writes.wait(this.#since) : undefined;
-    return writes && settlesBefore(writes, [this.renewer.lost]);
+    const { clock, writes } = this.namespace.context;
+    const wait = () => {
+      this.#awaitsCommits = false;
+      const pending = this.renewer.isHeld() ? writes.wait(this.#since) : undefined;
+      return pending && settlesBefore(pending, [this.renewer.lost]);
+    };
+    if (writes.runs === 0 || this.#since === Infinity || !this.renewer.isHeld()) return wait();
+    // A commit begins a few microtasks after its callback has returned.
+    this.#awaitsCommits = true;
+    return new Promise<void>((resolve) => clock.afterMicrotasks(resolve)).then(wait);
   }
 
   #end(): void {

@@ -1,7 +1,6 @@
 /** The rules that keep changes, and the erasing of kept values. */
 
 import type { EraseHistoryResponse, HistoryRule, HistoryRulesResponse } from '../../api/types/history.js';
-import { createOperation } from '../calls/operation.js';
 import type { KeepHistoryOptions } from '../history-types.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
@@ -15,16 +14,13 @@ export async function keepHistory<V>(
   options: KeepHistoryOptions,
 ): Promise<void> {
   checkOptions('keepHistory', options);
-  const { changesMax, bytesMax } = options;
+  const { changesMax, bytesMax, ...limits } = options;
   const body = {
     prefix: fullPrefix(namespace, prefix),
     changesMax: checkCount('changesMax', changesMax),
     bytesMax: bytesMax === undefined ? undefined : checkCount('bytesMax', toBytes('bytesMax', bytesMax)),
   };
-  await namespace.call(
-    createOperation('keepHistory', { body }, () => undefined),
-    options,
-  );
+  await namespace.request('keepHistory', { body }, () => undefined, limits);
 }
 
 export async function removeHistoryRule<V>(

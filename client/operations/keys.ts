@@ -38,6 +38,7 @@ import {
   fullKey,
   wireValue,
 } from './encoding.js';
+import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 /**
  * `batch`: with other calls. `alone`: by itself, but in its place among the calls on its key.
@@ -97,21 +98,18 @@ export function getOperation<T>(
   return new KeyOperation('get', full, read, 'alone', { consistency, fields });
 }
 
-/** A read for the user, which counts for the `transact` whose callback makes it. */
+/** @param method the name by which the user has called it */
 export async function readKey<T>(
   namespace: Namespace<unknown>,
+  method: string,
   key: string,
   options: EntryOptions,
   read: (body: ResponseBody) => T,
   sending?: Sending,
 ): Promise<T> {
-  const reads = namespace.context.outsideReads.current;
-  const record = (body: ResponseBody): T => {
-    if (reads !== undefined && options.revision === undefined)
-      reads.push([namespace.prefix + key, isFound(body) ? String(body['revision']) : null]);
-    return read(body);
-  };
-  return namespace.call(getOperation(namespace, key, options, record, sending), options);
+  const operation = getOperation(namespace, key, options, read, sending);
+  refuseInCallback(namespace, method, options);
+  return namespace.call(operation, options);
 }
 
 /** Reads the newest entry; by default, without waiting for calls on other keys. */
@@ -157,6 +155,7 @@ export function deleteKey(
   key: string,
   options: DeleteOptions,
 ): Promise<boolean> {
+  refuseInCallback(namespace, 'delete');
   const deleted = namespace.call(deleteOperation(namespace, key, options), options);
   if (options.ifRevision !== null) return deleted;
   return deleted.catch((error: unknown) => {
@@ -212,6 +211,7 @@ export async function updateKey<Name extends Exclude<OrderedName, keyof typeof O
   options: CallOptions = {},
 ): Promise<T> {
   checkOptions('plain', options);
+  refuseInCallback(namespace, name);
   return namespace.call(keyUpdateOperation(namespace, name, body, read), options);
 }
 

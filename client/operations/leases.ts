@@ -17,6 +17,7 @@ import { isTransient, releaseInBackground } from '../background/retries.js';
 import { Hold } from './hold.js';
 import { ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
+import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 /** Long enough for a healthy cluster to revoke a lost lease before its block is left. */
 const LOST_LEASE_WAIT_MS = 250;
@@ -145,7 +146,11 @@ function withoutClose({ settings, context, prefix }: Namespace<unknown>): Namesp
 export async function acquireUserLease<V>(namespace: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
   const { hold, revokeAndCount, ...lease } = await acquireLease(namespace, options);
   hold.followWrites();
-  return { ...lease, revoke: revokeAndCount };
+  const set: Lease<V>['set'] = async (...args) => {
+    refuseInCallback(namespace, 'lease.set');
+    return lease.set(...args);
+  };
+  return { ...lease, set, revoke: revokeAndCount };
 }
 
 /**

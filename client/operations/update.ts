@@ -19,6 +19,7 @@ import {
   setOperation,
 } from './keys.js';
 import { refuseOwnKey } from './locks/own-locks.js';
+import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 type Change<V> = (value: V | undefined) => unknown;
 
@@ -30,6 +31,7 @@ export async function update<V>(
 ): Promise<V | undefined> {
   checkOptions('update', options);
   checkFunction('change', change);
+  refuseInCallback(namespace, 'update');
   refuseOwnKey(namespace, key);
   const codec = openWriteBack(namespace.codec);
   const own = codec === namespace.codec ? namespace : namespace.withCodec(codec);

@@ -3,7 +3,6 @@
 import { runInNewContext } from 'node:vm';
 import test, { type ExecutionContext } from 'ava';
 import { codecs } from 'quorumkv-client';
-import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -47,19 +46,6 @@ test('a watch names the forms of its target and its position', async (t) => {
   for (const target of [['k'], 'k'])
     t.throws(() => kv.watch(target as never), { message: /as in \{ key: 'a' \}/ });
   t.throws(() => kv.watch({ key: 'k' }, { after: '7' }), { message: /fromRevision/ });
-});
-
-longTest('a transaction whose callback writes through the client is told to use tx', async (t) => {
-  const kv = await connect(t);
-  await kv.set('a', '1');
-  const copied = kv.transact(
-    async (tx) => {
-      tx.set('b', (await tx.get('a')) ?? '');
-      await kv.set('a', '2');
-    },
-    { timeoutMs: 2000 },
-  );
-  await t.throwsAsync(copied, { code: 'check-failed', message: /"a".*write only through tx/ });
 });
 
 test("a write over the client's own lock, leadership or registration is refused while it lasts", async (t) => {

@@ -23,6 +23,8 @@ export type PendingWrite = ListNode<Write>;
 export class PendingWrites {
   /** How many holds need the list. */
   holds = 0;
+  /** How many runs of `transact` are in progress. Each may be about to commit. */
+  runs = 0;
   /** The number of the latest write. */
   latest = 0;
   readonly #writes = new LinkedList<Write>();

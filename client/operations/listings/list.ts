@@ -17,6 +17,7 @@ import type { ResponseHeaders } from '../../transport/transport.js';
 import type { KVFolder, KVKey, ListPage } from '../../types.js';
 import { checkRange, checkRevision, entryOf, fullKey, innerKey, keyOf, tryDecode } from '../encoding.js';
 import { isRecord } from '../../json.js';
+import { refuseInCallback } from '../transact/refuse-in-callback.js';
 
 /** A value that is a string needs no decoding. */
 type RawEntry = KVKey & { readonly value?: Uint8Array | string };
@@ -28,7 +29,7 @@ export async function* listEntries<V>(
   options: WithKeysOnly<ListOptions>,
 ): AsyncGenerator<KVKey, void> {
   checkOptions('list', options);
-  for await (const { entries } of listPages(namespace, options, { mayBatch: true }))
+  for await (const { entries } of listPages(namespace, options, { mayBatch: true, isForUser: true }))
     for (const entry of entries) {
       throwIfStopped(options.signal);
       yield entry;
@@ -41,12 +42,14 @@ export async function listPage<V>(
 ): Promise<ListPage<KVKey>> {
   // The cursor already includes the offset of the first page.
   const page = typeof options.cursor === 'string' ? { ...options, offset: undefined } : options;
-  const first = await listPages(namespace, page).next();
+  const first = await listPages(namespace, page, { isForUser: true }).next();
   if (first.done === true) throw new Error('the listing returned no page');
   return first.value;
 }
 
 interface ListingTraits {
+  /** False for the listings of watches and mirrors, which a callback of `transact` may start. */
+  readonly isForUser?: boolean;
   /** The listing does not wait for the earlier writes of its client. */
   readonly isUnordered?: boolean | undefined;
   /** Skips the wildcard check, because the prefix is a whole key, which may end in `*`. */
@@ -60,9 +63,11 @@ interface ListingTraits {
 export async function* listPages<V>(
   namespace: Namespace<V>,
   options: WithKeysOnly<ListPageOptions>,
-  { isUnordered = false, isLiteral = false, mayBatch = false, onHeaders }: ListingTraits = {},
+  traits: ListingTraits = {},
 ): AsyncGenerator<ListPage<KVKey>, void> {
+  const { isForUser = false, isUnordered = false, isLiteral = false, mayBatch = false, onHeaders } = traits;
   checkOptions('listPages', options);
+  if (isForUser) refuseInCallback(namespace, 'list', options);
   if (!isLiteral) checkRange(namespace, options);
   const { delimiter } = options;
   const flag = (name: 'reverse' | 'verbose' | 'keysOnly' | 'latest') =>
@@ -157,6 +162,7 @@ export async function callBatched<Page extends ListPage<KVKey>>(
 
 export async function countKeys<V>(namespace: Namespace<V>, options: CountOptions): Promise<number> {
   checkOptions('count', options);
+  refuseInCallback(namespace, 'count', options);
   checkRange(namespace, options);
   const query = { ...encodeRange(namespace, options), countOnly: 'true' };
   const read = ({ count }: ResponseBody): number => {

@@ -31,15 +31,20 @@ export interface Page {
   readonly revision: string;
 }
 
-/** The page has a later revision than `revision` if the node can no longer serve that one. */
+/**
+ * The page has a later revision than `revision` if that is compacted, or one of its keys has
+ * expired since. With `isPast`, it has that revision, and such keys too.
+ */
 export async function fetchPage(
   root: Namespace<Uint8Array>,
   { limit, reverse, keysOnly, ...bounds }: PageQuery,
   revision: string | undefined,
   options: CallOptions,
+  isPast = false,
 ): Promise<Page> {
-  const flags = { reverse: String(reverse), keysOnly: String(keysOnly), forTxn: 'true' };
-  const query = { ...bounds, ...flags, limit: String(limit), revision };
+  const flags = { reverse: String(reverse), keysOnly: String(keysOnly), forTxn: String(!isPast) };
+  // Only a verbose entry names its lease.
+  const query = { ...bounds, ...flags, verbose: String(!keysOnly), limit: String(limit), revision };
   const read = (body: ResponseBody) =>
     decodePage('', body, (entry) => (keysOnly ? keyOf('', entry) : entryOf(root, entry)));
   const operation = createOperation('list', { query, claims: [orderByRange('follow', bounds)] }, read);

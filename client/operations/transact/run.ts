@@ -1,11 +1,10 @@
 /** One run of the function of `transact`: what it has read, and the writes that it has added. */
 
 import { LIST_LIMIT_MAX, TXN_LISTED_KEYS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
-import type { OutsideRead } from '../../calls/outside-reads.js';
 import { createError, invalidArgument } from '../../errors.js';
 import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
-import type { CallOptions } from '../../options.js';
+import type { CallOptions, SetOptions } from '../../options.js';
 import { checkFlag, checkKnownOptions, checkLimit, checkOptions } from '../../settings.js';
 import type { Atomic, CommitResult } from '../../types.js';
 import { channelKey } from '../channels.js';
@@ -22,9 +21,10 @@ import {
   type Range,
   splitRange,
 } from './ranges.js';
+import { Lifetimes } from './lifetimes.js';
 import { ReadValues } from './read-values.js';
 import type { Snapshot } from './snapshot.js';
-import type { Tx, TxListOptions } from './types.js';
+import type { Tx, TxEntry, TxListOptions } from './types.js';
 
 /** What the run's own writes make of a key. */
 interface Pending {
@@ -55,6 +55,8 @@ export class Run {
   readonly #atomic: Atomic<Uint8Array>;
   readonly #pending = new Map<string, Pending>();
   readonly #values = new ReadValues();
+  readonly #lifetimes = new Lifetimes();
+  #pendingReads = 0;
   #hasEnded = false;
 
   /** @param root has no prefix */
@@ -87,26 +89,28 @@ export class Run {
   /** Throws if a lock, permit or leadership that the run has checked is no longer held. */
   checkHolds(): void {
     for (const { hold } of this.holds) {
-      if (hold.isHeld()) continue;
+      if (hold.passesChecks()) continue;
       const message = `${hold.name} is no longer held, so the transaction has changed nothing`;
       throw createError({ code: 'check-failed', message, retryable: false, cause: hold.signal.reason });
     }
   }
 
   async execute<V, R>(namespace: Namespace<V>, body: (tx: Tx<V>) => R | Promise<R>): Promise<R> {
-    const { outsideReads } = namespace.context;
-    const reads: OutsideRead[] = [];
+    const { callbacks } = namespace.context;
     try {
-      const result = await outsideReads.run(reads, () => body(this.#createTx(namespace)));
+      const result = await callbacks.enter(this, () => body(this.#createTx(namespace)));
+      if (this.#pendingReads > 0)
+        throw invalidArgument(
+          'tx',
+          'the transaction callback returned while a read through tx was pending, so nothing was written; await every read, and use for...of or Promise.all instead of forEach',
+        );
       for (const [key, { value }] of this.#pending) if (value === null) this.#values.checkDeleted(key);
       return result;
     } finally {
-      this.#hasEnded = true;
-      outsideReads.close(reads);
-      // These values may be based on a read through the client. Increments never are.
-      const isUnread = ([key]: OutsideRead) =>
-        this.#pending.get(key)?.value !== undefined && !this.#snapshot.revisions.has(key);
-      this.#snapshot.adopt(reads.splice(0).filter(isUnread));
+      callbacks.close(this);
+      // A run with pending reads has failed, and is never committed. The code that awaits those
+      // reads may finish, since an error in it would be an unhandled rejection.
+      this.#hasEnded = this.#pendingReads === 0;
     }
   }
 
@@ -122,7 +126,12 @@ export class Run {
 
   #createTx<V, I>(namespace: Namespace<V>): Tx<V, I> {
     const { prefix, codec } = namespace;
-    const write = (add: () => unknown, key?: string, pending: Pending = {}): Tx<V, I> => {
+    const write = (
+      add: () => unknown,
+      key?: string,
+      pending: Pending = {},
+      lifetime: SetOptions = {},
+    ): Tx<V, I> => {
       this.#checkRunning();
       if (this.#writeCount === TXN_OPS_MAX)
         throw invalidArgument(
@@ -131,30 +140,29 @@ export class Run {
         );
       add();
       this.#writeCount += 1;
-      if (key !== undefined) this.#pending.set(key, pending);
+      if (key === undefined) return tx;
+      this.#pending.set(key, pending);
+      this.#lifetimes.recordWrite(key, lifetime);
       return tx;
     };
     const tx: Tx<V, I> = {
       in: (other) => this.#createTx(findNamespace(other, namespace)),
-      get: async (key) => (await this.#read(namespace, [key]))[0],
-      getMany: (keys) => this.#read(namespace, keys),
-      has: (key) => this.#has(prefix, key),
-      list: (options: TxListOptions = {}) => asyncOnly(this.#list(namespace, options)),
-      count: (range = {}) => this.#count(namespace, range),
+      get: (key) => this.#track(this.#read(namespace, [key]).then(([value]) => value)),
+      getEntry: (key) => this.#track(this.#readEntry(namespace, key)),
+      getMany: (keys) => this.#track(this.#read(namespace, keys)),
+      has: (key) => this.#track(this.#has(prefix, key)),
+      list: (options: TxListOptions = {}) => asyncOnly(this.#trackSteps(this.#list(namespace, options))),
+      count: (range = {}) => this.#track(this.#count(namespace, range)),
       check: (lock) => {
-        this.#checkRunning();
-        if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
-        const check = findHold(lock, namespace);
-        if (!this.holds.has(check)) this.#snapshot.reserveCompares(2);
-        this.holds.add(check);
-        this.checkHolds();
+        this.#checkLock(namespace, lock);
         return tx;
       },
       set: (key, given, options = {}) => {
         checkOptions('txSet', options);
         const full = fullKey(prefix, key);
+        if (this.#values.has(full)) this.#lifetimes.checkSet(full, options);
         const value = this.#values.encode(codec, full, given as V);
-        return write(() => this.#atomic.set(full, value, options), full, { value });
+        return write(() => this.#atomic.set(full, value, options), full, { value }, options);
       },
       delete: (key, options?: unknown) => {
         if (options !== undefined)
@@ -169,7 +177,8 @@ export class Run {
         const full = fullKey(prefix, key);
         const before = this.#pending.get(full);
         const pending = { ...before, added: (before?.added ?? 0) + by };
-        return write(() => this.#atomic.increment(full, by, options), full, pending);
+        const lifetime = { keepTtl: true, ttlMs: options?.ttlMs, expiresAt: options?.expiresAt };
+        return write(() => this.#atomic.increment(full, by, options), full, pending, lifetime);
       },
       publish: (channel, given) => {
         const key = prefix + channelKey(prefix, channel);
@@ -183,13 +192,49 @@ export class Run {
     return tx;
   }
 
-  async #read<V>(namespace: Namespace<V>, keys: readonly string[]): Promise<(V | undefined)[]> {
+  #checkLock(namespace: Namespace<unknown>, lock: object): void {
     this.#checkRunning();
+    if (!isRecord(lock)) throw invalidArgument('lock', LOCK_RULE);
+    const check = findHold(lock, namespace);
+    if (!this.holds.has(check)) this.#snapshot.reserveCompares(2);
+    this.holds.add(check);
+    this.checkHolds();
+  }
+
+  #track<T>(read: Promise<T>): Promise<T> {
+    const end = () => (this.#pendingReads -= 1);
+    this.#pendingReads += 1;
+    read.then(end, end);
+    return read;
+  }
+
+  #trackSteps<T>(listing: AsyncGenerator<T, void>): AsyncGenerator<T, void> {
+    const next = listing.next.bind(listing);
+    return Object.assign(listing, { next: () => this.#track(next()) });
+  }
+
+  async #readEntry<V>(namespace: Namespace<V>, key: string): Promise<TxEntry<V> | undefined> {
+    const full = fullKey(namespace.prefix, key);
+    const [[value]] = await Promise.all([
+      this.#read(namespace, [key]),
+      this.#lifetimes.keepsStored(full) && this.#fetch([full]),
+    ]);
+    return value === undefined ? undefined : { key, value, ...this.#lifetimes.get(full) };
+  }
+
+  async #fetch(keys: readonly string[]) {
+    this.#checkRunning();
+    const entries = await this.#snapshot.read(keys);
+    for (const [key, entry] of entries) if (entry !== undefined) this.#lifetimes.recordRead(key, entry);
+    return entries;
+  }
+
+  async #read<V>(namespace: Namespace<V>, keys: readonly string[]): Promise<(V | undefined)[]> {
     checkKeys(keys);
     const { prefix } = namespace;
     const reads = keys.map((key) => ({ key, ...this.#pending.get(fullKey(prefix, key)) }));
     const unwritten = reads.filter(({ value }) => value === undefined);
-    const entries = await this.#snapshot.read(unwritten.map(({ key }) => prefix + key));
+    const entries = await this.#fetch(unwritten.map(({ key }) => prefix + key));
     return reads.map(({ key, ...pending }) =>
       this.#decode(namespace, key, { value: entries.get(prefix + key)?.value ?? null, ...pending }),
     );
@@ -264,6 +309,7 @@ export class Run {
             `a transaction can list or count at most ${TXN_LISTED_KEYS_MAX} keys; pass a limit, or keep a counter with increment`,
           );
         listing.entries.push(stored);
+        if (!query.keysOnly) this.#lifetimes.recordRead(stored.key, stored);
         listing.range = splitRange(query, stored.key).passed;
         ({ rest } = splitRange(rest, stored.key));
         yield stored;

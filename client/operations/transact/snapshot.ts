@@ -2,7 +2,6 @@
 
 import { TXN_CHECKS_MAX } from '../../../api/limits.js';
 import { isTimedJobKey } from '../../../api/queues.js';
-import type { OutsideRead } from '../../calls/outside-reads.js';
 import { CompactedError, createError, invalidArgument, KVError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
@@ -34,6 +33,10 @@ export class Snapshot {
   #previous: Promise<unknown> = Promise.resolve();
   #revision: string | undefined;
   #otherCompares = 0;
+  /** A restart gets past an expired key, but not past a range whose keys keep expiring. */
+  #mayRestart: boolean;
+  /** Something that was fetched has changed, so the snapshot can't move to a later revision. */
+  #isPast = false;
 
   /**
    * @param root has no prefix
@@ -42,6 +45,7 @@ export class Snapshot {
   constructor(root: Namespace<Uint8Array>, send: SendRead, likelyKeys: readonly string[]) {
     this.#root = root;
     this.#send = send;
+    this.#mayRestart = likelyKeys.length === 0;
     for (const key of likelyKeys) this.#request(key);
   }
 
@@ -56,14 +60,6 @@ export class Snapshot {
       this.revisions.set(key, entry?.revision ?? null);
     }
     return found;
-  }
-
-  /** Makes the commit check keys that were read through the client, as far as there is room. */
-  adopt(reads: readonly OutsideRead[]): void {
-    for (const [key, revision] of reads) {
-      if (this.revisions.has(key)) this.isOutdated ||= this.revisions.get(key) !== revision;
-      else if (this.revisions.size + this.#otherCompares < TXN_CHECKS_MAX) this.revisions.set(key, revision);
-    }
   }
 
   /** Makes room in the commit for compares besides those of `keys`, or throws. */
@@ -81,8 +77,12 @@ export class Snapshot {
       const last = entries.at(-1);
       const range = more && last !== undefined ? splitRange(query, last.key).passed : query;
       if (!more || last !== undefined) this.#fetched.push(...createRangeCheck(range, entries).compares);
-      if (revision !== (this.#revision ??= revision)) await this.#advance([]);
-      return page;
+      this.#revision ??= revision;
+      const isUsable = revision === this.#revision || (await this.#advance([])) !== undefined;
+      this.#mayRestart = false;
+      return isUsable
+        ? page
+        : this.#send((limits) => fetchPage(this.#root, query, this.#revision, limits, true));
     });
   }
 
@@ -90,7 +90,7 @@ export class Snapshot {
   #enqueue<T>(fetch: () => Promise<T>): Promise<T> {
     const answer = this.#previous.then(fetch);
     // Only a run that awaits the answer gets the error.
-    this.#previous = answer.catch(() => undefined);
+    this.#previous = answer.catch((error: unknown) => (this.isOutdated ||= error instanceof CompactedError));
     return answer;
   }
 
@@ -113,7 +113,6 @@ export class Snapshot {
       for (const [key, entry] of found) this.#fetched.push({ key, revision: entry?.revision ?? null });
       return found;
     } catch (error) {
-      this.isOutdated ||= error instanceof CompactedError;
       if (!(error instanceof KVError) || error.code !== 'too-large' || keys.length === 1) throw error;
       const half = keys.length >> 1;
       return new Map([...(await this.#fetch(keys.slice(0, half))), ...(await this.#fetch(keys.slice(half)))]);
@@ -130,19 +129,24 @@ export class Snapshot {
     if (changed.length === 0) return latest.found;
     const past = [...(await this.#get(changed, [], revision)).found];
     const hasExpired = past.some(([key, entry]) => entry?.ttlMs === 0 && !isTimedJobKey(key));
-    return hasExpired ? this.#advance(keys) : new Map([...latest.found, ...past]);
+    const current = hasExpired ? await this.#advance(keys) : undefined;
+    return current ?? new Map([...latest.found, ...past]);
   }
 
   /**
    * Moves the snapshot to the current revision, if everything fetched so far is unchanged. Treating
    * an expired key as missing would mix two revisions: it may have expired after other changes.
+   * Resolves with undefined if the snapshot stays at its revision, where the key still exists.
    */
-  async #advance(keys: readonly string[]): Promise<Found> {
-    const latest = this.#fetched.length > TXN_CHECKS_MAX ? undefined : await this.#get(keys, this.#fetched);
+  async #advance(keys: readonly string[]): Promise<Found | undefined> {
+    this.#isPast ||= this.#fetched.length > TXN_CHECKS_MAX;
+    const latest = this.#isPast ? undefined : await this.#get(keys, this.#fetched);
     if (latest?.succeeded === true) {
       this.#revision = latest.revision;
       return latest.found;
     }
+    this.#isPast = true;
+    if (!this.#mayRestart) return undefined;
     this.isOutdated = true;
     const message = 'one key expired and others changed, so the transaction is restarting';
     throw createError({ code: 'check-failed', message, retryable: true });

@@ -21,6 +21,7 @@ import { Run } from './run.js';
 import { type SendRead, Snapshot } from './snapshot.js';
 import { RetryTicket } from './retry-ticket.js';
 import type { Tx } from './types.js';
+import { refuseInCallback } from './refuse-in-callback.js';
 
 /**
  * @param complete commits each run, even one without writes, together with the end of a job or of a
@@ -34,15 +35,12 @@ export async function transact<V, R>(
 ): Promise<R> {
   checkOptions('plain', options);
   checkFunction('body', body);
+  refuseInCallback(namespace, 'transact');
   const { clock, closed, context, settings } = namespace;
   const { signal } = options;
   const timeoutMs = checkDuration('timeoutMs', options.timeoutMs, settings.timeoutMs);
   const limit = new TimeLimit(context, timeoutMs, options.timeoutMs === undefined);
-  const limits = (): CallOptions => {
-    if (limit.leftMs() >= ATTEMPT_MIN_MS) return limit.takeCallOptions(signal);
-    const message = 'the transaction callback timed out; increase timeoutMs';
-    throw createError({ code: 'timeout', message, retryable: true });
-  };
+  const limits = () => takeCallOptions(limit, signal);
   const root = new Namespace({ ...settings, codec: codecs.bytes }, context, '', closed).pinned();
   const ticket = new RetryTicket(context);
 
@@ -75,7 +73,8 @@ export async function transact<V, R>(
       // Without a conflict, only the function uses up the time: a node may delay each of its reads.
       const send: SendRead = (read) => limit.count(ticket.track(read(limits())), runs === 1 ? 0 : undefined);
       const snapshot = new Snapshot(root, send, likelyKeys);
-      const outcome = await attempt(snapshot);
+      context.writes.runs += 1;
+      const outcome = await attempt(snapshot).finally(() => (context.writes.runs -= 1));
       if ('result' in outcome) {
         ticket.recordProgress();
         return outcome.result;
@@ -103,6 +102,12 @@ export async function transact<V, R>(
   } finally {
     ticket.end();
   }
+}
+
+function takeCallOptions(limit: TimeLimit, signal: CallOptions['signal']): CallOptions {
+  if (limit.leftMs() >= ATTEMPT_MIN_MS) return limit.takeCallOptions(signal);
+  const message = 'the transaction callback timed out; increase timeoutMs';
+  throw createError({ code: 'timeout', message, retryable: true });
 }
 
 /**
@@ -135,6 +140,6 @@ function createOutageError(nodes: NodePool, silentMs: number): KVError {
 
 function createConflictError([key]: readonly string[], runs: number): KVError {
   const what = key === undefined ? 'its keys' : JSON.stringify(key);
-  const message = `the transaction ran out of time after attempt ${runs} because writes outside it kept changing ${what}; in the callback, write only through tx; if other clients write there, increase timeoutMs, or use increment or a lock`;
+  const message = `the transaction ran out of time after attempt ${runs} because writes outside it or expiries kept changing ${what}; in the callback, write only through tx; otherwise read fewer keys, increase timeoutMs, or use increment or a lock`;
   return createError({ code: 'check-failed', message, retryable: true });
 }

@@ -2,7 +2,7 @@
 
 import type { Lock } from '../../lock-types.js';
 import type { CallOptions, CounterOptions, ListOptions, SetOptions } from '../../options.js';
-import type { Leadership, NamespaceFor } from '../../types.js';
+import type { KVEntry, Leadership, NamespaceFor } from '../../types.js';
 import type { JobOptions, QueueFor } from '../../job-types.js';
 
 /** The keys that `Tx.count` counts. */
@@ -10,6 +10,9 @@ export type TxRange = Pick<ListOptions, 'prefix' | 'start' | 'end'>;
 
 /** Options of `Tx.list`. */
 export type TxListOptions = TxRange & Pick<ListOptions, 'limit' | 'reverse'>;
+
+/** What `Tx.getEntry` returns. A write has no revision before its commit, so this has none. */
+export type TxEntry<V = string> = Pick<KVEntry<V>, 'key' | 'value' | 'ttlMs' | 'expiresAt' | 'lease'>;
 
 /**
  * The transaction passed to the `KVClient.transact` callback. Reads see the store at one revision,
@@ -20,6 +23,11 @@ export interface Tx<V = string, I = never> {
   in<W, J>(namespace: NamespaceFor<W, J>): Tx<W, J>;
   /** Reads a key. Resolves with undefined if it is missing, which the commit also verifies. */
   get(key: string): Promise<V | undefined>;
+  /**
+   * Like `get`, but also returns the key's `lease`, and in `ttlMs` the time that was left when it
+   * was read. If the transaction has given the key an expiry date, it has `expiresAt` instead.
+   */
+  getEntry(key: string): Promise<TxEntry<V> | undefined>;
   /** Reads several keys together, and returns their values in the same order. */
   getMany(keys: readonly string[]): Promise<(V | undefined)[]>;
   /** Resolves with true if the key exists. It counts as a read, but doesn't decode the value. */
@@ -40,7 +48,12 @@ export interface Tx<V = string, I = never> {
    * writes nothing. Otherwise `transact` rejects with a `ConflictError`, and doesn't retry.
    */
   check(lock: Lock | Leadership): this;
-  /** Sets a key, like `Atomic.set`. To make the write conditional, read the key first. */
+  /**
+   * Sets a key, like `Atomic.set`. To make the write conditional, read the key first.
+   *
+   * @throws {InvalidArgumentError} the function has read the key's value, the key has a TTL or a
+   * lease, and the options have none of `keepTtl`, `ttlMs`, `expiresAt` and `lease`.
+   */
   set(key: string, value: V | I, options?: Omit<SetOptions, keyof CallOptions | `if${string}`>): this;
   /** Deletes a key, if it exists. */
   delete(key: string): this;

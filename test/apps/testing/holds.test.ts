@@ -125,9 +125,9 @@ longTest('a release does not wait for writes from before the lock', async (t) =>
 
 test('a release waits for no callback that wants the lock, nor for the writes behind it', async (t) => {
   const { cluster, kv } = setUp();
-  const locked = async (value = '') => {
+  const locked = async (value = '', mayWrite = true) => {
     await using lock = await kv.lock('lock');
-    void kv.set('inside', value, { signal: lock.signal });
+    if (mayWrite) void kv.set('inside', value, { signal: lock.signal });
     return `${value}.`;
   };
   await cluster.until(async () => {
@@ -137,7 +137,7 @@ test('a release waits for no callback that wants the lock, nor for the writes be
       kv.update('a', locked),
       kv.expire('a', '1h'),
       kv.deletePrefix('a', { allowOverlap: true }),
-      kv.transact(async (tx) => void tx.set('b', await locked(await tx.get('b')))),
+      kv.transact(async (tx) => void tx.set('b', await locked(await tx.get('b'), false))),
     ];
     await lock.release();
     t.deepEqual(await Promise.all(calls), ['.', '..', true, 1, undefined]);

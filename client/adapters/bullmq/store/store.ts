@@ -9,6 +9,7 @@ import { NAMESPACE } from '../layout.js';
 import { QueueEngine } from './engine.js';
 import { IdAllocator } from './id-allocator.js';
 import { type EnqueueListener, type Hints, type Script, ScriptRunner } from './script-runner.js';
+import { openNamespace } from '../../check-client.js';
 
 /** For so long, closing waits for a call that it can do without. An outage would last longer. */
 export const CLOSE_GRACE_MS = 1000;
@@ -33,7 +34,10 @@ export class Store {
     const limit = outlastsOutages ? { timeoutMs: TIMER_MS_MAX } : {};
     this.#client = kv;
     this.#readOptions = { consistency: 'linearizable', ...limit };
-    this.kv = kv.namespace(NAMESPACE, { codec: codecs.string, ...(outlastsOutages && { failFast: false }) });
+    this.kv = openNamespace(kv, NAMESPACE, {
+      codec: codecs.string,
+      ...(outlastsOutages && { failFast: false }),
+    });
     this.internals = Reflect.get(this.kv, INTERNALS) as Internals;
     const { namespace } = this.internals;
 

@@ -91,6 +91,11 @@ async function lead(context: ActorContext, kv: KVClient): Promise<void> {
     const order = { reverse: random.chance(0.3), limit: random.chance(0.3) ? 2 : undefined };
     // The disturbance takes its own time, which the limit of the transaction doesn't cover.
     const disturb = random.chance(0.8) ? random.pick([changeMember, changeMember, depose]) : undefined;
+    let startDisturbance = (): void => undefined;
+    // The callback can't write through its own client, so the disturbance is set up outside it.
+    const disturbed = new Promise<void>((resolve) => (startDisturbance = resolve)).then(() =>
+      disturb?.(context),
+    );
     let runs = 0;
     const result = await context.call(
       'transact',
@@ -100,7 +105,8 @@ async function lead(context: ActorContext, kv: KVClient): Promise<void> {
           const members: string[] = [];
           for await (const { key, value } of tx.check(held).list({ prefix: 'members/', ...order }))
             members.push(`${key}=${value}`);
-          if (runs === 1) await disturb?.(context);
+          startDisturbance();
+          await disturbed;
           tx.set('plan', JSON.stringify({ token: held.token, ...order, members } satisfies Plan));
         }),
       { isPatient: true, expected: ['check-failed', 'timeout'] },

@@ -3,6 +3,7 @@
  * Each transfer writes a receipt, so it must take effect once, and no revision may lack money.
  */
 
+import { z } from 'zod';
 import { TXN_OPS_MAX } from '../../../../../api/limits.js';
 import type { KVClient } from '../../../../../client/client.js';
 import { codecs } from '../../../../../client/codec.js';
@@ -11,6 +12,8 @@ import { invariant } from '../../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 
 const ACCOUNTS = ['accounts/a', 'accounts/b', 'accounts/c'];
+
+const Profile = z.object({ name: z.string() });
 
 interface Transfer {
   readonly from: string;
@@ -30,6 +33,8 @@ const FORMS: Record<string, (kv: KVClient, transfer: Transfer, options: CallOpti
       const [source, target] = await tx.getMany([from, to]);
       const exists = await tx.has(from);
       invariant(exists === (source !== undefined), `a transaction is not isolated: has differs for ${from}`);
+      // This call must be refused, or it would create money.
+      await kv.increment(from).catch(() => undefined);
       tx.set(from, add(source, -1)).set(to, add(target, 1)).set('receipt', receipt);
       return true;
     }, options),
@@ -64,8 +69,11 @@ export const transfers: Actor = {
         context.repeat(10, () => transfer(context, kv)),
         context.repeat(5, () => count(context, kv)),
         context.repeat(3, () => audit(context, kv)),
+        context.repeat(3, () => editProfile(context, kv)),
       ]),
     );
+    for (const { value } of swarm.ledger.versions(`${prefix}profile`))
+      invariant(value?.includes('"phone"') ?? true, `a transaction has dropped a field: ${value}`);
   },
 };
 
@@ -95,6 +103,23 @@ async function audit(context: ActorContext, kv: KVClient): Promise<void> {
   );
   const sum = balances.reduce((total, balance) => total + Number(balance ?? 0), 0);
   invariant(sum === 0, `a transaction is not isolated: getMany finds ${sum} in the accounts`);
+}
+
+/** Edits an expiring record with a schema that doesn't know all of its fields. */
+async function editProfile(context: ActorContext, kv: KVClient): Promise<void> {
+  const name = context.nextValue();
+  const isLoose = context.random.chance(0.5);
+  const profiles = kv.namespace('', { codec: codecs.schema(isLoose ? Profile.loose() : Profile) });
+  await context.call(
+    'edit a profile',
+    (options) =>
+      profiles.transact(async (tx) => {
+        const entry = await tx.getEntry('profile');
+        if (entry !== undefined) tx.set('profile', { ...entry.value, name }, { keepTtl: true });
+        else tx.in(kv).set('profile', JSON.stringify({ name, phone: '555' }), { ttlMs: 3000 });
+      }, options),
+    { isContended: true, expected: isLoose ? [] : ['invalid-argument'] },
+  );
 }
 
 /** Appends a value to a list, which must then have it once. */

@@ -293,6 +293,7 @@ export const OPTIONS = {
     ...CallOptions,
     allowOverlap: NO_TIMING,
   } satisfies Table<Sdk.DeletePrefixOptions>,
+  SchemaOptions: { allowLoss: NO_TIMING } satisfies Table<Sdk.SchemaOptions>,
   NamespaceOptions: {
     codec: NO_TIMING,
     allowOverlap: NO_TIMING,
