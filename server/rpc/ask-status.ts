@@ -1,6 +1,7 @@
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { json } from 'node:stream/consumers';
+import { z } from 'zod';
 import { parseAddress } from '../../configs/address.js';
 import { PATHS } from '../../api/paths.js';
 import { bearer } from '../common/bearer.js';
@@ -39,4 +40,14 @@ export async function askStatus(
     request.on('error', reject);
     request.end();
   });
+}
+
+const clusterStatusSchema = z.object({
+  clusterId: z.string().nullable(),
+  members: z.array(z.object({ id: z.string(), rpc: z.string() })),
+});
+
+/** The cluster of the node at an HTTP address. Rejects as `askStatus` does. */
+export async function askClusterStatus(address: string, credentials: Credentials, timeoutMs: number) {
+  return clusterStatusSchema.parse(await askStatus(address, credentials, timeoutMs, PATHS.clusterStatus));
 }

@@ -8,8 +8,6 @@ import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import path from 'node:path';
-import { z } from 'zod';
-import { PATHS } from '../../api/paths.js';
 import { isWildcardHost, parseAddress } from '../../configs/address.js';
 import type { Config } from '../../configs/config.js';
 import { ConfigError } from '../../configs/problem.js';
@@ -18,12 +16,13 @@ import { getAt } from '../../configs/tree.js';
 import { IDENTITY_FILE, findIdentity } from '../../persistence/directory/identity.js';
 import type { Recovered } from '../../persistence/recovery.js';
 import type { Credentials } from '../common/credentials.js';
-import { askStatus } from '../rpc/ask-status.js';
+import { askClusterStatus } from '../rpc/ask-status.js';
 import { findAddresses } from '../rpc/connection/resolve-host.js';
 import type { ControlClient } from '../rpc/control-client.js';
 import { askObserver } from '../rpc/methods/observe-methods.js';
 import { discover } from './cluster/discovery.js';
 import { RESTORE_FILE } from './data/restore-backup.js';
+import type { StartOptions } from './options.js';
 
 const ASK_TIMEOUT_MS = 3000;
 
@@ -151,8 +150,8 @@ export function mayFindAuthEnabled({ auth, tls, backups, raft }: Config): boolea
  * protected mode.
  */
 export async function requireCredentialsOfCluster(
-  config: Config,
-  { control, hasRemoteClients }: { control: ControlClient; hasRemoteClients?: boolean | undefined },
+  { config, hasRemoteClients }: StartOptions,
+  control: ControlClient,
   { seed, applied, log }: Recovered,
 ): Promise<void> {
   const { members = [] } = seed.configurations.at(-1)?.configuration ?? {};
@@ -163,33 +162,9 @@ export async function requireCredentialsOfCluster(
   const others = members.filter(({ id }) => id !== config.raft.nodeID);
   // The first entry of a log is the configuration of a new cluster.
   if (log.last === 1 || (others.length === 0 && log.last <= applied.index)) throw refusal;
-  const answers = await Promise.all(others.map(({ id }) => askClientAccess(control, id)));
+  const asked = others.map(({ id }) => askObserver(control, id, { what: 'facts' }).catch(() => undefined));
+  const answers = (await Promise.all(asked)).map((facts) => getAt(facts, ['clientAccess']));
   if (!answers.includes('users') && answers.some((access) => access !== undefined)) throw refusal;
-}
-
-/** The member's `NodeFacts.clientAccess`; undefined if it doesn't answer. */
-async function askClientAccess(control: ControlClient, id: string): Promise<unknown> {
-  const facts = await askObserver(control, id, { what: 'facts' }).catch(() => undefined);
-  return getAt(facts, ['clientAccess']);
-}
-
-const statusSchema = z.object({
-  clusterId: z.string().nullable(),
-  members: z.array(z.object({ id: z.string(), rpc: z.string() })),
-});
-
-type AnonymousAnswer =
-  | { readonly kind: 'served'; readonly status: z.infer<typeof statusSchema> }
-  | { readonly kind: 'requires-credentials' | 'unknown' };
-
-async function askAnonymously(address: string, { tls }: Credentials): Promise<AnonymousAnswer> {
-  try {
-    const anonymous = { tls, peerSecret: undefined };
-    const status = await askStatus(address, anonymous, ASK_TIMEOUT_MS, PATHS.clusterStatus);
-    return { kind: 'served', status: statusSchema.parse(status) };
-  } catch (error) {
-    return { kind: error instanceof Error && error.cause === 401 ? 'requires-credentials' : 'unknown' };
-  }
 }
 
 /** Whether a start would create a cluster of this node alone, which has no users yet. */
@@ -207,7 +182,7 @@ function startsEmpty(config: Config): boolean {
  */
 export async function checkCredentials(
   config: Config,
-  credentials: Credentials,
+  { tls }: Credentials,
   hasRemoteClients: boolean,
 ): Promise<string | undefined> {
   const mayHaveAuth = mayFindAuthEnabled(config) && !startsEmpty(config);
@@ -215,29 +190,30 @@ export async function checkCredentials(
   const ports = await filterPorts([...listClientPorts(config, false), ...listPeerPorts(config)]);
   if (ports.length === 0) return undefined;
   const identity = await findIdentity(config.raft.dataDir);
-  const answer = identity && (await askAnonymously(config.advertisedHttpAddr, credentials));
-  if (answer?.kind === 'requires-credentials') return undefined;
-  if (answer?.kind === 'served' && answer.status.clusterId === identity?.clusterId)
-    await requireCredentials(config, {
-      hasRemoteClients,
-      mayHaveAuth: false,
-      members: answer.status.members,
-    });
-  if ((await findRefusal(config, { hasRemoteClients, mayHaveAuth: false })) === undefined) return undefined;
+  const anonymous = { tls, peerSecret: undefined };
+  const asked = identity && askClusterStatus(config.advertisedHttpAddr, anonymous, ASK_TIMEOUT_MS);
+  const [answer] = await Promise.allSettled([asked]);
+  if (answer.status === 'rejected' && (answer.reason as Error).cause === 401) return undefined;
+  const status = answer.status === 'fulfilled' ? answer.value : undefined;
+  const withoutAuth = { hasRemoteClients, mayHaveAuth: false };
+  if (status !== undefined && status.clusterId === identity?.clusterId)
+    await requireCredentials(config, { ...withoutAuth, members: status.members });
+  if ((await findRefusal(config, withoutAuth)) === undefined) return undefined;
   return 'auth.clients: is empty, so this node starts only if its cluster requires credentials (kv auth enable); otherwise set auth.clients, or auth.open to serve everybody';
 }
 
 /**
  * A reload can't wait for DNS, so a name that the node doesn't use itself counts as another
- * machine.
+ * machine. Addresses and the kind of TLS change only with a restart, so only `auth` counts.
  *
- * @throws ConfigError if `next` closes a port that other machines have been using
+ * @throws ConfigError if `auth` closes a port that other machines have been using
  */
 export function requireCredentialsAfterReload(
   current: Config,
-  next: Config,
+  { auth }: Config,
   { hasRemoteClients = false, mayHaveAuth, members }: Surroundings,
 ): void {
+  const next = { ...current, auth };
   const peer = listPeerAddresses(next, members).find((address) => !isKnownAsOwn(next, parseHost(address)));
   const listPorts = (config: Config): Port[] =>
     [

@@ -139,16 +139,17 @@ export const expiryField = customField<number>(expiryError).meta({
   maximum: DATE_MS_MAX,
 });
 
-/** The same in a query, for a body of raw bytes. */
-export const dateParam = customField<string>((date) =>
-  expiryError(/^[0-9]+$/.test(String(date)) ? Number(date) : date),
-)
-  .meta({
-    description: 'The expiry date in milliseconds since 1970, instead of ttlMs',
-    type: 'string',
-    pattern: '^[0-9]+$',
-  })
-  .transform(Number);
+/** A number in a query, for a body of raw bytes. */
+function numberParam(findError: (value: unknown) => string | undefined, description: string) {
+  return customField<string>((given) => findError(/^[0-9]+$/.test(String(given)) ? Number(given) : given))
+    .meta({ description, type: 'string', pattern: '^[1-9][0-9]*$' })
+    .transform(Number);
+}
+
+export const dateParam = numberParam(
+  expiryError,
+  'The expiry date in milliseconds since 1970, instead of ttlMs',
+);
 
 export const ttlField = customField<number>(ttlError).meta({
   description: 'The time to live in milliseconds',
@@ -157,16 +158,7 @@ export const ttlField = customField<number>(ttlError).meta({
   maximum: TTL_MS_MAX,
 });
 
-/** The same in a query, for a body of raw bytes. */
-export const ttlParam = customField<string>((ttlMs) =>
-  ttlError(/^[0-9]+$/.test(String(ttlMs)) ? Number(ttlMs) : ttlMs),
-)
-  .meta({
-    description: 'The time to live in milliseconds, for a body of raw bytes',
-    type: 'string',
-    pattern: '^[1-9][0-9]*$',
-  })
-  .transform(Number);
+export const ttlParam = numberParam(ttlError, 'The time to live in milliseconds, for a body of raw bytes');
 
 export const booleanField = z.boolean({ error: 'must be true or false' });
 

@@ -4,11 +4,9 @@
  * own then.
  */
 
-import { z } from 'zod';
-import { PATHS } from '../../../api/paths.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import type { Credentials } from '../../common/credentials.js';
-import { askStatus } from '../../rpc/ask-status.js';
+import { askClusterStatus } from '../../rpc/ask-status.js';
 import type { Introduction } from '../../members/address-book.js';
 import type { Holder } from '../decision/node-survey.js';
 
@@ -21,11 +19,6 @@ export interface OtherCluster {
 const ASK_TIMEOUT_MS = 1000;
 /** More than any cluster has members. Further callers are ignored. */
 const CALLERS_MAX = 64;
-
-const statusSchema = z.object({
-  clusterId: z.string().nullable(),
-  members: z.array(z.object({ id: z.string() })),
-});
 
 export class OtherClusters {
   readonly #self: NodeId;
@@ -71,12 +64,9 @@ export class OtherClusters {
 
   /** Asks that cluster whether this node is a member; undefined if it does not answer. */
   async isMemberOf({ clusterId, addresses }: OtherCluster): Promise<boolean | undefined> {
-    try {
-      const answer = await askStatus(addresses.http, this.#credentials, ASK_TIMEOUT_MS, PATHS.clusterStatus);
-      const status = statusSchema.parse(answer);
-      return status.clusterId === clusterId && status.members.some(({ id }) => id === this.#self);
-    } catch {
-      return undefined;
-    }
+    const status = await askClusterStatus(addresses.http, this.#credentials, ASK_TIMEOUT_MS).catch(
+      () => undefined,
+    );
+    return status && status.clusterId === clusterId && status.members.some(({ id }) => id === this.#self);
   }
 }
