@@ -5,6 +5,9 @@
  *   the same classes as `import`.
  * - `cjs` serves Jest, which can't require ES modules.
  * - `web` serves browsers and edge runtimes: in it, `web/NAME.ts` replaces `NAME.ts`.
+ *
+ * All three load superjson from `vendor`. Jest couldn't require its package, and a stored format
+ * must not depend on the version that an application installs.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -16,6 +19,7 @@ const ROOT = import.meta.dirname;
 const DIST = path.join(ROOT, 'dist');
 const ENTRIES = [
   'index',
+  'structured',
   'adapters/keyv',
   'adapters/bullmq',
   'adapters/session',
@@ -66,6 +70,17 @@ for (const name of readdirSync(path.join(DIST, 'web/client/web'))) {
   const replaced = path.join(DIST, 'web/client', name);
   if (existsSync(replaced)) writeFileSync(replaced, `export * from './web/${name}';\n`);
 }
+const superjson = createRequire(import.meta.url).resolve('superjson');
+const licence = readFileSync(path.join(superjson, '../../LICENSE'), 'utf8');
+for (const [copy, format, name] of [
+  ['web', 'esm', 'superjson.mjs'],
+  ['cjs', 'cjs', 'superjson.cjs'],
+]) {
+  const output = { file: path.join(DIST, 'vendor', name), format, postBanner: `/*! superjson\n${licence}*/` };
+  await build({ cwd: path.join(ROOT, '..'), input: superjson, output: { ...output, exports: 'named' } });
+  const user = path.join(DIST, copy, 'client/structured/format.js');
+  writeFileSync(user, readFileSync(user, 'utf8').replace(/(["'])superjson\1/, `'../../../vendor/${name}'`));
+}
 // Node.js takes longer to find and link a hundred modules than to run them, so joining them halves
 // the CPU time of an import. The entries share their chunks, and so their classes.
 await build({
@@ -78,6 +93,7 @@ await build({
     dir: path.join(DIST, 'node'),
     cleanDir: true,
     chunkFileNames: 'shared-[name].js',
+    paths: { superjson: '../vendor/superjson.mjs' },
     minify: false,
     minifyInternalExports: false,
     // The annotations let the bundler of an application drop what it does not use.

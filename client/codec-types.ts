@@ -21,3 +21,42 @@ export interface Codec<V, I = never> {
    */
   forUpdate?(): Codec<V, I>;
 }
+
+/** The type of `codecs.json`. The first form applies if `V` contains a `Date`. */
+export interface JsonCodecFactory {
+  <V = unknown>(
+    ...none: [V] extends [ReplaceDates<V, string>] ? [never] : []
+  ): Codec<ReplaceDates<V, string>, ReplaceDates<V, Date | string>>;
+  // A type parameter of the caller gets this form too, so that generic code compiles.
+  <V = unknown>(): Codec<V>;
+}
+
+type JsonData =
+  | string
+  | number
+  | boolean
+  | null
+  | undefined
+  | readonly JsonData[]
+  | { readonly [name: string]: JsonData };
+
+/** `T` with `D` instead of each `Date`. */
+export type ReplaceDates<T, D> = unknown extends T
+  ? T
+  : T extends Date
+    ? D
+    : T extends
+          | JsonData
+          | ((...values: never[]) => unknown)
+          | { toJSON(): unknown }
+          | ReadonlyMap<unknown, unknown>
+          | ReadonlySet<unknown>
+          | ArrayBufferView
+      ? T
+      : T extends readonly (infer Item)[]
+        ? Item[] extends T
+          ? T extends unknown[]
+            ? ReplaceDates<Item, D>[]
+            : readonly ReplaceDates<Item, D>[]
+          : { [K in keyof T]: ReplaceDates<T[K], D> }
+        : { [K in keyof T]: ReplaceDates<T[K], D> };

@@ -1,7 +1,7 @@
 /** The built-in codecs, which convert values to bytes and back. */
 
 import { invalidArgument } from './errors.js';
-import { isBytes, stringifyChecked } from './json.js';
+import { getTag, isBytes, refuseLoss, stringifyChecked, STRUCTURED_MARKER } from './json.js';
 import {
   createSchemaCodec,
   type SchemaInput,
@@ -9,7 +9,7 @@ import {
   type StandardSchema,
 } from './schema/codec.js';
 import { createWriteBackCodec } from './schema/write-back.js';
-import type { Codec } from './codec-types.js';
+import type { Codec, JsonCodecFactory } from './codec-types.js';
 
 export type { Codec };
 
@@ -63,10 +63,11 @@ interface Codecs {
   readonly bytes: Codec<Uint8Array>;
   /**
    * Any JSON value, stored as JSON text. A write rejects what JSON can't represent, such as `NaN`,
-   * a promise, an `Error` or a `Set`. Decoded values are not checked against `V`.
-   * `update` and `transact` preserve stored numbers that JavaScript would round.
+   * a promise, a typed array or a `Set`. A `Date` is read as a string, and typed as one. Decoded
+   * values are not checked against `V`. `update` and `transact` preserve stored numbers that
+   * JavaScript would round.
    */
-  readonly json: <V = unknown>() => Codec<V>;
+  readonly json: JsonCodecFactory;
   /**
    * JSON validated by a Standard Schema (zod, valibot, …) on every write and read. Writes accept
    * the schema's input or output type, and store its output, which must read back the same. The
@@ -92,27 +93,35 @@ export const codecs: Codecs = Object.freeze({
     },
   }),
   schema: <V, I>(schema: StandardSchema<V>, options?: SchemaOptions): Codec<V, I> =>
-    createSchemaCodec(schema, { stringify, parse: JSON.parse }, options),
+    createSchemaCodec(schema, { stringify, parse }, options),
 });
 
 /** A global symbol, since the client of an embedded node comes from another copy of the SDK. */
 const IS_JSON = Symbol.for('quorumkv.json');
 const encodeJson = Object.assign((value: unknown) => stringify(value), { [IS_JSON]: true });
-const decodeJson = Object.assign((value: Uint8Array) => parse(value), { [IS_JSON]: true });
+const decodeJson = Object.assign((value: Uint8Array) => parse(utf8.decode(value)), { [IS_JSON]: true });
 
 /** True for `codecs.json()`, but not for a copy with methods of its own. */
 export function isJsonCodec(codec: Readonly<Record<'encode' | 'decode', object>>): boolean {
   return IS_JSON in codec.encode && IS_JSON in codec.decode;
 }
 
+const STRUCTURED = 'use the codec structured() from quorumkv-client/structured';
+const STRUCTURED_TYPES = new Set(['BigInt', 'Number', 'Uint8Array', 'Map', 'Set']);
+
+function refusePart(message: string, part: unknown): unknown {
+  return refuseLoss(STRUCTURED_TYPES.has(getTag(part)) ? `${message}, or ${STRUCTURED}` : message, part);
+}
+
 function stringify(value: unknown): string {
-  const text = stringifyChecked(value);
+  const text = stringifyChecked(value, refusePart);
   if (text !== undefined) return text;
   throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
 }
 
-function parse(value: Uint8Array): unknown {
-  return JSON.parse(utf8.decode(value));
+function parse(text: string): unknown {
+  if (text.startsWith(STRUCTURED_MARKER)) throw new Error(`it is not plain JSON; ${STRUCTURED}`);
+  return JSON.parse(text);
 }
 
 /** The end of a message, with the codec that takes this value. Empty if none does. */

@@ -4,7 +4,7 @@
  * Called for each part of a value that JSON can't represent. It throws, or returns what to store
  * instead.
  */
-export type OnLoss = (message: string, part: unknown) => unknown;
+type OnLoss = (message: string, part: unknown) => unknown;
 
 const REMEDIES: Readonly<Record<string, string>> = {
   Set: 'convert it with [...set]',
@@ -16,11 +16,11 @@ const REMEDIES: Readonly<Record<string, string>> = {
 /** JSON stores the primitive value of these objects. */
 const BOXED_TYPES = new Set(['Number', 'String', 'Boolean']);
 
+/** Begins a value of the structured codec that is not plain JSON. No JSON text begins with `s`. */
+export const STRUCTURED_MARKER = 'superjson:';
+
 /** A value that is nested more deeply may be circular. */
 const PLAIN_DEPTH_MAX = 32;
-
-/** The objects that `stringifyChecked` has found in the fields of each object, by their names. */
-export type FoundObjects = Map<unknown, Map<string, object>>;
 
 export const refuseLoss: OnLoss = (message) => {
   throw new TypeError(message);
@@ -29,27 +29,17 @@ export const refuseLoss: OnLoss = (message) => {
 /**
  * Like `JSON.stringify`, but calls `onLoss` for each part that it would lose. Getters and `toJSON`
  * may have effects, so the one pass that writes the text also checks the parts.
- *
- * @param found for callers that must not run getters again; it may stay empty if there are none
  */
-export function stringifyChecked(
-  value: unknown,
-  onLoss = refuseLoss,
-  found?: FoundObjects,
-): string | undefined {
+export function stringifyChecked(value: unknown, onLoss = refuseLoss): string | undefined {
   // A replacer doubles the time, and has nothing to report about plain data.
   if (isPlainData(value, 0)) return JSON.stringify(value);
   return JSON.stringify(value, function (this: object, name, part: unknown) {
     // The `toJSON` of an invalid Date has already returned null.
     const given = part === null ? peekField(this, name) : undefined;
     const loss = findLoss(isDate(given) ? given : part);
-    if (loss !== undefined) {
-      const place = name === '' ? '' : ` in ${Array.isArray(this) ? `item ${name}` : JSON.stringify(name)}`;
-      return onLoss(`JSON can't represent ${loss.what}${place}; ${loss.remedy}`, part);
-    }
-    if (typeof part === 'object' && part !== null)
-      found?.set(this, (found.get(this) ?? new Map<string, object>()).set(name, part));
-    return part;
+    if (loss === undefined) return part;
+    const place = name === '' ? '' : ` in ${Array.isArray(this) ? `item ${name}` : JSON.stringify(name)}`;
+    return onLoss(`JSON can't represent ${loss.what}${place}; ${loss.remedy}`, part);
   });
 }
 

@@ -5,7 +5,9 @@
 
 import type { Codec } from '../codec-types.js';
 import { invalidArgument, messageOf } from '../errors.js';
-import { describeAt, fingerprint, listDifferences, toComparable } from './compare.js';
+import { isDate } from '../json.js';
+import { describeAt, fingerprint, listDifferences, readPath, toComparable } from './compare.js';
+import type { ReadNumbers } from './exact-numbers.js';
 import { findDropped } from './find-dropped.js';
 import { createWriteBackCodec } from './write-back.js';
 
@@ -35,7 +37,10 @@ interface SchemaIssue {
 const ISSUES_SHOWN_MAX = 3;
 
 const ROUND_TRIP_REMEDY =
-  'make the schema accept its own output as JSON, as z.coerce.date() does, or use a codec whose encode undoes the transform';
+  'make the schema accept its own stored output, as z.coerce.date() does, or use a codec whose encode undoes the transform';
+
+const DATE_REMEDY =
+  'JSON stores a Date as a string; use z.coerce.date(), or the codec structured(schema) from quorumkv-client/structured';
 
 const LOSS_REMEDY =
   'to keep it, use a loose schema that accepts it, such as z.looseObject; to drop it, pass { allowLoss: true } after the schema';
@@ -53,13 +58,14 @@ export interface SchemaOptions {
 interface Format {
   readonly stringify: (value: unknown) => string;
   readonly parse: (text: string) => unknown;
+  readonly createNumbers?: () => ReadNumbers;
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export function createSchemaCodec<V>(
   schema: StandardSchema<V>,
-  { stringify, parse }: Format,
+  { stringify, parse, createNumbers }: Format,
   { allowLoss = false, ...others }: SchemaOptions = {},
 ): Codec<V, unknown> {
   if ((schema as Partial<typeof schema> | undefined)?.['~standard']?.version !== 1)
@@ -86,7 +92,7 @@ export function createSchemaCodec<V>(
     decode: (bytes) => read(utf8.decode(bytes)),
     encode(value) {
       const text = stringify(value);
-      const output = read(text);
+      const output = validate(schema, parse(text), value);
       // The caller's order of fields is kept, because a compare of values depends on it.
       return fingerprint(output) === fingerprint(parse(text)) ? text : encodeOutput(output);
     },
@@ -102,24 +108,21 @@ export function createSchemaCodec<V>(
     throw new Error(`the schema drops the stored ${what}; ${LOSS_REMEDY}`);
   };
   const schemaCheck = { schema: allowLoss ? undefined : schema, check };
-  return { ...codec, forUpdate: () => createWriteBackCodec(codec, schemaCheck) };
+  return { ...codec, forUpdate: () => createWriteBackCodec(codec, schemaCheck, createNumbers?.()) };
 }
 
-function validate<V>(schema: StandardSchema<V>, value: unknown): V {
+/** @param given the value before it was stored */
+function validate<V>(schema: StandardSchema<V>, value: unknown, given?: unknown): V {
   const result = schema['~standard'].validate(value);
   if ('then' in result) {
     result.catch(() => undefined);
     throw new Error('the schema is asynchronous; a codec needs a synchronous one');
   }
   if (result.issues === undefined) return result.value;
-  throw new Error(result.issues.slice(0, ISSUES_SHOWN_MAX).map(describeIssue).join('; '), {
-    cause: result.issues,
+  const messages = result.issues.slice(0, ISSUES_SHOWN_MAX).map(({ message, path = [] }) => {
+    const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
+    const wasDate = isDate(readPath(given, names)) && !isDate(readPath(value, names));
+    return describeAt(names, wasDate ? `${message} (${DATE_REMEDY})` : message);
   });
-}
-
-function describeIssue({ message, path = [] }: SchemaIssue): string {
-  return describeAt(
-    path.map((part) => String(typeof part === 'object' ? part.key : part)),
-    message,
-  );
+  throw new Error(messages.join('; '), { cause: result.issues });
 }

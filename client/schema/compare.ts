@@ -1,6 +1,6 @@
 /** Compares the inputs and outputs of schemas. */
 
-import { isRecord, readField } from '../json.js';
+import { hasPlainPrototype, isBytes, isRecord, readField } from '../json.js';
 
 /** The names and indexes that lead to a part of a value. */
 export type Path = readonly (string | number)[];
@@ -22,19 +22,18 @@ function stringifyContent(value: unknown, nameInstance: () => string): string {
   return JSON.stringify(value, (_, part: unknown) => {
     if (typeof part === 'bigint') return `${part}n`;
     if (part instanceof Set || part instanceof Map) return Array.from<unknown>(part);
+    if (isBytes(part)) return `bytes ${part.join()}`;
     if (!isRecord(part)) return part;
-    if (Object.keys(part).length === 0 && isInstance(part)) return nameInstance();
+    if (Object.keys(part).length === 0 && !hasPlainPrototype(part)) return nameInstance();
     return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
   });
 }
 
-/** Not by comparing with `Object.prototype`, of which Jest has several. */
-function isInstance(value: object): boolean {
-  return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) !== null;
-}
-
 export function readPath(value: unknown, path: Path): unknown {
-  return path.reduce(readField, value);
+  return path.reduce<unknown>(
+    (part, name) => (part instanceof Map ? part.get(name) : readField(part, name)),
+    value,
+  );
 }
 
 /** Puts the path before a message, as in `tags.0: expected a string`. */

@@ -56,7 +56,7 @@ function listParts(given: unknown): (readonly [name: unknown, part: unknown])[] 
   if (Array.isArray(value) || value instanceof Set) return [...Array.from<unknown>(value).entries()];
   // An object as a key has no identity in another copy of the value, so its position stands for it.
   if (value instanceof Map)
-    return [...value].map(([key, part], at) => (key instanceof Object ? [at, [key, part]] : [key, part]));
+    return [...value.keys()].some((key) => key instanceof Object) ? [...[...value].entries()] : [...value];
   return typeof value === 'object' && value !== null ? Object.entries(value) : [];
 }
 
@@ -71,8 +71,11 @@ function findFallback(
 ): Changed | undefined {
   const root = [stored];
   try {
-    for (const { path } of group)
-      Reflect.set(readPath(root, [0, ...path].slice(0, -1)) as object, path.at(-1) ?? 0, false);
+    for (const { path } of group) {
+      const [parent, name] = [readPath(root, [0, ...path].slice(0, -1)), path.at(-1) ?? 0];
+      if (parent instanceof Map) parent.set(name, false);
+      else Reflect.set(parent as object, name, false);
+    }
     const output = validate(root[0]);
     return group.find(({ path, shown }) => fingerprint(readPath(output, path)) === fingerprint(shown));
   } catch {

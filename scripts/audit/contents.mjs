@@ -30,7 +30,7 @@ export function recordContents(folder, outputs) {
   writeFileSync(recordOf(folder), JSON.stringify(Object.fromEntries(contents)));
 }
 
-/** The folders of the packages in each file of the bundles, the console and `dist/vendor/`. */
+/** The folders of the packages in each file of the bundles, the console and the vendor folders. */
 export function readContents() {
   const vendor = path.join(ROOT, 'dist/vendor');
   const copied = readdirSync(vendor, { recursive: true, withFileTypes: true })
@@ -40,5 +40,11 @@ export function readContents() {
   const bundled = ['bundle', 'ui'].flatMap((folder) =>
     Object.entries(JSON.parse(readFileSync(recordOf(folder), 'utf8'))),
   );
-  return new Map([...copied, ...bundled].sort(([a], [b]) => (a < b ? -1 : 1)));
+  // Rolldown names each module in a comment.
+  const inSdk = readdirSync(path.join(ROOT, 'client/dist/vendor')).map((name) => {
+    const file = `client/dist/vendor/${name}`;
+    const modules = readFileSync(path.join(ROOT, file), 'utf8').match(/(?<=^\/\/ )node_modules\/.*/gm) ?? [];
+    return [file, [...new Set(modules.flatMap((id) => findPackage(path.join(ROOT, id))))]];
+  });
+  return new Map([...copied, ...bundled, ...inSdk].sort(([a], [b]) => (a < b ? -1 : 1)));
 }

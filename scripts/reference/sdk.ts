@@ -25,6 +25,7 @@ const FOREIGN_INTERFACES = ['AbortSignalLike', 'URLLike', 'RateLimitStore', 'Ses
 export function clientPage(): string {
   const entries = [
     'index',
+    'structured',
     'adapters/bullmq',
     'adapters/keyv',
     'adapters/session',
@@ -49,7 +50,7 @@ export function clientPage(): string {
   return page(
     'SDK reference',
     `${SOURCE} client/`,
-    'This page lists everything that `quorumkv-client` exports, also in `/bullmq`, `/keyv`, `/session`, `/socket.io` and `/rate-limit`. ' +
+    'This page lists everything that `quorumkv-client` exports, also in `/structured`, `/bullmq`, `/keyv`, `/session`, `/socket.io` and `/rate-limit`. ' +
       'The package `quorumkv` exports the same. The [README](README.md) explains it with examples. ' +
       'Most calls take [`CallOptions`](#calloptions), every `Ms` option is a [`Duration`](#duration), and the errors of calls extend [`KVError`](#kverror).',
     api.contents(),
@@ -289,9 +290,21 @@ function fieldType(field: Field): string {
   return field.questionToken === undefined ? type : type.replace(/ \| undefined$/, '');
 }
 
+/** The signatures that a caller sees. Those of an overloaded function have no body. */
+function listOverloads(declared: ts.FunctionDeclaration): readonly ts.FunctionDeclaration[] {
+  const overloads = declared
+    .getSourceFile()
+    .statements.filter(ts.isFunctionDeclaration)
+    .filter((one) => one.body === undefined && nameOf(one) === nameOf(declared));
+  return overloads.length > 0 ? overloads : [declared];
+}
+
 /** A declaration without its members or its body. */
 function headOf(declared: Declaration, name: string): string {
-  if (ts.isFunctionDeclaration(declared)) return signatureOf(declared, name);
+  if (ts.isFunctionDeclaration(declared))
+    return listOverloads(declared)
+      .map((one) => signatureOf(one, name))
+      .join('\n');
   if (ts.isVariableDeclaration(declared))
     return `const ${declared.type === undefined ? declared.getText() : `${name}: ${declared.type.getText()}`}`;
   const text = declared

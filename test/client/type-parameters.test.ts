@@ -172,3 +172,44 @@ test('a namespace without a prefix changes only the codec', async (t) => {
   await mails.close();
   t.is(await kv.get('k'), JSON.stringify(mail));
 });
+
+test('codecs.json types a Date that it reads as a string, and leaves other types alone', async (t) => {
+  type Tree = number | Tree[] | ['sum', Tree, Tree];
+  type Dates = Date | Dates[];
+  interface Token {
+    id: string & { brand: 'id' };
+    created: Date;
+    expires?: Date | null;
+    span: readonly [Date, number];
+    nested: { tree: Tree; dates: Dates; children: Token[]; extra: unknown };
+  }
+  const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
+  const tokens = kv.namespace('t/', { codec: codecs.json<Token>() });
+  const [id, date] = ['a' as Token['id'], new Date(0)];
+  const nested = { tree: 1, dates: [date], children: [], extra: 1 };
+  await tokens.set('a', { id, created: date, span: [date, 1], nested } satisfies Token);
+  await tokens.update('a', (old) => ({ ...old!, expires: date }));
+  const token = (await tokens.get('a'))!;
+  const read: [Token['id'], string, string | null | undefined, string, number, Tree] = [
+    token.id,
+    token.created,
+    token.expires,
+    ...token.span,
+    token.nested.tree,
+  ];
+  t.deepEqual(read, ['a', date.toJSON(), date.toJSON(), date.toJSON(), 1, 1]);
+  // @ts-expect-error a string can't be compared with a Date
+  t.false(token.created < new Date());
+  // @ts-expect-error an annotation doesn't bring the Date back
+  codecs.json() satisfies Codec<Token>;
+  // @ts-expect-error neither does a type argument
+  kv.namespace<Token>('t/', { codec: codecs.json() });
+
+  const createGeneric = <T>(): Codec<T> => codecs.json<T>();
+  const unchanged: [Codec<Mail>, Codec<Tree>, Codec<Mail>] = [
+    codecs.json<Mail>(),
+    codecs.json<Tree>(),
+    createGeneric(),
+  ];
+  t.is(unchanged[2].encode(mail), '{"to":"ada"}');
+});

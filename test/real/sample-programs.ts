@@ -59,7 +59,17 @@ export const typescriptProjects = {
 
 export const jestTest = (
   packageName: string,
-): string => `const { KVClient, KVError } = require('${packageName}');
+): string => `const { KVClient, KVError, codecs } = require('${packageName}');
+const { structured } = require('${packageName}/structured');
+
+test('takes the dates and bytes of Node.js and of the sandbox', async () => {
+  const kv = new KVClient(process.env.KV_ENDPOINTS, { codec: structured() });
+  const { mtime } = require('node:fs').statSync('.');
+  await kv.set('rich', [mtime, new Date(1), new Map([[1n, Uint8Array.of(2)]])]);
+  expect(await kv.get('rich')).toEqual([mtime, new Date(1), new Map([[1n, Uint8Array.of(2)]])]);
+  await kv.namespace('files/', { codec: codecs.bytes }).set('a', Buffer.of(1), { expiresAt: mtime });
+  await kv.close();
+}, 60_000);
 
 test('reads, writes and watches', async () => {
   const kv = new KVClient(process.env.KV_ENDPOINTS);

@@ -24,7 +24,7 @@ const readComponents = () => (JSON.parse(read(BILL)) as { components: readonly C
 const filesOf = ({ evidence }: Component): string[] => evidence.occurrences.map(({ location }) => location);
 
 /** What the compiler makes of our own source. */
-const COMPILED = /^client\/dist\/|^dist\/types\/|^dist\/(?!vendor\/).*\.d\.ts$/;
+const COMPILED = /^client\/dist\/(?!vendor\/)|^dist\/types\/|^dist\/(?!vendor\/).*\.d\.ts$/;
 
 /** `npm pack --dry-run` would take many seconds, since it compresses the binaries. */
 function listBuiltFiles(): string[] {
@@ -74,6 +74,7 @@ test('the bill of materials has the native code, the bundled packages and those 
     koffi: 'dist/vendor/koffi/',
     '@aws-sdk/credential-provider-node': 'dist/bundle/aws-credentials.js',
     rolldown: 'dist/bundle/',
+    superjson: 'client/dist/vendor/',
     preact: 'dist/ui/',
     uplot: 'dist/ui/',
   };

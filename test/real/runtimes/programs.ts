@@ -6,6 +6,7 @@ const WATCHES = 20;
 /** Defines `exercise(options, prefix)`, which needs nothing but the language and the SDK. */
 export const EXERCISE = `
 import { KVClient, ConflictError, codecs } from 'quorumkv';
+import { structured } from 'quorumkv/structured';
 
 export async function exercise(options, prefix) {
   const client = new KVClient(options);
@@ -20,8 +21,12 @@ export async function exercise(options, prefix) {
     while (mirror.size < keys.length) await new Promise((resolve) => setTimeout(resolve, 10));
     const files = kv.namespace('files/', { codec: codecs.bytes });
     await files.atomic().set('f', new Uint8Array([0, 255, 128])).commit();
+    const rich = kv.namespace('rich/', { codec: structured() });
+    await rich.set('r', new Map([[1n, new Set([new Date(7), Uint8Array.of(255)])]]));
+    const [date, bytes] = (await rich.get('r')).get(1n);
     const lock = await kv.lock('lock');
     return {
+      structured: [date.getTime(), ...bytes],
       texts: await kv.getMany(['text', 'text']),
       bytes: [...(await files.get('f'))],
       counter: await kv.increment('counter', 2),
@@ -37,6 +42,7 @@ export async function exercise(options, prefix) {
 `;
 
 export const EXERCISED = {
+  structured: [7, 255],
   texts: ['grün 😀', 'grün 😀'],
   bytes: [0, 255, 128],
   counter: 2,

@@ -28,6 +28,8 @@ import * as large from 'quorumkv';
 import type * as smallKeyv from 'quorumkv-client/keyv';
 import type * as largeKeyv from 'quorumkv/keyv';
 import { rateLimitStore } from 'quorumkv-client/rate-limit';
+import { structured } from 'quorumkv-client/structured';
+import { structured as largeStructured } from 'quorumkv/structured';
 import { startNode } from 'quorumkv/node';
 import { simulateCluster } from 'quorumkv/testing';
 
@@ -36,6 +38,9 @@ export async function main(own: small.KVClient, store: largeKeyv.KeyvQuorum) {
   const simulated: small.KVClient = cluster.client();
   const embedded: small.KVClient = (await startNode({ raft: { nodeID: 'a' } })).kv;
   const typed: small.KVClient<number> = cluster.client({ codec: small.codecs.json<number>() });
+  const dates: small.KVClient<Date> = cluster.client({ codec: structured<Date>() });
+  const codec: small.Codec<Date> = largeStructured<Date>();
+  const text: { at: string } = small.codecs.json<{ at: Date }>().decode(new Uint8Array());
   const back: large.KVClient = own;
   const lock: small.Lock = await cluster.client().lock('a');
   const queue: small.Queue = cluster.client().queue('a');

@@ -8,6 +8,7 @@ import { TXN_OPS_MAX } from '../../../../../api/limits.js';
 import type { KVClient } from '../../../../../client/client.js';
 import { codecs } from '../../../../../client/codec.js';
 import type { CallOptions } from '../../../../../client/options.js';
+import { structured } from '../../../../../client/structured.js';
 import { invariant } from '../../../../../raft/invariant.js';
 import type { Actor, ActorContext } from '../actor.js';
 
@@ -20,6 +21,13 @@ interface Transfer {
   readonly to: string;
   readonly receipt: string;
 }
+
+interface List {
+  readonly items: readonly string[];
+  readonly length: bigint;
+}
+
+const LIST_CODEC = structured<List>();
 
 const add = (balance: string | undefined, amount: number): string => String(Number(balance ?? 0) + amount);
 
@@ -122,18 +130,22 @@ async function editProfile(context: ActorContext, kv: KVClient): Promise<void> {
   );
 }
 
-/** Appends a value to a list, which must then have it once. */
+/** Appends a value to a structured list, which must then have it once, and keep its types. */
 async function count(context: ActorContext, kv: KVClient): Promise<void> {
   const { ledger } = context.swarm;
   const item = context.nextValue();
-  const { outcome } = await context.call(
-    'update',
-    (options) => kv.update('list', (list = '') => `${list} ${item}`, options),
-    {
-      isContended: true,
-    },
-  );
-  const found = (ledger.get(`${context.prefix}list`) ?? '').split(' ').filter((one) => one === item).length;
+  const lists = kv.namespace('', { codec: LIST_CODEC });
+  const append = ({ items, length }: List = { items: [], length: 0n }) => ({
+    items: [...items, item],
+    length: length + 1n,
+  });
+  const { outcome } = await context.call('update', (options) => lists.update('list', append, options), {
+    isContended: true,
+  });
+  const stored = ledger.get(`${context.prefix}list`);
+  const { items = [], length = 0n } = stored === undefined ? {} : LIST_CODEC.decode(Buffer.from(stored));
+  invariant(length === BigInt(items.length), () => `a structured value has changed: ${stored}`);
+  const found = items.filter((one) => one === item).length;
   invariant(
     found <= Number(outcome !== 'not-applied') && found >= Number(outcome === 'applied'),
     `an update is not applied once: it is ${outcome}, and the list has it ${found} times`,
