@@ -35,7 +35,7 @@ const INSTALLED_BYTES_MAX = 133e6;
 const BUILD_TOOLS = ['cmake', 'make', 'ninja', 'cc', 'c++', 'gcc', 'g++'];
 
 const TOOLS = [
-  ...['npm10@npm:npm@10', 'yarn@1', 'jest@30'],
+  ...['npm10@npm:npm@10', 'yarn@1', 'jest@30', 'jest-environment-jsdom@30'],
   ...(isFullMatrix ? ['pnpm@12', 'npm11@npm:npm@11', '@yarnpkg/cli-dist@4', `${BUN_PACKAGE}@1.5.0`] : []),
 ];
 
@@ -153,6 +153,8 @@ async function useSdk(
   // One file at a time, since the tests of both packages use the same keys.
   const jest = programIn((await fixture()).tools, 'jest');
   await run(folder, [jest, '--silent', '--runInBand', '--rootDir', '.'], env);
+  const jsdom = path.join((await fixture()).tools, 'node_modules/jest-environment-jsdom');
+  await run(folder, [jest, '--silent', '--runInBand', '--rootDir', '.', '--env', jsdom, 'client.test'], env);
 }
 
 interface Manager {
