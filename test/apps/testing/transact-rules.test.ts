@@ -120,7 +120,7 @@ test('a callback may make the calls that a transaction does not cover', async (t
       t.true(lock.isHeld() && permit.isHeld());
       await cache.set('entry', 'cached');
       t.is(await cache.get('entry'), 'cached');
-      const worker = queue.work(async () => void (await kv.set('worked', 'yes')));
+      const worker = queue.work(() => kv.set('worked', 'yes').then(() => undefined));
       await queue.result(id);
       await worker.close();
       tx.set('done', 'yes');
@@ -273,7 +273,7 @@ test('a release waits for a transaction whose callback has returned', async (t) 
   };
   const starts: Start[] = [
     startThenRelease,
-    (write, release) => startThenRelease(async (tx) => write(tx), release),
+    (write, release) => startThenRelease((tx) => Promise.resolve(write(tx)), release),
     (write, release) =>
       kv.transact(async (tx) => {
         await tx.get('n');
