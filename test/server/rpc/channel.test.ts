@@ -266,6 +266,18 @@ test('invalid JSON-RPC is answered with an error, and the connection continues',
   t.is(heard.split('-32600').length - 1, 2);
 });
 
+test('an error whose message is not text fails only its call', async (t) => {
+  const odd = () => {
+    throw Object.assign(new RpcError('', 1), { message: { toString: 0 } });
+  };
+  const served = await serve({ odd, echo: (params) => params });
+  t.teardown(served.close);
+  const channel = await open(served.address);
+  t.is(outcomeOf(await rejection(t, channel.request('odd', {}, WAIT_MS))), 'unknown');
+  t.deepEqual(await channel.request('echo', { x: 1 }, WAIT_MS), { x: 1 });
+  channel.close('done');
+});
+
 test('30,000 attached parts, most of them empty, arrive in order', async (t) => {
   const served = await serve({ taking: withAttachment((_, { attached }) => String(attached)) });
   t.teardown(served.close);
