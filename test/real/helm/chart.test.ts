@@ -70,25 +70,6 @@ test('the plain manifest is what the chart renders', async (t) => {
   );
 });
 
-test('the metrics token reads no keys, and pods with an earlier image still accept the ConfigMap', async (t) => {
-  const findRights = async (image: object) => {
-    const find = await render(t, { ...OPERATORS, image });
-    const { template } = find('StatefulSet')!.spec as {
-      template: { spec: { containers: [{ env: { name: string; value?: string }[] }] } };
-    };
-    const variables = template.spec.containers[0].env.filter(({ name }) => /TOKEN|SECRET|RIGHTS/.test(name));
-    const env = Object.fromEntries(
-      variables.map(({ name, value }) => [name, value ?? `only-for-a-test-${name}`]),
-    );
-    const text = find('ConfigMap')!.data['node.yaml']!;
-    const { auth } = load(t, text, { ...env, POD_NAME: 'kv-quorumkv-0', POD_NAMESPACE: 'ns' });
-    return { text, rights: auth.clients.find(({ name }) => name === 'metrics')?.rights };
-  };
-  const current = await findRights({});
-  t.is(current.rights, 'metrics');
-  t.deepEqual(await findRights({ tag: '0.15.0' }), { text: current.text, rights: 'read' });
-});
-
 test('a node takes the settings of every option', async (t) => {
   const find = await render(t, { ...OPTIONS, ...OPERATORS });
   const secrets = ['KV_TOKEN', 'PEER_SECRET', 'METRICS_TOKEN'].map(
@@ -96,7 +77,7 @@ test('a node takes the settings of every option', async (t) => {
   );
   const env = { ...Object.fromEntries(secrets), POD_NAME: 'kv-quorumkv-0', POD_NAMESPACE: 'ns' };
   t.like(load(t, find('ConfigMap')!.data['node.yaml']!, env), {
-    auth: { clients: [{ name: 'admin' }, { name: 'metrics' }, { name: 'app' }] },
+    auth: { clients: [{ name: 'admin' }, { name: 'metrics', rights: 'metrics' }, { name: 'app' }] },
     backups: { to: 's3://bucket/prefix', keep: 7, restore: 'if-exists', s3: { credentialChain: false } },
     etcd: { advertisedAddr: 'kv-quorumkv-0.kv-quorumkv-nodes.ns.svc:2379' },
     limits: { pendingRequests: 1_000_000 },

@@ -29,8 +29,7 @@ auth:
   clients:
     - { name: admin, token: '${KV_TOKEN}', rights: admin }
     {{- if include "quorumkv.hasMetricsToken" . }}
-    {{- /* Pods with an image before 0.16.0 read this ConfigMap too, and lack the variable. */}}
-    - { name: metrics, token: '${METRICS_TOKEN}', rights: '${METRICS_RIGHTS:-read}' }
+    - { name: metrics, token: '${METRICS_TOKEN}', rights: metrics }
     {{- end }}
 {{- if .Values.tls.enabled }}
 tls:

@@ -91,10 +91,6 @@ spec:
             {{- if include "quorumkv.hasMetricsToken" . }}
             - name: METRICS_TOKEN
               valueFrom: { secretKeyRef: { name: {{ $secret }}, key: metrics-token } }
-            {{- if not (regexMatch "^v?0\\.(\\d|1[0-5])\\." (toString .Values.image.tag)) }}
-            - name: METRICS_RIGHTS
-              value: metrics
-            {{- end }}
             {{- end }}
             # The following also let kv work in the pod, by kubectl exec.
             - name: KV_TOKEN
