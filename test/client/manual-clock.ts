@@ -15,15 +15,17 @@ const MANUAL_MS_MIN = 10_000;
 export interface ManualClock extends Clock {
   /** Every wait that was asked for. */
   readonly waitsMs: number[];
-  /** Runs the tasks of the long waits that end within this time. */
+  /** Skips this time, and runs the tasks of the long waits that end within it. */
   tick(ms: number): void;
 }
 
 /** Like `clientOf`. */
 export function clientWithClock(t: ExecutionContext, endpoints: KVClientOptions['endpoints']) {
   const timers = new Set<{ leftMs: number; readonly task: () => void }>();
+  let skippedMs = 0;
   const clock: ManualClock = {
     ...systemClock,
+    nowMs: () => systemClock.nowMs() + skippedMs,
     waitsMs: [],
     after(ms, task, unref) {
       clock.waitsMs.push(ms);
@@ -33,6 +35,7 @@ export function clientWithClock(t: ExecutionContext, endpoints: KVClientOptions[
       return () => void timers.delete(timer);
     },
     tick(ms) {
+      skippedMs += ms;
       for (const timer of [...timers]) {
         timer.leftMs -= ms;
         if (timer.leftMs <= 0 && timers.delete(timer)) timer.task();
