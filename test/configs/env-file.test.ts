@@ -155,7 +155,8 @@ test('a value that would be cut off or stay unexpanded is refused, if the node u
     "KV_BACKUPS_TO='s3://bucket/${HOST}/x'",
     'KV_STORAGE_ENCRYPTION_KEY_COMMAND=cat $CREDENTIALS_DIRECTORY/key',
     'KV_CLUSTER_JOIN=["${HOST}:1"]',
-    'KV_AUTH_PEER_SECRET=a-generated-secret-with-$Bc$d$1-in-it',
+    'KV_BACKUPS_S3_ACCESS_KEY_ID=id',
+    'KV_BACKUPS_S3_SECRET_ACCESS_KEY=a-generated-secret-with-$Bc$d$1-in-it',
   ];
   t.is(load(['FOLDER=/a', ...literal].join('\n'), { HOST: 'h' }), '/a');
 });

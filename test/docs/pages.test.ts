@@ -237,7 +237,11 @@ longTest('shell blocks parse, and the files of the repository that they name exi
 function readReference(): ReadonlyMap<string, string> {
   const text = readPage('docs/reference/cli.md') + readPage('docs/reference/programs.md');
   const sections = text.split(/^#+ /m).map((section) => [section.split('\n')[0]!, section] as const);
-  return new Map(sections.map(([title, section]) => [title.replaceAll('`', ''), section]));
+  // A synonym has only a row in a table.
+  const synonyms = [...text.matchAll(/^\| `(kv [a-z ]+) \[options\].*/gm)].map(
+    ([row, name = '']) => [name, row] as const,
+  );
+  return new Map([...synonyms, ...sections].map(([title, section]) => [title.replaceAll('`', ''), section]));
 }
 
 test('the commands and options that the manual names exist, also where no test runs them', (t) => {
