@@ -83,7 +83,7 @@ async function startBehindBodyLimit(t: ExecutionContext) {
 const padded = (n: number): string => String(n).padEnd(2000);
 const NUMBERS = Array.from({ length: 100 }, (_, n) => n);
 
-test('a batch that a proxy finds too large is split, in order and without a double write', async (t) => {
+longTest('a batch that a proxy finds too large is split, in order and without a double write', async (t) => {
   const { node, kv, countRefusals } = await startBehindBodyLimit(t);
   const writeAll = () => Promise.all(NUMBERS.map((n) => kv.set(`k${n % 4}`, padded(n))));
   const revisions = (await writeAll()).map(({ revision }) => Number(revision));

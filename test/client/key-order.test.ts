@@ -4,6 +4,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { type OrderingKey, mustWait } from '../../client/calls/ordering/ordering-keys.js';
 import { CallOrder, Place } from '../../client/calls/ordering/call-order.js';
+import { longTest } from '../support/size.js';
 
 const claim = fc.record({
   access: fc.constantFrom('read', 'write'),
@@ -13,7 +14,7 @@ const claim = fc.record({
 /** The claims of a new call, or which of the pending ones ends. */
 const step = fc.oneof(fc.array(claim, { minLength: 1, maxLength: 3 }), fc.nat());
 
-test('a place is free, and is told so once, exactly when no earlier one conflicts with it', (t) => {
+longTest('a place is free, and is told so once, exactly when no earlier one conflicts with it', (t) => {
   const property = fc.property(fc.array(step, { minLength: 40, maxLength: 80 }), (steps) => {
     const order = new CallOrder();
     const pending: { claims: OrderingKey[]; place: Place; told: { times: number } }[] = [];

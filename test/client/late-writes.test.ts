@@ -246,7 +246,7 @@ for (const [kind, acquire] of Object.entries(HOLDS))
     t.is((await network.run(next.get('k'))).value, 'newer');
   });
 
-test('a revocation whose first response is lost returns its count', async (t) => {
+longTest('a revocation whose first response is lost returns its count', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const { value: lease } = await network.run(kv.lease({ ttlMs: 60_000 }));
   await network.run(lease.set('a', '1'));
@@ -260,7 +260,7 @@ test('a revocation whose first response is lost returns its count', async (t) =>
   await t.throwsAsync(network.run(revoke(kv)), { code: 'lease-not-found' });
 });
 
-test('calls on a schedule keep their order without an await, and survive lost responses', async (t) => {
+longTest('calls on a schedule keep their order without an await, and survive lost responses', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   network.loseNextResponse();
   const { value } = await network.run(Promise.all([schedule(kv), unschedule(kv)]));

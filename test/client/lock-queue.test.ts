@@ -42,7 +42,7 @@ test('waiters get a lock in order, across a change of leader', async (t) => {
   });
 });
 
-test('a turn takes two entries, and a handover none but the release', async (t) => {
+longTest('a turn takes two entries, and a handover none but the release', async (t) => {
   const { cluster, client, enqueue } = start();
   const kv = client();
   const [turns, handovers]: [number[], number[]] = [[], []];
@@ -132,7 +132,7 @@ test('callers with locks of their own share entries', async (t) => {
   });
 });
 
-test('a waiter that times out, aborts or is closed leaves the queue at once', async (t) => {
+longTest('a waiter that times out, aborts or is closed leaves the queue at once', async (t) => {
   const { cluster, client, enqueue } = start();
   await cluster.until(async () => {
     const [holder, abort, closing] = [await client().lock('l'), new AbortController(), client()];
@@ -156,7 +156,7 @@ test('a waiter that times out, aborts or is closed leaves the queue at once', as
   });
 });
 
-test('the first waiter follows a dead holder, and has its whole time to live', async (t) => {
+longTest('the first waiter follows a dead holder, and has its whole time to live', async (t) => {
   const { cluster, client, enqueue } = start();
   await cluster.until(async () => {
     const [dying, kv] = [client(), client()];
@@ -175,7 +175,7 @@ test('the first waiter follows a dead holder, and has its whole time to live', a
   });
 });
 
-test('a semaphore has as many holders as permits, and no more', async (t) => {
+longTest('a semaphore has as many holders as permits, and no more', async (t) => {
   const { cluster, client } = start();
   const clients = [client().namespace('app/'), client().namespace('app/')];
   const [keys, held] = [new Set<string>(), new Set<string>()];

@@ -12,6 +12,7 @@ import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { hung, problem } from './scripted-server.js';
 import { clientWithStoppedClock } from './stopped-clock.js';
+import { longTest } from '../support/size.js';
 
 const aborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
@@ -80,7 +81,7 @@ test('a waiting client gets it on release, with a larger token', async (t) => {
   await lock.release();
 });
 
-test('GET /locks lists the queue in order, and the queue of dead waiters is deleted', async (t) => {
+longTest('GET /locks lists the queue in order, and the queue of dead waiters is deleted', async (t) => {
   const store = await startProxiedNode(t);
   const { origin, address } = await store.serve();
   await clientOf(t, address).lock('job', { ttlMs: '1h' });
@@ -173,22 +174,25 @@ test('an acquisition that is confirmed too late is released and repeated', async
   await lock.release();
 });
 
-test('if every confirmation is too late, the call ends after its wait with the reason, and leaves no lock', async (t) => {
-  for (const waitMs of [0, 200]) {
-    const store = await startProxiedNode(t);
-    let sets = 0;
-    const node = await store.serve((response, seen, socket) => {
-      // Bounded: a call that keeps retrying must fail this test, not hang it.
-      const delayMs = seen.path === '/lock' && (sets += 1) < 20 ? 100 : 0;
-      setTimeout(() => store.step(response, seen, socket), delayMs);
-    });
-    const error = await errorOf(t, clientOf(t, node.address).lock('job', { ttlMs: 100, waitMs }));
-    t.deepEqual([error.code, error.outcome, error.retryable], ['timeout', 'not-applied', true]);
-    t.regex(error.message, /longer ttlMs/);
-    t.is((await store.entries()).size, 0);
-    if (waitMs === 0) t.is(sets, 1);
-  }
-});
+longTest(
+  'if every confirmation is too late, the call ends after its wait with the reason, and leaves no lock',
+  async (t) => {
+    for (const waitMs of [0, 200]) {
+      const store = await startProxiedNode(t);
+      let sets = 0;
+      const node = await store.serve((response, seen, socket) => {
+        // Bounded: a call that keeps retrying must fail this test, not hang it.
+        const delayMs = seen.path === '/lock' && (sets += 1) < 20 ? 100 : 0;
+        setTimeout(() => store.step(response, seen, socket), delayMs);
+      });
+      const error = await errorOf(t, clientOf(t, node.address).lock('job', { ttlMs: 100, waitMs }));
+      t.deepEqual([error.code, error.outcome, error.retryable], ['timeout', 'not-applied', true]);
+      t.regex(error.message, /longer ttlMs/);
+      t.is((await store.entries()).size, 0);
+      if (waitMs === 0) t.is(sets, 1);
+    }
+  },
+);
 
 test('an acquisition that is confirmed too late and can’t be released: unknown', async (t) => {
   const store = await startProxiedNode(t);

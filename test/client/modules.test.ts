@@ -62,7 +62,7 @@ longTest('instanceof accepts errors of another copy of the package', async (t) =
   t.is(stdout, 'false true true false\nfalse false false\n');
 });
 
-test('require works where it can not load ES modules, as in Jest', async (t) => {
+longTest('require works where it can not load ES modules, as in Jest', async (t) => {
   const directory = await consumer(t);
   const node = await scripted(t, ok({ key: 'k', value: 'required', revision: '1' }));
   const file = join(directory, 'main.cjs');
@@ -75,7 +75,7 @@ test('require works where it can not load ES modules, as in Jest', async (t) => 
   t.is((await run(process.execPath, ['--no-experimental-require-module', file])).stdout, 'required\n');
 });
 
-test('a program runs when esbuild has bundled it with the package', async (t) => {
+longTest('a program runs when esbuild has bundled it with the package', async (t) => {
   const directory = await consumer(t);
   const node = await scripted(t, ok({ key: 'k', value: 'bundled', revision: '1' }));
   const main = join(directory, 'main.mjs');
@@ -95,7 +95,7 @@ test('a program runs when esbuild has bundled it with the package', async (t) =>
   }
 });
 
-test('a new client has loaded got, so that its first call spends no time on that', async (t) => {
+longTest('a new client has loaded got, so that its first call spends no time on that', async (t) => {
   const file = join(await consumer(t), 'main.cjs');
   await writeFile(
     file,

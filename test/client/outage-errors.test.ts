@@ -9,7 +9,7 @@ import { settingsOf } from '../../client/settings.js';
 import { longTest } from '../support/size.js';
 import { startFaultyNetwork } from './faulty-network.js';
 
-test('without a majority, the error says so, names every node, and is retryable', async (t) => {
+longTest('without a majority, the error says so, names every node, and is retryable', async (t) => {
   for (const timeoutMs of [500, 2000, 10_000]) {
     const { network, kv } = await startFaultyNetwork({ timeoutMs });
     const { cluster } = network;

@@ -157,7 +157,7 @@ test('a failed condition only affects its own call', async (t) => {
   t.truthy(fresh.revision);
 });
 
-test('a batch whose connection broke is sent again, and nothing is applied twice', async (t) => {
+longTest('a batch whose connection broke is sent again, and nothing is applied twice', async (t) => {
   const store = await startProxiedNode(t);
   let breaks = 3;
   const node = await store.serve((response, seen, socket) => {
@@ -313,18 +313,21 @@ test('a batch on a hanging node is sent to another one', async (t) => {
   t.is(node.seen.length, 1);
 });
 
-test('a batch whose calls time out before the attempt does: the next one avoids the hanging node', async (t) => {
-  const store = await startProxiedNode(t);
-  const other = await store.serve();
-  const node = await store.serve(written(), hung);
-  const kv = clientOf(t, [node.address, other.address], PIPELINED);
-  await kv.set('session', 'is open');
-  const late = ['a', 'b'].map((key) => errorOf(t, kv.set(key, '1', { timeoutMs: 300 })));
-  for (const error of await Promise.all(late)) t.true(error instanceof TimeoutError);
-  await Promise.all([kv.set('a', '2'), kv.set('b', '2')]);
-  t.is(node.seen.length, 2);
-  t.is(await store.writes(), 2);
-});
+longTest(
+  'a batch whose calls time out before the attempt does: the next one avoids the hanging node',
+  async (t) => {
+    const store = await startProxiedNode(t);
+    const other = await store.serve();
+    const node = await store.serve(written(), hung);
+    const kv = clientOf(t, [node.address, other.address], PIPELINED);
+    await kv.set('session', 'is open');
+    const late = ['a', 'b'].map((key) => errorOf(t, kv.set(key, '1', { timeoutMs: 300 })));
+    for (const error of await Promise.all(late)) t.true(error instanceof TimeoutError);
+    await Promise.all([kv.set('a', '2'), kv.set('b', '2')]);
+    t.is(node.seen.length, 2);
+    t.is(await store.writes(), 2);
+  },
+);
 
 test('large values are not sent in one batch beyond its limit', async (t) => {
   const store = await startProxiedNode(t);

@@ -78,30 +78,35 @@ test('concurrent first writes share one session request; every one has its own n
   for (const session of sessions(node)) t.true(session!.startsWith('41/'));
 });
 
-test('thousands of first writes share one timer while the session is opened, within their own limits', async (t) => {
-  const store = await startProxiedNode(t);
-  const node = await store.serve();
-  const opening = held(store.step);
-  node.scriptSessions(opening.step);
-  const kv = clientOf(t, node.address, PIPELINED);
-  const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
-  const before = timers();
-  const calls = Array.from({ length: bySize({ short: 2000, long: 5_000 }) }, (_, i) => kv.set(`k${i}`, 'v'));
-  t.true(timers() < before + 10, String(timers()));
-  const stop = new AbortController();
-  const late = errorOf(t, kv.set('late', 'v', { timeoutMs: 50 }));
-  const aborted = errorOf(t, kv.set('aborted', 'v', { signal: stop.signal }));
-  await node.arrived(1, 'openings');
-  stop.abort();
-  for (const error of [await late, await aborted]) t.is(error.outcome, 'not-applied');
-  t.true((await late) instanceof TimeoutError);
-  t.true((await aborted) instanceof AbortedError);
-  opening.release();
-  await Promise.all(calls);
-  t.is(await store.writes(), calls.length);
-  t.deepEqual(await kv.getMany(['late', 'aborted']), [undefined, undefined]);
-  t.is(node.openings.length, 1);
-});
+longTest(
+  'thousands of first writes share one timer while the session is opened, within their own limits',
+  async (t) => {
+    const store = await startProxiedNode(t);
+    const node = await store.serve();
+    const opening = held(store.step);
+    node.scriptSessions(opening.step);
+    const kv = clientOf(t, node.address, PIPELINED);
+    const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
+    const before = timers();
+    const calls = Array.from({ length: bySize({ short: 2000, long: 5_000 }) }, (_, i) =>
+      kv.set(`k${i}`, 'v'),
+    );
+    t.true(timers() < before + 10, String(timers()));
+    const stop = new AbortController();
+    const late = errorOf(t, kv.set('late', 'v', { timeoutMs: 50 }));
+    const aborted = errorOf(t, kv.set('aborted', 'v', { signal: stop.signal }));
+    await node.arrived(1, 'openings');
+    stop.abort();
+    for (const error of [await late, await aborted]) t.is(error.outcome, 'not-applied');
+    t.true((await late) instanceof TimeoutError);
+    t.true((await aborted) instanceof AbortedError);
+    opening.release();
+    await Promise.all(calls);
+    t.is(await store.writes(), calls.length);
+    t.deepEqual(await kv.getMany(['late', 'aborted']), [undefined, undefined]);
+    t.is(node.openings.length, 1);
+  },
+);
 
 // Serial: so many calls at once would make the node of a concurrent test look hung.
 longTest.serial('thousands of first writes that get no session are sent once there is one', async (t) => {
@@ -233,7 +238,7 @@ test('opening a session is retried after every temporary failure', async (t) => 
   t.is(node.seen.length, 1);
 });
 
-test('too many sessions: waits for Retry-After, or ends the call if that is longer', async (t) => {
+longTest('too many sessions: waits for Retry-After, or ends the call if that is longer', async (t) => {
   const node = await scripted(t, written());
   node.scriptSessions(problem('overloaded', { retryAfter: 1 }), granted());
   await clientOf(t, node.address).set('k', 'v');

@@ -96,7 +96,7 @@ longTest('a slow consumer leaves the stream, holds up nobody, and misses nothing
   t.is(store.watches.length, 1);
 });
 
-test('watches that come and go on a breaking connection neither skip nor repeat', async (t) => {
+longTest('watches that come and go on a breaking connection neither skip nor repeat', async (t) => {
   const { store, kv } = await connect(t);
   const random = new Random(1);
   const written: string[] = [];

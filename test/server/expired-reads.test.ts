@@ -103,7 +103,7 @@ longTest.serial('an export has no expired keys', async (t) => {
   await walk({ exportKeys }, follower, 'linearizable');
 });
 
-test.serial('a large delete counts an expired key once, though its transaction names it', async (t) => {
+longTest.serial('a large delete counts an expired key once, though its transaction names it', async (t) => {
   const { cluster, leader, store, fill } = await setUp(t, 4);
   const { prefix, keys } = await fill(1200, 0);
   await cluster.clock.run(TTL_MS + 10);

@@ -141,23 +141,26 @@ test('a user lists exactly the keys of a prefix', async (t) => {
   );
 });
 
-test('a delete that outlasts the request timeout is answered, also through a follower, and the leader stays', async (t) => {
-  for (const role of thinOut(['follower', 'leader'], 2)) {
-    const stateDelaysMs = new Map<string, number>();
-    const cluster = await startWithContinuations({ stateDelaysMs });
-    const leader = await fill(cluster, numbered(KEY_COUNT));
-    const { term } = leader.node.state;
-    for (const { id } of cluster.nodes) stateDelaysMs.set(id, 400);
-    const { service } = role === 'leader' ? leader : cluster.followers()[0]!;
-    const { as, ms } = await ended(cluster, service.update(DELETE));
-    t.regex(as, new RegExp(`"deleted":${KEY_COUNT}`));
-    t.true(ms > REQUEST_TIMEOUT_MS, `${ms} ms`);
-    t.deepEqual(
-      cluster.nodes.map(({ node }) => node.state.term),
-      [term, term, term],
-    );
-  }
-});
+longTest(
+  'a delete that outlasts the request timeout is answered, also through a follower, and the leader stays',
+  async (t) => {
+    for (const role of thinOut(['follower', 'leader'], 2)) {
+      const stateDelaysMs = new Map<string, number>();
+      const cluster = await startWithContinuations({ stateDelaysMs });
+      const leader = await fill(cluster, numbered(KEY_COUNT));
+      const { term } = leader.node.state;
+      for (const { id } of cluster.nodes) stateDelaysMs.set(id, 400);
+      const { service } = role === 'leader' ? leader : cluster.followers()[0]!;
+      const { as, ms } = await ended(cluster, service.update(DELETE));
+      t.regex(as, new RegExp(`"deleted":${KEY_COUNT}`));
+      t.true(ms > REQUEST_TIMEOUT_MS, `${ms} ms`);
+      t.deepEqual(
+        cluster.nodes.map(({ node }) => node.state.term),
+        [term, term, term],
+      );
+    }
+  },
+);
 
 test('a range delete that makes no progress times out', async (t) => {
   const cluster = await startCluster();

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { startCluster } from '../support/cluster.js';
 import { emptyMetrics, startNode } from './http/harness.js';
+import { longTest } from '../support/size.js';
 
 test('metrics of requests, consensus, disk and process', async (t) => {
   // Under load, another node would be elected meanwhile.
@@ -62,7 +63,7 @@ test('metrics of requests, consensus, disk and process', async (t) => {
   t.notRegex(other, /kv_raft_follower_lag_entries\{/);
 });
 
-test('the number of series is bounded, whatever is requested', async (t) => {
+longTest('the number of series is bounded, whatever is requested', async (t) => {
   const metrics = emptyMetrics();
   const { url } = await startNode(t, { metrics });
   for (let i = 0; i < 50; i += 1) {

@@ -190,46 +190,49 @@ test('a watch of a future revision that loses its queue still begins at that rev
   t.deepEqual(revisions, [after + 1, after + 2]);
 });
 
-test('with changing leaders, every node has the same changes in the same order, each once, and none missing', async (t) => {
-  const cluster = await startCluster({ size: 3, sweeping: true });
-  const { clock } = cluster;
-  await cluster.leader();
-  const watches = await Promise.all(cluster.nodes.map((node) => watch(cluster, node, { prefix: '' })));
-  const acknowledged: string[] = [];
-  const writing: Promise<void>[] = [];
-  for (let round = 0; round < 6; round += 1) {
-    const leader = await cluster.leader();
-    for (const on of cluster.nodes) {
-      for (let number = 0; number < 5; number += 1) {
-        const value = `${round}.${on.id}.${number}`;
-        const attempt = on.service.update({ ...setOf(`k${number}`, value), ttlMs: 60_000 }).then(
-          ({ status }) => {
-            if (status === 'set') acknowledged.push(value);
-          },
-          () => undefined,
-        );
-        writing.push(attempt);
+longTest(
+  'with changing leaders, every node has the same changes in the same order, each once, and none missing',
+  async (t) => {
+    const cluster = await startCluster({ size: 3, sweeping: true });
+    const { clock } = cluster;
+    await cluster.leader();
+    const watches = await Promise.all(cluster.nodes.map((node) => watch(cluster, node, { prefix: '' })));
+    const acknowledged: string[] = [];
+    const writing: Promise<void>[] = [];
+    for (let round = 0; round < 6; round += 1) {
+      const leader = await cluster.leader();
+      for (const on of cluster.nodes) {
+        for (let number = 0; number < 5; number += 1) {
+          const value = `${round}.${on.id}.${number}`;
+          const attempt = on.service.update({ ...setOf(`k${number}`, value), ttlMs: 60_000 }).then(
+            ({ status }) => {
+              if (status === 'set') acknowledged.push(value);
+            },
+            () => undefined,
+          );
+          writing.push(attempt);
+        }
       }
+      await clock.run(2);
+      cluster.partition(
+        cluster.nodes.filter((node) => node !== leader),
+        [leader],
+      );
+      await clock.run(1500);
+      cluster.heal();
     }
-    await clock.run(2);
-    cluster.partition(
-      cluster.nodes.filter((node) => node !== leader),
-      [leader],
-    );
-    await clock.run(1500);
-    cluster.heal();
-  }
-  await clock.until(Promise.all(writing), 'all are answered', 60_000);
-  await write(cluster, await cluster.leader(), 'end', 'x');
-  const isWhole = ({ events }: Watching): boolean => events().at(-1)?.startsWith('put end=') === true;
-  await clock.when(() => watches.every(isWhole), 'the end on every node');
-  const [first, ...others] = watches.map(({ events }) => events());
-  for (const other of others) t.deepEqual(other, first);
-  const values = first!.map((event) => /=(\S+) /.exec(event)?.[1]);
-  t.is(new Set(first).size, first!.length);
-  for (const value of acknowledged) t.is(values.filter((received) => received === value).length, 1, value);
-  t.true(acknowledged.length > 30, `${acknowledged.length} were acknowledged`);
-});
+    await clock.until(Promise.all(writing), 'all are answered', 60_000);
+    await write(cluster, await cluster.leader(), 'end', 'x');
+    const isWhole = ({ events }: Watching): boolean => events().at(-1)?.startsWith('put end=') === true;
+    await clock.when(() => watches.every(isWhole), 'the end on every node');
+    const [first, ...others] = watches.map(({ events }) => events());
+    for (const other of others) t.deepEqual(other, first);
+    const values = first!.map((event) => /=(\S+) /.exec(event)?.[1]);
+    t.is(new Set(first).size, first!.length);
+    for (const value of acknowledged) t.is(values.filter((received) => received === value).length, 1, value);
+    t.true(acknowledged.length > 30, `${acknowledged.length} were acknowledged`);
+  },
+);
 
 test('a watch gets a message every 15 seconds, and the end of its node', async (t) => {
   const cluster = await startCluster({ size: 1 });

@@ -70,7 +70,7 @@ test("an import of plain rows doesn't make a registration or a lock permanent", 
   t.is(await inspect('services/a'), undefined);
 });
 
-test("an import counts expired entries by the cluster's clock", async (t) => {
+longTest("an import counts expired entries by the cluster's clock", async (t) => {
   const file = path.join(await directory(t), 'dates.csv');
   const store = await startProxiedNode(t);
   const { address } = await store.serve();

@@ -37,7 +37,7 @@ test('a call gives the result of its child, by the codec of its queue', async (t
   t.like(await cluster.until(() => queue.get('p')), { children: 3, attempt: 1 });
 });
 
-test('a call throws however its child ends without a result', async (t) => {
+longTest('a call throws however its child ends without a result', async (t) => {
   type Parts = Awaited<ReturnType<typeof setUpParent>>['parts'];
   const ends: [string, (parts: Parts, id: string) => unknown][] = [
     ['job-dead', (parts) => parts.work(() => Promise.reject(new Error('no')), QUIET)],
@@ -74,7 +74,7 @@ test('a child in the group of its grandparent is dead at once', async (t) => {
   await t.throwsAsync(waiting, { message: /"grandchild" is dead.*give it another group/ });
 });
 
-test('a tree of jobs ends with its root, and the loser of a race with its parent', async (t) => {
+longTest('a tree of jobs ends with its root, and the loser of a race with its parent', async (t) => {
   const { cluster, queue, parts, work, stats, enqueue } = await setUpParent();
   work(async (job) => {
     if (job.id === 'race') return Promise.race([job.call('c', parts, ''), job.sleep('limit', 100)]);

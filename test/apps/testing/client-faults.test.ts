@@ -141,26 +141,29 @@ test("a test's own sleeps end on time, even after it has used the client that it
   await t.notThrowsAsync(cluster.until(task, '1s'));
 });
 
-test('a client that is cut off keeps running and gives up its lead, while the cluster serves others', async (t) => {
-  const { cluster, a, b, lead } = setUp({ nodes: 3 });
-  const first = lead(a);
-  await cluster.run('1s');
-  const second = lead(b);
-  const cutMs = cluster.nowMs;
-  cluster.partition([a]);
-  // The end of another network fault must not reconnect the client.
-  cluster.inject('slow-network', 10);
-  await cluster.run('3s');
-  t.true(first.stepsMs.at(-1)! > cutMs + 300);
-  t.true(first.stepsMs.at(-1)! < second.stepsMs[0]!);
-  t.regex(first.errors.join(), /could not be renewed in time/);
-  await t.throwsAsync(
-    cluster.until(() => a.get('leader', { timeoutMs: 500 })),
-    { code: 'timeout' },
-  );
-  cluster.heal();
-  t.is(await cluster.until(() => a.get('leader')), 'me');
-});
+longTest(
+  'a client that is cut off keeps running and gives up its lead, while the cluster serves others',
+  async (t) => {
+    const { cluster, a, b, lead } = setUp({ nodes: 3 });
+    const first = lead(a);
+    await cluster.run('1s');
+    const second = lead(b);
+    const cutMs = cluster.nowMs;
+    cluster.partition([a]);
+    // The end of another network fault must not reconnect the client.
+    cluster.inject('slow-network', 10);
+    await cluster.run('3s');
+    t.true(first.stepsMs.at(-1)! > cutMs + 300);
+    t.true(first.stepsMs.at(-1)! < second.stepsMs[0]!);
+    t.regex(first.errors.join(), /could not be renewed in time/);
+    await t.throwsAsync(
+      cluster.until(() => a.get('leader', { timeoutMs: 500 })),
+      { code: 'timeout' },
+    );
+    cluster.heal();
+    t.is(await cluster.until(() => a.get('leader')), 'me');
+  },
+);
 
 test('a client in a group reaches only the nodes of that group', async (t) => {
   const { cluster, a, b } = setUp({ nodes: 3 });

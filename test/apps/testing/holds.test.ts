@@ -153,7 +153,7 @@ test('a release may be a listener, but rejects an unknown option', async (t) => 
   });
 });
 
-test('lead aborts the signal of work that has failed before the next leader starts', async (t) => {
+longTest('lead aborts the signal of work that has failed before the next leader starts', async (t) => {
   const { cluster, kv, other } = setUp();
   const log: string[] = [];
   const stop = new AbortController();

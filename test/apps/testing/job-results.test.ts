@@ -28,7 +28,7 @@ const UNSTORABLE: [unknown, RegExp][] = [
   ['x'.repeat(300_000), /300002 bytes/],
 ];
 
-test("a result that can't be stored fails no job, and throws when it is read", async (t) => {
+longTest("a result that can't be stored fails no job, and throws when it is read", async (t) => {
   const { cluster, queue, errors, work } = setUp(1);
   const results: unknown[] = [];
   let effects = 0;

@@ -430,7 +430,7 @@ test('the jobs of one transaction differ in their ids and keys', async (t) => {
   t.is(seen.size, 4);
 });
 
-test('a step has attempts of its own, whose pauses hold no worker', async (t) => {
+longTest('a step has attempts of its own, whose pauses hold no worker', async (t) => {
   const { cluster, queue, log, work, get } = await setUpJob();
   const fail = ({ attempt }: { attempt: number }) =>
     Promise.reject(new Error(String(log.push(`${attempt} at ${cluster.now.getUTCHours()}`))));

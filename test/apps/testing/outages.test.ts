@@ -4,7 +4,7 @@ import test from 'ava';
 import { type Job, KVError } from 'quorumkv-client';
 import { rateLimitStore } from 'quorumkv/rate-limit';
 import { simulateCluster } from '../../../apps/testing/index.js';
-import { thinOut } from '../../support/size.js';
+import { longTest, thinOut } from '../../support/size.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
@@ -106,7 +106,7 @@ test('failFast takes neither a restart nor an impatient call for an outage', asy
   });
 });
 
-test('waiters keep to their waitMs in an outage, be it short or long', async (t) => {
+longTest('waiters keep to their waitMs in an outage, be it short or long', async (t) => {
   const { cluster, kv, other, stop, measureMs } = setUp();
   await cluster.until(() => Promise.all([other.lock('l'), other.election('e').campaign('other')]));
   const waiters = Promise.allSettled([kv.lock('l', { waitMs: '2m' }), kv.election('e').campaign('kv')]);
@@ -120,7 +120,7 @@ test('waiters keep to their waitMs in an outage, be it short or long', async (t)
   t.like(await cluster.until(() => waiters), [{ status: 'fulfilled' }, { status: 'fulfilled' }]);
 });
 
-test('close releases what a client or a namespace holds, if it is asked to', async (t) => {
+longTest('close releases what a client or a namespace holds, if it is asked to', async (t) => {
   const { cluster, kv, other, stop, measureMs } = setUp();
   const hold = async (client: typeof kv) => {
     await (await client.lease()).set('service', 'here');

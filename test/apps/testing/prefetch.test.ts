@@ -80,7 +80,7 @@ longTest('no job starts long after its claim, also behind a handler that compute
   t.deepEqual([ran, hasGivenBack()], [count(120), true]);
 });
 
-test('a close gives back the jobs that were claimed ahead', async (t) => {
+longTest('a close gives back the jobs that were claimed ahead', async (t) => {
   const { work, ran, runUntil, until, sleep, stats } = await setUp(120);
   const worker = work((at) => (at === 40 ? sleep(20) : undefined));
   await runUntil(() => ran.length > 40);

@@ -62,7 +62,7 @@ test('a restarted process takes over its key, which then outlives the old lease'
   t.deepEqual(await readHistory(), ['old', 'new']);
 });
 
-test('of two live processes, the later one keeps the key until it closes', async (t) => {
+longTest('of two live processes, the later one keeps the key until it closes', async (t) => {
   const { cluster, other, register, readHistory } = setUp();
   const first = await register('first');
   const second = await register('second', other);

@@ -8,7 +8,7 @@ import type { KVClient } from 'quorumkv';
 import { simulateCluster, type SimulatedCluster } from '../../../apps/testing/index.js';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { readPage } from '../../docs/blocks.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 const SOURCE = readPage('examples/shard-leader.mjs');
 const FENCE = 'tx.check(leadership);';
@@ -68,7 +68,7 @@ for (const [name, fault] of Object.entries(FAULTS))
       t.deepEqual(await listOwners(example, seed, fault), ['old', 'new'], `seed ${seed}`);
   });
 
-test("without its fence, a suspended shard leader overwrites its successor's assignments", async (t) => {
+longTest("without its fence, a suspended shard leader overwrites its successor's assignments", async (t) => {
   const example = await load(t, SOURCE.replace(FENCE, ''));
   for (const seed of SEEDS)
     t.deepEqual(

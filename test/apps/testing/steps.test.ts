@@ -57,7 +57,7 @@ longTest('a wait holds no worker, uses no attempt, and is seen by no catch or fi
   t.deepEqual([log, errors, await send('gone')], [[[1, null, undefined], 1, 11, 'finally'], [], 'missing']);
 });
 
-test('Promise.all runs steps and waits side by side, and a failure repeats no other step', async (t) => {
+longTest('Promise.all runs steps and waits side by side, and a failure repeats no other step', async (t) => {
   const { cluster, log, errors, work, note, send } = await setUpJob();
   work(async (job) => {
     await Promise.all([

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import type { Job, JobOptions, Worker } from 'quorumkv-client';
-import { thinOut } from '../../support/size.js';
+import { longTest, thinOut } from '../../support/size.js';
 import { setUp } from './simulated-queue.js';
 
 const STEP_MS = 3000;
@@ -111,7 +111,7 @@ for (const [name, stop] of thinOut(Object.entries(OVER), 2))
       t.deepEqual(await runOrder(stop, run), ['catch', 'defer', 'finally in the first run'], shape);
   });
 
-test('a job that gets no slot for its step is given back without its catch', async (t) => {
+longTest('a job that gets no slot for its step is given back without its catch', async (t) => {
   const { cluster, enqueue, work } = setUp(1);
   const log: string[] = [];
   await enqueue('a', 'b');

@@ -104,7 +104,7 @@ test('all methods of the client', async (t) => {
   });
 });
 
-test('a client has the rest of the SDK, too', async (t) => {
+longTest('a client has the rest of the SDK, too', async (t) => {
   const cluster = simulateCluster({ seed: 2 });
   const [kv, other] = [cluster.client(), cluster.client({ codec: codecs.json<{ n: number }>() })];
   await cluster.until(async () => {

@@ -151,7 +151,7 @@ longTest('transactions on one key all succeed, in a few runs each, and no client
   t.is(await cluster.until(() => kv.get('n')), 100 + winners.length);
 });
 
-test('a transaction that always loses ends with a conflict, or at its signal', async (t) => {
+longTest('a transaction that always loses ends with a conflict, or at its signal', async (t) => {
   const { cluster, kv, other } = setUp();
   const lose = async (tx: Tx<number>) => {
     tx.set('copy', (await tx.get('n')) ?? 0);

@@ -190,7 +190,7 @@ longTest('a worker does not complete the job with the same claim, and goes on wi
   await waitFor('the report', () => errors.some(({ message }) => message.includes('replaced')));
 });
 
-test('an observer of an election follows the leader of the new cluster', async (t) => {
+longTest('an observer of an election follows the leader of the new cluster', async (t) => {
   const { old, next, replace, kv, newcomer } = await setUp(t);
   await old.service.put('boss', 'old');
   await next.service.put('boss', 'next');
@@ -205,7 +205,7 @@ test('an observer of an election follows the leader of the new cluster', async (
   await leaders.return?.();
 });
 
-test('a saved cursor of a watch, a channel or a queue is refused by another cluster', async (t) => {
+longTest('a saved cursor of a watch, a channel or a queue is refused by another cluster', async (t) => {
   const { kv, newcomer, proxy, replace } = await setUp(t);
   type Stream = AsyncIterator<{ readonly cursor: string }>;
   const streams: ((client: typeof kv, after?: string) => Stream | Promise<Stream>)[] = [

@@ -37,7 +37,7 @@ for (const [name, connect] of CLIENTS)
     t.deepEqual([...new Set(received)], [undefined]);
   });
 
-test('kv sends no token to a stranger at an advertised address', async (t) => {
+longTest('kv sends no token to a stranger at an advertised address', async (t) => {
   const { node, received } = await startBesideStranger(t);
   await runKv(t, node.url, ['--timeout', `${WAIT_MS}ms`, '--token', TOKEN, 'health', 'check']);
   t.deepEqual([...new Set(received)], [undefined]);

@@ -65,7 +65,7 @@ test('a manager asks no other cluster for events, or about a token', async (t) =
   t.deepEqual([...new Set(advertised.paths)], ['/status']);
 });
 
-test('without discovery, a client connects to nothing but its endpoints', async (t) => {
+longTest('without discovery, a client connects to nothing but its endpoints', async (t) => {
   const { advertised, tunnel } = await setUp(t);
   const kv = clientOf(t, tunnel.url, { discovery: false, retry: { ...QUICK, attemptsMax: 3 } });
   await kv.set('k', 'v');

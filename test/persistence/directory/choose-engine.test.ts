@@ -14,6 +14,7 @@ import { appliedAt, valuesOf, written } from '../../support/contracts/state-stor
 import { inTemporaryDirectory, unexpected } from '../directories.js';
 import type { OpenedStorage } from '../test-data.js';
 import { closed } from '../test-data.js';
+import { longTest } from '../../support/size.js';
 
 /**
  * Both are LevelDB, so that the tests need no other engine: no folder is ever opened under two
@@ -70,7 +71,7 @@ test('a new directory uses the preferred engine that loads, and keeps it', (t) =
     t.deepEqual(await foldersIn(dataDir), ['state']);
   }));
 
-test('a new directory uses RocksDB, and one of LevelDB stays with it', async (t) => {
+longTest('a new directory uses RocksDB, and one of LevelDB stays with it', async (t) => {
   const all = loading('rocksdb-native', 'classic-level', 'rocksdb');
   const shipped = loading('rocksdb-native', 'classic-level');
   const cases = [

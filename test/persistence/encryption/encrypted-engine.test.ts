@@ -154,22 +154,27 @@ longTest('a long iteration reads each page a few times, and may end while it rea
   await database.close();
 });
 
-test('a scan decrypts few pages, although its keys were written far apart in small batches', async (t) => {
-  let pagesRead = 0;
-  const disk: Disk = new Map();
-  const engine = encryptedEngine(
-    memoryEngine(disk, (pages) => (pagesRead += pages)),
-    aead,
-  );
-  const database = await openOn(engine, '');
-  const keyAt = (at: number): string => `key${10_000 + ((at * 7919) % 20_000)}`;
-  for (let first = 0; first < 20_000; first += 50)
-    await database.batch(Array.from({ length: 50 }, (_, at) => put(keyAt(first + at), 'secret'.padEnd(300))));
-  await database.sync();
-  t.is((await rowsIn(database, { gte: Buffer.from('key20000'), limit: 500 })).length, 500);
-  t.true(pagesRead < 20, `${pagesRead} of ${disk.size} pages`);
-  t.false([...disk.values()].some((page) => page.includes('secret') || page.includes('key2000')));
-});
+longTest(
+  'a scan decrypts few pages, although its keys were written far apart in small batches',
+  async (t) => {
+    let pagesRead = 0;
+    const disk: Disk = new Map();
+    const engine = encryptedEngine(
+      memoryEngine(disk, (pages) => (pagesRead += pages)),
+      aead,
+    );
+    const database = await openOn(engine, '');
+    const keyAt = (at: number): string => `key${10_000 + ((at * 7919) % 20_000)}`;
+    for (let first = 0; first < 20_000; first += 50)
+      await database.batch(
+        Array.from({ length: 50 }, (_, at) => put(keyAt(first + at), 'secret'.padEnd(300))),
+      );
+    await database.sync();
+    t.is((await rowsIn(database, { gte: Buffer.from('key20000'), limit: 500 })).length, 500);
+    t.true(pagesRead < 20, `${pagesRead} of ${disk.size} pages`);
+    t.false([...disk.values()].some((page) => page.includes('secret') || page.includes('key2000')));
+  },
+);
 
 test('pages that are not sorted, with several versions of a row, are read and cleaned', async (t) => {
   // As 0.6.0 writes a batch.

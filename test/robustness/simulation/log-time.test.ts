@@ -204,15 +204,18 @@ for (const [fault, start] of Object.entries(FAILOVERS))
     t.is(run.keyCount(), 0);
   });
 
-test('a follower that was paused catches up with log time, and ends a lease on time as the leader', async (t) => {
-  const run = await begin(3);
-  const next = run.followers[0]!;
-  next.pause(4000);
-  await run.pass(5000);
-  run.leader.arrive(({ node }) => void node.transfer(next.id));
-  await run.reach(TTL_MS - 200);
-  t.is(run.cluster.leader(), next);
-  t.is(run.keyCount(), 2);
-  await run.reach(TTL_MS + LATE_MS);
-  t.is(run.keyCount(), 0);
-});
+longTest(
+  'a follower that was paused catches up with log time, and ends a lease on time as the leader',
+  async (t) => {
+    const run = await begin(3);
+    const next = run.followers[0]!;
+    next.pause(4000);
+    await run.pass(5000);
+    run.leader.arrive(({ node }) => void node.transfer(next.id));
+    await run.reach(TTL_MS - 200);
+    t.is(run.cluster.leader(), next);
+    t.is(run.keyCount(), 2);
+    await run.reach(TTL_MS + LATE_MS);
+    t.is(run.keyCount(), 0);
+  },
+);

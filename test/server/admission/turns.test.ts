@@ -301,7 +301,7 @@ test('a user that takes all the sessions it can leaves some for others', async (
     t.is(await run(codeOf(connect(user).request().openSession())), 'done');
 });
 
-test('a user that takes all the sessions it can leaves more, the more tenants a node has', async (t) => {
+longTest('a user that takes all the sessions it can leaves more, the more tenants a node has', async (t) => {
   const names = Array.from({ length: 20 }, (_, at) => `quiet${at}`);
   const { connect, run } = await startSharedCluster(['greedy', ...names], { size: 1, sessionsMax: 100 });
   const open = (user: string) => run(codeOf(connect(user).request().openSession()));

@@ -7,6 +7,7 @@ import { listNames } from '../../backup/archive.js';
 import { peersOf } from '../startup/nodes.js';
 import { setUp, whenHeld, write } from './restoring-nodes.js';
 import { whenAlarm } from './steps.js';
+import { longTest } from '../../support/size.js';
 
 const BY_DEFAULT = { restore: undefined };
 
@@ -52,7 +53,7 @@ test('a first start waits for a target that it cannot read, and creates a missin
   await write(node, 'first');
 });
 
-test('a wiped member rejoins whether its target holds an archive or is unavailable', async (t) => {
+longTest('a wiped member rejoins whether its target holds an archive or is unavailable', async (t) => {
   const { create, target, unmount } = setUp(t);
   const { nodes, first, start } = await create(3, BY_DEFAULT);
   start();

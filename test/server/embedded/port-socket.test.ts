@@ -4,6 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import { MessageChannel } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import { PortSocket, WINDOW_BYTES } from '../../../server/embedded/port-socket.js';
+import { longTest } from '../../support/size.js';
 
 function connect(t: ExecutionContext): readonly [PortSocket, PortSocket] {
   const { port1, port2 } = new MessageChannel();
@@ -21,7 +22,7 @@ test('a port socket carries chunks of any size in order, and each direction ends
   t.true((await buffer(left)).equals(Buffer.concat(chunks)));
 });
 
-test('the writer of a port socket waits for a reader that does not read', async (t) => {
+longTest('the writer of a port socket waits for a reader that does not read', async (t) => {
   const [left, right] = connect(t);
   let writtenBytes = 0;
   const chunk = Buffer.alloc(1024);

@@ -31,7 +31,7 @@ async function* streamOf(ids: readonly Id[], end = Promise.resolve()): AsyncGene
   await end;
 }
 
-test('lease ids of all 64 bits are exact, from the grant to the expiry', async (t) => {
+longTest('lease ids of all 64 bits are exact, from the grant to the expiry', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   await cluster.leader();
   const { service } = cluster.followers()[0]!;

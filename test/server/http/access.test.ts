@@ -7,6 +7,7 @@ import { Authenticator } from '../../../server/access/authenticator.js';
 import { RateLimit, accessCheck } from '../../../server/access/access-check.js';
 import { CONFIG, type Node, assertProblem, exchange, problemOf, startNode } from './harness.js';
 import { startMemoryNode } from '../memory-node.js';
+import { longTest } from '../../support/size.js';
 
 const TOKENS = { read: 'reader-0123456789', write: 'writer-0123456789', admin: 'admin-0123456789' } as const;
 const PEER = 'peers-0123456789';
@@ -91,7 +92,7 @@ test('each token permits what its rights include, and nothing else; refused requ
   }
 });
 
-test('without a valid token: 401 with an explanation, and nothing is executed', async (t) => {
+longTest('without a valid token: 401 with an explanation, and nothing is executed', async (t) => {
   const node = await startNode(t, { auth });
   for (const one of [...READS, ...WRITES, ...CHANGES]) {
     for (const token of [undefined, 'nobody-0123456789', '', `${TOKENS.admin}x`]) {

@@ -128,7 +128,7 @@ test('requests that exceed the grace period are aborted', async (t) => {
   t.is(await busy.all, '');
 });
 
-test('pipelined writes are executed separately and in order', async (t) => {
+longTest('pipelined writes are executed separately and in order', async (t) => {
   const { service, port } = await startNode(t);
   let open = (): void => undefined;
   service.gate = new Promise((resolve) => (open = resolve));

@@ -58,7 +58,7 @@ test('a new cluster is not forced on the first node, while those that joined it 
   t.is(await first.clusterId(), clusterId);
 });
 
-test('lost nodes that return stop when they hear from the survivor, and can rejoin it', async (t) => {
+longTest('lost nodes that return stop when they hear from the survivor, and can rejoin it', async (t) => {
   const { nodes, failures } = await startThree(t);
   const [survivor, ...lost] = nodes;
   await Promise.all(nodes.map((node) => node.stop()));

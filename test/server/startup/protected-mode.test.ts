@@ -8,6 +8,7 @@ import type { AlarmsResponse } from '../../../api/observability.js';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import { waitFor } from '../../support/wait-for.js';
 import { type TestNode, type TestResponse, peersOf, testNodes } from './nodes.js';
+import { longTest } from '../../support/size.js';
 
 const PEER_SECRET = 'peers-0123456789';
 const TOKEN = 'root-0123456789abc';
@@ -81,7 +82,7 @@ test('without credentials, no port serves a request that a proxy has from anothe
   t.deepEqual(await askAll(remote), [200, 200, 200, 200, 200]);
 });
 
-test('the grace period of a new peer secret covers members, but no new node', async (t) => {
+longTest('the grace period of a new peer secret covers members, but no new node', async (t) => {
   const [first, second, newcomer] = (await testNodes(t, 3)) as readonly [TestNode, TestNode, TestNode];
   const members = [first, second];
   for (const node of members) node.start(peersOf(members));
@@ -105,7 +106,7 @@ test('the grace period of a new peer secret covers members, but no new node', as
   await newcomer.waitUntilReady();
 });
 
-test('a critical alarm names a member that lacks auth.clients, until its reload', async (t) => {
+longTest('a critical alarm names a member that lacks auth.clients, until its reload', async (t) => {
   const nodes = await testNodes(t, 2);
   const [first, second] = nodes as readonly [TestNode, TestNode];
   first.settings = { auth: { peerSecret: PEER_SECRET, clients: CLIENTS } };

@@ -15,7 +15,7 @@ import { DATA_BYTES_ROW, KEY_COUNT_ROW } from '../../../state-machine/kv/rows.js
 import { fewKeys, updates } from '../arbitraries.js';
 import { FIRST_FORMAT, STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { Machine } from '../machine.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 interface Known {
   readonly revision: number;
@@ -199,7 +199,7 @@ test('commands match a naive model after every batch: results, keys, counters an
   );
 });
 
-test('the outcome does not depend on how commands are batched', (t) => {
+longTest('the outcome does not depend on how commands are batched', (t) => {
   fc.assert(
     fc.property(histories, ({ steps, format }) => {
       const together = new Machine(format);

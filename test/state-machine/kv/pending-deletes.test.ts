@@ -187,7 +187,7 @@ longTest(
   },
 );
 
-test('a large delete removes only its first keys, and a key that is set again is a new one', (t) => {
+longTest('a large delete removes only its first keys, and a key that is set again is a new one', (t) => {
   const machine = createFilled();
   machine.apply(2, { op: 'delete-prefix', prefix: 'p/' });
   t.is(machine.rowsOf('k').length, KEY_COUNT - 1000);

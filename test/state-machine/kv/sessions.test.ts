@@ -13,7 +13,7 @@ import {
 } from '../../../state-machine/kv/layout/session-rows.js';
 import { commands, fewKeys, updates } from '../arbitraries.js';
 import { Machine } from '../machine.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 const TTL_MS = 1000;
 
@@ -240,7 +240,7 @@ const tag = fc
   .map(([client, seq, pending]) => ({ client, seq, lowestPending: Math.max(0, seq - pending * 20) }));
 const tagged = fc.tuple(updates(fewKeys, fc.nat(25)), fc.option(tag));
 
-test('results and rows do not depend on how tagged updates are batched', (t) => {
+longTest('results and rows do not depend on how tagged updates are batched', (t) => {
   fc.assert(
     fc.property(fc.array(fc.array(tagged, { minLength: 1, maxLength: 8 }), { maxLength: 12 }), (batches) => {
       const [together, separate] = [new Machine(), new Machine()];

@@ -9,6 +9,7 @@ import { MemoryBudget } from '../../../../server/common/memory-budget.js';
 import { serveWithFastPath } from '../../../../server/etcd/protocol/http2/fast/connection.js';
 import { Decoder } from '../../../../server/etcd/protocol/http2/fast/hpack/decoder.js';
 import { destroySession } from '../../../support/destroy-session.js';
+import { longTest } from '../../../support/size.js';
 
 /** The fields of each block as `name: value`, all on one connection. */
 function decodeAll(...blocks: readonly string[]): string[][] {
@@ -102,7 +103,7 @@ test('HPACK: malformed blocks are refused', (t) => {
     t.throws(() => decodeAll(block), { code: 'COMPRESSION_ERROR', message }, block);
 });
 
-test('HPACK: node:http2 gets back the fields that it has sent', async (t) => {
+longTest('HPACK: node:http2 gets back the fields that it has sent', async (t) => {
   const memory = new MemoryBudget();
   const ignore = (): void => undefined;
   const server = createServer((socket) =>

@@ -44,7 +44,7 @@ test('equal states are found to be equal, however entries were batched', async (
   t.deepEqual(found(cluster), { n1: [], n2: [], n3: [] });
 });
 
-test('without a write there is no new mark', async (t) => {
+longTest('without a write there is no new mark', async (t) => {
   const cluster = await startCluster();
   await write(cluster, await cluster.leader(), 'a', '1');
   await verified(cluster);
