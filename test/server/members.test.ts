@@ -118,7 +118,7 @@ test('a node takes over only once it has applied its log, and is not ready until
 
   stateDelaysMs.delete(id);
   await cluster.clock.when(() => slow.node.appliedIndex === leader.node.appliedIndex, 'it has caught up');
-  slow.report.hasCaughtUp = true;
+  slow.lifecycle.hasCaughtUp = true;
   t.like(await findMember(), { ready: true });
   t.deepEqual(await ask(cluster, leader, transfer), { status: 'done' });
 });

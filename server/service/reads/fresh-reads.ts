@@ -17,7 +17,7 @@ interface FreshReadsParts {
   readonly leadership: Leadership;
   readonly readIndexes: ReadIndexes;
   readonly leaseIndexes: ReadIndexes;
-  readonly report: { readonly hasCaughtUp: boolean };
+  readonly lifecycle: { readonly hasCaughtUp: boolean };
 }
 
 export class FreshReads {
@@ -39,8 +39,8 @@ export class FreshReads {
 
   /** See `NodeStatusSource.hasClusterState`. */
   get hasClusterState(): boolean {
-    const { node, report } = this.#parts;
-    if (report.hasCaughtUp || this.#hasCaughtUp) return true;
+    const { node, lifecycle } = this.#parts;
+    if (lifecycle.hasCaughtUp || this.#hasCaughtUp) return true;
     // A founding voter writes entry 1 itself, so only a later commit proves contact with a leader.
     return !this.#startedNew && this.#knownCommit > 1 && node.appliedIndex >= this.#knownCommit;
   }
@@ -61,9 +61,9 @@ export class FreshReads {
    * since its start would replay values that were erased while it was down.
    */
   async waitForWatch(seen: Index | undefined, deadline: Deadline): Promise<void> {
-    const { node, report } = this.#parts;
+    const { node, lifecycle } = this.#parts;
     checkReadable(node.state);
-    const mayReplay = (report.hasCaughtUp || this.#hasCaughtUp) && node.hasServedFormat;
+    const mayReplay = (lifecycle.hasCaughtUp || this.#hasCaughtUp) && node.hasServedFormat;
     if (mayReplay && seen !== undefined && seen <= node.appliedIndex) return;
     await this.wait('linearizable', deadline);
     this.#hasCaughtUp = true;

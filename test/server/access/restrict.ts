@@ -4,6 +4,6 @@ import { type Refusal, RightsCheck } from '../../../server/access/rights-check.j
 import type { Service } from '../../../server/service/service.js';
 
 /** The service of a client whose rights never change. */
-export function restrictTo(service: Service, principal: Principal, refusal: Refusal): GuardedService {
+export function restrictTo(service: Service, principal: Principal, refusal: Refusal) {
   return new GuardedService(service, fixedRights(new RightsCheck(service, principal, refusal)));
 }

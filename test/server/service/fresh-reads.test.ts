@@ -42,9 +42,9 @@ class Bench {
 
   constructor() {
     const indexes = { get: () => this.#asked.promise };
-    const report = { hasCaughtUp: true };
+    const lifecycle = { hasCaughtUp: true };
     const leadership = { explainUnreachable: () => undefined };
-    const parts = { node: this.node, leadership, readIndexes: indexes, leaseIndexes: indexes, report };
+    const parts = { node: this.node, leadership, readIndexes: indexes, leaseIndexes: indexes, lifecycle };
     this.#reads = new FreshReads(parts as never);
   }
 
