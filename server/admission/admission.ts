@@ -5,7 +5,7 @@
 
 import { BYTES_PER_WRITE, type NodeTenants, compareByLoad } from '../../api/inspection/tenants.js';
 import type { Clock } from '../../configs/system/clock.js';
-import { Admitter, type AdmitterParts, type RequestSource } from './admitter.js';
+import { Admitter, type RequestSource } from './admitter.js';
 import { Contention, type ContentionOptions } from './contention.js';
 import { PAGE_ROWS, calculateScanCost } from './cost.js';
 import { FairQueue } from './fair-queue.js';
@@ -35,7 +35,7 @@ export interface AdmissionOptions extends Pick<ContentionOptions, 'askLeader'>, 
   readonly memberCount: () => number;
 }
 
-export class Admission implements AdmitterParts {
+export class Admission {
   readonly clock: AdmissionOptions['clock'];
   readonly proposalsMax: number;
   readonly writes: FairQueue;

@@ -34,40 +34,25 @@ export function addCounter(
   addLabelledCounter(registry, name, help, [], () => [[{}, read() ?? 0]]);
 }
 
-export function addLabelledCounter(
+/** A counter sums the values that have the same labels. */
+function addLabelled(
+  Metric: typeof Counter | typeof Gauge,
   registry: Registry,
   name: string,
   help: string,
   labelNames: readonly string[],
-  read: () => Series,
+  read: () => Series | Promise<Series>,
 ): void {
-  new Counter({
-    name,
-    help,
-    labelNames,
-    registers: [registry],
-    collect() {
-      this.reset();
-      for (const [labels, value] of read()) this.inc(labels, value);
-    },
-  });
+  async function collect(this: Counter | Gauge): Promise<void> {
+    const series = await read();
+    this.reset();
+    for (const [labels, value] of series) {
+      if (this instanceof Gauge) this.set(labels, value);
+      else this.inc(labels, value);
+    }
+  }
+  new Metric({ name, help, labelNames, registers: [registry], collect });
 }
 
-export function addLabelledGauge(
-  registry: Registry,
-  name: string,
-  help: string,
-  labelNames: readonly string[],
-  read: () => Series,
-): void {
-  new Gauge({
-    name,
-    help,
-    labelNames,
-    registers: [registry],
-    collect() {
-      this.reset();
-      for (const [labels, value] of read()) this.set(labels, value);
-    },
-  });
-}
+export const addLabelledCounter = addLabelled.bind(undefined, Counter);
+export const addLabelledGauge = addLabelled.bind(undefined, Gauge);

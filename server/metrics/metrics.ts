@@ -1,10 +1,11 @@
 /** The Prometheus metrics of a node. */
 
-import { Gauge, Histogram, Registry } from 'prom-client';
+import { Histogram, Registry } from 'prom-client';
 import type { Alarm } from '../../api/observability.js';
 import { hasRights, type Principal } from '../access/principal.js';
 import type { Backups } from '../backups/backups.js';
 import { backupMetrics } from './backup-metrics.js';
+import { addLabelledGauge } from './collected.js';
 import { httpMetrics } from './http-metrics.js';
 import { nodeMetrics, raftStatusMetrics, type NodeSources } from './node-metrics.js';
 import { processMetrics } from './process-metrics.js';
@@ -47,17 +48,13 @@ export function createMetrics(sources: Sources) {
     registers: [registry],
   });
   let alarms: () => Promise<readonly Alarm[]> = () => Promise.resolve([]);
-  new Gauge({
-    name: 'kv_alarm',
-    help: '1 for each active cluster alarm, as seen by this node; GET /cluster/alarms has the remedies',
-    labelNames: ['type', 'level', 'node'],
-    registers: [registry],
-    async collect() {
-      const found = await alarms();
-      this.reset();
-      for (const { type, level, node = '' } of found) this.set({ type, level, node }, 1);
-    },
-  });
+  addLabelledGauge(
+    registry,
+    'kv_alarm',
+    '1 for each active cluster alarm, as seen by this node; GET /cluster/alarms has the remedies',
+    ['type', 'level', 'node'],
+    async () => (await alarms()).map(({ type, level, node = '' }) => [{ type, level, node }, 1]),
+  );
   return {
     registry,
     contentType: registry.contentType,

@@ -1,12 +1,13 @@
 /** The jobs and workers of queues. They are read at each scrape. */
 
-import { Counter, Gauge, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import { sortTroubledFirst } from '../../api/queue-trouble.js';
 import { JOB_STATES } from '../../api/queues.js';
 import type { QueueStats } from '../../api/types.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { QueuePage } from '../../store/queries.js';
 import type { Service } from '../service/service.js';
+import { addLabelledCounter, addLabelledGauge } from './collected.js';
 
 /** Applications name their queues, so the series need a bound. */
 export const QUEUE_SERIES_MAX = 100;
@@ -79,45 +80,25 @@ async function selectQueues(source: QueueSource): Promise<QueuePage> {
 }
 
 export function queueMetrics(registry: Registry, source: QueueSource): void {
-  const registers = [registry];
   let reading: Promise<QueuePage> | undefined;
   /** The metrics of one scrape share a read. */
   const read = (): Promise<QueuePage> =>
     (reading ??= selectQueues(source).finally(() => (reading = undefined)));
-  new Gauge({
-    name: JOBS,
-    help: `Jobs by state, for up to ${QUEUE_SERIES_MAX} queues; only the leader reports them`,
-    labelNames: ['queue', 'state'],
-    registers,
-    async collect() {
-      const page = await read();
-      this.reset();
-      for (const stats of page.queues)
-        for (const state of JOB_STATES) this.set({ queue: stats.key, state }, stats[state]);
-    },
-  });
-  const configure = ({ name, help, pick }: QueueMetric) => ({
-    name,
-    help,
-    labelNames: ['queue'],
-    registers,
-    async collect(this: Counter | Gauge) {
-      const page = await read();
-      this.reset();
-      for (const stats of page.queues) {
-        const value = pick(stats);
-        if (value !== undefined) this.inc({ queue: stats.key }, value);
-      }
-    },
-  });
-  for (const metric of GAUGES) new Gauge(configure(metric));
-  for (const metric of COUNTERS) new Counter(configure(metric));
-  new Gauge({
-    name: 'kv_queue_series_truncated',
-    help: '1 if there are more queues than these metrics report',
-    registers,
-    async collect() {
-      this.set(Number((await read()).more));
-    },
-  });
+  const gauge = addLabelledGauge.bind(undefined, registry);
+  const jobsHelp = `Jobs by state, for up to ${QUEUE_SERIES_MAX} queues; only the leader reports them`;
+  gauge(JOBS, jobsHelp, ['queue', 'state'], async () =>
+    (await read()).queues.flatMap((stats) =>
+      JOB_STATES.map((state) => [{ queue: stats.key, state }, stats[state]] as const),
+    ),
+  );
+  const readSeries = (pick: QueueMetric['pick']) => async () =>
+    (await read()).queues.flatMap((stats) => {
+      const value = pick(stats);
+      return value === undefined ? [] : [[{ queue: stats.key }, value] as const];
+    });
+  for (const { name, help, pick } of GAUGES) gauge(name, help, ['queue'], readSeries(pick));
+  for (const { name, help, pick } of COUNTERS)
+    addLabelledCounter(registry, name, help, ['queue'], readSeries(pick));
+  const truncatedHelp = '1 if there are more queues than these metrics report';
+  gauge('kv_queue_series_truncated', truncatedHelp, [], async () => [[{}, Number((await read()).more)]]);
 }

@@ -1,9 +1,9 @@
 /** How full the quotas are, and what was refused for lack of space. It is read at each scrape. */
 
-import { Gauge, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import type { Quota } from '../../state-machine/kv/layout/quota-rows.js';
 import { measureUse, type SpaceRefusals } from '../node/proposals/space-refusals.js';
-import { addLabelledCounter } from './collected.js';
+import { addLabelledCounter, addLabelledGauge } from './collected.js';
 
 /** A cluster may have thousands of quotas, so the series need a bound. */
 export const QUOTA_SERIES_MAX = 100;
@@ -18,17 +18,10 @@ export interface QuotaSources {
 }
 
 export function quotaMetrics(registry: Registry, { quotas, refusals }: QuotaSources): void {
-  new Gauge({
-    name: QUOTA_USE_METRIC,
-    help: `Fraction of a prefix's quota in use, by keys or by bytes, whichever is higher; the leader reports the ${QUOTA_SERIES_MAX} fullest quotas`,
-    labelNames: ['prefix'],
-    registers: [registry],
-    async collect() {
-      const fullest = ((await quotas?.()) ?? []).toSorted((a, b) => measureUse(b) - measureUse(a));
-      this.reset();
-      for (const quota of fullest.slice(0, QUOTA_SERIES_MAX))
-        this.set({ prefix: quota.prefix }, measureUse(quota));
-    },
+  const help = `Fraction of a prefix's quota in use, by keys or by bytes, whichever is higher; the leader reports the ${QUOTA_SERIES_MAX} fullest quotas`;
+  addLabelledGauge(registry, QUOTA_USE_METRIC, help, ['prefix'], async () => {
+    const fullest = ((await quotas?.()) ?? []).toSorted((a, b) => measureUse(b) - measureUse(a));
+    return fullest.slice(0, QUOTA_SERIES_MAX).map((quota) => [{ prefix: quota.prefix }, measureUse(quota)]);
   });
   addLabelledCounter(
     registry,

@@ -3,8 +3,6 @@
 import { OPERATIONS, OPERATION_LIST, type OperationName } from '../../../api/operations/table.js';
 import { answerBody } from '../answer.js';
 import { locksRoute } from './inspection/locks.js';
-import { tenantsRoute } from './inspection/tenants.js';
-import { watchesRoute } from './inspection/watches.js';
 import { historyRoutes } from './kv/history.js';
 import { KEY_UPDATES } from './kv/key-updates.js';
 import { keyRoutes } from './kv/keys.js';
@@ -48,8 +46,6 @@ const BY_NAME: Readonly<Record<OperationName, Route>> = byName([
   ...queueRoutes,
   ...statusRoutes,
   ...observabilityRoutes,
-  watchesRoute,
-  tenantsRoute,
   ...memberRoutes,
   ...userRoutes,
   openApiRoute,

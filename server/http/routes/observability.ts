@@ -1,7 +1,9 @@
-/** `/events`, `/vitals` and `/alarms`. */
+/** The routes that the cluster observer answers: events, vitals, alarms, watches and tenants. */
 
 import { Readable } from 'node:stream';
 import type { z } from 'zod';
+import { TENANTS_LIMIT } from '../../../api/inspection/tenants.js';
+import { WATCH_CLIENTS_LIMIT } from '../../../api/inspection/watches.js';
 import { EVENTS_LIMIT } from '../../../api/limits.js';
 import type { ClusterEvent } from '../../../api/observability.js';
 import type { ClusterObserver } from '../../observability/cluster-observer.js';
@@ -45,6 +47,16 @@ export const observabilityRoutes = [
     answers: 'AlarmsAnswer',
     answer: ({ state: { principal } }, _, { observer }) =>
       observer.reportAlarms({ isForAdmin: principal?.isAdmin ?? true }),
+  }),
+  route('clusterWatches', {
+    query: params.watches,
+    answers: 'WatchesAnswer',
+    answer: (_, { limit = WATCH_CLIENTS_LIMIT }, { observer }) => observer.watches(limit),
+  }),
+  route('clusterTenants', {
+    query: params.tenants,
+    answers: 'TenantsAnswer',
+    answer: (_, { limit = TENANTS_LIMIT }, { observer }) => observer.tenants(limit),
   }),
 ];
 

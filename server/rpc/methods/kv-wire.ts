@@ -92,6 +92,8 @@ export const kvShapes = {
     timeoutMs,
   },
   readIndex: { lease: z.boolean(), timeoutMs, term: index.optional() },
+  // A node of 0.16.0 sends `withJump`, and needs it to answer with both of its clocks.
+  time: { withJump: z.boolean().optional() },
   load: { tenant: z.string().optional() },
   workers: { queues: z.array(z.string()).max(JOBS_MAX), limit: index.max(JOBS_MAX) },
 } as const;
@@ -109,28 +111,20 @@ export function readReadIndexOutcome(answer: unknown): ReadIndexOutcome | undefi
   return compileSchema(readIndexOutcome).safeParse(answer).data;
 }
 
-const historySpan = z.object({ lost: index, applied: index });
+export const historySpanSchema = z.object({ lost: index, applied: index });
 
-export function readHistorySpan(answer: unknown) {
-  return historySpan.safeParse(answer).data;
-}
+export const timeSchema = z
+  .tuple([z.number(), z.number()])
+  .transform(([steadyMs, wallMs]) => ({ steadyMs, wallMs }));
 
-const load = z.object({ isShared: z.boolean(), isBusy: z.boolean() });
-
-export function readLoad(answer: unknown) {
-  return load.safeParse(answer).data;
-}
+export const loadSchema = z.object({ isShared: z.boolean(), isBusy: z.boolean() });
 
 const worker = z.object({
   name: z.string(),
   concurrency: index.exactOptional(),
   slots: index.exactOptional(),
 });
-const workerReports = z.array(z.object({ count: index, listed: z.array(worker) }));
-
-export function readWorkerReports(answer: unknown) {
-  return workerReports.safeParse(answer).data;
-}
+export const workerReportsSchema = z.array(z.object({ count: index, listed: z.array(worker) }));
 
 const shortage = z.enum(['disk', 'quota']);
 
@@ -161,27 +155,14 @@ const memberSchema = z.object({
   etcd: z.string().optional(),
 });
 
-const leaderStatus = z.object({
-  isLeader: z.literal(true),
-  members: z.array(memberSchema),
-  waitingFor: z.string().nullable(),
-});
+/** The members in the leader's answer to `cluster.status`. The answers of other nodes don't match. */
+export const membersSchema = z
+  .object({ isLeader: z.literal(true), members: z.array(memberSchema), waitingFor: z.string().nullable() })
+  .transform(({ members, waitingFor }): MembersReport => ({ members, waitingFor }));
 
-/** The members in the leader's answer to `cluster.status`; undefined for any other answer. */
-export function readMembers(answer: unknown): MembersReport | undefined {
-  const parsed = leaderStatus.safeParse(answer);
-  if (!parsed.success) return undefined;
-  const { members, waitingFor } = parsed.data;
-  return { members, waitingFor };
-}
-
-const spaceSchema = z.object({
+export const spaceSchema = z.object({
   shortOf: shortage.nullable(),
   freeBytes: index.nullable(),
   dataBytes: index.nullable(),
   ready: z.boolean().optional(),
 });
-
-export function readSpace(answer: unknown) {
-  return spaceSchema.safeParse(answer).data;
-}

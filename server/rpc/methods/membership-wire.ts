@@ -4,17 +4,12 @@ import { z } from 'zod';
 import type { Configuration } from '../../../membership/configuration.js';
 import { decodeConfiguration, encodeConfiguration } from '../../../membership/configuration.js';
 import type { JoinAnswer } from '../../members/join.js';
-import { clusterOutcome, clusterRequest, shortText, type ClusterOutcome } from '../../members/request.js';
+import { clusterRequest, shortText } from '../../members/request.js';
 
 export const CLUSTER_METHODS = Object.freeze({ change: 'cluster.change', join: 'cluster.join' });
 
 /** The fields of `cluster.change` beside the envelope. */
 export const changeShape = { request: clusterRequest, timeoutMs: z.number().positive() };
-
-/** Undefined for an invalid answer. */
-export function readClusterOutcome(answer: unknown): ClusterOutcome | undefined {
-  return clusterOutcome.safeParse(answer).data;
-}
 
 /** A configuration is sent as it is in the log, in base64. */
 export function wireJoinAnswer(answer: JoinAnswer): object {
