@@ -57,3 +57,13 @@ export class ServiceError extends ExpectedError {
 export function shuttingDown(): ServiceError {
   return new ServiceError('shutting-down', 'the node is shutting down');
 }
+
+/** Resolves like `call`, or with undefined if it fails with this code. */
+export async function unlessError<T>(code: ErrorCode, call: Promise<T>): Promise<T | undefined> {
+  try {
+    return await call;
+  } catch (error) {
+    if (error instanceof ServiceError && error.code === code) return undefined;
+    throw error;
+  }
+}

@@ -10,7 +10,7 @@ import { bytesOfKey } from '../../api/byte-keys.js';
 import type { Compare } from '../../state-machine/kv/operations/compares.js';
 import type { WatchedKeys } from '../../store/changes.js';
 import type { ListResult, StoredEntry } from '../../store/queries.js';
-import { ServiceError } from '../../api/service-error.js';
+import { ServiceError, unlessError } from '../../api/service-error.js';
 import { bufferOf, keyOf } from './keys.js';
 import { keyValueOf, revisionOfWrite, versionOf } from './kv/entries.js';
 import { execute } from './kv/txn.js';
@@ -205,10 +205,8 @@ async function untilChanged(
   revision: number,
 ): Promise<void> {
   const query = { ...keys, by };
-  const items = await service.watch(query, { after: revision, n: 0 }, signal).catch((error: unknown) => {
-    if (error instanceof ServiceError && error.code === 'revision-compacted') return undefined;
-    throw error;
-  });
+  const watching = service.watch(query, { after: revision, n: 0 }, signal);
+  const items = await unlessError('revision-compacted', watching);
   if (items === undefined) return;
   for await (const item of items) {
     if (signal.aborted) break;

@@ -3,7 +3,7 @@
 import { bytesOfKey } from '../../api/byte-keys.js';
 import { TTL_MS_MAX } from '../../api/limits.js';
 import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
-import { ServiceError } from '../../api/service-error.js';
+import { unlessError } from '../../api/service-error.js';
 import { answerInOrder } from './protocol/answer-in-order.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
@@ -31,11 +31,11 @@ export const leaseHandlers: Handlers = {
    */
   'etcdserverpb.Lease/LeaseKeepAlive': (requests, send, { service }) =>
     answerInOrder(requests, STREAM_PENDING_MAX, send, async ({ ID }) => {
-      const lease = await unlessUnknown(service.keepAlive(ID));
+      const lease = await unlessError('lease-not-found', service.keepAlive(ID));
       return { ID, TTL: secondsOf(lease?.ttlMs ?? 0) };
     }),
   async 'etcdserverpb.Lease/LeaseTimeToLive'({ ID, keys: wantsKeys }, { service }) {
-    const lease = await unlessUnknown(service.lease(ID, wantsKeys ? undefined : []));
+    const lease = await unlessError('lease-not-found', service.lease(ID, wantsKeys ? undefined : []));
     if (lease === undefined) return { ID, TTL: -1 };
     const { ttlLeftMs, ttlMs, keys } = lease;
     return {
@@ -53,13 +53,4 @@ export const leaseHandlers: Handlers = {
 
 function secondsOf(ms: number): number {
   return Math.floor(ms / SECOND_MS);
-}
-
-async function unlessUnknown<T>(lease: Promise<T>): Promise<T | undefined> {
-  try {
-    return await lease;
-  } catch (error) {
-    if (error instanceof ServiceError && error.code === 'lease-not-found') return undefined;
-    throw error;
-  }
 }

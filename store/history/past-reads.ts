@@ -259,12 +259,3 @@ async function checkKept(state: StateReads, at: number): Promise<HistoryExtent> 
   const message = `values are only kept from revision ${oldestRevision} onward`;
   throw new ServiceError('revision-compacted', message, { oldestRevision });
 }
-
-export async function unlessCompacted<T>(read: Promise<T>): Promise<T | undefined> {
-  try {
-    return await read;
-  } catch (error) {
-    if (error instanceof ServiceError && error.code === 'revision-compacted') return undefined;
-    throw error;
-  }
-}

@@ -5,6 +5,7 @@
  * its own node's time.
  */
 
+import { unlessError } from '../../api/service-error.js';
 import { BYTE_ORDER, keyRow } from '../../state-machine/kv/key-order.js';
 import type { Check } from '../../state-machine/kv/operations/operation.js';
 import { entryBytes } from '../../state-machine/kv/layout/stretches.js';
@@ -12,7 +13,7 @@ import { dueRows, keyOfExpiryRow, listKeyIndexes } from '../../state-machine/kv/
 import { endsAtDeadline, isExpiredRecord } from '../../state-machine/expiry.js';
 import { decodeCount, type RowBounds } from '../../state-machine/kv/rows.js';
 import type { Scan } from '../../persistence/state-store.js';
-import { readRecordsAt, unlessCompacted } from '../history/past-reads.js';
+import { readRecordsAt } from '../history/past-reads.js';
 import { planExpiry } from '../maintenance/due-keys.js';
 import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
 import type { Expire, Store } from '../store.js';
@@ -54,7 +55,7 @@ export class LiveReader {
    */
   async list(query: ListQuery, expire?: Expire): Promise<ListResult> {
     if (query.at !== undefined && query.forTxn === true) {
-      const page = await unlessCompacted(this.#reader.list({ ...query, isCurrent: true }));
+      const page = await unlessError('revision-compacted', this.#reader.list({ ...query, isCurrent: true }));
       if (page?.entries.some(isExpired) === false) return { ...page, revision: query.at.revision };
       return this.list({ ...query, at: undefined, preferredRevision: undefined }, expire);
     }
@@ -77,7 +78,7 @@ export class LiveReader {
       const count = page.count && page.count - (page.entries.length - entries.length);
       const shorter = { ...page, entries, count };
       if (gone.size === 0) return shorter;
-      const exact = await unlessCompacted(this.#subtract(shorter, query, [...gone]));
+      const exact = await unlessError('revision-compacted', this.#subtract(shorter, query, [...gone]));
       return exact ?? this.#listEveryRow(query, expire);
     }
   }

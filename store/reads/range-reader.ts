@@ -13,11 +13,11 @@ import { KEY_ROWS, intersect, rowsUnder, type Row, type RowBounds } from '../../
 import { overlaps } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
-import { ServiceError, shuttingDown } from '../../api/service-error.js';
+import { ServiceError, shuttingDown, unlessError } from '../../api/service-error.js';
 import { decodeEntries, retryOnMissingBlob, type MissingBlob } from './entries.js';
 import { Erasures } from '../history/erasures.js';
 import { splitAfter } from '../history/versions.js';
-import { scanAt, unlessCompacted, walkAt } from '../history/past-reads.js';
+import { scanAt, walkAt } from '../history/past-reads.js';
 import { futureRevisionError, type ListQuery, type ListResult, type Moment } from '../queries.js';
 import { whenContinued, type StateReads, type ReadInternals } from './state-reads.js';
 import { Page } from './page.js';
@@ -90,8 +90,8 @@ export class RangeReader {
       retryOnMissingBlob(() => this.#read({ query, at: undefined, isPlain }));
     const found =
       (preferred <= appliedIndex
-        ? await unlessCompacted(this.#listAt(query, { revision: preferred }))
-        : undefined) ?? (await unlessCompacted(listCurrent(query.liveAt !== undefined)));
+        ? await unlessError('revision-compacted', this.#listAt(query, { revision: preferred }))
+        : undefined) ?? (await unlessError('revision-compacted', listCurrent(query.liveAt !== undefined)));
     return found ?? listCurrent(true);
   }
 

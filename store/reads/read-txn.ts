@@ -4,7 +4,7 @@
  */
 
 import { MACHINE } from '../../state-machine/machine.js';
-import { ServiceError } from '../../api/service-error.js';
+import { ServiceError, unlessError } from '../../api/service-error.js';
 import { BYTE_ORDER } from '../../state-machine/kv/key-order.js';
 import { METADATA_ROWS, rowsToFetch } from '../../state-machine/kv/apply.js';
 import type { CommandResult } from '../../state-machine/command.js';
@@ -18,7 +18,7 @@ import type { RowReads } from '../../state-machine/kv/row-reads.js';
 import { isKeyRow, type Row } from '../../state-machine/kv/rows.js';
 import { WorkingSet } from '../../state-machine/kv/working-set.js';
 import { Erasures } from '../history/erasures.js';
-import { readRecordsAt, scanAt, unlessCompacted } from '../history/past-reads.js';
+import { readRecordsAt, scanAt } from '../history/past-reads.js';
 import { futureRevisionError, type Moment } from '../queries.js';
 import type { Reader } from './reader.js';
 import type { StateReads } from './state-reads.js';
@@ -49,7 +49,7 @@ export async function readTxn(
   const at = newestBefore(workingSet);
   workingSet.revision = Math.max(appliedIndex, at.revision);
   workingSet.setReadTime(now);
-  return unlessCompacted(execute(state, workingSet, txn, { at, needsEntry }));
+  return unlessError('revision-compacted', execute(state, workingSet, txn, { at, needsEntry }));
 }
 
 /**

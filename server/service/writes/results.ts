@@ -24,7 +24,7 @@ import {
   LARGE_TXN_READ_BYTES_MAX,
   opsOf,
 } from '../../../state-machine/compare-txn.js';
-import { LEASES_MAX, LEASE_KEYS_MAX } from '../../../api/limits.js';
+import { LEASES_MAX } from '../../../api/limits.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../../api/queues.js';
 import type { KeyOp } from '../../../state-machine/operation.js';
 import { ServiceError } from '../../../api/service-error.js';
@@ -129,10 +129,6 @@ const REFUSALS: { readonly [Status in CommandResult['status']]?: readonly [Error
     'this sequence number was already used for a different write in the session; give each write its own number',
   ],
   'no-lease': ['lease-not-found', 'the lease does not exist or has expired'],
-  'lease-full': [
-    'too-large',
-    `a lease can have at most ${LEASE_KEYS_MAX} keys until all nodes are upgraded; use another lease`,
-  ],
   'lease-exists': ['lease-exists', 'a lease with this id already exists'],
   'leases-full': ['overloaded', `there are already ${LEASES_MAX} leases`],
   'key-missing': ['key-not-found', "can't keep the value or lease of a key that does not exist"],
