@@ -16,10 +16,10 @@ import type { Term } from '../../raft/entry.js';
 import type { Role } from '../../raft/state.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { deadlineAfter } from '../common/deadline.js';
-import type { FormatOf } from '../node/maintenance/state-upgrade.js';
 import { explainElection } from '../node/explain-election.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
+import type { AddressBook, Introduction } from '../members/address-book.js';
 import { hasLostLeader } from '../members/announce-address.js';
 import type { Members } from '../members/members.js';
 import type { Snapshots } from '../../snapshot/lifecycle/snapshots.js';
@@ -42,20 +42,15 @@ export interface StatusParts extends LeaderParts {
   readonly lifecycle: Readonly<Lifecycle>;
   readonly freshReads: FreshReads;
   readonly sessionTtlMs: number;
-  readonly addresses: StatusResponse['addresses'];
+  /** What this node reports about itself, and what the other members have reported. */
+  readonly own: Introduction;
+  readonly addressBook: Pick<AddressBook, 'introductionOf' | 'formatOf'>;
   readonly cluster: string;
-  readonly version: string;
   /** The name of the storage engine; absent: the state is in memory. */
   readonly engine?: string;
   /** A member counts as unreachable after this time without a message. */
   readonly unreachableAfterMs: number;
   readonly snapshots: Pick<Snapshots, 'progress' | 'list' | 'logBytesBetween' | 'logStatus'>;
-  /** The version that another member has reported. */
-  readonly versionOf: (id: NodeId) => string | undefined;
-  /** The newest format of the state that another member supports. */
-  readonly formatOf: FormatOf;
-  /** The address of the etcd API of a member or of this node; undefined if it has none. */
-  readonly etcdOf: (id: NodeId) => string | undefined;
   /** The space for more data. */
   readonly space: () => SpaceStatus;
   readonly history: () => HistoryStatus | undefined;
@@ -127,10 +122,10 @@ function describeNode(parts: StatusParts, uptimeMs: number): StatusResponse {
     lastLogIndex: state.log.lastIndex,
     lastLogTerm: state.log.lastTerm,
     firstLogIndex: state.log.firstIndex,
-    addresses: parts.addresses,
+    addresses: parts.own.addresses,
     cluster: parts.cluster,
     clusterId: configuration.clusterId,
-    version: parts.version,
+    version: parts.own.version,
     ...(parts.engine !== undefined && { engine: parts.engine }),
     stateFormat: node.stateFormat,
     uptimeMs: Math.round(uptimeMs),
@@ -152,7 +147,7 @@ function describeMember(parts: StatusParts, { id, raft, rpc, http, voter }: Memb
   const { state, raftStatus } = parts.node;
   const { role } = state.current;
   const isSelf = id === state.id;
-  const etcd = parts.etcdOf(id);
+  const { etcd, version = null } = (isSelf ? parts.own : parts.addressBook.introductionOf(id)) ?? {};
   const othersRole = role === 'leader' ? 'follower' : id === raftStatus.leader ? 'leader' : 'unknown';
   return {
     id,
@@ -163,11 +158,11 @@ function describeMember(parts: StatusParts, { id, raft, rpc, http, voter }: Memb
     voter,
     snapshot: parts.snapshots.progress(isSelf ? undefined : id) ?? null,
     shortOf: isSelf ? parts.space().shortOf : null,
-    stateFormat: isSelf ? STATE_FORMAT : (parts.formatOf(id) ?? null),
+    stateFormat: isSelf ? STATE_FORMAT : (parts.addressBook.formatOf(id) ?? null),
     role: isSelf ? role : othersRole,
     ...describeReplication(parts, id),
     ...(isSelf && { ready: explainNotReady(parts) === undefined }),
-    version: (isSelf ? parts.version : parts.versionOf(id)) ?? null,
+    version,
   };
 }
 

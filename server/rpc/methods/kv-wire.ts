@@ -155,7 +155,7 @@ const memberSchema = z.object({
   etcd: z.string().optional(),
 });
 
-/** The members in the leader's answer to `cluster.status`. The answers of other nodes don't match. */
+/** The members in the leader's answer to `cluster.status`. A follower's answer doesn't match. */
 export const membersSchema = z
   .object({ isLeader: z.literal(true), members: z.array(memberSchema), waitingFor: z.string().nullable() })
   .transform(({ members, waitingFor }): MembersReport => ({ members, waitingFor }));
