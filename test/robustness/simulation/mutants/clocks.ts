@@ -60,7 +60,7 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'unset-clock-followed',
     breaks: 'a boot in 1970 hides no outage',
-    original: 'isUnset(steady)',
+    original: 'isUnset(steady.maxMs)',
     replacement: 'false',
   },
   {
