@@ -94,8 +94,10 @@ for (const how of ['asked for', 'configured'] as const) {
 
 // `fetch` sets these headers itself, so they are sent by hand.
 const SET_BODY = '{"key":"k","value":"v"}';
-const fromPage = (headers: string, method = 'POST', path = '/set'): string =>
-  `${method} ${path} HTTP/1.1\r\nConnection: close\r\nContent-Length: ${SET_BODY.length}\r\n${headers}\r\n${SET_BODY}`;
+function fromPage(headers: string, method = 'POST', path = '/set'): string {
+  const body = method === 'GET' ? '' : SET_BODY;
+  return `${method} ${path} HTTP/1.1\r\nConnection: close\r\nContent-Length: ${body.length}\r\n${headers}\r\n${body}`;
+}
 
 test('a request from another site is refused', async (t) => {
   const { port, service } = await startNode(t, { auth: { open: true } });
