@@ -56,6 +56,14 @@ test('an export that is imported into its cluster leaves leases and locks to the
   t.regex(stderr, /2 keys are left unchanged/);
 });
 
+test('the built kv loads the decoder that --encoding needs', async (t) => {
+  const { client, run, file } = await start(t);
+  writeFileSync(file, '{"key":"name","value":"Jürgen"}\n', 'latin1');
+  const { code, stderr } = await run(`import '${file}' --encoding latin1`);
+  t.is(code, 0, stderr);
+  t.is(await client.get('name'), 'Jürgen');
+});
+
 test("an import of plain rows doesn't make a registration or a lock permanent", async (t) => {
   const { client, run, inspect, file } = await start(t);
   const registration = await client.register('services/a', 'up', { ttlMs: HOUR_MS });
