@@ -116,11 +116,13 @@ function reasonOf(error: NodeJS.ErrnoException): string {
   return error.message === '' ? (error.code ?? error.name) : error.message;
 }
 
+export const CREDENTIALS_REJECTED = "rejected this node's credentials";
+
 /** Why the other side has refused the upgrade. */
 function refusalIn({ statusCode = 0, headers }: IncomingMessage, { tls }: Credentials): string {
   if (statusCode === 401) {
     const [fault] = tls === undefined ? [] : findCallerFaults(tls);
-    return `rejected this node's credentials: ${fault?.text ?? "set the same auth.peerSecret on every node, and check that every node's certificate is currently valid and trusted by tls.caFile"}`;
+    return `${CREDENTIALS_REJECTED}: ${fault?.text ?? "set the same auth.peerSecret on every node, and check that every node's certificate is currently valid and trusted by tls.caFile"}`;
   }
   if (isOurProtocol(headers.upgrade))
     return `speaks ${headers.upgrade ?? ''}, not ${RPC_PROTOCOL}: run the same release on both`;

@@ -1,7 +1,7 @@
 /** `--force-new-cluster` must not leave two clusters that serve, or stop a copy's original. */
 
 import { once } from 'node:events';
-import { cpSync, rmSync } from 'node:fs';
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
@@ -56,6 +56,19 @@ test('a new cluster is not forced on the first node, while those that joined it 
   first.start();
   await first.waitUntilReady();
   t.is(await first.clusterId(), clusterId);
+});
+
+test("a new cluster is not forced while a member rejects the command's credentials", async (t) => {
+  const [first, second] = (await testNodes(t, 2)) as [TestNode, TestNode];
+  const peerSecret = 's'.repeat(32);
+  for (const node of [first, second]) node.settings = { auth: { peerSecret } };
+  first.start();
+  second.start({ join: [first.address] });
+  await second.waitUntilReady();
+  await first.stop();
+  const file = `${first.dataDir}.json`;
+  writeFileSync(file, readFileSync(file, 'utf8').replace(peerSecret, ''));
+  await t.throwsAsync(force(first), { message: /may have a leader.*rejected this node's credentials/ });
 });
 
 longTest('lost nodes that return stop when they hear from the survivor, and can rejoin it', async (t) => {
