@@ -77,7 +77,7 @@ export function refuseOverlap(what: string, prefix: unknown, allowOverlap: unkno
   const [name, other, fixed] = ['', '0', '/'].map((end) => JSON.stringify(prefix + end));
   throw invalidArgument(
     'prefix',
-    `${what} ${name} would include the keys of ${other}; end it with a separator, as in ${fixed}, or pass allowOverlap: true to reach keys that are already stored without one`,
+    `${what} ${name} would include the keys of ${other}; end it with a separator, as in ${fixed}, or pass allowOverlap: true if your keys have no separator there`,
   );
 }
 
