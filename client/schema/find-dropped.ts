@@ -37,7 +37,7 @@ function findMissing(stored: unknown, shown: unknown, path: Path, changed: Chang
   let isChanged = false;
   for (const [name, part] of listParts(stored)) {
     const partPath = [...path, typeof name === 'number' ? name : String(name)];
-    if (!shownParts.has(name)) return partPath;
+    if (!shownParts.has(name) && part !== undefined) return partPath;
     const shownPart = shownParts.get(name);
     if (part === shownPart) continue;
     const missing = findMissing(part, shownPart, partPath, changed);

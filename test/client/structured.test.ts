@@ -272,6 +272,13 @@ test('structured(schema) validates, and refuses to write back what the schema dr
   }
 });
 
+test('an undefined field that the schema drops is no loss', (t) => {
+  const users = structured(z.object({ name: z.string() }));
+  const stored = users.encode({ name: 'Ada', password: undefined } as { name: string });
+  const update = users.forUpdate?.() ?? users;
+  t.is(update.encode(update.decode(Buffer.from(stored))), '{"name":"Ada"}');
+});
+
 test("the JSON codecs' errors point to the structured codec", (t) => {
   const message = /structured\(.*\) from quorumkv-client\/structured/;
   for (const json of [codecs.json(), codecs.schema(z.unknown())]) {
