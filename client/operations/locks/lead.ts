@@ -14,7 +14,7 @@ import { findHold, registerHold } from '../checks.js';
 type Work = (leadership: Leadership) => PromiseLike<unknown>;
 
 const WORK_RULE =
-  "work must return a promise, since the leadership ends when that settles; make it async, and to keep leading, await once(signal, 'abort')";
+  "work must return a promise, since the leadership ends when that settles; make it async, and to keep leading, end it with: if (!signal.aborted) await once(signal, 'abort')";
 
 export async function lead(
   namespace: Namespace<unknown>,
