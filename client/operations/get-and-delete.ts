@@ -22,7 +22,6 @@ import {
   setOperation,
 } from './keys.js';
 import { readRecords } from './queues/encoding.js';
-import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 export async function getAndDelete<V>(
   namespace: Namespace<V>,
@@ -30,7 +29,7 @@ export async function getAndDelete<V>(
   options: CallOptions = {},
 ): Promise<V | undefined> {
   checkOptions('plain', options);
-  refuseInCallback(namespace, 'getAndDelete');
+  namespace.refuseInCallback('getAndDelete');
   return runInSlot(namespace, key, options, (...slot) =>
     takeInSlot(namespace.pinned(), ...slot, key, options),
   );

@@ -12,7 +12,6 @@ import { stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
 import { checkKeys, checkRevision, decodeValue, entryOf, fullKey } from './encoding.js';
 import { entryIfFound, getOperation, isFound, readKey } from './keys.js';
-import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 /** The entries of the first keys that were asked for. */
 interface Part {
@@ -36,7 +35,7 @@ export async function getMany<V>(
   checkRevision(options.revision, 'revision');
   const all = Array.from(keys, (key) => fullKey(namespace.prefix, key));
   if (all.length === 0) return [];
-  refuseInCallback(namespace, 'getMany', options);
+  namespace.refuseInCallback('getMany', options);
   const { timeoutMs, isDefault } = namespace.limitsFor(options, undefined);
   const limit = new TimeLimit(namespace.context, timeoutMs, isDefault);
   // Only the first read is ordered among the client's calls, so it names all the keys.

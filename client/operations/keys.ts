@@ -38,7 +38,6 @@ import {
   fullKey,
   wireValue,
 } from './encoding.js';
-import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 /**
  * `batch`: with other calls. `alone`: by itself, but in its place among the calls on its key.
@@ -108,7 +107,7 @@ export async function readKey<T>(
   sending?: Sending,
 ): Promise<T> {
   const operation = getOperation(namespace, key, options, read, sending);
-  refuseInCallback(namespace, method, options);
+  namespace.refuseInCallback(method, options);
   return namespace.call(operation, options);
 }
 
@@ -155,7 +154,7 @@ export function deleteKey(
   key: string,
   options: DeleteOptions,
 ): Promise<boolean> {
-  refuseInCallback(namespace, 'delete');
+  namespace.refuseInCallback('delete');
   const deleted = namespace.call(deleteOperation(namespace, key, options), options);
   if (options.ifRevision !== null) return deleted;
   return deleted.catch((error: unknown) => {
@@ -211,7 +210,7 @@ export async function updateKey<Name extends Exclude<OrderedName, keyof typeof O
   options: CallOptions = {},
 ): Promise<T> {
   checkOptions('plain', options);
-  refuseInCallback(namespace, name);
+  namespace.refuseInCallback(name);
   return namespace.call(keyUpdateOperation(namespace, name, body, read), options);
 }
 

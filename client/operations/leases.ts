@@ -17,7 +17,6 @@ import { isTransient, releaseInBackground } from '../background/retries.js';
 import { Hold } from './hold.js';
 import { ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
-import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 /** Long enough for a healthy cluster to revoke a lost lease before its block is left. */
 const LOST_LEASE_WAIT_MS = 250;
@@ -147,7 +146,7 @@ export async function acquireUserLease<V>(namespace: Namespace<V>, options: Leas
   const { hold, revokeAndCount, ...lease } = await acquireLease(namespace, options);
   hold.followWrites();
   const set: Lease<V>['set'] = async (...args) => {
-    refuseInCallback(namespace, 'lease.set');
+    namespace.refuseInCallback('lease.set');
     return lease.set(...args);
   };
   return { ...lease, set, revoke: revokeAndCount };

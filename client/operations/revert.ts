@@ -9,7 +9,6 @@ import { checkOptions } from '../settings.js';
 import { areEqual, checkRevision } from './encoding.js';
 import { deleteOperation, runInSlot, type Sending, setOperation } from './keys.js';
 import { historyOperation, type PagePosition, type RawHistoryPage } from './listings/history.js';
-import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 type Version = HistoryPage<Uint8Array>['versions'][number];
 type Call = <T>(operation: Operation<T>) => Promise<T>;
@@ -22,7 +21,7 @@ export async function revert<V>(
   options: RevertOptions,
 ): Promise<RevertResult> {
   checkOptions('revert', options);
-  refuseInCallback(namespace, 'revert');
+  namespace.refuseInCallback('revert');
   const { to, signal } = options;
   checkRevision(to, 'to');
   return runInSlot(namespace, key, options, (slot, sending) => {

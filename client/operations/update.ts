@@ -19,7 +19,6 @@ import {
   setOperation,
 } from './keys.js';
 import { refuseOwnKey } from './locks/own-locks.js';
-import { refuseInCallback } from './transact/refuse-in-callback.js';
 
 type Change<V> = (value: V | undefined) => unknown;
 
@@ -31,7 +30,7 @@ export async function update<V>(
 ): Promise<V | undefined> {
   checkOptions('update', options);
   checkFunction('change', change);
-  refuseInCallback(namespace, 'update');
+  namespace.refuseInCallback('update');
   refuseOwnKey(namespace, key);
   const codec = openWriteBack(namespace.codec);
   const own = codec === namespace.codec ? namespace : namespace.withCodec(codec);

@@ -17,7 +17,6 @@ import type { ResponseHeaders } from '../../transport/transport.js';
 import type { KVFolder, KVKey, ListPage } from '../../types.js';
 import { checkRange, checkRevision, entryOf, fullKey, innerKey, keyOf, tryDecode } from '../encoding.js';
 import { isRecord } from '../../json.js';
-import { refuseInCallback } from '../transact/refuse-in-callback.js';
 
 /** A value that is a string needs no decoding. */
 type RawEntry = KVKey & { readonly value?: Uint8Array | string };
@@ -67,7 +66,7 @@ export async function* listPages<V>(
 ): AsyncGenerator<ListPage<KVKey>, void> {
   const { isForUser = false, isUnordered = false, isLiteral = false, mayBatch = false, onHeaders } = traits;
   checkOptions('listPages', options);
-  if (isForUser) refuseInCallback(namespace, 'list', options);
+  if (isForUser) namespace.refuseInCallback('list', options);
   if (!isLiteral) checkRange(namespace, options);
   const { delimiter } = options;
   const flag = (name: 'reverse' | 'verbose' | 'keysOnly' | 'latest') =>
@@ -162,7 +161,7 @@ export async function callBatched<Page extends ListPage<KVKey>>(
 
 export async function countKeys<V>(namespace: Namespace<V>, options: CountOptions): Promise<number> {
   checkOptions('count', options);
-  refuseInCallback(namespace, 'count', options);
+  namespace.refuseInCallback('count', options);
   checkRange(namespace, options);
   const query = { ...encodeRange(namespace, options), countOnly: 'true' };
   const read = ({ count }: ResponseBody): number => {

@@ -21,7 +21,6 @@ import { Run } from './run.js';
 import { type SendRead, Snapshot } from './snapshot.js';
 import { RetryTicket } from './retry-ticket.js';
 import type { Tx } from './types.js';
-import { refuseInCallback } from './refuse-in-callback.js';
 
 /**
  * @param complete commits each run, even one without writes, together with the end of a job or of a
@@ -35,7 +34,7 @@ export async function transact<V, R>(
 ): Promise<R> {
   checkOptions('plain', options);
   checkFunction('body', body);
-  refuseInCallback(namespace, 'transact');
+  namespace.refuseInCallback('transact');
   const { clock, closed, context, settings } = namespace;
   const { signal } = options;
   const timeoutMs = checkDuration('timeoutMs', options.timeoutMs, settings.timeoutMs);

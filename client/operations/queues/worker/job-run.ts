@@ -24,7 +24,6 @@ import { never } from './step-promise.js';
 import { Steps, type StepsHost } from './steps.js';
 import type { Job, Snoozed } from './types.js';
 import type { WaitTime } from './waits.js';
-import { refuseInCallback } from '../../transact/refuse-in-callback.js';
 
 const SNOOZED: Snoozed = Object.freeze({ snoozed: true });
 
@@ -226,7 +225,7 @@ export class JobRun {
       step: (name, run, options = {}) => {
         checkFunction('run', run);
         checkOptions('step', options);
-        refuseInCallback(claim.queue.namespace, 'job.step');
+        claim.queue.namespace.refuseInCallback('job.step');
         const retry = encodeRunOptions(options, {});
         const body = { run: withAtomic(claim, name, run), enter: captureContext() };
         return call(name, 'step', Object.keys(retry).length > 0 ? { ...body, retry } : body);
@@ -236,7 +235,7 @@ export class JobRun {
         return call(name, 'sleep', until === undefined ? { waitMs } : { until });
       },
       call: (name, queue, value, options = {}) => {
-        refuseInCallback(claim.queue.namespace, 'job.call');
+        claim.queue.namespace.refuseInCallback('job.call');
         if (claim.job.outcomes === undefined) throw createOlderJobError();
         const { child, decode } = prepareCall(name, queue, value, options, traceparent);
         return call(name, 'receive', { child }).then(decode) as Promise<never>;
@@ -262,7 +261,7 @@ export class JobRun {
     const name = typeof args[0] === 'string' ? String(args.shift()) : undefined;
     const [body, options = {}] = args as [TxBody, CallOptions?];
     checkFunction('body', body);
-    refuseInCallback(this.claim.queue.namespace, 'job.transact');
+    this.claim.queue.namespace.refuseInCallback('job.transact');
     const withoutTx: TxBody = async (tx) => {
       const result = await body(tx);
       return result === tx ? undefined : result;
