@@ -15,6 +15,16 @@ function setUp() {
   return { cluster, kv: cluster.client(), other: cluster.client() };
 }
 
+test("a client's stale default doesn't let a callback read outside tx", async (t) => {
+  const { cluster } = setUp();
+  const kv = cluster.client({ consistency: 'stale' });
+  await cluster.until(async () => {
+    const added = kv.transact(async (tx) => void tx.set('n', `${await kv.get('n')}1`));
+    await t.throwsAsync(added, REFUSAL);
+    t.is(await kv.transact(() => kv.get('n', { consistency: 'stale' })), undefined);
+  });
+});
+
 test('a callback may not write or read current keys through its client, and is told the remedy', async (t) => {
   const { cluster, kv } = setUp();
   await cluster.until(async () => {
