@@ -106,7 +106,7 @@ export function isJsonCodec(codec: Readonly<Record<'encode' | 'decode', object>>
   return IS_JSON in codec.encode && IS_JSON in codec.decode;
 }
 
-const STRUCTURED = 'use the codec structured() from quorumkv-client/structured';
+const STRUCTURED = 'use the codec structured() from quorumkv/structured or quorumkv-client/structured';
 const STRUCTURED_TYPES = new Set(['BigInt', 'Number', 'Uint8Array', 'Map', 'Set']);
 
 function refusePart(message: string, part: unknown): unknown {

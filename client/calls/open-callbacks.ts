@@ -33,7 +33,7 @@ export function createOutsideCallError(method: string): KVError {
   const remedy = method in REMEDIES ? `${REMEDIES[method]}, or ` : '';
   return invalidArgument(
     'tx',
-    `${method} was called inside the callback of transact, but is not part of the transaction; ${remedy}move the call outside`,
+    `${method} was called inside the callback of transact, but is not part of the transaction; ${remedy}move the call outside if the transaction doesn't depend on it`,
   );
 }
 

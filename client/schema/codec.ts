@@ -40,7 +40,7 @@ const ROUND_TRIP_REMEDY =
   'make the schema accept its own stored output, as z.coerce.date() does, or use a codec whose encode undoes the transform';
 
 const DATE_REMEDY =
-  'JSON stores a Date as a string; use z.coerce.date(), or the codec structured(schema) from quorumkv-client/structured';
+  'JSON stores a Date as a string; use z.coerce.date(), or the codec structured(schema) from quorumkv/structured or quorumkv-client/structured';
 
 const LOSS_REMEDY =
   'to keep it, use a loose schema that accepts it, such as z.looseObject; to drop it, pass { allowLoss: true } after the schema';

@@ -280,7 +280,7 @@ test('an undefined field that the schema drops is no loss', (t) => {
 });
 
 test("the JSON codecs' errors point to the structured codec", (t) => {
-  const message = /structured\(.*\) from quorumkv-client\/structured/;
+  const message = /structured\(.*\) from quorumkv\/structured or quorumkv-client\/structured/;
   for (const json of [codecs.json(), codecs.schema(z.unknown())]) {
     for (const field of [1n, new Set(), new Map(), Uint8Array.of(1)])
       t.throws(() => json.encode({ field }), { message });
