@@ -250,7 +250,7 @@ export function traceLine(event: TraceEvent, nodeIds: NodeId[]): string {
 }
 
 function confOf(groups: Electorate, nameOf: (id: NodeId) => string): readonly (readonly string[])[] {
-  const [incoming = [], outgoing = []] = groups;
+  const [incoming, outgoing = []] = groups;
   return [incoming.map(nameOf), outgoing.map(nameOf)];
 }
 

@@ -275,7 +275,7 @@ test("tx.getEntry has the time that is left, also after the transaction's own wr
 
 test('a release waits for a transaction whose callback has returned', async (t) => {
   const { cluster, kv, other } = setUp();
-  type Start = (write: (tx: Tx) => void, release: () => void) => Promise<unknown>;
+  type Start = (write: (tx: Tx) => unknown, release: () => void) => Promise<unknown>;
   const startThenRelease = (body: Parameters<KVClient['transact']>[0], release: () => void) => {
     const committed = kv.transact(body);
     release();

@@ -192,7 +192,10 @@ for (const [fate, order] of [
 
       await withLateRequests(async () => {
         await stop(last);
-        if (!HAS_NEW_FORMAT) return void (await withLongRests(start(last)));
+        if (!HAS_NEW_FORMAT) {
+          await withLongRests(start(last));
+          return;
+        }
         // The last node may itself become the leader, and be killed before it is ready.
         await start(last).catch((error: unknown) => t.is(links.proposer, last.id, String(error)));
         const proposer = findNode(await waitFor('a leader proposes the format', () => links.proposer));
