@@ -180,12 +180,11 @@ export class Raft {
 
   /**
    * A leader has reported, outside of Raft's messages, that this entry is committed. If this log
-   * has the entry, it matches the leader's up to there (§5.3). A traced node waits for a message,
-   * since the specification has no such step.
+   * has the entry, it matches the leader's up to there (§5.3).
    */
   learnCommit(position: Position): void {
-    const { current, log, lostEnd, options } = this.#state;
-    if (current.role !== 'follower' || lostEnd !== undefined || options.trace !== undefined) return;
+    const { current, log, lostEnd } = this.#state;
+    if (current.role !== 'follower' || lostEnd !== undefined) return;
     if (log.holds(position)) log.commitTo(position.index);
   }
 

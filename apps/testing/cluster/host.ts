@@ -69,6 +69,7 @@ export interface HostEnvironment {
   /** Reports a violation: the run has failed, even if the error is caught. */
   readonly fail: (error: unknown) => void;
   readonly trace?: Trace;
+  readonly features: readonly string[];
 }
 
 /** What runs between a start and a crash. */
@@ -351,7 +352,7 @@ export class Host {
       users: opened.users,
       state: opened.state,
       closeStores: () => opened.logStore.close().then(() => opened.state.close()),
-      methods: serveMethods(assembled, parts),
+      methods: serveMethods(assembled, parts, { featuresOf: () => this.#environment.features }),
     };
     journal.note(
       `${this.id} is up, term ${hardState.term}, log ${log.base.index + 1} to ${log.lastIndex}, applied ${log.applied}`,

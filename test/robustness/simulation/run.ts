@@ -4,6 +4,7 @@
  */
 
 import { messageOf } from '../../../configs/problem.js';
+import { SPECIFIED_FEATURES } from '../../../server/members/address-book.js';
 import type { NodeStore } from '../../../store/node-store.js';
 import { checkHistory } from '../linearizability/checker.js';
 import type { Operation } from '../linearizability/history.js';
@@ -59,8 +60,8 @@ export interface RunOptions {
   /** Receives the lines of the trace. */
   readonly traceTo?: (line: string) => void;
   /**
-   * Omits what the TLA+ specification does not model: data loss, membership changes and duplicated
-   * messages. This changes the run of the seed.
+   * Omits what the TLA+ specification does not model: data loss, membership changes, duplicated
+   * messages and commits in outcomes. This changes the run of the seed.
    */
   readonly isSpecified?: boolean;
 }
@@ -219,6 +220,7 @@ async function simulateClients({
     spares: faults.some(({ kind }) => isMemberFault(kind)) ? SPARES : 0,
     limits: LIMITS,
     mayDuplicate: !isSpecified,
+    ...(isSpecified && { features: SPECIFIED_FEATURES }),
     ...(traceTo && { traceTo }),
   });
   const { world, journal } = cluster;

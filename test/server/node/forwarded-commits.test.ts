@@ -1,7 +1,7 @@
 /** Whole nodes: a follower learns the commit of a forwarded write from the write's outcome. */
 
 import test from 'ava';
-import { COMMIT_FEATURE, FEATURES } from '../../../server/members/address-book.js';
+import { FEATURES, SPECIFIED_FEATURES } from '../../../server/members/address-book.js';
 import { CLIENTS_MS } from '../../../server/node/lazy-apply.js';
 import { startCluster } from '../cluster.js';
 import { write } from '../requests.js';
@@ -37,7 +37,7 @@ test('a forwarded write takes four messages, and later reads on its node include
   t.deepEqual(await writeThroughFollower(FEATURES), { commitMessages: 0, seen: ['a', 'b', 'c'], tookMs: 12 });
 });
 
-test('a follower of the previous release gets the commit index in a message', async (t) => {
-  const features = FEATURES.filter((feature) => feature !== COMMIT_FEATURE);
+test('a traced follower, or one of the previous release, gets the commit index in a message', async (t) => {
+  const features = SPECIFIED_FEATURES;
   t.deepEqual(await writeThroughFollower(features), { commitMessages: 3, seen: ['a', 'b', 'c'], tookMs: 12 });
 });
