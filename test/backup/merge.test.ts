@@ -146,7 +146,7 @@ test('a listing between the two folders misses no segment that is merged meanwhi
   t.is(await listRanges(target), 'merged:2-3 log:4-4 log:5-5');
 });
 
-test('property: a merge that fails at any write loses nothing, and the next one cleans up', async (t) => {
+longTest('property: a merge that fails at any write loses nothing, and the next one cleans up', async (t) => {
   const lengths = fc.array(fc.tuple(fc.integer({ min: 0, max: 2 }), fc.nat(2)), {
     minLength: 12,
     maxLength: 16,
@@ -185,7 +185,7 @@ test('retention keeps the segments of a full backup that an earlier listing has 
   t.deepEqual(await readAll(openLog(target)), before);
 });
 
-test('retention and the catalog do not list what was deleted before', async (t) => {
+longTest('retention and the catalog do not list what was deleted before', async (t) => {
   const { s3, target, addFull } = await startArchive(t, 30);
   const prune = async (index: number): Promise<unknown> => {
     addFull(index);

@@ -8,6 +8,7 @@ import { decodeSegment, encodeSegment, type Segment } from '../../backup/segment
 import { wrappingKey } from '../../persistence/encryption/key-ring.js';
 import type { Entry } from '../../raft/entry.js';
 import { commandEntry, setEntry } from './archive.js';
+import { longTest } from '../support/size.js';
 
 const KEY = wrappingKey(Buffer.alloc(32, 1));
 const KEYS = { current: KEY, all: [KEY] };
@@ -65,7 +66,7 @@ test('every changed byte of an archived segment is detected, and every truncatio
   }
 });
 
-test('an encrypted segment of many blocks is compressed, and names the key that it needs', async (t) => {
+longTest('an encrypted segment of many blocks is compressed, and names the key that it needs', async (t) => {
   const entries = Array.from({ length: 20_000 }, (_, at) => setEntry(at + 1, 1, `${at} `.repeat(20)));
   const stored = await encodeSegment(segmentWith(entries), KEY);
   t.true(stored.length > 128 * 1024 && stored.length < 20_000 * 50, `${stored.length} bytes`);

@@ -110,7 +110,7 @@ for (const [what, path] of [
     },
   );
 
-test('express-session: sessions are listed, counted and cleared for good', async (t) => {
+longTest('express-session: sessions are listed, counted and cleared for good', async (t) => {
   const { store, request, pending, readActive } = await startSessions(t);
   await request('/login');
   const [key, { ttlMs = 0 }] = (await readActive())[0]!;
@@ -125,7 +125,7 @@ test('express-session: sessions are listed, counted and cleared for good', async
   t.is(await promisify(store.length)(), 0);
 });
 
-test('express-session: a failure of the store is an error, not a logout', async (t) => {
+longTest('express-session: a failure of the store is an error, not a logout', async (t) => {
   const { server, request } = await startSessions(t);
   await request('/login');
   server.script(problem('forbidden'));
@@ -159,7 +159,7 @@ test('express-rate-limit: instances share one limit, and report the end of its w
   t.is((await first.request('/200')).headers.get('x-ratelimit-remaining'), '2');
 });
 
-test('express-rate-limit: a request that is skipped does not count', async (t) => {
+longTest('express-rate-limit: a request that is skipped does not count', async (t) => {
   const { first } = await startLimited(t, { skipFailedRequests: true, keyGenerator: () => '' });
   await first.request('/200');
   await first.request('/404');

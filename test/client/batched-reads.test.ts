@@ -61,7 +61,7 @@ test('fenced transactions that only read share their checks, which take no entry
   t.is(node.service.revision(), revision);
 });
 
-test('long listings are whole, and stop taking an extra round trip', async (t) => {
+longTest('long listings are whole, and stop taking an extra round trip', async (t) => {
   const { kv, countRequests } = await setUp(t);
   const list = (prefix: string, length: number) =>
     countRequests(() => times(4, async () => t.is((await listKeys(kv.list({ prefix }))).length, length)));

@@ -128,37 +128,40 @@ longTest('the check of a lock outlasts a renewal, but no expiry that its holder 
   t.deepEqual(await checkLock(kv.atomic(), lock).set('k', 'v').commit(), { ok: false, failed: ['lock'] });
 });
 
-test('a transaction has the same results with the check of a lock, also after a lost answer', async (t) => {
-  const { store, node, kv } = await setUp(t);
-  const lock = await kv.lock('lock', LONG);
-  const run = async (own: KVClient, begin: (atomic: Atomic) => Atomic) => {
-    const queue = own.queue('q');
-    await Promise.all(['a', 'b'].map((id) => queue.enqueue('job', { id })));
-    const { revision } = await own.set('old/k', 'v');
-    const results = [];
-    for (const atomic of [
-      own.atomic().check('old/k', revision).check('x', revision).check('y', null).set('n', '7'),
-      own.atomic().set('old/k', 'w', { ifAbsent: true }),
-      own
-        .atomic()
-        .check('old/k', revision)
-        .enqueue(queue, 'job', { id: 'c' })
-        .increment('n', -2)
-        .increment('n')
-        .cancel(queue, 'a')
-        .cancel(queue, 'z')
-        .send(queue, 'b', 'go')
-        .deletePrefix('old/'),
-    ]) {
-      node.script(store.loseResponse, store.step);
-      results.push({ ...(await begin(atomic).commit()), revision: undefined });
-    }
-    return results;
-  };
-  const checked = await run(kv.namespace('a/'), (atomic) => checkLock(atomic, lock));
-  t.like(checked, [{ failed: ['x'] }, { failed: ['old/k'] }, { counters: [-2, -1] }]);
-  t.deepEqual(checked, await run(kv.namespace('b/'), (atomic) => atomic));
-});
+longTest(
+  'a transaction has the same results with the check of a lock, also after a lost answer',
+  async (t) => {
+    const { store, node, kv } = await setUp(t);
+    const lock = await kv.lock('lock', LONG);
+    const run = async (own: KVClient, begin: (atomic: Atomic) => Atomic) => {
+      const queue = own.queue('q');
+      await Promise.all(['a', 'b'].map((id) => queue.enqueue('job', { id })));
+      const { revision } = await own.set('old/k', 'v');
+      const results = [];
+      for (const atomic of [
+        own.atomic().check('old/k', revision).check('x', revision).check('y', null).set('n', '7'),
+        own.atomic().set('old/k', 'w', { ifAbsent: true }),
+        own
+          .atomic()
+          .check('old/k', revision)
+          .enqueue(queue, 'job', { id: 'c' })
+          .increment('n', -2)
+          .increment('n')
+          .cancel(queue, 'a')
+          .cancel(queue, 'z')
+          .send(queue, 'b', 'go')
+          .deletePrefix('old/'),
+      ]) {
+        node.script(store.loseResponse, store.step);
+        results.push({ ...(await begin(atomic).commit()), revision: undefined });
+      }
+      return results;
+    };
+    const checked = await run(kv.namespace('a/'), (atomic) => checkLock(atomic, lock));
+    t.like(checked, [{ failed: ['x'] }, { failed: ['old/k'] }, { counters: [-2, -1] }]);
+    t.deepEqual(checked, await run(kv.namespace('b/'), (atomic) => atomic));
+  },
+);
 
 test('checkLock refuses what is no transaction or no lock', async (t) => {
   const { kv } = await setUp(t);
@@ -169,7 +172,7 @@ test('checkLock refuses what is no transaction or no lock', async (t) => {
     t.throws(() => checkLock(kv.atomic(), wrong as never), { message: /lock must be a lock/ });
 });
 
-test('a step and the completion of a job can check a lock', async (t) => {
+longTest('a step and the completion of a job can check a lock', async (t) => {
   const { kv } = await setUp(t);
   const lock = await kv.lock('lock', LONG);
   const queue = kv.queue('q', { keepResultMs: '1m', maxAttempts: 1 });

@@ -3,6 +3,7 @@ import { codecs } from 'quorumkv-client';
 import { z } from 'zod';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
+import { longTest } from '../support/size.js';
 
 test('one of several callers gets the value, in a namespace with a schema', async (t) => {
   const node = await (await startProxiedNode(t)).serve();
@@ -16,7 +17,7 @@ test('one of several callers gets the value, in a namespace with a schema', asyn
   t.false(await clients[0]!.has('a'));
 });
 
-test('after a lost answer, the caller gets the value, and a newer one stays', async (t) => {
+longTest('after a lost answer, the caller gets the value, and a newer one stays', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
   const [kv, other] = [clientOf(t, node.address), clientOf(t, (await store.serve()).address)];
@@ -29,7 +30,7 @@ test('after a lost answer, the caller gets the value, and a newer one stays', as
   t.is(await other.get('a'), 'newer');
 });
 
-test('it keeps its place among the calls on its key, and finds no expired value', async (t) => {
+longTest('it keeps its place among the calls on its key, and finds no expired value', async (t) => {
   const store = await startProxiedNode(t);
   const kv = clientOf(t, (await store.serve()).address, { autoPipeline: true });
   const [, first] = await Promise.all([

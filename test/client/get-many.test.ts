@@ -87,7 +87,7 @@ test('getMany keeps its consistency, alone and in a batch', async (t) => {
   t.is(store.service.callsOf('readTxn')[0]?.[1], 'stale');
 });
 
-test('getMany sees earlier writes and no later ones, even if its request has to be split', async (t) => {
+longTest('getMany sees earlier writes and no later ones, even if its request has to be split', async (t) => {
   const { store, server, kv } = await setUp(t);
   await kv.set('k/1199', 'before');
   server.script((response, seen, socket) => {

@@ -6,6 +6,7 @@ import { type Codec, codecs } from 'quorumkv-client';
 import { z } from 'zod';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
+import { longTest } from '../support/size.js';
 
 const SEEDED = { seed: 1, numRuns: 300 };
 /** JavaScript rounds all three to one number. */
@@ -34,7 +35,7 @@ test('a number beyond the range of JavaScript is refused', (t) => {
   t.throws(() => update('{"a":1e400}', (old) => old), { message: /Infinity in "a"/ });
 });
 
-test('update and transact keep a long number, also in a field that a schema does not know', async (t) => {
+longTest('update and transact keep a long number, also in a field that a schema does not know', async (t) => {
   const kv = await connect(t);
   const counter = z.looseObject({ n: z.number() });
   const all = [
@@ -158,7 +159,7 @@ test('a copy of the JSON codec keeps its own methods in an update', (t) => {
   );
 });
 
-test("a value, payload or message that JSON can't represent is refused, naming its field", async (t) => {
+longTest("a value, payload or message that JSON can't represent is refused, naming its field", async (t) => {
   const kv = await connect(t);
   const fine = {
     empty: {},

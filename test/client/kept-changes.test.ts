@@ -191,32 +191,35 @@ test('erasing blanks all earlier values, keeps their authors, and names who eras
   t.deepEqual(await describe(bob, 'config/key'), ['ann newer', 'bob new']);
 });
 
-test('the changes of a prefix are merged from its rules, and have only keys that the client may read', async (t) => {
-  const { admin, ann, page } = await start(t);
-  for (const prefix of ['config/', 'flags/']) await admin.keepHistory(prefix);
-  const keys = ['config/a', 'flags/a', 'config/b/1', 'config/secret/a', 'config/secret/b', 'flags/b'];
-  for (const key of [...keys, 'other']) await admin.set(key, '');
-  const list = async (prefix: string, limit?: number) =>
-    (await collect(ann.keptChanges(prefix, { limit }))).map(({ key }) => key);
-  t.deepEqual(
-    (await page('/history/changes?prefix=', 'changes')).map(({ key }) => key),
-    keys.toReversed(),
-  );
-  t.deepEqual(await list(''), ['config/b/1', 'config/a']);
-  t.deepEqual(await list('config/', 1), ['config/b/1']);
-  t.deepEqual(await list('config/a'), ['config/a']);
-  for (const call of [
-    () => list('config/secret/'),
-    () => list('flags/'),
-    () => describe(ann, 'config/secret/a'),
-    () => ann.revert('config/secret/a'),
-    () => ann.keepHistory('config/'),
-    () => ann.removeHistoryRule('config/'),
-    () => ann.historyRules(),
-    () => ann.eraseHistory('config/a'),
-  ])
-    await t.throwsAsync(call, { code: 'forbidden' });
-});
+longTest(
+  'the changes of a prefix are merged from its rules, and have only keys that the client may read',
+  async (t) => {
+    const { admin, ann, page } = await start(t);
+    for (const prefix of ['config/', 'flags/']) await admin.keepHistory(prefix);
+    const keys = ['config/a', 'flags/a', 'config/b/1', 'config/secret/a', 'config/secret/b', 'flags/b'];
+    for (const key of [...keys, 'other']) await admin.set(key, '');
+    const list = async (prefix: string, limit?: number) =>
+      (await collect(ann.keptChanges(prefix, { limit }))).map(({ key }) => key);
+    t.deepEqual(
+      (await page('/history/changes?prefix=', 'changes')).map(({ key }) => key),
+      keys.toReversed(),
+    );
+    t.deepEqual(await list(''), ['config/b/1', 'config/a']);
+    t.deepEqual(await list('config/', 1), ['config/b/1']);
+    t.deepEqual(await list('config/a'), ['config/a']);
+    for (const call of [
+      () => list('config/secret/'),
+      () => list('flags/'),
+      () => describe(ann, 'config/secret/a'),
+      () => ann.revert('config/secret/a'),
+      () => ann.keepHistory('config/'),
+      () => ann.removeHistoryRule('config/'),
+      () => ann.historyRules(),
+      () => ann.eraseHistory('config/a'),
+    ])
+      await t.throwsAsync(call, { code: 'forbidden' });
+  },
+);
 
 longTest('an expiry has no author, the end of a lease has, and renewals and jobs are not kept', async (t) => {
   const { service, admin, ann, bob, compact } = await start(t);

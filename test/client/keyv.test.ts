@@ -72,7 +72,7 @@ test('Keyv 5 without key prefixes', async (t) => {
   t.true(await b!.delete('k'));
 });
 
-test.serial('a ttl may be a date, as in Keyv 6; invalid ones are refused', async (t) => {
+longTest.serial('a ttl may be a date, as in Keyv 6; invalid ones are refused', async (t) => {
   const { adapter, keys, store: stored } = await setUp(t);
   await shareClock(t, stored);
   const store = adapter();

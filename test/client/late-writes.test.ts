@@ -204,7 +204,7 @@ test('a write that times out while its retry waits for a token stays ahead of th
   t.is((await network.run(kv.get('k'))).value, 'newer');
 });
 
-test('a write that has timed out holds up only later writes of its key', async (t) => {
+longTest('a write that has timed out holds up only later writes of its key', async (t) => {
   const { network, kv } = await startFaultyNetwork({
     autoPipeline: false,
     retry: { attemptTimeoutMs: 3000 },
@@ -284,7 +284,7 @@ longTest('many clients configure one queue at once, even with a single attempt',
   t.like((await network.run(kv.queue('q').stats())).value, { paused: true, concurrency: 3 });
 });
 
-test('a grant whose first response is lost returns the same lease', async (t) => {
+longTest('a grant whose first response is lost returns the same lease', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const ids: string[] = [];
   for (const options of [{ id: '7' }, {}]) {
@@ -294,7 +294,7 @@ test('a grant whose first response is lost returns the same lease', async (t) =>
   t.deepEqual((await network.run(listLeases(kv))).value, ids);
 });
 
-test('a lease that has expired before the retry of its grant is replaced', async (t) => {
+longTest('a lease that has expired before the retry of its grant is replaced', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   network.loseNextResponse();
   const { value: lease, ms } = await network.run(kv.lease({ ttlMs: 1000 }));

@@ -46,7 +46,7 @@ test('held by another client: ConflictError at once, or after waitMs', async (t)
   await lock.release();
 });
 
-test('a client is told if it holds a lock, permits or a leadership itself, and only then', async (t) => {
+longTest('a client is told if it holds a lock, permits or a leadership itself, and only then', async (t) => {
   const node = await (await startProxiedNode(t)).serve();
   const [kv, other] = [clientOf(t, node.address), clientOf(t, node.address)];
   const [long, now] = [{ ttlMs: 600_000 }, { waitMs: 0 }];

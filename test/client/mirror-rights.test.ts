@@ -77,7 +77,7 @@ test.serial('a mirror reports the keys that new rights add and hide, and no othe
   ]);
 });
 
-test.serial('a sync with the token of another user gives the keys of that user', async (t) => {
+longTest.serial('a sync with the token of another user gives the keys of that user', async (t) => {
   const user = await createUser(['web/']);
   const { mirror } = await openMirror(t, user);
   await user.flags.set('web/x', '2');

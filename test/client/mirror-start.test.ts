@@ -3,7 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { codecs, type MirrorChange, type MirrorOptions } from 'quorumkv-client';
 import { waitFor } from '../support/wait-for.js';
-import { tableTest } from '../support/size.js';
+import { longTest, tableTest } from '../support/size.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { ok, problem, raw as page } from './scripted-server.js';
@@ -48,7 +48,7 @@ test('a mirror starts from its cache in an outage, and later reports only the di
   ]);
 });
 
-test("a mirror takes a proxy's answer for an outage, unless it is 401 or 403", async (t) => {
+longTest("a mirror takes a proxy's answer for an outage, unless it is 401 or 403", async (t) => {
   const { store, node, kv, cache } = await setUp(t);
   for (const refusal of [page(401, 'Log in'), page(403, '{}'), problem('bad-request')]) {
     node.script(refusal);
@@ -64,7 +64,7 @@ test("a mirror takes a proxy's answer for an outage, unless it is 401 or 403", a
   }
 });
 
-test('sync does not take cached keys for those of a wiped cluster at revision 0', async (t) => {
+longTest('sync does not take cached keys for those of a wiped cluster at revision 0', async (t) => {
   const { node, kv, cache } = await setUp(t);
   const empty = ok({ revision: '0', cursor: null, entries: [] });
   node.script((response, seen, socket) =>
@@ -103,7 +103,7 @@ test('a stale first load needs no leader, is not saved, and leaves the mirror di
   t.not(cache.text, text);
 });
 
-test('a cache has the bytes of the last valid values, which each start decodes anew', async (t) => {
+longTest('a cache has the bytes of the last valid values, which each start decodes anew', async (t) => {
   const { node, kv, writer, cache } = await setUp(t);
   const invalid: string[] = [];
   const options = {

@@ -151,7 +151,7 @@ test('a mirror loads all pages at one revision, and starts again if that is comp
   t.is(node.seen[4]!.lastEventId, '10.0');
 });
 
-test('a mirror outlasts refusals, and reports only what a reload has changed', async (t) => {
+longTest('a mirror outlasts refusals, and reports only what a reload has changed', async (t) => {
   const { store, kv } = await setUp(t);
   for (const key of ['same', 'changed', 'gone']) await kv.set(key, '1');
   const other = await store.serve();

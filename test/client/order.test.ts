@@ -138,7 +138,7 @@ test('a call that ends while it waits for its turn is not applied, and holds up 
   t.is(await kv.get('k'), '1');
 });
 
-test('increments share requests, and one that is refused does not affect later calls', async (t) => {
+longTest('increments share requests, and one that is refused does not affect later calls', async (t) => {
   const { node, kv } = await setUp(t);
   const calls = Array.from({ length: 500 }, () =>
     kv.increment('n', 1, { max: 300 }).catch((error: unknown) => error instanceof KVError && error.code),

@@ -6,6 +6,7 @@ import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
 import type { KVClient } from '../../client/client.js';
 import { type FaultyNetwork, startFaultyNetwork } from './faulty-network.js';
+import { longTest } from '../support/size.js';
 
 type Request = readonly [method: Method, path: string, body?: object];
 
@@ -141,7 +142,7 @@ test('a late copy of a refused change is refused too, after the cause is gone', 
   t.is((await send(request, '1/0')).status, 200);
 });
 
-test('the SDK repeats the revocation of a token whose response is lost', async (t) => {
+longTest('the SDK repeats the revocation of a token whose response is lost', async (t) => {
   const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
   await network.run(setUser(kv));
   const { value: token } = await network.run(kv.auth.createToken('alice'));

@@ -7,6 +7,7 @@ import * as v from 'valibot';
 import { z } from 'zod';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
+import { longTest } from '../support/size.js';
 
 const ADA = '{"user":"ada","phone":"555"}';
 const User = z.object({ user: z.string() });
@@ -68,7 +69,7 @@ test('overwriting a key whose field was dropped is refused, whatever the new val
   t.deepEqual([await kv.count(), await kv.get('u/ada')], [1, ADA]);
 });
 
-test('other writes pass, and get no field that the schema has hidden', async (t) => {
+longTest('other writes pass, and get no field that the schema has hidden', async (t) => {
   const { kv, users } = await connect(t);
   await users.transact(async (tx) => tx.set('public', (await tx.get('ada'))!).delete('other'));
   t.is(await kv.get('u/public'), '{"user":"ada"}');

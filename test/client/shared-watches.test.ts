@@ -176,7 +176,7 @@ test('a gateway passes the changes of a stream to the node that has it', async (
   t.is(stores.flatMap(({ watches }) => watches).length, 1);
 });
 
-test('each watch of a stream needs its rights, and only its owner can change the stream', async (t) => {
+longTest('each watch of a stream needs its rights, and only its owner can change the stream', async (t) => {
   const { url, service } = await startNode(t, { auth: { peerSecret: 'peers-0123456789' } });
   const [admin, requester] = [userAdmin(service), { service, by: {} }];
   const tokenOf = (name: string): string => `${name}-0123456789`;

@@ -132,7 +132,7 @@ longTest('broadcasts as large as a value, and larger ones, arrive whole and in o
   t.deepEqual([events, a.errors], [['large', 'small'], []]);
 });
 
-test('a message that the cluster refuses is reported, and the local sockets get it', async (t) => {
+longTest('a message that the cluster refuses is reported, and the local sockets get it', async (t) => {
   const { a } = await setUp(t);
   await a.kv.close();
   a.io.emit('x');
@@ -256,7 +256,7 @@ longTest('a server that closes lets its listeners ask who is left, and tell the 
   t.deepEqual(await left, [b.browser.id]);
 });
 
-test('a message that is lost while its server closes is reported', async (t) => {
+longTest('a message that is lost while its server closes is reported', async (t) => {
   const { node, a, b } = await setUp(t);
   await b.io.close();
   node.service.failure = new ServiceError('forbidden', 'no longer');
@@ -273,18 +273,21 @@ longTest('a server whose key was deleted shows its presence again', async (t) =>
   t.like(await a.io.timeout(60_000).fetchSockets(), [{ id: a.browser.id }, { id: b.browser.id }]);
 });
 
-test('a server that starts admits a socket only when it hears the others, and they can count it', async (t) => {
-  const node = await startProxiedNode(t);
-  const a = await startInstance(t, (await node.serve()).address);
-  const { kv, release } = await createHeldClient(t, node);
-  const b = await listen(t, kv);
-  // The first packet of a browser asks for its namespace.
-  b.io.engine.once('connection', (connection: EventEmitter) => connection.once('data', release));
-  const welcome = receive(b.browser, 'welcome');
-  await once(b.io, 'connection');
-  a.io.emit('welcome', 'Ada');
-  if (t.is((await node.entries()).size, 2)) t.is(await welcome, 'Ada');
-});
+longTest(
+  'a server that starts admits a socket only when it hears the others, and they can count it',
+  async (t) => {
+    const node = await startProxiedNode(t);
+    const a = await startInstance(t, (await node.serve()).address);
+    const { kv, release } = await createHeldClient(t, node);
+    const b = await listen(t, kv);
+    // The first packet of a browser asks for its namespace.
+    b.io.engine.once('connection', (connection: EventEmitter) => connection.once('data', release));
+    const welcome = receive(b.browser, 'welcome');
+    await once(b.io, 'connection');
+    a.io.emit('welcome', 'Ada');
+    if (t.is((await node.entries()).size, 2)) t.is(await welcome, 'Ada');
+  },
+);
 
 test('a server that starts shows its presence before its first message', async (t) => {
   const node = await startProxiedNode(t);
@@ -326,7 +329,7 @@ longTest('a request reaches a new server although the watch of the asker has not
   t.deepEqual([sockets!.length, answers], [3, [1, 1, 1]]);
 });
 
-test('a request keeps its place among the other calls', async (t) => {
+longTest('a request keeps its place among the other calls', async (t) => {
   const { a, b } = await setUp(t);
   a.io.socketsJoin('room');
   const sockets = a.io.in('room').timeout(60_000).fetchSockets();

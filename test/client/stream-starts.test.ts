@@ -109,16 +109,19 @@ test('a watch that no node can serve fails at once, with the longest history', a
   t.is(member.seen.length, 1);
 });
 
-test('if the node with the history stays out of reach, a read and a resumed watch end in time', async (t) => {
-  const store = await startProxiedNode(t);
-  const ended: Step = (response) =>
-    void response.writeHead(200, { 'content-type': 'text/event-stream' }).end();
-  const member = await store.serve(ended, compacted('90'));
-  const { kv } = clientWithStoppedClock(t, member.address, { timeoutMs: 50 });
-  const compaction = { code: 'revision-compacted', oldestRevision: '90', retryable: false };
-  t.like(await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next()), compaction);
-  t.like(await errorOf(t, kv.get('k', { revision: '1' })), compaction);
-});
+longTest(
+  'if the node with the history stays out of reach, a read and a resumed watch end in time',
+  async (t) => {
+    const store = await startProxiedNode(t);
+    const ended: Step = (response) =>
+      void response.writeHead(200, { 'content-type': 'text/event-stream' }).end();
+    const member = await store.serve(ended, compacted('90'));
+    const { kv } = clientWithStoppedClock(t, member.address, { timeoutMs: 50 });
+    const compaction = { code: 'revision-compacted', oldestRevision: '90', retryable: false };
+    t.like(await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next()), compaction);
+    t.like(await errorOf(t, kv.get('k', { revision: '1' })), compaction);
+  },
+);
 
 test('a watch that a shared stream refuses asks on its own, which a gateway may send elsewhere', async (t) => {
   const store = await startProxiedNode(t);

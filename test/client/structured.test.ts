@@ -8,7 +8,7 @@ import { type Codec, codecs } from 'quorumkv-client';
 import { structured } from 'quorumkv-client/structured';
 import * as v from 'valibot';
 import { z } from 'zod';
-import { bySize } from '../support/size.js';
+import { bySize, longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -203,7 +203,7 @@ test('a damaged structured value is rejected, and changes no prototype', (t) => 
   t.false('polluted' in {});
 });
 
-test('the structured codec works in every kind of call', async (t) => {
+longTest('the structured codec works in every kind of call', async (t) => {
   const value = { at: new Date(0), ids: new Set([1n]), bytes: new Uint8Array() };
   const Value = z.object({ at: z.date(), ids: z.set(z.bigint()), bytes: z.instanceof(Uint8Array) });
   for (const one of [structured<typeof value>(), structured(Value)] as Codec<typeof value>[]) {

@@ -6,6 +6,7 @@ import { ServiceError } from '../../api/service-error.js';
 import { startNode } from '../server/http/harness.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
+import { longTest } from '../support/size.js';
 
 const KEYS = Array.from({ length: 200 }, (_, at) => `k${at}`);
 
@@ -67,7 +68,7 @@ test.serial('a token that may only read can read in a transaction, and write not
   t.is(service.revision(), revision);
 });
 
-test.serial('a listing is refused if the client may not read a part of its range', async (t) => {
+longTest.serial('a listing is refused if the client may not read a part of its range', async (t) => {
   const token = 'a'.repeat(32);
   const sha256 = createHash('sha256').update(token).digest('hex');
   const { url } = await startNode(t, { auth: { clients: [{ name: 'admin', sha256, rights: 'admin' }] } });

@@ -12,6 +12,7 @@ import {
 } from 'quorumkv-client';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
+import { longTest } from '../support/size.js';
 
 interface Mail {
   to: string;
@@ -101,7 +102,7 @@ test('the compiler accepts objects as jobs wherever there may be a codec', async
   for (const client of clients) t.like(await client.queue<Mail>('q').stats(), { waiting: 5 });
 });
 
-test('a type argument of a queue compiles wherever it works', async (t) => {
+longTest('a type argument of a queue compiles wherever it works', async (t) => {
   await using kv = new KVClient((await (await startProxiedNode(t)).serve()).address);
   const options: QueueOptions<Mail> = { codec: codecs.json() };
   const add = <V, J>(client: KVClient<V>, value: J): Promise<J> =>

@@ -13,7 +13,7 @@ async function start(t: ExecutionContext, options: Partial<KVClientOptions> = {}
   return { node, address, kv: client.namespace('app/') };
 }
 
-test('ifExists never creates a key: alone, in a batch, in a transaction and by kv set', async (t) => {
+longTest('ifExists never creates a key: alone, in a batch, in a transaction and by kv set', async (t) => {
   const { kv, address } = await start(t);
   await kv.set('a', '0');
   const missing = { instanceOf: ConflictError, message: /^there is no such key .*, for the key "none"$/ };

@@ -202,7 +202,7 @@ test('fromRevision: history first; a compacted one rejects, with the oldest avai
 /** The time without events after which a node reports progress. */
 const PROGRESS_INTERVAL_MS = 15_000;
 
-test('a watch without events keeps up with the history', async (t) => {
+longTest('a watch without events keeps up with the history', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
   const kv = clientOf(t, node.address);

@@ -314,7 +314,7 @@ test('other values', (t) => {
   t.is(one('cluster: { name: "" }')?.startsWith('F:2:12: cluster.name: "" is not a name; use 1 to 64'), true);
 });
 
-test('property: any text results in a configuration or one-line errors', (t) => {
+longTest('property: any text results in a configuration or one-line errors', (t) => {
   const settings = fc.dictionary(
     fc.constantFrom(
       'raft',

@@ -13,7 +13,7 @@ import type { StateBatch } from '../../persistence/state-store.js';
 import { openDiskStateStore } from '../../persistence/state/disk-state-store.js';
 import { ALL, readOf } from '../support/contracts/log-store.js';
 import { appliedAt, scanOf, valuesOf, written } from '../support/contracts/state-store.js';
-import { bySize } from '../support/size.js';
+import { bySize, tableTest } from '../support/size.js';
 import { inTemporaryDirectory, unexpected } from './directories.js';
 import { onEachEngine } from './engines.js';
 
@@ -57,7 +57,7 @@ function lastOf(lines: readonly string[], word: string): number[] {
 }
 
 onEachEngine((engine) => {
-  test(`${engine.name}: completed writes survive repeated kills`, (t) =>
+  tableTest(`${engine.name}: completed writes survive repeated kills`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       let before = 0;
       const bases = new Set<number>();
@@ -110,9 +110,10 @@ onEachEngine((engine) => {
       }
       // Otherwise there was nothing to interrupt.
       t.true(bases.size > 1);
-    }));
+    }),
+  );
 
-  test(`${engine.name}: a directory in use is refused, until its process has ended`, (t) =>
+  tableTest(`${engine.name}: a directory in use is refused, until its process has ended`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       // For a moment within a replacement, neither the old state nor the new one is open.
       const writer = startWriter(dataDir, engine, 'keep');
@@ -137,7 +138,8 @@ onEachEngine((engine) => {
       await t.throwsAsync(claimDirectory(dataDir, engine.name), { message: /in use/ });
       await first.release();
       await (await claimDirectory(dataDir, engine.name)).release();
-    }));
+    }),
+  );
 
   test(`${engine.name}: a failed write is reported once, and no callback follows`, (t) =>
     inTemporaryDirectory(async (dataDir) => {

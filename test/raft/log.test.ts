@@ -9,6 +9,7 @@ import { EntryCache } from '../../raft/log/entry-cache.js';
 import { RaftLog } from '../../raft/log/log.js';
 import { TermRuns } from '../../raft/log/term-runs.js';
 import { entriesOf, runsOf } from './tools.js';
+import { longTest } from '../support/size.js';
 
 const sum = (entries: readonly Entry[]): number =>
   entries.reduce((bytes, entry) => bytes + entryBytes(entry), 0);
@@ -70,7 +71,7 @@ const ops = fc.array(
   { maxLength: 60 },
 );
 
-test('the cache holds the newest entries, within its limit if possible', (t) => {
+longTest('the cache holds the newest entries, within its limit if possible', (t) => {
   fc.assert(
     fc.property(ops, fc.nat(600), fc.nat(5), (deeds, bytesMax, tail) => {
       const all = entriesOf([1, 1, 1, 1, 1]);

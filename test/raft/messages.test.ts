@@ -8,6 +8,7 @@ import type { Message } from '../../raft/messages.js';
 import { isResponse } from '../../raft/messages.js';
 import { Cluster } from './cluster.js';
 import { entriesOf } from './tools.js';
+import { longTest } from '../support/size.js';
 
 /** Everything that a message could change in node `id`. */
 function snapshot(cluster: Cluster, id: string): unknown {
@@ -98,7 +99,7 @@ for (const to of ['a', 'b']) {
   }
 }
 
-test('messages to another node, or from the node itself, are refused', (t) => {
+longTest('messages to another node, or from the node itself, are refused', (t) => {
   for (const message of [...oneOfEach('b', 'c', TERM + 1), ...oneOfEach('a', 'a', TERM + 1)]) {
     const cluster = quiet();
     const before = snapshot(cluster, 'a');

@@ -9,6 +9,7 @@ import type { PipelineOp, PipelineOutcome } from '../../server/service/service.j
 import type { Cluster, TestNode } from './cluster.js';
 import { startCluster } from './cluster.js';
 import { ended, read, setOf, timesApplied, write } from './requests.js';
+import { longTest } from '../support/size.js';
 
 async function pipeline(cluster: Cluster, on: TestNode, ...ops: PipelineOp[]): Promise<string[]> {
   const { outcomes } = await cluster.clock.until(on.service.pipeline(ops, 'linearizable'), 'a pipeline');
@@ -326,7 +327,7 @@ test('if the leader is lost, writes of a pipeline are unknown, and later ones on
   t.regex(after!, /^(timeout|leadership-lost) not-applied$/);
 });
 
-test("the size of a pipeline's answer is limited", async (t) => {
+longTest("the size of a pipeline's answer is limited", async (t) => {
   const cluster = await startCluster({ size: 1, raft: { uncommittedBytesMax: 1e9 } });
   const leader = await cluster.leader();
   const value = Buffer.alloc(PIPELINE_READ_BYTES_MAX / 2);

@@ -6,6 +6,7 @@ import test from 'ava';
 import { ConfigError } from '../../configs/problem.js';
 import { CurrentCredentials, certificateWarning, readCredentials } from '../../server/common/credentials.js';
 import { type Certificates, certificates } from '../support/certificates.js';
+import { longTest } from '../support/size.js';
 
 const NO_TLS = { certFile: '', keyFile: '', caFile: '', clientCaFile: '' };
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -111,7 +112,7 @@ test('an expired CA is reported as well', async (t) => {
   );
 });
 
-test('of several CAs in a file, the one is reported on which trust depends', async (t) => {
+longTest('of several CAs in a file, the one is reported on which trust depends', async (t) => {
   const old = await certificates(t, { caDays: 3 });
   const next = await certificates(t);
   const belowOld = await certificates(t, { parent: old });

@@ -213,28 +213,31 @@ test('keys expire neither early nor late, whatever is written when', async (t) =
   );
 });
 
-test('expire gives a large value a deadline and takes it away, as writes that watches and the history show', async (t) => {
-  const cluster = await startCluster({ sweeping: true });
-  const leader = await cluster.leader();
-  const follower = cluster.followers()[0]!;
-  const ask = <T>(answer: Promise<T>): Promise<T> => cluster.clock.until(answer, 'an answer');
-  const value = 'v'.repeat(100_000);
-  for (const key of ['goes', 'stays'])
-    await ask(leader.service.update({ ...setOf(key, value), ttlMs: 2000 }));
-  const watch = await ask(follower.service.openWatch({ key: 'goes' }, undefined));
-  t.like(await ask(follower.service.update({ op: 'expire', key: 'goes', ttlMs: 4000 })), { status: 'set' });
-  t.like(await ask(follower.service.update({ op: 'expire', key: 'stays' })), { status: 'set' });
-  t.like(await ask(follower.service.update({ op: 'expire', key: 'none', ttlMs: 1 })), {
-    status: 'not-found',
-  });
-  t.like(await ask(watch.read()), [{ change: { kind: 'put', value: Buffer.from(value) } }]);
-  await cluster.clock.run(3000);
-  t.is(follower.node.keyCount, 2);
-  await cluster.clock.when(() => follower.node.keyCount === 1, 'the key goes', 1000 + LATE_MS);
-  t.is(await ttlOf(cluster, follower, 'stays'), undefined);
-  const { items } = await ask(follower.service.keyHistory({ key: 'goes', limit: 10 }, 'linearizable'));
-  t.deepEqual(
-    items.map(({ kind, entry }) => `${kind} ${entry?.value.length}`),
-    ['expired undefined', `put ${value.length}`, `put ${value.length}`],
-  );
-});
+longTest(
+  'expire gives a large value a deadline and takes it away, as writes that watches and the history show',
+  async (t) => {
+    const cluster = await startCluster({ sweeping: true });
+    const leader = await cluster.leader();
+    const follower = cluster.followers()[0]!;
+    const ask = <T>(answer: Promise<T>): Promise<T> => cluster.clock.until(answer, 'an answer');
+    const value = 'v'.repeat(100_000);
+    for (const key of ['goes', 'stays'])
+      await ask(leader.service.update({ ...setOf(key, value), ttlMs: 2000 }));
+    const watch = await ask(follower.service.openWatch({ key: 'goes' }, undefined));
+    t.like(await ask(follower.service.update({ op: 'expire', key: 'goes', ttlMs: 4000 })), { status: 'set' });
+    t.like(await ask(follower.service.update({ op: 'expire', key: 'stays' })), { status: 'set' });
+    t.like(await ask(follower.service.update({ op: 'expire', key: 'none', ttlMs: 1 })), {
+      status: 'not-found',
+    });
+    t.like(await ask(watch.read()), [{ change: { kind: 'put', value: Buffer.from(value) } }]);
+    await cluster.clock.run(3000);
+    t.is(follower.node.keyCount, 2);
+    await cluster.clock.when(() => follower.node.keyCount === 1, 'the key goes', 1000 + LATE_MS);
+    t.is(await ttlOf(cluster, follower, 'stays'), undefined);
+    const { items } = await ask(follower.service.keyHistory({ key: 'goes', limit: 10 }, 'linearizable'));
+    t.deepEqual(
+      items.map(({ kind, entry }) => `${kind} ${entry?.value.length}`),
+      ['expired undefined', `put ${value.length}`, `put ${value.length}`],
+    );
+  },
+);

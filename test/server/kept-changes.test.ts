@@ -8,6 +8,7 @@ import type { Entry } from '../../raft/entry.js';
 import { GuardedService, fixedRights } from '../../server/access/guarded-service.js';
 import { startCluster, type ClusterOptions, type TestNode } from './cluster.js';
 import { ended, fill, numbered, setOf, write } from './requests.js';
+import { longTest } from '../support/size.js';
 
 const as = (user: string, { service }: TestNode) =>
   new GuardedService(service, { ...fixedRights(undefined), author: { user } });
@@ -69,7 +70,7 @@ test('writes that share an entry keep their own authors, and only few writes or 
   t.is(Math.max(...sizes), KEPT_KEYS_PER_ENTRY);
 });
 
-test('a key that awaits its purge shows who deleted it, even after a compaction', async (t) => {
+longTest('a key that awaits its purge shows who deleted it, even after a compaction', async (t) => {
   const { cluster, leader, run, keep } = await start({ without: ['deletes'] });
   await fill(cluster, numbered(1001));
   await keep();

@@ -7,6 +7,7 @@ import {
   MemoryBudget,
   SHARE_BYTES_MIN,
 } from '../../server/common/memory-budget.js';
+import { longTest } from '../support/size.js';
 
 const MIB = 1024 * 1024;
 
@@ -61,7 +62,7 @@ test('memory budget: strangers displace the oldest stranger, but no client, logi
   );
 });
 
-test('memory budget: the counts are exact and within their bounds, whatever happens', (t) => {
+longTest('memory budget: the counts are exact and within their bounds, whatever happens', (t) => {
   const step = fc.tuple(
     fc.constantFrom('set', 'trySet', 'release', 'client', 'peer', 'close'),
     fc.nat(11),

@@ -6,7 +6,7 @@ import { startCluster } from '../support/cluster.js';
 import { emptyMetrics, startNode } from './http/harness.js';
 import { longTest } from '../support/size.js';
 
-test('metrics of requests, consensus, disk and process', async (t) => {
+longTest('metrics of requests, consensus, disk and process', async (t) => {
   // Under load, another node would be elected meanwhile.
   const cluster = await startCluster(t, { raft: { electionTimeout: ['1s', '2s'] } });
   const leader = await cluster.leader();

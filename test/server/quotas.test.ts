@@ -6,6 +6,7 @@ import type { QuotaLimits } from '../../state-machine/kv/layout/quota-rows.js';
 import { FULL_AFTER_REFUSAL_MS } from '../../server/node/proposals/space-refusals.js';
 import { startCluster } from './cluster.js';
 import { ended, setOf, write } from './requests.js';
+import { longTest } from '../support/size.js';
 
 const FULL = 'disk-full not-applied';
 
@@ -139,7 +140,7 @@ test('a refusal names its one cause, also through a follower', async (t) => {
   await assertRefused('other', 1, /^the leader's disk has reached its minimum free space/);
 });
 
-test('a quota that has refused a write is full until it gets room, or for a while', async (t) => {
+longTest('a quota that has refused a write is full until it gets room, or for a while', async (t) => {
   const cluster = await startCluster({ size: 1 });
   const leader = await cluster.leader();
   const findFull = () => cluster.clock.until(leader.space.quotas!.findFull(), 'the full quotas');

@@ -26,7 +26,7 @@ import {
   type SnapshotSender,
 } from '../../snapshot/transfer/sender.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
-import { bySize } from '../support/size.js';
+import { bySize, longTest } from '../support/size.js';
 import { CHUNK_BYTES, ends, openIn, opening, prepared, senderOf } from './transfer-setup.js';
 import { PLAIN, bytesOf, rowsOf, sample, storeInMemory } from './samples.js';
 
@@ -126,14 +126,17 @@ test('it arrives despite lost, duplicated, damaged and late messages, and crashe
   );
 });
 
-test('a crash at every chunk: the transfer resumes after the synced part, with the same result', async (t) => {
-  const { bytes } = await prepared;
-  for (let at = 1; at <= Math.ceil(bytes.length / CHUNK_BYTES) + 2; at += 1) {
-    const { result, data } = await transferOver({ fates: [9], crashes: [at] });
-    t.deepEqual(result, { type: 'received' }, `crash at message ${at}`);
-    t.true(data?.equals(bytes));
-  }
-});
+longTest(
+  'a crash at every chunk: the transfer resumes after the synced part, with the same result',
+  async (t) => {
+    const { bytes } = await prepared;
+    for (let at = 1; at <= Math.ceil(bytes.length / CHUNK_BYTES) + 2; at += 1) {
+      const { result, data } = await transferOver({ fates: [9], crashes: [at] });
+      t.deepEqual(result, { type: 'received' }, `crash at message ${at}`);
+      t.true(data?.equals(bytes));
+    }
+  },
+);
 
 test('data received before a restart is not sent again', async (t) => {
   const { bytes, file } = await prepared;

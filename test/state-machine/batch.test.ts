@@ -89,7 +89,7 @@ longTest('batched writes have the same effect as separate entries, except for th
   );
 });
 
-test('the hash chain does not depend on which entries are applied together', (t) => {
+longTest('the hash chain does not depend on which entries are applied together', (t) => {
   fc.assert(
     fc.property(fc.array(writes(fewKeys), { minLength: 1, maxLength: 6 }), (entries) => {
       const together = new Machine();

@@ -12,12 +12,13 @@ import { KEY_OPERATIONS } from '../../state-machine/operations.js';
 import { PREVIOUS_VERSION } from '../real/releases.js';
 import { readRecord } from './released/record.js';
 import { decodeSample, listSamples } from './released/samples.js';
+import { longTest } from '../support/size.js';
 
 const PREVIOUS = readRecord();
 const DECODER = { STATE_FORMAT, COMMANDS, readCommand };
 const REMEDY = `a new feature of format ${PREVIOUS.stateFormat + 1} in state-machine/kv/state-format.ts`;
 
-test('whatever the previous release cannot read waits for a newer state format', (t) => {
+longTest('whatever the previous release cannot read waits for a newer state format', (t) => {
   const samples = listSamples(DECODER);
   const unsafe = samples
     .filter(({ command }) => formatOf(command) <= PREVIOUS.stateFormat)

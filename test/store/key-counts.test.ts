@@ -16,6 +16,7 @@ import { hasExactStretches } from '../../apps/testing/invariants/stretch-rows.js
 import { startCluster, type Cluster, type ClusterOptions, type TestNode } from '../server/cluster.js';
 import { setOf, write } from '../server/requests.js';
 import { APPLIED, PLAIN, stateOf, storeInMemory } from '../snapshot/samples.js';
+import { longTest } from '../support/size.js';
 
 const KEY_COUNT = 4000;
 const COUNT = { prefix: 'p/', limit: 0, count: true, bytesMax: Infinity, reverse: false, keysOnly: true };
@@ -80,7 +81,7 @@ test('a count reads few rows, also at an earlier revision and right after a rest
   t.like(await count(cluster, await cluster.start(leader.id)), { keys: KEY_COUNT - 90, isQuick: true });
 });
 
-test('a state that is restored from a backup has its stretches at once', async (t) => {
+longTest('a state that is restored from a backup has its stretches at once', async (t) => {
   const { cluster, leader } = await startFilled();
   const content = openContent(leader.stateStore);
   const store = await storeInMemory();
@@ -162,7 +163,7 @@ test('a count is exact at the last revision before the history has got versions'
   t.like(await count(cluster, leader, { at: { revision, commandIndex: 0 } }), { keys: 10 });
 });
 
-test('the stretches of deleted keys are joined, and their rows go', async (t) => {
+longTest('the stretches of deleted keys are joined, and their rows go', async (t) => {
   const { cluster, leader } = await startFilled();
   await cluster.clock.until(leader.service.update({ op: 'delete-prefix', prefix: 'p/' }), 'a delete');
   await cluster.clock.when(() => leader.store.keyCounts.stretches.length === 1, 'one stretch');
@@ -170,7 +171,7 @@ test('the stretches of deleted keys are joined, and their rows go', async (t) =>
   t.false(leader.stateDisk.rows.some(([row]) => isStretchRow(row)));
 });
 
-test('a prefix of any size can get a quota', async (t) => {
+longTest('a prefix of any size can get a quota', async (t) => {
   const { cluster, leader } = await startFilled();
   const keys = PREFIX_KEYS_MAX + 1;
   await fill(cluster, KEY_COUNT, keys);

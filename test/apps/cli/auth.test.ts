@@ -18,7 +18,7 @@ async function startScripts(t: ExecutionContext) {
 const listUndos = (said: readonly string[]): string[] =>
   said.toReversed().flatMap((line) => line.split(/(?:to undo:| &&) kv /).slice(1));
 
-test.serial('a quota keeps an omitted limit, and kv says how to restore a removed one', async (t) => {
+longTest.serial('a quota keeps an omitted limit, and kv says how to restore a removed one', async (t) => {
   const run = await startScripts(t);
   const changed = await run(
     'auth quota shop/ --keys 10 --bytes 1MiB',

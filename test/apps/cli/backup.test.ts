@@ -194,7 +194,7 @@ test.serial('a node that disappears during the transfer: an error after a minute
   t.deepEqual(readdirSync(folder), []);
 });
 
-test.serial('a connection that breaks during the transfer is reported likewise', async (t) => {
+longTest.serial('a connection that breaks during the transfer is reported likewise', async (t) => {
   const node = await scripted(t, liveNode(cutOff));
   const folder = await directory(t);
   const { code, stderr } = await kv(t, node.address, ['backup', join(folder, 'all.snap')]);

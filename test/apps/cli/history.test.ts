@@ -136,28 +136,31 @@ longTest(
   },
 );
 
-test('no command prints an erased value, with or without a rule, and a misspelt key is an error', async (t) => {
-  const { run, client } = await startPrompt(t);
-  await client.keepHistory('c/', { changesMax: 2 });
-  const leak = client.atomic().set('c/a', 'secret').set('plain', 'secret').set('other', 'old');
-  const { revision } = await commit(leak);
-  await commit(client.atomic().set('c/a', 'new').delete('plain').set('other', 'new'));
-  const erased = await run('history c/a --erase', 'history plain --erase');
-  t.deepEqual([erased.code, erased.stdout], [0, 'erased\nerased\n']);
-  assertLines(t, erased.stderr, ['.*Rotate it.', '.*Rotate it.']);
+longTest(
+  'no command prints an erased value, with or without a rule, and a misspelt key is an error',
+  async (t) => {
+    const { run, client } = await startPrompt(t);
+    await client.keepHistory('c/', { changesMax: 2 });
+    const leak = client.atomic().set('c/a', 'secret').set('plain', 'secret').set('other', 'old');
+    const { revision } = await commit(leak);
+    await commit(client.atomic().set('c/a', 'new').delete('plain').set('other', 'new'));
+    const erased = await run('history c/a --erase', 'history plain --erase');
+    t.deepEqual([erased.code, erased.stdout], [0, 'erased\nerased\n']);
+    assertLines(t, erased.stderr, ['.*Rotate it.', '.*Rotate it.']);
 
-  for (const value of ['1', '2', '3']) await client.set('c/a', value);
-  for (const key of ['c/a', 'plain']) {
-    const { stdout, stderr } = await run(`get ${key} --rev ${revision}`, `history ${key}`);
-    t.notRegex(stdout, /secret/);
-    t.regex(stderr, /was erased/);
-    await t.throwsAsync(client.getMany([key, 'other'], { revision }), { name: 'CompactedError' });
-  }
-  t.is((await run(`get other --rev ${revision}`)).stdout, 'old\n');
-  const misspelt = await run('history plian --erase');
-  t.not(misspelt.code, 0);
-  t.regex(misspelt.stderr, /plian has no versions to erase/);
-});
+    for (const value of ['1', '2', '3']) await client.set('c/a', value);
+    for (const key of ['c/a', 'plain']) {
+      const { stdout, stderr } = await run(`get ${key} --rev ${revision}`, `history ${key}`);
+      t.notRegex(stdout, /secret/);
+      t.regex(stderr, /was erased/);
+      await t.throwsAsync(client.getMany([key, 'other'], { revision }), { name: 'CompactedError' });
+    }
+    t.is((await run(`get other --rev ${revision}`)).stdout, 'old\n');
+    const misspelt = await run('history plian --erase');
+    t.not(misspelt.code, 0);
+    t.regex(misspelt.stderr, /plian has no versions to erase/);
+  },
+);
 
 longTest(
   'a deleted folder and a kept version lead to their commands, and a pipe gets whole values',

@@ -41,20 +41,23 @@ longTest('revert brings a deleted key that had an expiry back only with a new ex
   t.true(ttlMs! > HOUR_MS);
 });
 
-test('an export that is imported into its cluster leaves leases and locks to their holders', async (t) => {
-  const { client, run, inspect, file } = await start(t);
-  const lease = await client.leases.grant(HOUR_MS);
-  await client.set('services/a', 'up', { lease });
-  await client.set('session', 'then', { ttlMs: HOUR_MS });
-  await client.lock('lock', { ttlMs: HOUR_MS });
-  const { revision } = (await inspect('lock'))!;
-  const { code, stderr } = await run(`export '${file}'`, 'set session now --ttl 1h', `import '${file}'`);
-  t.is(code, 0, stderr);
-  t.like(await inspect('services/a'), { lease, ttlMs: undefined });
-  t.like(await inspect('lock'), { revision });
-  t.like(await inspect('session'), { value: 'then' });
-  t.regex(stderr, /2 keys are left unchanged/);
-});
+longTest(
+  'an export that is imported into its cluster leaves leases and locks to their holders',
+  async (t) => {
+    const { client, run, inspect, file } = await start(t);
+    const lease = await client.leases.grant(HOUR_MS);
+    await client.set('services/a', 'up', { lease });
+    await client.set('session', 'then', { ttlMs: HOUR_MS });
+    await client.lock('lock', { ttlMs: HOUR_MS });
+    const { revision } = (await inspect('lock'))!;
+    const { code, stderr } = await run(`export '${file}'`, 'set session now --ttl 1h', `import '${file}'`);
+    t.is(code, 0, stderr);
+    t.like(await inspect('services/a'), { lease, ttlMs: undefined });
+    t.like(await inspect('lock'), { revision });
+    t.like(await inspect('session'), { value: 'then' });
+    t.regex(stderr, /2 keys are left unchanged/);
+  },
+);
 
 test('the built kv loads the decoder that --encoding needs', async (t) => {
   const { client, run, file } = await start(t);
@@ -64,7 +67,7 @@ test('the built kv loads the decoder that --encoding needs', async (t) => {
   t.is(await client.get('name'), 'Jürgen');
 });
 
-test("an import of plain rows doesn't make a registration or a lock permanent", async (t) => {
+longTest("an import of plain rows doesn't make a registration or a lock permanent", async (t) => {
   const { client, run, inspect, file } = await start(t);
   const registration = await client.register('services/a', 'up', { ttlMs: HOUR_MS });
   await client.lock('lock', { ttlMs: HOUR_MS });
@@ -147,7 +150,7 @@ longTest('an export fails if its revision is compacted, and keeps the old file',
   t.is(statSync(latest).mode & 0o777, 0o600);
 });
 
-test('kv deletes a prefix that ends in a letter or digit', async (t) => {
+longTest('kv deletes a prefix that ends in a letter or digit', async (t) => {
   const { client, write, run } = await start(t);
   await write({ a10: '1', b10: '1', c10: '1' });
   const { code, stderr } = await run(

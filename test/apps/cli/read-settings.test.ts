@@ -6,6 +6,7 @@ import { stringify } from 'yaml';
 import { parseSettings, readSettings } from '../../../apps/cli/config/read-settings.js';
 import { LineError } from '../../../apps/cli/files/entry.js';
 import { directory } from './kv.js';
+import { longTest } from '../../support/size.js';
 
 const read = async (file: string, text: string, asJson = false) =>
   Object.fromEntries((await parseSettings(file, text, { asJson })).values);
@@ -166,7 +167,7 @@ test('settings are read as PowerShell saves them, and an error names their file'
   await t.throwsAsync(readSettings(file, { format: 'json' }, context), { message: /api\.env, line 1: / });
 });
 
-test('any settings that are written as JSON or YAML read back', async (t) => {
+longTest('any settings that are written as JSON or YAML read back', async (t) => {
   const objects = fc.dictionary(fc.stringMatching(/^[\w./ -]+$/), fc.jsonValue({ maxDepth: 2 }), {
     minKeys: 1,
   });

@@ -77,7 +77,7 @@ test('a manager whose token the nodes refuse says so to clients that they accept
   t.regex(JSON.stringify(body['detail']), warning);
 });
 
-test('the manager works while all nodes are down, for the holders of its own token', async (t) => {
+longTest('the manager works while all nodes are down, for the holders of its own token', async (t) => {
   const node = await fakeNode(t, ({ url, headers }, response) => {
     if (headers.authorization === 'Bearer wrong') response.writeHead(401).end('{}');
     else if (url.startsWith('/cluster/status')) response.end('{"members":[{"id":"n1","http":"h:1"}]}');

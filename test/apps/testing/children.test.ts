@@ -65,7 +65,7 @@ test('a child in the group of its parent is dead at once', async (t) => {
   await t.throwsAsync(waiting, { message: /give it another group/ });
 });
 
-test('a child in the group of its grandparent is dead at once', async (t) => {
+longTest('a child in the group of its grandparent is dead at once', async (t) => {
   const { cluster, kv } = setUp(1);
   const [queue, between] = [kv.queue('q', { group: 'g', keepResultMs: '1h' }), kv.queue('b', { group: 'g' })];
   queue.work((job) => job.call('child', between, ''), QUIET);

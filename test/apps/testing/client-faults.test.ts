@@ -79,7 +79,7 @@ test('the longest pause of a client counts, also in a skip, and heal ends it', a
   await t.notThrowsAsync(cluster.until(() => write, 500));
 });
 
-test('a crashed client releases nothing, and none of its code runs again, even after heal', async (t) => {
+longTest('a crashed client releases nothing, and none of its code runs again, even after heal', async (t) => {
   const { cluster, a, b } = setUp();
   const ran: string[] = [];
   const lock = await cluster.until(() => a.lock('job', { ttlMs: '2s' }));
@@ -105,7 +105,7 @@ test('a crashed client releases nothing, and none of its code runs again, even a
   );
 });
 
-test('a handler that sleeps dies with its client, and another worker takes over the job', async (t) => {
+longTest('a handler that sleeps dies with its client, and another worker takes over the job', async (t) => {
   const { cluster, a, b } = setUp();
   const log: string[] = [];
   const work = (kv: KVClient, name: string) =>
@@ -165,7 +165,7 @@ longTest(
   },
 );
 
-test('a client in a group reaches only the nodes of that group', async (t) => {
+longTest('a client in a group reaches only the nodes of that group', async (t) => {
   const { cluster, a, b } = setUp({ nodes: 3 });
   await cluster.until(() => b.set('k', 'old'));
   await cluster.run(200);

@@ -3,6 +3,7 @@
 import test from 'ava';
 import type { Job, JobOptions } from '../../../client/index.js';
 import { isClaim, setUpWired, type Wire } from './wired-queue.js';
+import { longTest } from '../../support/size.js';
 
 const TIMES = { runTimeoutMs: 6000, backoffMs: 0 };
 
@@ -48,7 +49,7 @@ test('a run that the cluster times out before its worker does reaches no catch',
   t.true(scene.requests.some((text) => text.includes('queue/job?')));
 });
 
-test('a timed-out run reaches no catch, also if its job is gone when the worker asks', async (t) => {
+longTest('a timed-out run reaches no catch, also if its job is gone when the worker asks', async (t) => {
   const scene = setUpLateClaim(async (text, send) => {
     if (text.includes('queue/job?')) await scene.sleep(1000);
     return send();
@@ -101,7 +102,7 @@ async function runWithSlowResult(options: JobOptions, downMs: number) {
   return scene.until(scene.queue.stats());
 }
 
-test('a result that was in time keeps its claim beyond runTimeoutMs', async (t) => {
+longTest('a result that was in time keeps its claim beyond runTimeoutMs', async (t) => {
   t.like(await runWithSlowResult({ runTimeoutMs: 500 }, 0), { completed: 1, failed: 0 });
 });
 

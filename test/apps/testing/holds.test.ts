@@ -189,7 +189,7 @@ test('a refused check ends a lock, and a refused write ends a lease', async (t) 
   });
 });
 
-test('tokens are numbers, so a later one compares as larger', async (t) => {
+longTest('tokens are numbers, so a later one compares as larger', async (t) => {
   const { cluster, kv } = setUp();
   const tokens: number[] = [];
   await cluster.until(async () => {

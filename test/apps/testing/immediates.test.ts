@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import Fastify from 'fastify';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { longTest } from '../../support/size.js';
 
 async function injectRequests(): Promise<unknown[]> {
   const cluster = simulateCluster({ seed: 1, faults: ['crash-leader'] });
@@ -14,11 +15,14 @@ async function injectRequests(): Promise<unknown[]> {
   return [bodies, cluster.nowMs, cluster.log()];
 }
 
-test.serial("Fastify's inject works in a task, and a seed gives the same run beside others", async (t) => {
-  const alone = await injectRequests();
-  t.deepEqual(alone[0], ['{"hits":1}', '{"hits":2}']);
-  t.deepEqual(await Promise.all([injectRequests(), injectRequests()]), [alone, alone]);
-});
+longTest.serial(
+  "Fastify's inject works in a task, and a seed gives the same run beside others",
+  async (t) => {
+    const alone = await injectRequests();
+    t.deepEqual(alone[0], ['{"hits":1}', '{"hits":2}']);
+    t.deepEqual(await Promise.all([injectRequests(), injectRequests()]), [alone, alone]);
+  },
+);
 
 test.serial('setImmediate takes no simulated time, and polling with it does not stop time', async (t) => {
   const cluster = simulateCluster({ seed: 1 });

@@ -11,7 +11,7 @@ async function collect<T>(items: AsyncIterable<T>, limit = Infinity): Promise<T[
 
 const describe = ({ state, id }: JobEvent): string => `${state} ${id}`;
 
-test('events have each end once, also through a crash, and resume within a revision', async (t) => {
+longTest('events have each end once, also through a crash, and resume within a revision', async (t) => {
   const { cluster, kv, queue, enqueue, work } = setUp();
   await enqueue('a', 'b', 'c', 'd', 'e');
   const collecting = collect(queue.events(), 5);

@@ -50,7 +50,7 @@ longTest("a result that can't be stored fails no job, and throws when it is read
   t.deepEqual([effects, errors], [UNSTORABLE.length, []]);
 });
 
-test("the rest of a result is readable beside a part that can't be stored", async (t) => {
+longTest("the rest of a result is readable beside a part that can't be stored", async (t) => {
   const { cluster, kv, errors, work } = setUp(1);
   const value = { id: 'ch_1', stats: { mean: NaN } };
   const children = kv.queue('children', { resultCodec: codecs.json<typeof value>() });

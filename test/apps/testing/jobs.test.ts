@@ -44,7 +44,7 @@ test('a job shows its progress, and its result is awaited across the loss of the
   t.is(await cluster.until(async () => queue.result((await queue.enqueue('atomic')).id)), 7);
 });
 
-test('result says why there is none', async (t) => {
+longTest('result says why there is none', async (t) => {
   const { cluster, queue, work } = setUp(1);
   work(({ id }) => {
     if (id === 'dead') throw new UnrecoverableError('declined');
@@ -151,7 +151,7 @@ test('a snooze uses no attempt', async (t) => {
   t.like(await stats(), EMPTY);
 });
 
-test('a failure names its causes, and keeps their stacks within bounds', async (t) => {
+longTest('a failure names its causes, and keeps their stacks within bounds', async (t) => {
   const { cluster, queue, enqueue, work } = setUp(1);
   await enqueue('a');
   work(function sendMail() {

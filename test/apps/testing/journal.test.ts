@@ -247,7 +247,7 @@ longTest('no charge follows a bill that was cut off, even if the next run fails 
   t.deepEqual([log, (await get())?.state], [['charge', 'bill', 'bill'], 'completed']);
 });
 
-test('a message that came before a timer wins, even if its receive is called after both', async (t) => {
+longTest('a message that came before a timer wins, even if its receive is called after both', async (t) => {
   const { cluster, log, work, send } = await setUpJob();
   work(async (job) => {
     const limit = job.sleep('limit', 500).then(() => 'limit');
@@ -300,7 +300,7 @@ test('a parent that races its children against a timer leaves them its slot', as
   t.deepEqual(log, [times(2)]);
 });
 
-test('a step that has lost its race does not make a later wait reach runTimeoutMs', async (t) => {
+longTest('a step that has lost its race does not make a later wait reach runTimeoutMs', async (t) => {
   const { cluster, kv, queue, errors, work } = setUp(1);
   await cluster.until(() => queue.enqueue('', { id: 'a', runTimeoutMs: '2s' }));
   const aborted: boolean[] = [];
@@ -394,7 +394,7 @@ longTest('jobs that were lost once share a worker, and no new job waits for thos
   t.deepEqual(order, [...times(20).slice(1), 'x', 'y']);
 });
 
-test('a closing worker begins no step in the second half of its time limit', async (t) => {
+longTest('a closing worker begins no step in the second half of its time limit', async (t) => {
   const { cluster, log, errors, work, get } = await setUpJob();
   const handler = async (job: Job) => {
     for (const name of times(3))
@@ -409,7 +409,7 @@ test('a closing worker begins no step in the second half of its time limit', asy
   t.like(await get(), { state: 'completed', attempt: 1 });
 });
 
-test('the last of many awaited messages wakes the job at once, and counts once', async (t) => {
+longTest('the last of many awaited messages wakes the job at once, and counts once', async (t) => {
   const { cluster, log, work, send, get } = await setUpJob();
   work(async (job) => {
     log.push(await Promise.race(times(30).map((name) => job.receive(name))));
@@ -470,7 +470,7 @@ test('a step within a step runs once, however many attempts the outer one takes'
   t.deepEqual([log, (await get())?.state], [['alert', 'inner', 'inner'], 'completed']);
 });
 
-test('an error keeps the name of its class, and the classes that the worker is given', async (t) => {
+longTest('an error keeps the name of its class, and the classes that the worker is given', async (t) => {
   const { cluster, log, work, failOnce } = await setUpJob();
   class PaymentError extends Error {}
   class Declined extends PaymentError {}

@@ -103,7 +103,7 @@ function startWithSource(seed: number) {
   return { inner, run, until, kv: new KVClient(namespace), source: createWatchSource(namespace) };
 }
 
-test('a mirror loads again after a compaction, and after its cluster is replaced', async (t) => {
+longTest('a mirror loads again after a compaction, and after its cluster is replaced', async (t) => {
   let cluster = startWithSource(4);
   let { kv } = cluster;
   let isOffline = false;

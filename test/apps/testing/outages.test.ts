@@ -57,7 +57,7 @@ for (const [ending, end] of Object.entries(ENDINGS)) {
     });
 }
 
-test('with passOnStoreError, no request waits once the cluster is known to be down', async (t) => {
+longTest('with passOnStoreError, no request waits once the cluster is known to be down', async (t) => {
   const { cluster, kv, stop, measureMs } = setUp();
   const store = rateLimitStore(kv);
   store.init({ windowMs: 600_000, passOnStoreError: true });
@@ -185,7 +185,7 @@ for (const [held, hold] of Object.entries(RELEASES))
       });
     });
 
-test('the longest timeoutMs holds for the calls of a method, however the clock rounds', async (t) => {
+longTest('the longest timeoutMs holds for the calls of a method, however the clock rounds', async (t) => {
   const { cluster, kv } = setUp();
   const longest = { timeoutMs: 2 ** 31 - 1 };
   for (let round = 0; round < 8; round += 1)

@@ -53,7 +53,7 @@ test('with prefetch, quick jobs share their requests, and keep their order', asy
   t.like(await stats(), { completed: 650, active: 0 });
 });
 
-test('slow jobs are not claimed ahead', async (t) => {
+longTest('slow jobs are not claimed ahead', async (t) => {
   const { work, ran, runUntil, sleep, countClaims } = await setUp(10);
   work(() => sleep(60));
   await runUntil(() => ran.length === 9);

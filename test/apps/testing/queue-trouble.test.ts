@@ -1,8 +1,9 @@
 import test from 'ava';
 import { findTroubles, isFailing } from '../../../api/queue-trouble.js';
 import { setUp } from './simulated-queue.js';
+import { longTest } from '../../support/size.js';
 
-test('a queue is failing while its jobs back off, until one completes or none is left', async (t) => {
+longTest('a queue is failing while its jobs back off, until one completes or none is left', async (t) => {
   const { cluster, queue, work, stats } = setUp(1);
   const add = (value: string, id: string) => queue.enqueue(value, { id, backoffMs: '1h' });
   const ids = Array.from({ length: 12 }, (_, at) => String(at));

@@ -86,7 +86,7 @@ test('closing a registration leaves the key of its successor alone', async (t) =
   await t.throwsAsync(registration.update('third'), { name: 'ClosedError' });
 });
 
-test('an update and a close that meet an outage take effect afterwards', async (t) => {
+longTest('an update and a close that meet an outage take effect afterwards', async (t) => {
   const { cluster, register, readHistory } = setUp();
   const { registration } = await register('a');
   for (const call of [() => t.throwsAsync(registration.update('b')), () => registration.close()]) {
@@ -170,7 +170,7 @@ longTest('an update that fails in an outage has an unknown outcome, and is writt
   t.is((await readHistory()).at(-1), 'b');
 });
 
-test('an update that is refused after an outage emits a warning', async (t) => {
+longTest('an update that is refused after an outage emits a warning', async (t) => {
   const { cluster, register } = setUp();
   const readWarnings = collectWarnings(t, /keeps its previous value/);
   const { registration } = await register('a');

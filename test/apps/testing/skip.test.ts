@@ -54,20 +54,23 @@ longTest('a lock stays held through a skip', async (t) => {
   t.true(await cluster.until(() => lock.release()));
 });
 
-test('a skip while all nodes are down is an outage: delays and TTLs count it, and leases do not', async (t) => {
-  const cluster = simulateCluster({ seed: 3 });
-  const kv = cluster.client();
-  await cluster.until(() =>
-    Promise.all([kv.set('k', 'v', { ttlMs: '1h' }), kv.queue('q').enqueue('', { delayMs: '1d' })]),
-  );
-  await cluster.until(async () => kv.set('leased', 'v', { lease: await kv.leases.grant('1h') }));
-  for (const node of cluster.nodes) cluster.crash(node);
-  await cluster.skip('2d');
-  cluster.heal();
-  await cluster.skip('1m');
-  t.deepEqual(await cluster.until(() => kv.getMany(['k', 'leased'])), [undefined, 'v']);
-  t.like(await cluster.until(() => kv.queue('q').stats()), { waiting: 1, delayed: 0 });
-});
+longTest(
+  'a skip while all nodes are down is an outage: delays and TTLs count it, and leases do not',
+  async (t) => {
+    const cluster = simulateCluster({ seed: 3 });
+    const kv = cluster.client();
+    await cluster.until(() =>
+      Promise.all([kv.set('k', 'v', { ttlMs: '1h' }), kv.queue('q').enqueue('', { delayMs: '1d' })]),
+    );
+    await cluster.until(async () => kv.set('leased', 'v', { lease: await kv.leases.grant('1h') }));
+    for (const node of cluster.nodes) cluster.crash(node);
+    await cluster.skip('2d');
+    cluster.heal();
+    await cluster.skip('1m');
+    t.deepEqual(await cluster.until(() => kv.getMany(['k', 'leased'])), [undefined, 'v']);
+    t.like(await cluster.until(() => kv.queue('q').stats()), { waiting: 1, delayed: 0 });
+  },
+);
 
 test('times may have units, and what is no time is refused', async (t) => {
   const cluster = simulateCluster({ seed: 4, now: new Date(now) });
@@ -78,7 +81,7 @@ test('times may have units, and what is no time is refused', async (t) => {
   t.throws(() => simulateCluster({ seed: 4, now: 'tomorrow' }), { message: /now must be a date/ });
 });
 
-test('skip leaps over no job that a worker is about to claim', async (t) => {
+longTest('skip leaps over no job that a worker is about to claim', async (t) => {
   for (let seed = 1; seed <= Number(process.env['SKIP_SEEDS'] ?? bySize({ short: 4, long: 20 })); seed += 1) {
     const hasFailover = seed % 4 === 0;
     const cluster = simulateCluster({ seed, nodes: hasFailover ? 3 : 1, now });

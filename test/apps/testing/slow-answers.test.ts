@@ -3,7 +3,7 @@
 import test from 'ava';
 import type { Job, KVClient, KVError } from '../../../client/index.js';
 import type { Exchange } from '../../../client/transport/transport.js';
-import { tableTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { isClaim, setUpWired } from './wired-queue.js';
 
 const OUTAGE_MS = 15_000;
@@ -155,26 +155,29 @@ test('a close ends a request for a lock that waits for a slow release', async (t
   t.deepEqual(ends, ['lock', 'release']);
 });
 
-test('the token of a lock is that of its handover, although its key was written again since', async (t) => {
-  let asks = 0;
-  let handover: string | undefined;
-  const { kv, other, until, sleep } = setUpWired(async (text, send) => {
-    const answer = await send();
-    if (!text.includes('"holder":"waiter"') || (asks += 1) !== 2) return answer;
-    await first.release();
-    const entry = await other.getEntry('l');
-    handover = entry!.revision;
-    // As an earlier copy of the request does if it arrives now.
-    await other.set('l', entry!.value, { ttlMs: 3000 });
-    await sleep(50);
-    return answer;
-  });
-  const first = await until(other.lock('l'));
-  const lock = await until(kv.lock('l', { holder: 'waiter', ttlMs: 3000, waitMs: '1m' }));
-  t.is(handover, String(lock.token));
-  await until(sleep(10_000));
-  t.true(lock.isHeld());
-});
+longTest(
+  'the token of a lock is that of its handover, although its key was written again since',
+  async (t) => {
+    let asks = 0;
+    let handover: string | undefined;
+    const { kv, other, until, sleep } = setUpWired(async (text, send) => {
+      const answer = await send();
+      if (!text.includes('"holder":"waiter"') || (asks += 1) !== 2) return answer;
+      await first.release();
+      const entry = await other.getEntry('l');
+      handover = entry!.revision;
+      // As an earlier copy of the request does if it arrives now.
+      await other.set('l', entry!.value, { ttlMs: 3000 });
+      await sleep(50);
+      return answer;
+    });
+    const first = await until(other.lock('l'));
+    const lock = await until(kv.lock('l', { holder: 'waiter', ttlMs: 3000, waitMs: '1m' }));
+    t.is(handover, String(lock.token));
+    await until(sleep(10_000));
+    t.true(lock.isHeld());
+  },
+);
 
 const UPDATES: Record<
   string,

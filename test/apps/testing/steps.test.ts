@@ -178,7 +178,7 @@ longTest('a final error that is only quoted stays until a retry names its steps'
   await t.throwsAsync(queue.retry('a', { resetSteps: 'ship' as never }), { code: 'invalid-argument' });
 });
 
-test('no charge follows a bill after a snooze, another error or a retry', async (t) => {
+longTest('no charge follows a bill after a snooze, another error or a retry', async (t) => {
   const { cluster, queue, log, errors, work, note, failOnce, get } = await setUpJob();
   let runs = 0;
   work(async (job) => {
@@ -195,7 +195,7 @@ test('no charge follows a bill after a snooze, another error or a retry', async 
   t.regex(errors[0]!, /"charge".*stays failed, even after a snooze/);
 });
 
-test('neither a step within the failing one nor the next of a pool makes an error final', async (t) => {
+longTest('neither a step within the failing one nor the next of a pool makes an error final', async (t) => {
   const { cluster, log, work, note, failOnce, get } = await setUpJob();
   work(async (job) => {
     await job.step('ship', async () => {
@@ -244,7 +244,7 @@ test('what a run defers is done before the next one, after a wait as after an er
   t.deepEqual([errors, (await get())?.state], [['stuck', 'once', 'stuck', 'stuck'], 'completed']);
 });
 
-test('replace takes a job in its backoff, but follows one that has stored a step', async (t) => {
+longTest('replace takes a job in its backoff, but follows one that has stored a step', async (t) => {
   const { cluster, queue, log, work, note } = await setUpJob();
   const replace = (value: string) => cluster.until(() => queue.enqueue(value, { id: 'a', replace: true }));
   work(async (job) => {

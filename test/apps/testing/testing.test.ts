@@ -83,7 +83,7 @@ test('nodes crash, pause and are isolated on command', async (t) => {
   t.is(await cluster.until(() => kv.get('a')), '3');
 });
 
-test('all methods of the client', async (t) => {
+longTest('all methods of the client', async (t) => {
   const cluster = simulateCluster({ seed: 1 });
   const kv = cluster.client();
   await cluster.until(async () => {

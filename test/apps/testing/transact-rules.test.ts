@@ -4,6 +4,7 @@ import test from 'ava';
 import type { KVClient, Tx } from 'quorumkv';
 import { KeyvQuorum } from 'quorumkv/keyv';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { longTest } from '../../support/size.js';
 
 const REFUSAL = {
   code: 'invalid-argument',
@@ -106,7 +107,7 @@ test("a job's transaction has the same rule, and can't be started inside another
   });
 });
 
-test('a callback may make the calls that a transaction does not cover', async (t) => {
+longTest('a callback may make the calls that a transaction does not cover', async (t) => {
   const { cluster, kv, other } = setUp();
   await cluster.until(async () => {
     const { revision } = await kv.set('k', 'old');
@@ -273,7 +274,7 @@ test("tx.getEntry has the time that is left, also after the transaction's own wr
   });
 });
 
-test('a release waits for a transaction whose callback has returned', async (t) => {
+longTest('a release waits for a transaction whose callback has returned', async (t) => {
   const { cluster, kv, other } = setUp();
   type Start = (write: (tx: Tx) => unknown, release: () => void) => Promise<unknown>;
   const startThenRelease = (body: Parameters<KVClient['transact']>[0], release: () => void) => {
@@ -324,7 +325,7 @@ test('a release does not wait for a rerun, which may want the lock', async (t) =
   }, '2s');
 });
 
-test('a read-only transaction sees one snapshot of keys that keep expiring, and runs once', async (t) => {
+longTest('a read-only transaction sees one snapshot of keys that keep expiring, and runs once', async (t) => {
   const { cluster, kv } = setUp();
   // Neighbours in time are on different pages.
   const name = (at: number) => `s/${at % 2}/${at}`;

@@ -28,7 +28,7 @@ for (const [seed, options] of thinOut(OPTIONS, 3).entries())
       ),
   );
 
-test.serial('a login that has expired during an outage is over', async (t) => {
+longTest.serial('a login that has expired during an outage is over', async (t) => {
   const world = await startWorld(t);
   const request = await startExpress(t, MODULES, {}, world);
   await request('/login');

@@ -151,7 +151,7 @@ test('the next leader continues the archive where the last one stopped, with its
   t.like(second.catalog, { segmentCount, segmentBytes });
 });
 
-test('a deposed leader that still ships does no harm to the archive', async (t) => {
+longTest('a deposed leader that still ships does no harm to the archive', async (t) => {
   const { target, log, start } = setUp(t);
   const first = start(log);
   await whenArchived(first, log);
@@ -380,7 +380,7 @@ test('a leader that finds the newest segment damaged writes a full backup', asyn
   t.like((await readCatalog(target)).fullBackups, [{ index: 2 }, { index: 5 }]);
 });
 
-test('another cluster, and a copy of this one, write no backups into its archive', async (t) => {
+longTest('another cluster, and a copy of this one, write no backups into its archive', async (t) => {
   const { target, log, start } = setUp(t);
   const owner = start(log);
   await whenArchived(owner, log);
@@ -402,7 +402,7 @@ test('another cluster, and a copy of this one, write no backups into its archive
   await assertComplete(t, target, owner, log);
 });
 
-test('of two copies of a cluster that both archive already, the second to write stops', async (t) => {
+longTest('of two copies of a cluster that both archive already, the second to write stops', async (t) => {
   const { target, log, start } = setUp(t);
   const one = start(log);
   await whenArchived(one, log);
@@ -418,28 +418,32 @@ test('of two copies of a cluster that both archive already, the second to write 
   await assertComplete(t, target, one, log);
 });
 
-test('a copy that has seen the conflict stays out when its log no longer reaches the archive', async (t) => {
-  const { target, log, start } = setUp(t);
-  const owner = start(log);
-  await whenArchived(owner, log);
-  const copy = log.copy();
-  copy.append(20, 'of the copy');
-  log.append(3);
-  await whenArchived(owner, log);
-  const names = await listNames(target);
-  const leader = start(copy, { retention: { count: 1 } });
-  await whenState(leader, 'conflict');
-  copy.baseIndex = 15;
-  const nextLeader = start(copy, { retention: { count: 1 } }, true);
-  for (const other of [leader, nextLeader]) {
-    const hasDecided = (): boolean => other.state === 'ok' || /is older than the log/.test(other.error ?? '');
-    await waitFor('the next attempt', hasDecided, DEADLINE_MS);
-    t.is(other.state, 'conflict');
-  }
-  t.deepEqual(await listNames(target), [...names, 'generations/forked'].sort());
-});
+longTest(
+  'a copy that has seen the conflict stays out when its log no longer reaches the archive',
+  async (t) => {
+    const { target, log, start } = setUp(t);
+    const owner = start(log);
+    await whenArchived(owner, log);
+    const copy = log.copy();
+    copy.append(20, 'of the copy');
+    log.append(3);
+    await whenArchived(owner, log);
+    const names = await listNames(target);
+    const leader = start(copy, { retention: { count: 1 } });
+    await whenState(leader, 'conflict');
+    copy.baseIndex = 15;
+    const nextLeader = start(copy, { retention: { count: 1 } }, true);
+    for (const other of [leader, nextLeader]) {
+      const hasDecided = (): boolean =>
+        other.state === 'ok' || /is older than the log/.test(other.error ?? '');
+      await waitFor('the next attempt', hasDecided, DEADLINE_MS);
+      t.is(other.state, 'conflict');
+    }
+    t.deepEqual(await listNames(target), [...names, 'generations/forked'].sort());
+  },
+);
 
-test('a full target is pruned by a lower keep, and then takes segments again', async (t) => {
+longTest('a full target is pruned by a lower keep, and then takes segments again', async (t) => {
   const { target, log, start } = setUp(t);
   const first = start(log, { everyMs: 1 });
   await whenArchived(first, log);

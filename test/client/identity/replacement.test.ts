@@ -150,7 +150,7 @@ for (const kind of ['update', 'transact'])
     t.deepEqual(await readValues(next), { k: 'next' });
   });
 
-test('transact trusts no listing and no lock of the old cluster', async (t) => {
+longTest('transact trusts no listing and no lock of the old cluster', async (t) => {
   for (const isFenced of [false, true]) {
     const { old, next, replace, kv } = await setUp(t);
     const lock = await kv.lock('lock', { ttlMs: '1h' });

@@ -7,11 +7,12 @@ import { claimDirectory } from '../../../persistence/directory/claim.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
+import { tableTest } from '../../support/size.js';
 
 const HOLDER = path.join(import.meta.dirname, 'claim-holder.js');
 
 onEachEngine((engine) => {
-  test(`${engine.name}: a claim lasts as long as its process, even if the files are removed`, (t) =>
+  tableTest(`${engine.name}: a claim lasts as long as its process, even if the files are removed`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       const holder = fork(HOLDER, [dataDir, engine.name]);
       const dead = once(holder, 'exit');
@@ -32,7 +33,8 @@ onEachEngine((engine) => {
         await dead;
       }
       await (await claimDirectory(dataDir, engine.name)).release();
-    }));
+    }),
+  );
 
   test(`${engine.name}: a damaged lock, or that of another engine, is recreated`, (t) =>
     inTemporaryDirectory(async (dataDir) => {

@@ -198,7 +198,7 @@ test('pages that are not sorted, with several versions of a row, are read and cl
   }
 });
 
-test('property: a crash at any write leaves the rows of a whole batch since the last sync', async (t) => {
+longTest('property: a crash at any write leaves the rows of a whole batch since the last sync', async (t) => {
   const operation = fc.record({ key: fc.nat(7), bytes: fc.constantFrom(undefined, 10, 9000, 700_000) });
   const step = fc.record({ operations: fc.array(operation, { maxLength: 4 }), isSynced: fc.nat(4) });
   const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 20 }), async (steps) => {
@@ -234,36 +234,39 @@ test('property: a crash at any write leaves the rows of a whole batch since the 
   await fc.assert(property, { numRuns: bySize({ short: 2, long: 10 }) });
 });
 
-test('a compaction drops a minority of outdated rows, and a crash after any batch loses none', async (t) => {
-  const disk: Disk = new Map();
-  const crashes: Disk[] = [];
-  const inner = await openOn(memoryEngine(disk), '');
-  const recording: EngineDatabase = {
-    ...inner,
-    batch: (operations) => inner.batch(operations).then(() => void crashes.push(new Map(disk))),
-    tables: { approximateBytes: () => Promise.resolve(0), compact: () => Promise.resolve() },
-  };
-  const engine: Engine = { name: 'classic-level', open: () => Promise.resolve(recording) };
-  const database = await openOn(encryptedEngine(engine, aead), '.');
-  const keys = Array.from({ length: 400 }, (_, at) => `key${at}`);
-  await database.batch(keys.map((key) => put(key, key.padEnd(8000))));
-  await database.sync();
-  await database.batch(keys.filter((_, at) => at % 4 === 0).map((key) => del(key)));
-  await database.sync();
-  const expected = await valuesIn(database, keys);
-  crashes.length = 0;
+longTest(
+  'a compaction drops a minority of outdated rows, and a crash after any batch loses none',
+  async (t) => {
+    const disk: Disk = new Map();
+    const crashes: Disk[] = [];
+    const inner = await openOn(memoryEngine(disk), '');
+    const recording: EngineDatabase = {
+      ...inner,
+      batch: (operations) => inner.batch(operations).then(() => void crashes.push(new Map(disk))),
+      tables: { approximateBytes: () => Promise.resolve(0), compact: () => Promise.resolve() },
+    };
+    const engine: Engine = { name: 'classic-level', open: () => Promise.resolve(recording) };
+    const database = await openOn(encryptedEngine(engine, aead), '.');
+    const keys = Array.from({ length: 400 }, (_, at) => `key${at}`);
+    await database.batch(keys.map((key) => put(key, key.padEnd(8000))));
+    await database.sync();
+    await database.batch(keys.filter((_, at) => at % 4 === 0).map((key) => del(key)));
+    await database.sync();
+    const expected = await valuesIn(database, keys);
+    crashes.length = 0;
 
-  t.true((await database.pages!.compact()).every(({ bytes }) => bytes === 0));
-  await database.close();
-  const bytes = [...disk.values()].reduce((sum, { length }) => sum + length, 0);
-  t.true(bytes < 310 * 8000, `${bytes} bytes`);
-  t.true(crashes.length > 2);
-  for (const crashed of crashes) {
-    const reopened = await open(crashed);
-    t.deepEqual(await valuesIn(reopened, keys), expected);
-    await reopened.close();
-  }
-});
+    t.true((await database.pages!.compact()).every(({ bytes }) => bytes === 0));
+    await database.close();
+    const bytes = [...disk.values()].reduce((sum, { length }) => sum + length, 0);
+    t.true(bytes < 310 * 8000, `${bytes} bytes`);
+    t.true(crashes.length > 2);
+    for (const crashed of crashes) {
+      const reopened = await open(crashed);
+      t.deepEqual(await valuesIn(reopened, keys), expected);
+      await reopened.close();
+    }
+  },
+);
 
 test('a page that has been cleaned away leaves the cache', async (t) => {
   const decrypted: WeakRef<Buffer>[] = [];

@@ -7,6 +7,7 @@ import { openError, writeError } from '../../../persistence/errors.js';
 import { openOn, put, rowsIn, valuesIn, ALL } from '../../support/contracts/engine.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { engineNamed, withEngine } from '../engines.js';
+import { longTest } from '../../support/size.js';
 
 const test = withEngine('rocksdb-native');
 const open = (directory: string) => openOn(engineNamed('rocksdb-native')!, directory);
@@ -69,7 +70,7 @@ test('the text logs of RocksDB take bounded space', (t) =>
     t.is((await stat(file)).size, 0);
   }));
 
-test('RocksDB shows a read nothing of a write that is called after it', (t) =>
+longTest('RocksDB shows a read nothing of a write that is called after it', (t) =>
   inTemporaryDirectory(async (directory) => {
     const database = await open(directory);
     // So many keys that the write would overtake the preparation of the read.
@@ -83,7 +84,8 @@ test('RocksDB shows a read nothing of a write that is called after it', (t) =>
       t.is(found, String(round));
     }
     await database.close();
-  }));
+  }),
+);
 
 // A name that RocksDB does not know gives no error, so a failed compaction would go unnoticed.
 test('RocksDB knows the properties that a node asks for', (t) =>

@@ -171,7 +171,7 @@ test('missing files are detected, whichever they are', async (t) => {
   }
 });
 
-test('zeroed ranges are detected, wherever they are', async (t) => {
+longTest('zeroed ranges are detected, wherever they are', async (t) => {
   const whole = await wholeLog();
   const names = [...whole.files.keys()].sort();
   await fc.assert(

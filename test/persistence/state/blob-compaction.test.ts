@@ -93,7 +93,7 @@ test('a compaction brings back no blob that is deleted meanwhile', async (t) => 
   t.is((await database.getMany(KEYS)).filter(Boolean).length, 60);
 });
 
-test('a compaction reports the files that a read still needs', async (t) => {
+longTest('a compaction reports the files that a read still needs', async (t) => {
   const { database, compact } = await openWithGarbage(t);
   const iterator = database.rows({ ...ALL_ROWS, reverse: false, limit: -1, readAheadBytes: 1 });
   t.deepEqual(await compact(), [{ cause: 'read', bytes: KEYS.length * BLOB_BYTES }]);

@@ -5,7 +5,7 @@ import type { Range, StateStore } from '../../../persistence/state-store.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { appliedAt } from '../../support/contracts/state-store.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 /** A store that calls back only in `finish`, so that its operations may overlap. */
 function openStore() {
@@ -102,7 +102,7 @@ test('a restore forgets the heads, also that of a scan in flight', (t) => {
   t.is(first, 'kb');
 });
 
-test('skipping empty heads changes no scan, however scans and writes overlap', (t) => {
+longTest('skipping empty heads changes no scan, however scans and writes overlap', (t) => {
   const keys = fc.subarray(['ka', 'kb', 'kc', 'kd', 'l', 'la']);
   const range = fc.record({
     ...{ gte: fc.constantFrom('k', 'kb', 'kd'), lt: fc.constantFrom('kc', 'l', 'm') },

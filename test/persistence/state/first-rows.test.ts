@@ -4,6 +4,7 @@ import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/mem
 import { READ_AHEAD_ROWS, withFirstRows } from '../../../persistence/state/cache/first-rows.js';
 import type { Range, Scan, StateStore } from '../../../persistence/state-store.js';
 import { appliedAt } from '../../support/contracts/state-store.js';
+import { longTest } from '../../support/size.js';
 
 const HEAD: Range = { gte: 'j', lt: 'k', limit: 1, bytesMax: 1000, readsAhead: true };
 const toKey = (number: number) => `j${String(number).padStart(3, '0')}`;
@@ -63,7 +64,7 @@ test('a restore forgets the first rows, also those of a scan in flight', (t) => 
   t.is(readFirst(), 'jb');
 });
 
-test('keeping the first rows changes no scan, however scans and writes overlap', (t) => {
+longTest('keeping the first rows changes no scan, however scans and writes overlap', (t) => {
   const keys = fc.tuple(fc.nat(150), fc.constantFrom(0, 1, 1, 5, 70)).map((run) => listKeys(...run));
   const range = fc.record({
     gte: fc.constantFrom('j', 'j', 'j040'),

@@ -81,7 +81,7 @@ test('overwritten rows take no more memory; the oldest rows are dropped', (t) =>
   t.true(cache.get('k99') !== undefined);
 });
 
-test('each of many rows is found again, until newer ones evict it', (t) => {
+longTest('each of many rows is found again, until newer ones evict it', (t) => {
   const rowOf = (at: number): Buffer => Buffer.from(String(at));
   const cache = new RowCache(400_000);
   const found = (count: number): number[] =>
@@ -108,7 +108,7 @@ test('a cache of size 0 stores nothing', (t) => {
 
 const MIB = 1024 * 1024;
 
-test('rows that are soon deleted take no more memory', (t) => {
+longTest('rows that are soon deleted take no more memory', (t) => {
   const cache = new RowCache(256 * MIB);
   const { ringBytes } = cache;
   const [waiting, active] = [Buffer.alloc(3000), Buffer.alloc(4000)];
@@ -120,7 +120,7 @@ test('rows that are soon deleted take no more memory', (t) => {
   t.is(ringBytes, 16 * MIB);
 });
 
-test('the ring grows to its limit for rows that last, and for one that is larger than it', (t) => {
+longTest('the ring grows to its limit for rows that last, and for one that is larger than it', (t) => {
   const cache = new RowCache(40 * MIB);
   const keys = Array.from({ length: 600 }, (_, number) => `key${number}`);
   for (const key of keys) cache.keep(key, Buffer.alloc(64 * 1024, key));

@@ -178,7 +178,7 @@ test('after a stall of a single node, a read-only transaction reports the time l
   }
 });
 
-test('log time stops on followers that have lost their leader, but cannot campaign', async (t) => {
+longTest('log time stops on followers that have lost their leader, but cannot campaign', async (t) => {
   const run = await begin(3);
   const { cluster, leader, followers } = run;
   for (const { disk } of followers) disk.stall(cluster.world.nowMs + OUTAGE_MS, false);

@@ -113,21 +113,24 @@ test(`a pipeline keeps its order, and loses only what its client has lost`, asyn
   t.deepEqual([await valueOf('a/k'), await valueOf('b/k')], ['3', undefined]);
 });
 
-test('a write of a client that keeps its rights is applied once, and its session keeps that result', async (t) => {
-  const { leader, admin, root, tokens, run, as, valueOf } = await start();
-  const session = { clientId: await run(leader.service.openSession()), seq: 0, lowestPending: 0 };
-  const increment = (service: ClientService) =>
-    service.update({ op: 'increment', key: 'a/n', by: 1, session });
-  for (const deleted of ['bob', 'eve']) {
-    await run(admin.deleteUser(root, deleted));
-    t.like(await run(as(tokens.alice, increment)), { value: 1 });
-  }
-  t.is(await valueOf('a/n'), '1');
-  await run(admin.deleteUser(root, 'alice'));
-  t.is(await run(codeOf(as(tokens.alice, increment))), 'unauthenticated not-applied');
-});
+longTest(
+  'a write of a client that keeps its rights is applied once, and its session keeps that result',
+  async (t) => {
+    const { leader, admin, root, tokens, run, as, valueOf } = await start();
+    const session = { clientId: await run(leader.service.openSession()), seq: 0, lowestPending: 0 };
+    const increment = (service: ClientService) =>
+      service.update({ op: 'increment', key: 'a/n', by: 1, session });
+    for (const deleted of ['bob', 'eve']) {
+      await run(admin.deleteUser(root, deleted));
+      t.like(await run(as(tokens.alice, increment)), { value: 1 });
+    }
+    t.is(await valueOf('a/n'), '1');
+    await run(admin.deleteUser(root, 'alice'));
+    t.is(await run(codeOf(as(tokens.alice, increment))), 'unauthenticated not-applied');
+  },
+);
 
-test('of the keep-alives that share an entry, only those of a deleted user fail', async (t) => {
+longTest('of the keep-alives that share an entry, only those of a deleted user fail', async (t) => {
   const { leader, admin, root, tokens, run, as, addUser } = await start();
   const other = await addUser('other', 'admin');
   const { id } = await run(leader.service.grantLease(60_000));

@@ -74,7 +74,7 @@ test('a call with a short time limit is not held up by an earlier one that has m
   await t.notThrowsAsync(run(Promise.all([patient, kv.set('a', 'second')])));
 });
 
-test('a call that shares a request is answered within its own time limit', async (t) => {
+longTest('a call that shares a request is answered within its own time limit', async (t) => {
   const { clientOf, run } = await start(t, { limits: { operationsPerSecond: 500 } });
   const kv = clientOf('ann');
   addNetwork(kv);
@@ -82,7 +82,7 @@ test('a call that shares a request is answered within its own time limit', async
   await t.notThrowsAsync(run(Promise.all([kv.set('a', 'v'), kv.set('b', 'v', { timeoutMs: 300 })])));
 });
 
-test('a caller that will not wait at all is still held to the rate', async (t) => {
+longTest('a caller that will not wait at all is still held to the rate', async (t) => {
   const { connect, clock, run } = await start(t, { limits: { operationsPerSecond: 10 } });
   const connection = connect('ann');
   connection.timeoutMs = 0;
@@ -127,7 +127,7 @@ test('a limit holds a call for half of its stated time at most', async (t) => {
   t.true(seconds >= 0.5 && seconds < 0.6, `${seconds} s`);
 });
 
-test("a limit leaves half of the client's time limit for a network whose delay varies", async (t) => {
+longTest("a limit leaves half of the client's time limit for a network whose delay varies", async (t) => {
   const { clientOf, run } = await start(t, { limits: { bytesPerSecond: 100_000 } });
   const kv = clientOf('ann', { timeoutMs: 1000 });
   let requests = 0;

@@ -103,7 +103,7 @@ const property = fc.asyncProperty(scenario, async (given) => {
   if (violations.length > 0) throw new Error(violations.join('; '));
 });
 
-test.serial(
+longTest.serial(
   'waiting refuses no quiet write, delays no renewal, and keeps order, sessions, rights and limits',
   async (t) => {
     await t.notThrowsAsync(fc.assert(property, { numRuns: bySize({ short: 2, long: 12 }) }));

@@ -288,7 +288,7 @@ for (const keys of thinOut([90, 1], 2))
     t.is(await run(kv.get('n0')), String(90 / keys));
   });
 
-test('a transaction outlasts reads that a node delays without a refusal', async (t) => {
+longTest('a transaction outlasts reads that a node delays without a refusal', async (t) => {
   const { clientOf, time } = await start(t, { limits: { operationsPerSecond: 2 } });
   const kv = clientOf('ann');
   const readMany = () =>

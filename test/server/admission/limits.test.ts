@@ -110,7 +110,7 @@ for (const autoPipeline of [true, false])
       },
     );
 
-test('a lock is released at once beside a read that the limit refuses', async (t) => {
+longTest('a lock is released at once beside a read that the limit refuses', async (t) => {
   const { clientOf, time, run } = await start(t, { limits: { operationsPerSecond: 10 } });
   const kv = clientOf('ann');
   const lock = await run(kv.lock('lock'));
@@ -213,7 +213,7 @@ test('an operator sees the requests that a rate has refused', async (t) => {
   t.is(ann?.total.refused, codes.filter((code) => code === 'rate-limited').length);
 });
 
-test('an operator sees who is busy, and other users do not', async (t) => {
+longTest('an operator sees who is busy, and other users do not', async (t) => {
   const { clientOf, connect, leader, time, run } = await start(t, { limits: { operationsPerSecond: 50 } });
   await run(codeOf(connect('bob').request().update(set('key', 'value'))));
   const ann = clientOf('ann');

@@ -26,7 +26,7 @@ test('no put fails in a stall of three seconds, whether one tenant writes or two
   t.deepEqual(await putDuringStall(3000, ['10.0.0.1', '10.0.0.2']), new Set(['done']));
 });
 
-test('in a stall beyond their time limit, the puts of two tenants time out like any other', async (t) => {
+longTest('in a stall beyond their time limit, the puts of two tenants time out like any other', async (t) => {
   t.deepEqual(await putDuringStall(8000, ['10.0.0.1', '10.0.0.2']), new Set(['timeout']));
 });
 

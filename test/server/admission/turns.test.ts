@@ -258,7 +258,7 @@ test('scans and payloads that wait for their turn leave when their caller has go
   t.false(queues.some((queue) => queue.hasWaiters));
 });
 
-test('on a shared node a pipeline takes several turns, and keeps the order on each key', async (t) => {
+longTest('on a shared node a pipeline takes several turns, and keeps the order on each key', async (t) => {
   const { leader, connect, run } = await startSharedCluster(['ann', 'bob'], { size: 1 });
   const ops = [set('0', 'first'), ...sets('', 200), ...sets('later/', 799)];
   const countEntries = async (): Promise<number> => {

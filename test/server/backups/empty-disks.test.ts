@@ -42,16 +42,19 @@ test('a node with an empty disk waits beside an archive, until it is told to res
   t.is((await node.request('/kv/kept')).status, 200);
 });
 
-test('a first start waits for a target that it cannot read, and creates a missing directory', async (t) => {
-  const { create, folder } = setUp(t);
-  const obstacle = path.join(folder, 'volume');
-  writeFileSync(obstacle, '');
-  const { first: node, start } = await create(1, { ...BY_DEFAULT, to: path.join(obstacle, 'production') });
-  start();
-  t.regex(await whenHeld(node, /backups\.to can't be used/), /backups\.restore to never/);
-  rmSync(obstacle);
-  await write(node, 'first');
-});
+longTest(
+  'a first start waits for a target that it cannot read, and creates a missing directory',
+  async (t) => {
+    const { create, folder } = setUp(t);
+    const obstacle = path.join(folder, 'volume');
+    writeFileSync(obstacle, '');
+    const { first: node, start } = await create(1, { ...BY_DEFAULT, to: path.join(obstacle, 'production') });
+    start();
+    t.regex(await whenHeld(node, /backups\.to can't be used/), /backups\.restore to never/);
+    rmSync(obstacle);
+    await write(node, 'first');
+  },
+);
 
 longTest('a wiped member rejoins whether its target holds an archive or is unavailable', async (t) => {
   const { create, target, unmount } = setUp(t);

@@ -6,10 +6,11 @@ import fc from 'fast-check';
 import protobuf from 'protobufjs/light.js';
 import { checkProtobuf, decode, encode, encodeInPieces } from '../../../api/etcd/codec.js';
 import { toJson } from '../../../server/etcd/protocol/gateway/json.js';
+import { longTest } from '../../support/size.js';
 
 const OPTIONS = { seed: 44, numRuns: 100 };
 
-test('a list that is encoded in pieces is received as one, also inside a transaction', (t) => {
+longTest('a list that is encoded in pieces is received as one, also inside a transaction', (t) => {
   const keyValue = fc.record({ key: fc.uint8Array({ minLength: 1 }), version: fc.nat() });
   fc.assert(
     fc.property(fc.array(fc.array(keyValue)), ([first = [], ...pages]) => {

@@ -14,6 +14,7 @@ import type { ClientService } from '../../../server/service/service.js';
 import { restrictTo } from '../access/restrict.js';
 import { startCluster, type Cluster, type ClusterOptions, type TestNode } from '../cluster.js';
 import { caughtUp, ended, read, setOf, write } from '../requests.js';
+import { longTest } from '../../support/size.js';
 
 type Txn = Message<'TxnRequest'>;
 type Response = Received<'TxnResponse'>;
@@ -141,7 +142,7 @@ test('of conditional puts on one key, one succeeds, and the others get its value
   }
 });
 
-test('a conditional put whose outcome is unknown is not proposed again', async (t) => {
+longTest('a conditional put whose outcome is unknown is not proposed again', async (t) => {
   const { cluster, leader } = await start();
   const [lagging, other] = cluster.followers() as [TestNode, TestNode];
   const before = leader.node.appliedIndex;

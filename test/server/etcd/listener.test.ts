@@ -115,7 +115,7 @@ longTest('a call as JSON may wait for longer than a request may take', async (t)
   t.is((await post(address, '/v3/kv/put', '{"key":"YQ=="}')).status, 200);
 });
 
-test('refusals have the codes and texts that clients know', async (t) => {
+longTest('refusals have the codes and texts that clients know', async (t) => {
   const address = await listen(t);
   const member = ['MemberRequest', { ID: 1 }, 'MembersResponse'] as const;
   const refused = await call(t, address, '/etcdserverpb.Cluster/MemberRemove', member);

@@ -14,7 +14,7 @@ import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { setOf } from '../requests.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 type KeyValue = Received<'KeyValue'>;
 
@@ -66,7 +66,7 @@ const ASCENDING: readonly ((one: KeyValue, other: KeyValue) => number)[] = [
   (one, other) => Buffer.compare(one.value, other.value),
 ];
 
-test.serial('sorting, filters and limits apply to the whole range, not to its pages', async (t) => {
+longTest.serial('sorting, filters and limits apply to the whole range, not to its pages', async (t) => {
   const all = (await range(PREFIX)).kvs;
   t.deepEqual(
     all.map(({ key }) => String(key)),

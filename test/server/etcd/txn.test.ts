@@ -7,6 +7,7 @@ import { decode, encode } from '../../../api/etcd/codec.js';
 import { ENUMS, type Message, type Received } from '../../../api/etcd/messages.js';
 import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
+import { longTest } from '../../support/size.js';
 
 type Op = Message<'RequestOp'>;
 type Txn = Message<'TxnRequest'>;
@@ -96,7 +97,7 @@ test('a transaction reads earlier revisions, and changes nothing if its branch l
   t.deepEqual(summarize(await txn({ success: [get('a')] })), [true, '3']);
 });
 
-test('a transaction that only reads takes no entry, and sees one revision beside writes', async (t) => {
+longTest('a transaction that only reads takes no entry, and sees one revision beside writes', async (t) => {
   const { cluster, leader, txn } = await start();
   const long = (at: number): string => String(at).repeat(3000);
   const writer = clientOf(cluster, leader);

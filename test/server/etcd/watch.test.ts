@@ -98,7 +98,7 @@ test('progress on a follower that lags follows the events, and reaches the revis
   t.like(responses.at(-1), { watch_id: -1, header: { revision: other } });
 });
 
-test('progress is neither ahead of the events of a slow client nor behind them', async (t) => {
+longTest('progress is neither ahead of the events of a slow client nor behind them', async (t) => {
   const cluster = await startCluster({ size: 1 });
   const leader = await cluster.leader();
   const written: number[] = [];
@@ -141,7 +141,7 @@ test('no progress names a revision before the start of a watch', async (t) => {
   t.is(notification.header?.revision, next);
 });
 
-test('a watch from now gets exactly the events after the revision of its creation', async (t) => {
+longTest('a watch from now gets exactly the events after the revision of its creation', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const stream = openStream(t, cluster, cluster.followers()[0]!);
@@ -161,22 +161,25 @@ test('a watch from now gets exactly the events after the revision of its creatio
   }
 });
 
-test('the events of a revision are in one response, or in fragments with nothing between them', async (t) => {
-  const cluster = await startCluster({ size: 1 });
-  const leader = await cluster.leader();
-  const stream = openStream(t, cluster, leader);
-  for (const fragment of [true, false, true]) await stream.create({ ...EVERY_KEY, fragment });
-  const ops = ['a', 'b', 'c', 'd', 'e'].map((name) => setOf(name, 'v'.repeat(800_000)));
-  await cluster.clock.until(leader.service.update({ op: 'txn', checks: [], ops }), 'a transaction');
-  stream.request(PROGRESS);
-  const responses = (await stream.until(isProgress)).filter(hasEvents);
-  t.deepEqual(
-    responses.map(
-      ({ watch_id: id, events, fragment }) => `${id}: ${events?.length}${fragment === true ? '+' : ''}`,
-    ),
-    ['0: 2+', '0: 2+', '0: 1', '1: 5', '2: 2+', '2: 2+', '2: 1'],
-  );
-});
+longTest(
+  'the events of a revision are in one response, or in fragments with nothing between them',
+  async (t) => {
+    const cluster = await startCluster({ size: 1 });
+    const leader = await cluster.leader();
+    const stream = openStream(t, cluster, leader);
+    for (const fragment of [true, false, true]) await stream.create({ ...EVERY_KEY, fragment });
+    const ops = ['a', 'b', 'c', 'd', 'e'].map((name) => setOf(name, 'v'.repeat(800_000)));
+    await cluster.clock.until(leader.service.update({ op: 'txn', checks: [], ops }), 'a transaction');
+    stream.request(PROGRESS);
+    const responses = (await stream.until(isProgress)).filter(hasEvents);
+    t.deepEqual(
+      responses.map(
+        ({ watch_id: id, events, fragment }) => `${id}: ${events?.length}${fragment === true ? '+' : ''}`,
+      ),
+      ['0: 2+', '0: 2+', '0: 1', '1: 5', '2: 2+', '2: 2+', '2: 1'],
+    );
+  },
+);
 
 longTest(
   'a revision that the cluster never had cancels the watch; one that a follower lacks does not',
@@ -225,7 +228,7 @@ longTest(
   },
 );
 
-test('a watch continues across an installed snapshot without a gap or a repeat', async (t) => {
+longTest('a watch continues across an installed snapshot without a gap or a repeat', async (t) => {
   const creator = { intervalMs: 50, thresholdBytes: 1500, filesMax: 2, trailingLogBytes: 0 };
   const cluster = await startCluster({ snapshots: { ...RARE_SNAPSHOTS, creator } });
   const leader = await cluster.leader();

@@ -133,7 +133,7 @@ test('no form of the URL bypasses the rights of its route', async (t) => {
   t.deepEqual(node.service.callsOf('changeCluster'), []);
 });
 
-test('probes and the OpenAPI document need no token', async (t) => {
+longTest('probes and the OpenAPI document need no token', async (t) => {
   const node = await startNode(t, { auth, requestsPerSecond: 1 });
   for (let round = 0; round < 3; round += 1)
     for (const path of ['/health', '/livez', '/readyz', '/openapi.json'])

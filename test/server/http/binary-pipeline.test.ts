@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { PIPELINE_OPS_MAX, SESSION_WINDOW } from '../../../api/limits.js';
 import { OP_KINDS, type OpKind, BinaryWriter } from '../../../api/pipeline-codec.js';
 import type { PipelineResponse } from '../../../api/types.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 import { type Node, VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 import { type JsonOp, jsonResults, encodeOps, sessionOf } from './binary-pipeline.js';
 
@@ -98,7 +98,7 @@ test('values are any bytes, and returned unchanged', async (t) => {
   t.like(node.service.callsOf('pipeline')[0]?.[0][0], { session: { clientId, seq: 3, lowestPending: 1 } });
 });
 
-test('an invalid binary pipeline is refused as a whole', async (t) => {
+longTest('an invalid binary pipeline is refused as a whole', async (t) => {
   const node = await startNode(t);
   const whole = encodeOps([
     { op: 'set', key: 'a', value: 'v', session: sessionOf(0) },

@@ -344,7 +344,7 @@ test('a transfer coding other than chunked is 501 (RFC 9112 §6.1)', async (t) =
   t.deepEqual(node.service.proposed, []);
 });
 
-test('an incomplete body is 408', async (t) => {
+longTest('an incomplete body is 408', async (t) => {
   const node = await startNode(t, { limits: { requestTimeoutMs: 1000, headersTimeoutMs: 1000 } });
   await Promise.all(
     ROUTES.filter(({ errors }) => errors.includes('request-timeout')).map(async (operation) => {

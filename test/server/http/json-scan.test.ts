@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { duplicateName, hasMoreParts, nestsDeeper, quoteLongNumbers } from '../../../api/json/scan.js';
 import { parseJsonObject } from '../../../server/http/body.js';
 import { readCpuMs } from '../../support/cpu-time.js';
-import { bySize } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 /** Slow and plain: parses the text by recursion, keeping every name of every object. */
 function referenceDuplicate(text: string): string | undefined {
@@ -139,7 +139,7 @@ test('values are counted by commas and opening brackets outside of strings', (t)
   t.false(hasMoreParts(text, 6));
 });
 
-test('long runs of quotes and backslashes take linear time', (t) => {
+longTest('long runs of quotes and backslashes take linear time', (t) => {
   const text = JSON.stringify({ value: '\\"'.repeat(500_000) });
   const startMs = readCpuMs();
   t.is(duplicateName(text), undefined);

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { PATHS } from '../../../api/paths.js';
 import { VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
+import { longTest } from '../../support/size.js';
 
 test('set, get, delete', async (t) => {
   const { url, service } = await startNode(t);
@@ -188,7 +189,7 @@ test('a write requires one of several ETags, or none of them (RFC 9110 §13.1)',
   t.like(await (await write({ 'If-None-Match': '"99"' }, 'DELETE')).json(), { deleted: false });
 });
 
-test('a write with several ETags is evaluated again when another write intervenes', async (t) => {
+longTest('a write with several ETags is evaluated again when another write intervenes', async (t) => {
   const { url, service } = await startNode(t);
   await postJson(`${url}/set`, { key: 'k', value: 'v' });
   const read = service.read.bind(service);
@@ -207,7 +208,7 @@ test('a write with several ETags is evaluated again when another write intervene
   t.is((await service.entries()).get('k')?.value.toString(), 'w');
 });
 
-test('a GET supports If-Match, too', async (t) => {
+longTest('a GET supports If-Match, too', async (t) => {
   const { url } = await startNode(t);
   await postJson(`${url}/set`, { key: 'k', value: 'v' });
   for (const path of ['/kv/k', '/get?key=k']) {

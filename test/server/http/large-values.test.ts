@@ -4,6 +4,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { parseJsonObject } from '../../../server/http/body.js';
 import { escapeValue, joinValue, splitValue } from '../../../server/http/fast/large-values.js';
+import { longTest } from '../../support/size.js';
 
 const LARGE = 5000;
 
@@ -65,7 +66,7 @@ test('an answer with a large value equals that of JSON.stringify', (t) => {
   t.is(joinValue({}, Buffer.from([...Buffer.alloc(LARGE, 'x'), 0xff]), {}), undefined);
 });
 
-test('a text with characters to escape is read, and escaped once', async (t) => {
+longTest('a text with characters to escape is read, and escaped once', async (t) => {
   const text = '"é\\\n\u0000\u{1f600}"'.repeat(10_000);
   const value = Buffer.from(text);
   t.deepEqual(splitValue(Buffer.from(JSON.stringify({ key: 'k', value: text })))?.value, value);

@@ -3,10 +3,11 @@
 import test from 'ava';
 import { ROUTES } from '../../../server/http/routes/index.js';
 import { assertProblem, exchange, postJson, problemOf, startNode } from './harness.js';
+import { longTest } from '../../support/size.js';
 
 const SET = { key: 'k', value: 'v' };
 
-test('on every route, a field in the wrong place is told where it belongs', async (t) => {
+longTest('on every route, a field in the wrong place is told where it belongs', async (t) => {
   const { url, service } = await startNode(t);
   for (const { method, path, query, body } of ROUTES.filter(({ caseOf }) => caseOf === undefined)) {
     const target = url + path.replaceAll(/\{\w+\}/g, '1');
@@ -42,7 +43,7 @@ test('a field that belongs in a header, a list or the query of a route without a
   t.regex(await exchange(t, port, get), /in the query, as in \/get\?key=/);
 });
 
-test('every route that reads no body refuses one', async (t) => {
+longTest('every route that reads no body refuses one', async (t) => {
   const { port, service } = await startNode(t);
   const send = (line: string) =>
     exchange(t, port, `${line} HTTP/1.0\r\nContent-Length: 15\r\n\r\n{"prefix":"a/"}`);

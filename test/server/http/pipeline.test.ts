@@ -43,7 +43,7 @@ test('each operation has the same result as a single request, in order', async (
   t.is(consistency, 'lease');
 });
 
-test('a large answer, which is encoded in several turns, has the same result', async (t) => {
+longTest('a large answer, which is encoded in several turns, has the same result', async (t) => {
   const { url, service } = await startNode(t);
   const value = '\u0000"'.repeat(bySize({ short: 64, long: 512 }) * 1024);
   const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);

@@ -2,6 +2,7 @@ import test from 'ava';
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
+import { longTest } from '../../support/size.js';
 
 test('a transaction is one command, and each operation has the result of a single request', async (t) => {
   const { url, service } = await startNode(t);
@@ -160,7 +161,7 @@ const REFUSED: readonly [body: unknown, status: number, field: string][] = [
   [{ checks: Array(TXN_CHECKS_MAX + 1).fill({ key: 'k', revision: null }) }, 400, 'checks'],
 ];
 
-test('errors in a transaction are named, and nothing is proposed', async (t) => {
+longTest('errors in a transaction are named, and nothing is proposed', async (t) => {
   const { url, service } = await startNode(t);
   for (const [body, status, field] of REFUSED) {
     const code = status === 413 ? 'too-large' : 'bad-request';

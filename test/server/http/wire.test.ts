@@ -119,7 +119,7 @@ test('a body that is too long is refused before it is sent completely', async (t
   t.deepEqual(service.proposed, []);
 });
 
-test('an endless body is cut off', async (t) => {
+longTest('an endless body is cut off', async (t) => {
   const { port } = await startNode(t);
   const { socket, all } = await rawConnection(t, port);
   socket.write('POST /set HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n');
@@ -191,7 +191,7 @@ test('a connection stays open for an answer that takes long, until its client le
   t.regex(await client.all, /counted$/);
 });
 
-test('slow headers and idle connections are closed', async (t) => {
+longTest('slow headers and idle connections are closed', async (t) => {
   const { port } = await startNode(t, { limits: { headersTimeoutMs: 100, keepAliveTimeoutMs: 100 } });
   t.regex(await exchange(t, port, 'GET /livez HTTP/1.1\r\nHos'), /^HTTP\/1\.1 408 /);
   t.regex(await exchange(t, port, ''), /^HTTP\/1\.1 408 /);

@@ -7,7 +7,7 @@ import type { JobInput } from '../../../state-machine/queues/command.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { startCluster } from '../cluster.js';
-import { thinOut } from '../../support/size.js';
+import { longTest, thinOut } from '../../support/size.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -158,7 +158,7 @@ for (const year of thinOut([1970, 2025], 2))
     t.deepEqual(await ids('waiting'), []);
   });
 
-test('a clock that returns after several boots in the past ends no delay', async (t) => {
+longTest('a clock that returns after several boots in the past ends no delay', async (t) => {
   const { enqueue, skew, settle, boot, minutesLeft } = await start();
   await enqueue({ id: 'a', delayMs: HOUR_MS });
   // Without a battery, each boot begins at the same date, and so is a further step back.
@@ -171,7 +171,7 @@ test('a clock that returns after several boots in the past ends no delay', async
   t.deepEqual(await minutesLeft(), [['a', 59]]);
 });
 
-test('a schedule adds no job by a time that is in doubt', async (t) => {
+longTest('a schedule adds no job by a time that is in doubt', async (t) => {
   const { ask, skew, settle, boot, ids } = await start(DAY_MS - 10_000);
   const { keepIdMs: _, ...retry } = JOB_DEFAULTS;
   const times = { cron: '0 0 16 * *', timeZone: 'UTC', missed: 'once' } as const;
@@ -184,7 +184,7 @@ test('a schedule adds no job by a time that is in doubt', async (t) => {
   t.deepEqual(await ids('waiting'), ['bill@2030-01-16T00:00:00.000Z']);
 });
 
-test('a correction by a year moves a date, and no backoff', async (t) => {
+longTest('a correction by a year moves a date, and no backoff', async (t) => {
   const { clock, update, enqueue, skew, settle, ids } = await start(YEAR_MS);
   await enqueue(
     { id: 'failed', group: 'g', backoffMs: 5 * MINUTE_MS },
@@ -212,7 +212,7 @@ for (const way of ['skew', 'boot'] as const)
     t.true(await node.has('future'));
   });
 
-test('jobs that are due together keep their order, over several rounds of the sweeper', async (t) => {
+longTest('jobs that are due together keep their order, over several rounds of the sweeper', async (t) => {
   const { clock, enqueue, ids } = await start();
   const parts = Array.from({ length: 600 }, (_, at) => `part-${at}`);
   for (let at = 0; at < parts.length; at += 100)
@@ -222,19 +222,22 @@ test('jobs that are due together keep their order, over several rounds of the sw
   t.deepEqual(await ids('waiting'), parts);
 });
 
-test('jobs with a delay and jobs with a date are listed and become due in one common order', async (t) => {
-  const { enqueue, skew, settle, boot, ids } = await start(YEAR_MS);
-  const jobs = Array.from({ length: 40 }, (_, at) => ({ id: `j${at}`, delayMs: (at + 1) * HOUR_MS }));
-  await enqueue(...jobs.filter((_, at) => at % 3 === 0));
-  skew(0);
-  await enqueue(...jobs.filter((_, at) => at % 3 === 1));
-  await settle();
-  await enqueue(
-    ...jobs.filter((_, at) => at % 3 === 2).map(({ id, delayMs }) => ({ id, runAt: EPOCH_MS + delayMs })),
-  );
-  const all = jobs.map(({ id }) => id);
-  t.deepEqual(await ids('delayed'), all);
-  await boot(2 * DAY_MS);
-  await settle();
-  t.deepEqual(await ids('waiting'), all);
-});
+longTest(
+  'jobs with a delay and jobs with a date are listed and become due in one common order',
+  async (t) => {
+    const { enqueue, skew, settle, boot, ids } = await start(YEAR_MS);
+    const jobs = Array.from({ length: 40 }, (_, at) => ({ id: `j${at}`, delayMs: (at + 1) * HOUR_MS }));
+    await enqueue(...jobs.filter((_, at) => at % 3 === 0));
+    skew(0);
+    await enqueue(...jobs.filter((_, at) => at % 3 === 1));
+    await settle();
+    await enqueue(
+      ...jobs.filter((_, at) => at % 3 === 2).map(({ id, delayMs }) => ({ id, runAt: EPOCH_MS + delayMs })),
+    );
+    const all = jobs.map(({ id }) => id);
+    t.deepEqual(await ids('delayed'), all);
+    await boot(2 * DAY_MS);
+    await settle();
+    t.deepEqual(await ids('waiting'), all);
+  },
+);

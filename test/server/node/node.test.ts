@@ -94,7 +94,7 @@ test('all nodes stop and start again: nothing is lost', async (t) => {
   for (const node of cluster.nodes) t.is(await read(cluster, node, 'k'), '1');
 });
 
-test('a write through an isolated leader ends in time as unknown, or as not started', async (t) => {
+longTest('a write through an isolated leader ends in time as unknown, or as not started', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   await write(cluster, leader, 'k', '1');

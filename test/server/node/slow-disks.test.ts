@@ -66,7 +66,7 @@ for (const [name, delaysMs] of [
     t.is((await waitForLeader(cluster, 2300)).node.state.term, old.node.state.term + 1);
   });
 
-test('the log and the readiness say what an election is waiting for', async (t) => {
+longTest('the log and the readiness say what an election is waiting for', async (t) => {
   const { cluster, disks } = await start();
   const old = await cluster.leader();
   await cluster.clock.run(200);

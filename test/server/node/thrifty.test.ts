@@ -40,14 +40,17 @@ async function countWrites(cluster: Cluster, leader: TestNode, nodes: readonly T
   return { counts, ticks: (cluster.clock.nowMs() - startMs) / 10 };
 }
 
-test('a spare syncs once for each heartbeat, and followers without clients apply in few batches', async (t) => {
-  const { cluster, leader, spare, chosen } = await begin();
-  const { counts, ticks } = await countWrites(cluster, leader, [spare, chosen]);
+longTest(
+  'a spare syncs once for each heartbeat, and followers without clients apply in few batches',
+  async (t) => {
+    const { cluster, leader, spare, chosen } = await begin();
+    const { counts, ticks } = await countWrites(cluster, leader, [spare, chosen]);
 
-  t.true(counts[0]!.appends + counts[1]!.appends <= 200 + 2 + ticks / 5);
-  t.true(ticks < 100);
-  for (const { batches } of counts) t.true(batches <= 1 + (10 * ticks) / POSTPONED_MS_MAX);
-});
+    t.true(counts[0]!.appends + counts[1]!.appends <= 200 + 2 + ticks / 5);
+    t.true(ticks < 100);
+    for (const { batches } of counts) t.true(batches <= 1 + (10 * ticks) / POSTPONED_MS_MAX);
+  },
+);
 
 longTest('without the setting, every follower syncs and applies each write', async (t) => {
   const { cluster, leader, spare, chosen } = await begin({ raft: { thrifty: false } });

@@ -94,7 +94,7 @@ test('a node that restarts within its process has each event once', async (t) =>
   t.is((await openLog(given)).find({ limit: 10 }).length, 1);
 });
 
-test('calls displace no other event, in memory or in the files', async (t) => {
+longTest('calls displace no other event, in memory or in the files', async (t) => {
   const given = options(t);
   const log = await openLog(given);
   const types = ['access-changed', ...Array<string>(3_999).fill('election-won')];
@@ -146,7 +146,7 @@ test('frequent deletes fill only a quarter of an overview, and other queries get
     t.is(log.find({ ...overview, ...other }).length, 8);
 });
 
-test('snapshots and compactions do not displace a change of rights', async (t) => {
+longTest('snapshots and compactions do not displace a change of rights', async (t) => {
   const given = options(t);
   const log = await openLog(given);
   log.record(event('access-changed'));

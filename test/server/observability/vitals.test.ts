@@ -1,5 +1,6 @@
 import test from 'ava';
 import { Vitals } from '../../../server/observability/vitals.js';
+import { longTest } from '../../support/size.js';
 
 test('a sample covers the time since the previous one', (t) => {
   let [now, cpu] = [1_000_000, 0];
@@ -26,7 +27,7 @@ test('a sample covers the time since the previous one', (t) => {
   t.deepEqual(vitals.since(busy?.time ?? 0), idle === undefined ? [] : [idle]);
 });
 
-test('samples older than 15 minutes are merged into one a minute, and dropped after a day', (t) => {
+longTest('samples older than 15 minutes are merged into one a minute, and dropped after a day', (t) => {
   let now = 0;
   const vitals = new Vitals({
     now: () => now,

@@ -15,6 +15,7 @@ import {
   startNode,
   userAdmin,
 } from '../http/harness.js';
+import { longTest } from '../../support/size.js';
 
 const key = 'app/queues/mail/';
 
@@ -195,7 +196,7 @@ test('queues and their jobs are counted and listed, a page at a time', async (t)
   t.deepEqual(await get(node, '/queues', { prefix: 'app/' }), { queues: [], cursor: null });
 });
 
-test('bad input for a queue names its field, and changes nothing', async (t) => {
+longTest('bad input for a queue names its field, and changes nothing', async (t) => {
   const node = await startNode(t);
   const schedule = { key, name: 's', cron: '0 7 * * *', value: '' };
   const cases: [path: string, body: object, field: string][] = [
@@ -282,7 +283,7 @@ test('a queue takes the rights to all of its keys, by every way in', async (t) =
   );
 });
 
-test('the metrics have the depth and the age of a bounded number of queues', async (t) => {
+longTest('the metrics have the depth and the age of a bounded number of queues', async (t) => {
   const node = await startNode(t);
   const registry = new Registry();
   queueMetrics(registry, (limit) => node.service.queuePage({ prefix: '', limit }, 'stale'));

@@ -132,25 +132,31 @@ test('each due time gets one job, across a failover, a clock that goes back, and
   );
 });
 
-test('after the clocks were set, missed times follow the policy, and a broken schedule says why', async (t) => {
-  const { clock, dueTimes, leader } = await startForSchedules();
-  const { service } = leader;
-  const hourly = { ...SCHEDULE, cron: '0 * * * *' };
-  await clock.until(service.putSchedule(hourly), 'a put');
-  await clock.until(service.putSchedule({ ...hourly, name: 'skips', missed: 'skip' }), 'a put');
-  const broken = `${key}schedules/broken`;
-  const record = encodeSchedule({ ...hourly, nextAt: 0 });
-  await clock.until(service.update({ op: 'set', key: broken, value: record }), 'a set');
-  await clock.run(1000);
-  clock.wallOffsetMs += 5.5 * HOUR_MS;
-  await clock.run(JUMPS.settleMs + 14_000);
-  t.deepEqual(await dueTimes(leader), [5 * HOUR_MS]);
-  const { entries } = await clock.until(service.read([broken, `${key}schedules/skips`], 'stale'), 'a read');
-  t.like(
-    entries.map((entry) => decodeSchedule(entry!.value)),
-    [{ nextAt: undefined, error: 'the key with the value of its jobs is missing' }, { nextAt: 6 * HOUR_MS }],
-  );
-});
+longTest(
+  'after the clocks were set, missed times follow the policy, and a broken schedule says why',
+  async (t) => {
+    const { clock, dueTimes, leader } = await startForSchedules();
+    const { service } = leader;
+    const hourly = { ...SCHEDULE, cron: '0 * * * *' };
+    await clock.until(service.putSchedule(hourly), 'a put');
+    await clock.until(service.putSchedule({ ...hourly, name: 'skips', missed: 'skip' }), 'a put');
+    const broken = `${key}schedules/broken`;
+    const record = encodeSchedule({ ...hourly, nextAt: 0 });
+    await clock.until(service.update({ op: 'set', key: broken, value: record }), 'a set');
+    await clock.run(1000);
+    clock.wallOffsetMs += 5.5 * HOUR_MS;
+    await clock.run(JUMPS.settleMs + 14_000);
+    t.deepEqual(await dueTimes(leader), [5 * HOUR_MS]);
+    const { entries } = await clock.until(service.read([broken, `${key}schedules/skips`], 'stale'), 'a read');
+    t.like(
+      entries.map((entry) => decodeSchedule(entry!.value)),
+      [
+        { nextAt: undefined, error: 'the key with the value of its jobs is missing' },
+        { nextAt: 6 * HOUR_MS },
+      ],
+    );
+  },
+);
 
 /** A schedule is due every second, and each of its commits takes ten. */
 async function startLateSchedule(settings: object = {}) {
@@ -256,7 +262,7 @@ test('six fields with a "?" count the days of the week from Monday, as Spring do
   }
 });
 
-test('a day of the week with two meanings is refused, unless the schedule has it already', async (t) => {
+longTest('a day of the week with two meanings is refused, unless the schedule has it already', async (t) => {
   const { clock, leader, dueTimes } = await startForSchedules();
   const { service } = leader;
   const put = (cron: string, name = 's') =>

@@ -15,6 +15,7 @@ import { connectChannel } from '../../../server/rpc/connection/upgrade.js';
 import type { ConnectOptions } from '../../../server/rpc/connection/upgrade.js';
 import { WAIT_MS } from '../../support/wait-for.js';
 import { type Served, frameOf, recorder, rejection, serve, silent, until } from './fixtures.js';
+import { longTest } from '../../support/size.js';
 
 function open(
   address: string,
@@ -172,7 +173,7 @@ test('a frame above the limit is not sent; a received one closes the connection'
   t.is(lines.filter(({ level }) => level === 'warn').length, 1);
 });
 
-test('the queue for a peer that does not read is limited', async (t) => {
+longTest('the queue for a peer that does not read is limited', async (t) => {
   const channel = await open(await muteServer(t), {
     queueBytesMax: 1024 * 1024,
     keepaliveTimeoutMs: WAIT_MS,

@@ -4,6 +4,7 @@ import { createFrameParser, encodeFrame, FrameError } from '../../../server/rpc/
 import { frameOf } from './fixtures.js';
 import { anyCharacter } from '../../support/any-character.js';
 import { readCpuMs } from '../../support/cpu-time.js';
+import { longTest } from '../../support/size.js';
 
 type Sent = readonly [text: string, attached?: Buffer];
 
@@ -91,7 +92,7 @@ test('a frame above the limit is refused by its header, one at the limit is not'
   t.throws(() => parsing(10).push(Buffer.from('GET / HTTP/1.1\r\n')), { instanceOf: FrameError });
 });
 
-test('a frame in many small chunks is joined once', (t) => {
+longTest('a frame in many small chunks is joined once', (t) => {
   // Joining them at every chunk would copy 16 MiB 16,384 times, which takes minutes.
   const lengths: number[] = [];
   const parser = createFrameParser(32 * 1024 * 1024, (text) => lengths.push(text?.length ?? 0));

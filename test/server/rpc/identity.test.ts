@@ -8,6 +8,7 @@ import { RAFT_METHODS } from '../../../server/rpc/methods/raft-wire.js';
 import type { Roster } from '../../../server/rpc/methods/identity.js';
 import { CLUSTER_ID, ELECTION_TIMEOUT_MS, envelope, startNode } from './fixtures.js';
 import type { TestNode } from './fixtures.js';
+import { longTest } from '../../support/size.js';
 
 const BODIES: Record<string, object> = {
   [RAFT_METHODS.preVote]: { term: 9, lastIndex: 0, lastTerm: 0 },
@@ -43,7 +44,7 @@ function granting(roster: Partial<Roster> = {}): Promise<TestNode> {
 
 const person = (id: string, incarnation = `${id}-disk`): object => ({ id, incarnation });
 
-test('every method refuses calls for other nodes, and nothing reaches the core', async (t) => {
+longTest('every method refuses calls for other nodes, and nothing reaches the core', async (t) => {
   const node = await granting({ isReplaced: (id, incarnation) => id === 'n3' && incarnation === 'old' });
   t.teardown(node.close);
   const good = envelope();

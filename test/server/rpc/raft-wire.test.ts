@@ -12,6 +12,7 @@ import {
   RAFT_METHODS,
 } from '../../../server/rpc/methods/raft-wire.js';
 import { CLUSTER_ID, ELECTION_TIMEOUT_MS, envelope, inboxOf, rosterOf, silent } from './fixtures.js';
+import { longTest } from '../../support/size.js';
 
 const from = { id: 'n2', incarnation: 'n2-disk' };
 const to = { id: 'n1', incarnation: 'n1-disk' };
@@ -201,7 +202,7 @@ function refusal(
   return { error: undefined, received };
 }
 
-test('invalid terms, indexes and rounds are refused by name, and reach nothing', (t) => {
+longTest('invalid terms, indexes and rounds are refused by name, and reach nothing', (t) => {
   for (const request of REQUESTS) {
     const { params: good } = posted(request);
     for (const [field, value] of Object.entries(good)) {

@@ -33,7 +33,7 @@ async function startThree(t: ExecutionContext) {
   return { nodes, failures };
 }
 
-test('a new cluster is not forced while the configured peers have a leader', async (t) => {
+longTest('a new cluster is not forced while the configured peers have a leader', async (t) => {
   const { nodes } = await startThree(t);
   const { leader } = JSON.parse((await nodes[0].request('/health')).text) as { leader: string };
   const node = nodes.find(({ id }) => id === leader)!;
@@ -58,7 +58,7 @@ test('a new cluster is not forced on the first node, while those that joined it 
   t.is(await first.clusterId(), clusterId);
 });
 
-test("a new cluster is not forced while a member rejects the command's credentials", async (t) => {
+longTest("a new cluster is not forced while a member rejects the command's credentials", async (t) => {
   const [first, second] = (await testNodes(t, 2)) as [TestNode, TestNode];
   const peerSecret = 's'.repeat(32);
   for (const node of [first, second]) node.settings = { auth: { peerSecret } };

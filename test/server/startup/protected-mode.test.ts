@@ -25,7 +25,7 @@ function askAs(host: string, url: string, body?: string): Promise<TestResponse> 
   });
 }
 
-test('without credentials, a node refuses a foreign Host, except in its probes', async (t) => {
+longTest('without credentials, a node refuses a foreign Host, except in its probes', async (t) => {
   const [node] = (await testNodes(t, 1)) as readonly [TestNode];
   const [etcd = ''] = await freeAddresses(1);
   const settings = {

@@ -77,7 +77,7 @@ longTest('a leader without a possible successor stops in time, and answers pendi
   t.regex((await asked).as, /^(no-leader|shutting-down|no-quorum) not-applied$/);
 });
 
-test('a follower stops without an election', async (t) => {
+longTest('a follower stops without an election', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const { term } = leader.node.raftStatus;

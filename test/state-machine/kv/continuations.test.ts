@@ -111,15 +111,18 @@ test('a lease with many keys ends with continuations, unless it was kept alive',
   t.false(machine.rows.has(leaseKeysRow(LEASE)));
 });
 
-test('a large delete that is repeated under its session gets its first result, and deletes nothing', (t) => {
-  const machine = machineWith(MANY, []);
-  const session = { clientId: machine.register(1, 1000), seq: 0, lowestPending: 0 };
-  const command = { op: 'delete-prefix', prefix: 'p/', session } as const;
-  const [first, , second] = machine.apply(2, command, { op: 'set', key: numbered(1399), value }, command);
-  t.like(first, { deleted: MANY.length });
-  t.deepEqual(second, first);
-  t.deepEqual(keysOf(machine), [numbered(1399)]);
-});
+longTest(
+  'a large delete that is repeated under its session gets its first result, and deletes nothing',
+  (t) => {
+    const machine = machineWith(MANY, []);
+    const session = { clientId: machine.register(1, 1000), seq: 0, lowestPending: 0 };
+    const command = { op: 'delete-prefix', prefix: 'p/', session } as const;
+    const [first, , second] = machine.apply(2, command, { op: 'set', key: numbered(1399), value }, command);
+    t.like(first, { deleted: MANY.length });
+    t.deepEqual(second, first);
+    t.deepEqual(keysOf(machine), [numbered(1399)]);
+  },
+);
 
 longTest('the operations of a transaction see large range deletes in order', (t) => {
   const before = new Machine(CONTINUATIONS_FORMAT);
@@ -194,30 +197,33 @@ const anyKey = fc
   .array(fc.constantFrom(...PARTS), { minLength: 1, maxLength: 2 })
   .map((parts) => parts.join(''));
 
-test('the upgrade to format 5 puts all keys in byte order, with their deadlines, leases and quotas', (t) => {
-  const keeps = fc.property(fc.uniqueArray(anyKey, { minLength: 1, size: 'medium' }), (keys) => {
-    const before = machineWith(keys, ['a', escaped(0xc3), escaped(0xf4)], 4);
-    const sorted = before.entries().toSorted((a, b) => bytesOfKey(a.key).compare(bytesOfKey(b.key)));
-    const [machine, other] = [copyOf(before, 3), copyOf(before, 500)];
-    for (const one of [machine, other]) one.apply(2, { op: 'upgrade', format: 5 });
-    t.deepEqual(machine.entries(), sorted);
-    t.deepEqual(machine.rows, other.rows);
-    t.deepEqual(machine.rowsOf('t'), []);
-    t.deepEqual(...usageOf(machine));
-    const expiring = keys.filter((_, at) => at % 4 === 1);
-    t.deepEqual(
-      machine
-        .rowsOf('x')
-        .map((row) => keyOfExpiryRow(row))
-        .toSorted(),
-      expiring.toSorted(),
-    );
-    machine.apply(3, { op: 'end-lease', id: LEASE, isExpired: false });
-    t.deepEqual(keysOf(machine).toSorted(), keys.filter((_, at) => at % 4 !== 0).toSorted());
-    t.deepEqual(machine.rowsOf('a'), []);
-  });
-  fc.assert(keeps, { seed: 42, numRuns: bySize({ short: 6, long: 30 }) });
-});
+longTest(
+  'the upgrade to format 5 puts all keys in byte order, with their deadlines, leases and quotas',
+  (t) => {
+    const keeps = fc.property(fc.uniqueArray(anyKey, { minLength: 1, size: 'medium' }), (keys) => {
+      const before = machineWith(keys, ['a', escaped(0xc3), escaped(0xf4)], 4);
+      const sorted = before.entries().toSorted((a, b) => bytesOfKey(a.key).compare(bytesOfKey(b.key)));
+      const [machine, other] = [copyOf(before, 3), copyOf(before, 500)];
+      for (const one of [machine, other]) one.apply(2, { op: 'upgrade', format: 5 });
+      t.deepEqual(machine.entries(), sorted);
+      t.deepEqual(machine.rows, other.rows);
+      t.deepEqual(machine.rowsOf('t'), []);
+      t.deepEqual(...usageOf(machine));
+      const expiring = keys.filter((_, at) => at % 4 === 1);
+      t.deepEqual(
+        machine
+          .rowsOf('x')
+          .map((row) => keyOfExpiryRow(row))
+          .toSorted(),
+        expiring.toSorted(),
+      );
+      machine.apply(3, { op: 'end-lease', id: LEASE, isExpired: false });
+      t.deepEqual(keysOf(machine).toSorted(), keys.filter((_, at) => at % 4 !== 0).toSorted());
+      t.deepEqual(machine.rowsOf('a'), []);
+    });
+    fc.assert(keeps, { seed: 42, numRuns: bySize({ short: 6, long: 30 }) });
+  },
+);
 
 test('ranges and prefixes of binary keys are those of their bytes from format 5 on', (t) => {
   const keys = ['\x00\x81', '\x00\xc3', 'n\xc3\x7fx', 'n\xc3\xa9'].map(binary);

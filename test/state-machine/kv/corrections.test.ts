@@ -18,6 +18,7 @@ import {
 } from '../../../state-machine/kv/layout/deadlines.js';
 import { decodeTime, type Row } from '../../../state-machine/kv/rows.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
+import { longTest } from '../../support/size.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -48,26 +49,29 @@ class Time implements ClockState {
   readonly hoursLeft = (deadline: number): number => timeLeftMs(deadline, this)! / HOUR_MS;
 }
 
-test('durations keep their length through sleeps, outages and clocks that are behind for a while', (t) => {
-  for (let seed = 0; seed < 10; seed += 1) {
-    const [random, time] = [new Random(seed), new Time()];
-    const ends: [deadline: number, hour: number][] = [[time.begin(5000), 5000]];
-    let now = 0;
-    for (let round = 0; round < 100; round += 1) {
-      const [hours, duration] = [random.integer(1, 12), random.integer(1, 20)];
-      const kind = random.pick(['sleep', 'outage', 'behind']);
-      if (kind !== 'behind') now += hours;
-      if (kind === 'sleep') ends.push([time.sleep(hours, duration), now + duration]);
-      else
-        for (const step of kind === 'outage' ? [hours] : [-hours, -3, hours + 3]) {
-          time.step(step);
-          ends.push([time.begin(duration), now + duration]);
-        }
-      const wrong = ends.find(([deadline, hour]) => time.hoursLeft(deadline) !== Math.max(0, hour - now));
-      t.is(wrong, undefined, `seed ${seed}, round ${round}`);
+longTest(
+  'durations keep their length through sleeps, outages and clocks that are behind for a while',
+  (t) => {
+    for (let seed = 0; seed < 10; seed += 1) {
+      const [random, time] = [new Random(seed), new Time()];
+      const ends: [deadline: number, hour: number][] = [[time.begin(5000), 5000]];
+      let now = 0;
+      for (let round = 0; round < 100; round += 1) {
+        const [hours, duration] = [random.integer(1, 12), random.integer(1, 20)];
+        const kind = random.pick(['sleep', 'outage', 'behind']);
+        if (kind !== 'behind') now += hours;
+        if (kind === 'sleep') ends.push([time.sleep(hours, duration), now + duration]);
+        else
+          for (const step of kind === 'outage' ? [hours] : [-hours, -3, hours + 3]) {
+            time.step(step);
+            ends.push([time.begin(duration), now + duration]);
+          }
+        const wrong = ends.find(([deadline, hour]) => time.hoursLeft(deadline) !== Math.max(0, hour - now));
+        t.is(wrong, undefined, `seed ${seed}, round ${round}`);
+      }
     }
-  }
-});
+  },
+);
 
 test('with all stopwatches in use, no duration ends early by a sleep, and only one period is late', (t) => {
   const time = new Time();

@@ -12,6 +12,7 @@ import { decodeHeader } from '../../../state-machine/kv/layout/records.js';
 import { fewKeys, updates } from '../arbitraries.js';
 import { Replica } from '../generator/replica.js';
 import { Machine } from '../machine.js';
+import { longTest } from '../../support/size.js';
 
 const quotasOf = (machine: Machine) => listQuotas(machine.rows);
 
@@ -51,7 +52,7 @@ test('a quota without limits is deleted', (t) => {
   t.deepEqual(machine.rowsOf('o'), []);
 });
 
-test('there may be 10,000 quotas, and a write under one of them changes only its own row', (t) => {
+longTest('there may be 10,000 quotas, and a write under one of them changes only its own row', (t) => {
   const replica = new Replica();
   const apply = (command: Command) =>
     replica.applyBatch([{ commands: [command], index: replica.index + 1, stampMs: 0 }])[0]?.[0]?.status;

@@ -86,7 +86,7 @@ test('jobs and steps are decoded as they were encoded, and never from a part of 
   );
 });
 
-test('a thousand low priorities keep their order, and take one level of the summary', (t) => {
+longTest('a thousand low priorities keep their order, and take one level of the summary', (t) => {
   const queue = new TestQueue();
   const steps = Array.from({ length: 1000 }, (_, at) => (at * 7) % 1000);
   const toOptions = (step: number) =>

@@ -26,7 +26,7 @@ async function start(t: ExecutionContext) {
   return { ...scene, file, cache: path.join(folder, 'cache'), run };
 }
 
-test('apply names a remedy that works for a file with too many changes', async (t) => {
+longTest('apply names a remedy that works for a file with too many changes', async (t) => {
   const { client, file, run } = await start(t);
   const lines = Array.from({ length: 1001 }, (_, at) => `NAME_${at}=1\n`);
   const [first, second] = [`${file}.1`, `${file}.2`];

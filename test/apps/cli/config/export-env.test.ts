@@ -7,6 +7,7 @@ import { formatEnvLine, isPortable } from '../../../../apps/cli/config/formats/f
 import { parseSettings } from '../../../../apps/cli/config/read-settings.js';
 import { directory, kv } from '../kv.js';
 import { TOKEN, startScene } from './scene.js';
+import { longTest } from '../../../support/size.js';
 
 /** A shell that runs any of these leaves a file behind, or complains. */
 const COMMANDS = ['$(>ran)', '`>ran`', ';>ran', '\n>ran\n'];
@@ -41,7 +42,7 @@ test('the lines of a .env export are read back unchanged, whatever stands beside
   await fc.assert(property, { numRuns: 200 });
 });
 
-test('a shell that sources a .env export gets its values, and runs none of them', async (t) => {
+longTest('a shell that sources a .env export gets its values, and runs none of them', async (t) => {
   const folder = await directory(t);
   const entries = formatAccepted(fc.sample(anyValue, 2000));
   t.true(entries.length > 1000);

@@ -106,7 +106,7 @@ test('bad input, or a failed write, leaves no folder behind', async (t) => {
   t.deepEqual(readdirSync(parent), []);
 });
 
-test('a certificate names its host, however that is spelt', async (t) => {
+longTest('a certificate names its host, however that is spelt', async (t) => {
   const authority = await createAuthority();
   const anyHost = fc.oneof(fc.ipV4(), fc.ipV6(), fc.domain()).filter((host) => !isWildcardHost(host));
   const hosts = fc.sample(anyHost, { seed: 1, numRuns: 200 });
@@ -135,14 +135,14 @@ test('an added node gets the settings, secrets and shared names, and its own add
   t.is(readCertificate('node4').subjectAltName, 'IP Address:10.0.0.4, DNS:kv.example.com, DNS:kv4');
 });
 
-test('an added node does not take the id of a listed one whose folder is gone', async (t) => {
+longTest('an added node does not take the id of a listed one whose folder is gone', async (t) => {
   const { folder, load } = await init(t);
   rmSync(join(folder, 'node3'), { recursive: true });
   await addNode(folder, '10.0.0.4');
   t.is(load('node4').raft.nodeID, 'node4');
 });
 
-test('a node can be added from a file with an empty section', async (t) => {
+longTest('a node can be added from a file with an empty section', async (t) => {
   const { folder, read, load } = await init(t);
   writeFileSync(join(folder, 'node3/node.yaml'), read('node3/node.yaml').replace("  name: '007'\n", ''));
   await addNode(folder, '10.0.0.4');
@@ -161,7 +161,7 @@ test('a renewal changes only the certificates of the nodes, which keep their key
   t.is(readCertificate('node2').subjectAltName, 'IP Address:FD00:0:0:0:0:0:0:2, DNS:a, DNS:b');
 });
 
-test('a renewal that meets a file of another CA changes nothing', async (t) => {
+longTest('a renewal that meets a file of another CA changes nothing', async (t) => {
   const { folder, readAll } = await init(t);
   const other = await init(t);
   for (const [name, message] of [
@@ -175,7 +175,7 @@ test('a renewal that meets a file of another CA changes nothing', async (t) => {
   }
 });
 
-test("an added node gets the folder's CA, even if the other nodes' copies are older", async (t) => {
+longTest("an added node gets the folder's CA, even if the other nodes' copies are older", async (t) => {
   const { folder, read } = await init(t);
   const other = (await init(t)).read('ca.pem');
   const { certificate, key: signingKey } = await readAuthority(folder);
@@ -186,7 +186,7 @@ test("an added node gets the folder's CA, even if the other nodes' copies are ol
   t.is(read('node4/ca.pem'), other + read('ca.pem'));
 });
 
-test('an added node gets the other CAs, and the files that its settings name', async (t) => {
+longTest('an added node gets the other CAs, and the files that its settings name', async (t) => {
   const { folder, read, readAll } = await init(t);
   const bundle = (await init(t)).read('ca.pem') + read('ca.pem');
   for (const name of ['ca.pem', 'node3/ca.pem', 'node3/bucket-ca.pem', 'node3/notes.txt'])
@@ -197,7 +197,7 @@ test('an added node gets the other CAs, and the files that its settings name', a
   t.not(read('node4/node.key'), read('node3/node.key'));
 });
 
-test('a node behind NAT listens on every interface, and advertises its entry in nodes', async (t) => {
+longTest('a node behind NAT listens on every interface, and advertises its entry in nodes', async (t) => {
   const { folder, read, load } = await init(t);
   writeFileSync(
     join(folder, 'node3/node.yaml'),
@@ -214,7 +214,7 @@ test('a node behind NAT listens on every interface, and advertises its entry in 
     });
 });
 
-test('a lost ca.key leads to the guide that replaces the CA', async (t) => {
+longTest('a lost ca.key leads to the guide that replaces the CA', async (t) => {
   const { folder } = await init(t);
   rmSync(join(folder, 'ca.key'));
   await t.throwsAsync(renewCertificates(folder), { message: /if it is lost, see "Replace the CA"/ });

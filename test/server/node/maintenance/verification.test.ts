@@ -71,7 +71,7 @@ for (const who of ['a follower', 'the leader'] as const) {
   });
 }
 
-test('with three different states all nodes stop', async (t) => {
+longTest('with three different states all nodes stop', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   await write(cluster, leader, 'a', 'so long that no counter goes below zero');
