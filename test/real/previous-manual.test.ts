@@ -24,7 +24,14 @@ interface UpgradeStep {
 }
 
 /** The edits that the examples need. Empty this list after each release. */
-const UPGRADE_STEPS: readonly UpgradeStep[] = [];
+const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  {
+    step: 'For a migration, pass `{ allowLoss: true }` to `codecs.schema`.',
+    file: 'client/RULES.md',
+    before: 'V1.transform(toV2)]))',
+    after: 'V1.transform(toV2)]), { allowLoss: true })',
+  },
+];
 
 const RUN_MS_MAX = 900_000;
 const toGuide = (name: string): string => `docs/applications/${name}.md`;
@@ -85,7 +92,9 @@ test.serial(`the simulations in the manual of ${PREVIOUS_VERSION} print what the
   t.timeout(RUN_MS_MAX);
   const examples = readPrograms(toGuide('testing-your-application'));
   t.true(examples.length > 0);
-  const file = path.join(createFolderInPackage(t), 'example.mjs');
+  const folder = createFolderInPackage(t);
+  writeFileSync(path.join(folder, 'shard-leader.mjs'), readUpgraded('examples/shard-leader.mjs'));
+  const file = path.join(folder, 'example.mjs');
   for (const { text } of examples) {
     writeFileSync(file, transformSync(text, { loader: 'ts', target: 'es2022' }).code);
     const shown = [...text.matchAll(/^console\.log.* \/\/ (.*)$/gm)].map(([, line]) => line);
