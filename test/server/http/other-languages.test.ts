@@ -53,15 +53,12 @@ longTest('every route that reads no body refuses one', async (t) => {
   t.deepEqual(service.proposed, []);
 });
 
-test('a route that reads no body accepts an empty object, as HTTP libraries send it', async (t) => {
+test('a promotion may have an empty object as its body', async (t) => {
   const { url } = await startNode(t);
-  t.is(
-    (await postJson(`${url}/sessions`, {})).status,
-    (await fetch(`${url}/sessions`, { method: 'POST' })).status,
-  );
-  const lease = await postJson(`${url}/leases`, { ttlMs: 60_000 });
-  const { id } = (await lease.json()) as { id: string };
-  t.is((await postJson(`${url}/leases/${id}/keep-alive`, {})).status, 200);
+  const path = `${url}/cluster/members/n9/promote`;
+  const [withBody, without] = [await postJson(path, {}), await fetch(path, { method: 'POST' })];
+  t.not(without.status, 400);
+  t.is(withBody.status, without.status);
 });
 
 test('an expiry date of 0 is refused on every route, and other past dates are not', async (t) => {
