@@ -53,12 +53,17 @@ longTest('every route that reads no body refuses one', async (t) => {
   t.deepEqual(service.proposed, []);
 });
 
-test('a promotion may have an empty object as its body', async (t) => {
-  const { url } = await startNode(t);
-  const path = `${url}/cluster/members/n9/promote`;
-  const [withBody, without] = [await postJson(path, {}), await fetch(path, { method: 'POST' })];
-  t.not(without.status, 400);
-  t.is(withBody.status, without.status);
+test('a promotion with an empty chunked body is answered', async (t) => {
+  const { port } = await startNode(t);
+  const send = (rest: string) =>
+    exchange(
+      t,
+      port,
+      `POST /cluster/members/n9/promote HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n${rest}`,
+    );
+  const [chunked, plain] = [await send('Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n'), await send('\r\n')];
+  t.notRegex(plain, /^HTTP\/1\.1 400 /);
+  t.is(chunked.split('\r')[0], plain.split('\r')[0]);
 });
 
 test('an expiry date of 0 is refused on every route, and other past dates are not', async (t) => {
