@@ -129,7 +129,7 @@ export const LONGEST = [
   ...within('real', ['mistakes/files', 'packages', 'slow/programs', 'manual', 'slow/integration']),
   ...within('real', ['upgrade', 'slow/backups', 'slow/simulation', 'slow/cli', 'jobs/transfers']),
   ...within('real', ['slow/startup', 'mistakes/addresses', 'etcdctl', 'helm', 'kept-changes/story']),
-  ...['real/upgrade-data', 'http', 'nodes', 'client', 'programs', 'storage', 'service', 'testing', 'core'],
+  ...['real/upgrade-data', 'http', 'storage', 'nodes', 'client', 'programs', 'testing', 'service', 'core'],
 ];
 
 /**

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import type { KVClient } from 'quorumkv';
 import { simulateCluster, type SimulatedCluster } from '../../../apps/testing/index.js';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
