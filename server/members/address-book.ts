@@ -19,7 +19,7 @@ export const COMMIT_FEATURE = 'commit-in-outcome';
  */
 export const FEATURES: readonly string[] = ['watched-followers', COMMIT_FEATURE, `state-${STATE_FORMAT}`];
 
-/** Those of a node with `raft.traceFile`. Raft's specification has no step for `learnCommit`. */
+/** The features of a traced node. Raft's specification has no step for `learnCommit`. */
 export const SPECIFIED_FEATURES = FEATURES.filter((feature) => feature !== COMMIT_FEATURE);
 
 /** A node and its disk; see `Member.incarnation`. */
