@@ -25,6 +25,9 @@ export async function exercise(options, prefix) {
     await rich.set('r', new Map([[1n, new Set([new Date(7), Uint8Array.of(255)])]]));
     const [date, bytes] = (await rich.get('r')).get(1n);
     const lock = await kv.lock('lock');
+    const transact = () => kv.transact((tx) => tx.get('text'));
+    await transact();
+    const besideTransactions = await Promise.all([transact(), transact(), kv.get('text')]);
     return {
       structured: [date.getTime(), ...bytes],
       texts: await kv.getMany(['text', 'text']),
@@ -34,6 +37,7 @@ export async function exercise(options, prefix) {
       released: await lock.release(),
       count: await kv.count({ prefix: 'watched/' }),
       watched,
+      besideTransactions,
     };
   } finally {
     await client.close();
@@ -50,6 +54,7 @@ export const EXERCISED = {
   released: true,
   count: WATCHES,
   watched: WATCHES,
+  besideTransactions: ['grün 😀', 'grün 😀', 'grün 😀'],
 };
 
 export const TRACED = ['start get k', 'asyncEnd get k'];
