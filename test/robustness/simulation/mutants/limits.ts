@@ -42,8 +42,8 @@ const MUTANTS: readonly Mutant[] = [
   {
     name: 'one-window-in-the-gateway',
     breaks: 'a user that waits for its limit holds no sequence numbers that others need',
-    original: 'bySlot[slot] ??= new Sessions(channel, common)',
-    replacement: 'bySlot[0] ??= new Sessions(channel)',
+    original: 'sessions.wait(waiter, sessions === common ? () => resolve(undefined) : undefined)',
+    replacement: 'common.wait(waiter)',
     features: ['plain-http', 'bulk', 'users', 'operations-limit'],
   },
 ];

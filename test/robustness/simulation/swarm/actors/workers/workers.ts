@@ -20,6 +20,8 @@ const DATE_MS_MAX = 365 * 24 * 3_600_000;
 /** A job that is claimed more often is cancelled: its options may never let it end. */
 const CLAIMS_MAX = 8;
 const PAUSE_MS = 300;
+/** After this many pauses in which a job was retried, the queue has shown that it doesn't hang. */
+const RETRYING_PAUSES_MAX = 60;
 /** Their largest results are more than the priority lane takes at once. */
 const BULK_JOBS = 50;
 
@@ -145,17 +147,22 @@ class Operator {
   async finish(): Promise<void> {
     const { ledger } = this.#pool;
     await this.#persist('configure', () => this.#queue.configure({ concurrency: null, rate: null }));
+    let retryingPauses = 0;
     for (let open = ledger.listOpen(); open.length > 0; open = ledger.listOpen()) {
       const before = new Map(open.map((job) => [job, job.record]));
+      const countRetries = () => open.reduce((sum, { claims }) => sum + Math.max(0, claims.length - 1), 0);
+      const retries = countRetries();
       const what = open.slice(0, 3).map(({ id, record }) => `${id} (${record.state})`);
       await this.#context.waitFor(what.join(), this.#context.sleep(PAUSE_MS));
+      if (countRetries() > retries) retryingPauses += 1;
       // A delay may last for a century.
       const resting = open.filter(
         (job) => job.record === before.get(job) && (job.record.state === 'delayed' || this.#pool.mayBeStuck),
       );
       // So many jobs of one group can't all use up their attempts in the time that is left.
       const claimsMax = this.#atOnce === BULK_JOBS ? CLAIMS_MAX / 2 : CLAIMS_MAX;
-      await Promise.all([...resting.map(({ id }) => this.#cancel(id)), this.#cancelEndless(claimsMax)]);
+      const givenUp = retryingPauses > RETRYING_PAUSES_MAX ? open : resting;
+      await Promise.all([...givenUp.map(({ id }) => this.#cancel(id)), this.#cancelEndless(claimsMax)]);
     }
   }
 
