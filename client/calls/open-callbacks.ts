@@ -29,39 +29,55 @@ const REMEDIES: Readonly<Record<string, string>> = {
   'job.transact': 'pass tx to the code that needs it',
 };
 
-export function createOutsideCallError(method: string): KVError {
+function createOutsideCallError(method: string): KVError {
   const remedy = method in REMEDIES ? `${REMEDIES[method]}, or ` : '';
   return invalidArgument(
     'tx',
-    `${method} was called inside the callback of transact, but is not part of the transaction; ${remedy}move the call outside if the transaction doesn't depend on it`,
+    `${method} was called inside the callback of transact, or by work that it started, but is not part of the transaction; ${remedy}move the call outside if the transaction doesn't depend on it`,
   );
+}
+
+/** One run of a callback of `transact`. */
+export interface CallbackRun {
+  /** The error of its first refused call, which the callback may have caught. */
+  refusal?: KVError;
 }
 
 /** Tells whether a call is made by a callback of `transact` that has not ended yet. */
 export class OpenCallbacks {
-  readonly #context: AsyncContext<object | undefined> | undefined;
-  readonly #open = new Set<object | undefined>();
+  readonly #context: AsyncContext<CallbackRun | undefined> | undefined;
+  readonly #open = new Set<CallbackRun | undefined>();
 
-  constructor(context: AsyncContext<object | undefined> | undefined) {
+  constructor(context: AsyncContext<CallbackRun | undefined> | undefined) {
     this.#context = context;
   }
 
-  get isInside(): boolean {
-    return this.#open.size > 0 && this.#open.has(this.#context?.getStore());
+  get #current(): CallbackRun | undefined {
+    const run = this.#open.size === 0 ? undefined : this.#context?.getStore();
+    return this.#open.has(run) ? run : undefined;
+  }
+
+  /** Throws if an open callback makes the present call. */
+  refuse(method: string): void {
+    const run = this.#current;
+    if (run === undefined) return;
+    const error = createOutsideCallError(method);
+    run.refusal ??= error;
+    throw error;
   }
 
   /** Runs the callback. Its calls are inside until `close` gets the same `run`. */
-  enter<R>(run: object, callback: () => R): R {
+  enter<R>(run: CallbackRun, callback: () => R): R {
     this.#open.add(run);
     return this.#context === undefined ? callback() : this.#context.run(run, callback);
   }
 
   /** Starts background work, whose own callbacks are not part of the transaction. */
   leave<R>(start: () => R): R {
-    return this.isInside && this.#context !== undefined ? this.#context.run(undefined, start) : start();
+    return this.#current && this.#context ? this.#context.run(undefined, start) : start();
   }
 
-  close(run: object): void {
+  close(run: CallbackRun): void {
     // Before Node.js 24, an enabled context slows down every promise of the process.
     if (this.#open.delete(run) && this.#open.size === 0) this.#context?.disable();
   }

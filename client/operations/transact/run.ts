@@ -1,6 +1,7 @@
 /** One run of the function of `transact`: what it has read, and the writes that it has added. */
 
 import { LIST_LIMIT_MAX, TXN_LISTED_KEYS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
+import type { CallbackRun } from '../../calls/open-callbacks.js';
 import { createError, invalidArgument } from '../../errors.js';
 import { isRecord } from '../../json.js';
 import type { Namespace } from '../../namespace.js';
@@ -97,8 +98,11 @@ export class Run {
 
   async execute<V, R>(namespace: Namespace<V>, body: (tx: Tx<V>) => R | Promise<R>): Promise<R> {
     const { callbacks } = namespace.context;
+    const run: CallbackRun = {};
     try {
-      const result = await callbacks.enter(this, () => body(this.#createTx(namespace)));
+      const result = await callbacks.enter(run, () => body(this.#createTx(namespace)));
+      // A helper that falls back to a default after any error would make the run commit that.
+      if (run.refusal !== undefined) throw run.refusal;
       if (this.#pendingReads > 0)
         throw invalidArgument(
           'tx',
@@ -107,7 +111,7 @@ export class Run {
       for (const [key, { value }] of this.#pending) if (value === null) this.#values.checkDeleted(key);
       return result;
     } finally {
-      callbacks.close(this);
+      callbacks.close(run);
       // A run with pending reads has failed, and is never committed. The code that awaits those
       // reads may finish, since an error in it would be an unhandled rejection.
       this.#hasEnded = this.#pendingReads === 0;

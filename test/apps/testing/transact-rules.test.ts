@@ -81,6 +81,22 @@ test('a callback may not write or read current keys through its client, and is t
   });
 });
 
+test('a refusal that the callback catches still fails its transaction, and no other', async (t) => {
+  const { cluster, kv } = setUp();
+  await cluster.until(async () => {
+    await kv.set('fee', '7');
+    const readFee = () => kv.get('fee').catch(() => '0');
+    const beside = kv.transact(async (tx) => void tx.set('beside', (await tx.get('fee'))!));
+    await t.throwsAsync(
+      kv.transact(async (tx) => void tx.set('order', (await readFee())!)),
+      REFUSAL,
+    );
+    await t.throwsAsync(kv.transact(readFee), REFUSAL);
+    await beside;
+    t.deepEqual(await kv.getMany(['order', 'beside']), [undefined, '7']);
+  });
+});
+
 test("a job's transaction has the same rule, and can't be started inside another", async (t) => {
   const { cluster, kv } = setUp();
   const queue = kv.queue('q');
@@ -95,9 +111,12 @@ test("a job's transaction has the same rule, and can't be started inside another
         kv.transact(() => job.step('step', ({ atomic }) => void atomic.increment('n'))),
         REFUSAL,
       );
+      await t.throwsAsync(
+        job.transact(() => kv.increment('n')),
+        REFUSAL,
+      );
       await job.transact(async (tx) => {
         await job.progress(50);
-        await t.throwsAsync(kv.increment('n'), REFUSAL);
         tx.increment('n');
       });
     });
