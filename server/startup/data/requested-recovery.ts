@@ -14,7 +14,7 @@ import { RECOVERY_FILE } from '../../../persistence/directory/rejoin.js';
 import { ifExists, jsonOf, makeDirectory, replaceFile } from '../../../persistence/files.js';
 import type { StartOptions } from '../options.js';
 import { wrapFileError } from './claim-data.js';
-import { forceNewCluster } from './force-new-cluster.js';
+import { forceNewCluster, PeersHaveLeaderError } from './force-new-cluster.js';
 
 const VALID_MS = 3_600_000;
 /** How far the operator's clock may be ahead. */
@@ -53,15 +53,18 @@ export async function applyRecovery({ config, logger, embedding }: StartOptions)
   const isForced = recovery.forceNewCluster === raft.nodeID;
   if (!isForced && !recovery.rejoin.includes(raft.nodeID)) return false;
   const requestedMs = Date.parse(recovery.requestedAt);
+  const endRequest = () => writeRecord(raft.dataDir, { requestedMs, incarnation: null });
   try {
     if (!(await isPending(raft.dataDir, requestedMs)))
-      return skip('is already done, or found no data on this node');
+      return skip('is already done, was refused, or found no data on this node');
     // A rejoin ends the request by itself, since it begins another incarnation.
     if (!isForced) return true;
     await forceNewCluster(config, logger, embedding !== undefined);
-    await writeRecord(raft.dataDir, { requestedMs, incarnation: null });
+    await endRequest();
     return false;
   } catch (error) {
+    // A supervisor would repeat the request until the healthy nodes are between two leaders.
+    if (error instanceof PeersHaveLeaderError) await endRequest();
     throw wrapFileError(raft.dataDir, error);
   }
 }

@@ -1,13 +1,14 @@
 /** `--force-new-cluster` must not leave two clusters that serve, or stop a copy's original. */
 
 import { once } from 'node:events';
-import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { parseAddress } from '../../../configs/address.js';
 import { loadConfig } from '../../../configs/load.js';
+import { readStateMarker, writeStateMarker } from '../../../persistence/state/state-marker.js';
 import { forceNewCluster } from '../../../server/startup/data/force-new-cluster.js';
 import { longTest } from '../../support/size.js';
 import { waitFor } from '../../support/wait-for.js';
@@ -56,6 +57,26 @@ test('a new cluster is not forced on the first node, while those that joined it 
   first.start();
   await first.waitUntilReady();
   t.is(await first.clusterId(), clusterId);
+});
+
+longTest('a refusal leaves a diverged node its marker and its snapshots', async (t) => {
+  const { nodes } = await startThree(t);
+  const [node] = nodes;
+  await fetch(`http://${node.address}/snapshot`, { method: 'POST' });
+  await node.stop();
+  const listSnapshots = () => readdirSync(`${node.dataDir}/snapshots`);
+  const snapshots = listSnapshots();
+  t.not(snapshots.length, 0);
+  writeStateMarker(node.dataDir, { kind: 'diverged', what: 'its hash differs' });
+  await t.throwsAsync(force(node), { message: /have a leader.*nothing was changed/ });
+  t.like(readStateMarker(node.dataDir), { kind: 'diverged' });
+  t.deepEqual(listSnapshots(), snapshots);
+
+  await Promise.all(nodes.map((one) => one.stop()));
+  await force(node);
+  node.start(peersOf(nodes));
+  await node.waitUntilReady();
+  t.regex((await node.request('/kv/a')).text, /"kept"/);
 });
 
 longTest("a new cluster is not forced while a member rejects the command's credentials", async (t) => {

@@ -73,6 +73,25 @@ test('a recovery is not carried out when it has expired, or lies in the future',
   t.is(await nodes[0].clusterId(), original);
 });
 
+test('a recovery that was refused is not carried out when the others have no leader later', async (t) => {
+  const nodes = (await testNodes(t, 3)) as [TestNode, TestNode, TestNode];
+  const [first, ...others] = nodes;
+  for (const node of nodes) node.start(peersOf(nodes));
+  await Promise.all(nodes.map((node) => node.waitUntilReady()));
+  const original = await first.clusterId();
+  await first.stop();
+  first.settings = { recovery: { requestedAt: minutesAgo(0), forceNewCluster: 'n1' } };
+  first.start(peersOf(nodes));
+  await first.waitForLog('have a leader');
+  await Promise.all(nodes.map((node) => node.stop()));
+
+  first.start(peersOf(nodes));
+  await first.waitForLog('was refused');
+  for (const node of others) node.start(peersOf(nodes));
+  await first.waitUntilReady();
+  t.is(await first.clusterId(), original);
+});
+
 test('a recovery leaves data alone that a node has got after the request', async (t) => {
   const { nodes, restart } = await startPair(t);
   await Promise.all(nodes.map((node) => node.stop()));
