@@ -106,7 +106,7 @@ export const RELEASE = [
   ...within('sweeps', ['seeds', 'regions', 'history', 'replacement', 'total-losses', 'counts']),
   ...['sweeps/applications', 'recovery/examples'],
   ...['jobs/handlers', 'jobs/orders', 'bullmq/full-quota', 'bullmq/restore'],
-  ...within('disk', ['embedded', 'full-member', 'disk-space', 'slow-syncs']),
+  ...within('disk', ['embedded', 'full-member', 'disk-space', 'slow-syncs', 'linearizability']),
   ...['clocks', 'recovery/archive', 'recovery/restarts', 'application-guides'],
   ...within('mistakes', ['directories', 'restores', 'addresses']),
   ...within('console', ['many-keys', 'mounted', 'nodes', 'questions', 'queues', 'store']),

@@ -1,12 +1,12 @@
 /**
  * Clients record a history during the rolling upgrade from the previous release. Requests that were
  * sent before each step of the upgrade arrive after it. If this release has a new state format, the
- * leader is killed while it raises that.
+ * leader is killed while it raises that. Otherwise the nodes then go back to the previous release.
  */
 
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from '../../../client/index.js';
-import type { ClusterNode } from '../../../scripts/launcher/cluster.js';
+import { ask, type ClusterNode } from '../../../scripts/launcher/cluster.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import { checkHistory } from '../../robustness/linearizability/checker.js';
 import type { Action, Operation, Outcome } from '../../robustness/linearizability/history.js';
@@ -169,7 +169,7 @@ for (const [fate, order] of [
   ['reaches one follower', 'first'],
 ])
   test.serial(
-    `an upgrade is linearizable: leader ${order}${HAS_NEW_FORMAT ? `, its change of format ${fate}` : ''}`,
+    `an upgrade is linearizable: leader ${order}${HAS_NEW_FORMAT ? `, its change of format ${fate}` : ', and back'}`,
     async (t) => {
       const links = new PeerLinks(fate !== 'is lost');
       for (const id of ['node1', 'node2', 'node3']) await links.open(t, id);
@@ -213,6 +213,12 @@ for (const [fate, order] of [
         await load.waitForProgress();
         await withLongRests(cluster.restart(successor));
       });
+
+      for (const node of HAS_NEW_FORMAT ? [] : cluster.nodes) {
+        const previous = await previousRelease();
+        await withLateRequests(() => stop(node).then(() => withLongRests(start(node, previous))));
+        t.like(JSON.parse((await ask(node, '/status')).text), { version: previous.version });
+      }
 
       t.deepEqual(await load.stop(), []);
       t.log(`${load.history.filter(isAnswered).length} answers, ${load.counts.length} increments`);

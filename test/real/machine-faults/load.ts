@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { KVClient } from 'quorumkv-client';
+import { KVClient, KVError } from 'quorumkv-client';
 import type { NodeAddresses } from '../../../scripts/launcher/cluster.js';
 import type { Action, Operation, Outcome } from '../../robustness/linearizability/history.js';
 import { HttpClient } from '../../support/http.js';
@@ -24,7 +24,10 @@ export interface Results {
   readonly counts: number[];
 }
 
-export function startLoad(nodes: readonly NodeAddresses[]) {
+type Node = Pick<NodeAddresses, 'id' | 'http'>;
+
+/** @param expectedCode the code of an error with which the nodes may refuse the SDK's writes */
+export function startLoad(nodes: readonly Node[], expectedCode?: KVError['code']) {
   const results: Results = { history: [], counts: [] };
   const http = new HttpClient();
   const stopping = new AbortController();
@@ -37,22 +40,28 @@ export function startLoad(nodes: readonly NodeAddresses[]) {
     return isHttp ? http.perform(url, KEY, action, kind) : transactions[kind].perform(url, KEY, action);
   }
 
-  async function record(node: NodeAddresses, action: Action, kind: Kind = 'linearizable') {
+  function expectRefusal(error: unknown): Outcome {
+    if (error instanceof KVError && error.code === expectedCode && error.outcome === 'not-applied')
+      return { type: 'not-applied' };
+    throw error;
+  }
+
+  async function record(node: Node, action: Action, kind: Kind = 'linearizable') {
     const invokeMs = performance.now();
-    const outcome = await perform(`http://${node.http}`, action, kind);
+    const outcome = await perform(`http://${node.http}`, action, kind).catch(expectRefusal);
     const client = `${kind} ${node.id}`;
     results.history.push({ client, key: KEY, action, outcome, invokeMs, returnMs: performance.now() });
     return outcome;
   }
 
-  async function writeAndRead(node: NodeAddresses, round: number): Promise<void> {
+  async function writeAndRead(node: Node, round: number): Promise<void> {
     const outcome = await record(node, { type: 'set', value: `${node.id}-${round}` });
     if (outcome.type === 'written') writes += 1;
     await record(node, { type: 'get' });
   }
 
   /** Mostly reads, since writes that wait for a cut link would leave few reads on that node. */
-  function transact(node: NodeAddresses, round: number): Promise<Outcome> {
+  function transact(node: Node, round: number): Promise<Outcome> {
     const read = round % 2 === 0 ? 'tx.get' : 'tx.list';
     const value = `${read}-${node.id}-${round}`;
     return record(node, round % 7 === 6 ? { type: 'set', value } : { type: 'get' }, read);
@@ -75,7 +84,7 @@ export function startLoad(nodes: readonly NodeAddresses[]) {
     ...nodes.map((node) => repeat((round) => writeAndRead(node, round))),
     ...nodes.map((node) => repeat(() => record(node, { type: 'get' }, 'lease'))),
     ...nodes.map((node) => repeat((round) => transact(node, round))),
-    ...sdks.map((kv) => repeat(() => increment(kv))),
+    ...sdks.map((kv) => repeat(() => increment(kv).catch(expectRefusal))),
   ]);
 
   return {
