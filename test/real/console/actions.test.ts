@@ -203,7 +203,7 @@ test('a save whose response is lost is not blamed on another client', async (t) 
     );
   await loseResponse();
   await button(page, 'Save').click();
-  t.is(await readOutcome(page), 'Saved.');
+  t.regex(await readOutcome(page), /^The key has this value, either from your save/);
 
   // This time the link stays down, so the page can't check the key at once.
   await button(page, 'Change').click();
@@ -214,8 +214,18 @@ test('a save whose response is lost is not blamed on another client', async (t) 
   await page.unroute(/\/get\?/);
   t.regex(await page.locator('form .notice').innerText(), /^The key now has the value that you sent/);
   await button(page, 'Save').click();
-  await page.getByText('Saved.').waitFor();
+  await page.getByText('The key has this value').waitFor();
   t.like(await kv.getEntry('lost', { verbose: true }), { value: 'third', version: 3 });
+});
+
+test('a refused save is not reported as saved if another client wrote the same value', async (t) => {
+  const kv = (await useStore()).connect(t);
+  await kv.set('stock', '5');
+  const page = await edit(t, 'stock', '4');
+  await kv.set('stock', '4');
+  await button(page, 'Save').click();
+  t.regex(await readOutcome(page), /or from another client/);
+  t.like(await kv.getEntry('stock', { verbose: true }), { value: '4', version: 2 });
 });
 
 test("a conflict's buttons are in view on a small laptop", async (t) => {

@@ -30,6 +30,7 @@ interface DetailProps {
 }
 
 const POLL_MS = 2_000;
+const ALREADY_SAVED = 'The key has this value, either from your save or from another client.';
 const USER_EVENTS = ['pointerdown', 'wheel', 'keydown'];
 
 /** An edit in progress, with the entry as it was when the edit began. */
@@ -81,7 +82,7 @@ export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) 
     setDraft({ entry });
   };
   const save = async (seen: Entry | undefined, replacement: Replacement): Promise<string> => {
-    await replaceEntry(seen, replacement)
+    const outcome = await replaceEntry(seen, replacement)
       .finally(refresh)
       .catch((failure: unknown) => {
         if (isInDoubt(failure)) setDraft((open) => open && { ...open, unanswered: replacement.value });
@@ -89,7 +90,7 @@ export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) 
       });
     setDraft(undefined);
     onSaved(replacement.key);
-    return 'Saved.';
+    return outcome === 'written' ? 'Saved.' : ALREADY_SAVED;
   };
   const restore = offersWrites
     ? (value: WireValue, wasExpiring: boolean) =>

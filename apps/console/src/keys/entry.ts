@@ -45,14 +45,15 @@ export type Replacement = WireValue &
   Pick<SetRequest, 'lease'> & { readonly key: string; readonly isPermanent?: true };
 
 /**
- * If the response is lost or the browser repeats the request, the key shows if it was written.
+ * If the response is lost or the browser repeats the request, the key shows if it has the value.
+ * That resolves with `found`, since another client may have written the same value.
  *
  * @param seen the entry as the user has seen it; undefined if the key was missing
  */
 export async function replaceEntry(
   seen: Entry | undefined,
   { isPermanent, ...write }: Replacement,
-): Promise<void> {
+): Promise<'written' | 'found'> {
   const body: SetRequest = {
     ...write,
     // A set without it would take the key off its lease.
@@ -63,12 +64,14 @@ export async function replaceEntry(
   const sentAtMs = performance.now();
   try {
     await explainMismatch(call('set', { method: 'POST', body }), `${reason}: nothing was written.`);
+    return 'written';
   } catch (error) {
     if (!isInDoubt(error) && !isMismatch(error)) throw error;
     const now = await readEntry(body.key, AbortSignal.timeout(TIMEOUT_MS)).catch(() => 'missing' as const);
     const expiresAtMs =
       body.ttlMs === undefined ? body.expiresAt && seen?.expiresAtMs : sentAtMs + body.ttlMs;
     if (now === 'missing' || now.revision === seen?.revision || !matches(now, body, expiresAtMs)) throw error;
+    return 'found';
   }
 }
 
