@@ -20,7 +20,7 @@ const DATE_MS_MAX = 365 * 24 * 3_600_000;
 /** A job that is claimed more often is cancelled: its options may never let it end. */
 const CLAIMS_MAX = 8;
 const PAUSE_MS = 300;
-/** After this many pauses in which a job was retried, the queue has shown that it doesn't hang. */
+/** After this many pauses with retries, the jobs that wait behind them in a group are cancelled. */
 const RETRYING_PAUSES_MAX = 60;
 /** Their largest results are more than the priority lane takes at once. */
 const BULK_JOBS = 50;
@@ -161,7 +161,11 @@ class Operator {
       );
       // So many jobs of one group can't all use up their attempts in the time that is left.
       const claimsMax = this.#atOnce === BULK_JOBS ? CLAIMS_MAX / 2 : CLAIMS_MAX;
-      const givenUp = retryingPauses > RETRYING_PAUSES_MAX ? open : resting;
+      const retried =
+        retryingPauses > RETRYING_PAUSES_MAX ? open.filter(({ claims }) => claims.length > 1) : [];
+      const groups = new Set(retried.flatMap(({ record }) => record.group ?? []));
+      const behind = open.filter(({ record }) => record.state === 'waiting' && groups.has(record.group!));
+      const givenUp = [...new Set([...resting, ...behind])];
       await Promise.all([...givenUp.map(({ id }) => this.#cancel(id)), this.#cancelEndless(claimsMax)]);
     }
   }
