@@ -14,7 +14,7 @@ import { RECOVERY_FILE } from '../../../persistence/directory/rejoin.js';
 import { ifExists, jsonOf, makeDirectory, replaceFile } from '../../../persistence/files.js';
 import type { StartOptions } from '../options.js';
 import { wrapFileError } from './claim-data.js';
-import { forceNewCluster, PeersHaveLeaderError } from './force-new-cluster.js';
+import { forceNewCluster, PeersRunningError } from './force-new-cluster.js';
 
 const VALID_MS = 3_600_000;
 /** How far the operator's clock may be ahead. */
@@ -46,7 +46,9 @@ export async function applyRecovery({ config, logger, embedding }: StartOptions)
   const { recovery, raft } = config;
   if (recovery.requestedAt === '') return false;
   const skip = (why: string): false => {
-    logger.warn(`the recovery requested at ${recovery.requestedAt} ${why}; remove it from the settings`);
+    logger.warn(
+      `the recovery requested at ${recovery.requestedAt} ${why}; remove it from the settings, or set a new recovery.requestedAt to try again`,
+    );
     return false;
   };
   if (!isRecoveryDue(config, Date.now())) return skip('has expired and is ignored');
@@ -64,7 +66,7 @@ export async function applyRecovery({ config, logger, embedding }: StartOptions)
     return false;
   } catch (error) {
     // A supervisor would repeat the request until the healthy nodes are between two leaders.
-    if (error instanceof PeersHaveLeaderError) await endRequest();
+    if (error instanceof PeersRunningError) await endRequest();
     throw wrapFileError(raft.dataDir, error);
   }
 }

@@ -19,6 +19,11 @@ function force({ dataDir }: TestNode): Promise<void> {
   return forceNewCluster(loadConfig(`${dataDir}.json`, {}), pino({ enabled: false }));
 }
 
+const DIVERGED = { kind: 'diverged', what: 'its hash differs' } as const;
+
+const takeSnapshot = ({ address }: TestNode) => fetch(`http://${address}/snapshot`, { method: 'POST' });
+const listSnapshots = ({ dataDir }: TestNode) => readdirSync(`${dataDir}/snapshots`);
+
 async function startThree(t: ExecutionContext) {
   const nodes = (await testNodes(t, 3)) as [TestNode, TestNode, TestNode];
   const failures = new Map<string, string>();
@@ -62,21 +67,37 @@ test('a new cluster is not forced on the first node, while those that joined it 
 longTest('a refusal leaves a diverged node its marker and its snapshots', async (t) => {
   const { nodes } = await startThree(t);
   const [node] = nodes;
-  await fetch(`http://${node.address}/snapshot`, { method: 'POST' });
+  await takeSnapshot(node);
   await node.stop();
-  const listSnapshots = () => readdirSync(`${node.dataDir}/snapshots`);
-  const snapshots = listSnapshots();
+  const snapshots = listSnapshots(node);
   t.not(snapshots.length, 0);
-  writeStateMarker(node.dataDir, { kind: 'diverged', what: 'its hash differs' });
+  writeStateMarker(node.dataDir, DIVERGED);
   await t.throwsAsync(force(node), { message: /have a leader.*nothing was changed/ });
   t.like(readStateMarker(node.dataDir), { kind: 'diverged' });
-  t.deepEqual(listSnapshots(), snapshots);
+  t.deepEqual(listSnapshots(node), snapshots);
 
   await Promise.all(nodes.map((one) => one.stop()));
   await force(node);
   node.start(peersOf(nodes));
   await node.waitUntilReady();
   t.regex((await node.request('/kv/a')).text, /"kept"/);
+});
+
+longTest('a diverged survivor with a compacted log is refused, and keeps its snapshots', async (t) => {
+  const [node] = (await testNodes(t, 1)) as [TestNode];
+  node.settings = {
+    raft: { nodeID: node.id, bindAddr: node.address, dataDir: node.dataDir, trailingLog: 0 },
+  };
+  node.start();
+  await node.waitUntilReady();
+  await node.request('/set', { key: 'a', value: 'kept' });
+  await takeSnapshot(node);
+  await node.waitForResponse('/status', ({ text }) => /"firstLogIndex":(?!1,)/.test(text));
+  await node.stop();
+  const snapshots = listSnapshots(node);
+  writeStateMarker(node.dataDir, DIVERGED);
+  await t.throwsAsync(force(node), { message: /too short to rebuild.*nothing was changed/ });
+  t.deepEqual(listSnapshots(node), snapshots);
 });
 
 longTest("a new cluster is not forced while a member rejects the command's credentials", async (t) => {
