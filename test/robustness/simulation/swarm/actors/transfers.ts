@@ -41,9 +41,15 @@ const FORMS: Record<string, (kv: KVClient, transfer: Transfer, options: CallOpti
       const [source, target] = await tx.getMany([from, to]);
       const exists = await tx.has(from);
       invariant(exists === (source !== undefined), `a transaction is not isolated: has differs for ${from}`);
-      // This call must be refused, or it would create money.
-      await kv.increment(from).catch(() => undefined);
       tx.set(from, add(source, -1)).set(to, add(target, 1)).set('receipt', receipt);
+      return true;
+    }, options),
+  /** Must fail: either its call outside `tx` or its commit alone would change the sum. */
+  refused: (kv, { from, to }, options) =>
+    kv.transact(async (tx) => {
+      await tx.get(from);
+      await kv.increment(from, -1).catch(() => undefined);
+      tx.increment(to);
       return true;
     }, options),
   async transaction(kv, { from, to, receipt }, options) {
@@ -92,9 +98,7 @@ async function transfer(context: ActorContext, kv: KVClient): Promise<void> {
   const { outcome, value } = await context.call(
     name,
     (options) => form(kv, { from, to, receipt: write.value }, options),
-    {
-      isContended: true,
-    },
+    { isContended: true, expected: name === 'refused' ? ['invalid-argument'] : [] },
   );
   context.swarm.ledger.settle(write, value === false ? 'not-applied' : outcome);
 }
