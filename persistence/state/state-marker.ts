@@ -16,7 +16,7 @@ import { z } from 'zod';
 import { StorageError } from '../errors.js';
 import { errorCode, jsonOf, replaceFileSync, syncDirectory } from '../files.js';
 
-const MARKER_FILE = 'state.unusable';
+export const MARKER_FILE = 'state.unusable';
 
 const markerSchema = z.union([
   z.object({

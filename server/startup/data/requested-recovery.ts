@@ -46,9 +46,7 @@ export async function applyRecovery({ config, logger, embedding }: StartOptions)
   const { recovery, raft } = config;
   if (recovery.requestedAt === '') return false;
   const skip = (why: string): false => {
-    logger.warn(
-      `the recovery requested at ${recovery.requestedAt} ${why}; remove it from the settings, or set a new recovery.requestedAt to try again`,
-    );
+    logger.warn(`the recovery requested at ${recovery.requestedAt} ${why}; remove it from the settings`);
     return false;
   };
   if (!isRecoveryDue(config, Date.now())) return skip('has expired and is ignored');
@@ -58,7 +56,9 @@ export async function applyRecovery({ config, logger, embedding }: StartOptions)
   const endRequest = () => writeRecord(raft.dataDir, { requestedMs, incarnation: null });
   try {
     if (!(await isPending(raft.dataDir, requestedMs)))
-      return skip('is already done, was refused, or found no data on this node');
+      return skip(
+        'is already done, was refused, or found no data on this node (only a new recovery.requestedAt repeats it)',
+      );
     // A rejoin ends the request by itself, since it begins another incarnation.
     if (!isForced) return true;
     await forceNewCluster(config, logger, embedding !== undefined);

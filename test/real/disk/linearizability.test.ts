@@ -18,6 +18,7 @@ const MIB = 1024 * 1024;
 function startClients(t: ExecutionContext, cluster: Cluster, expectedCode?: 'disk-full') {
   const nodes = cluster.ids.map((id) => ({ id, http: cluster.addresses(id).http }));
   const load = startLoad(nodes, expectedCode);
+  t.teardown(() => load.abandon());
   const writers = startWriters(t, cluster, 6);
   async function check(): Promise<void> {
     const [{ history, counts }] = await Promise.all([load.stop(), writers.stop()]);

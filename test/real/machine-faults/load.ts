@@ -93,6 +93,14 @@ export function startLoad(nodes: readonly Node[], expectedCode?: KVError['code']
       const countGoal = results.counts.length + 5;
       await waitFor('writes succeed', () => writes >= writesGoal && results.counts.length >= countGoal);
     },
+    /** For a test that fails: its clients would keep the process alive. */
+    async abandon(): Promise<void> {
+      stopping.abort();
+      await Promise.allSettled([
+        clients,
+        ...[...sdks, ...Object.values(transactions)].map((one) => one.close()),
+      ]);
+    },
     async stop(): Promise<Results> {
       stopping.abort();
       await clients;

@@ -85,9 +85,7 @@ longTest('a refusal leaves a diverged node its marker and its snapshots', async 
 
 longTest('a diverged survivor with a compacted log is refused, and keeps its snapshots', async (t) => {
   const [node] = (await testNodes(t, 1)) as [TestNode];
-  node.settings = {
-    raft: { nodeID: node.id, bindAddr: node.address, dataDir: node.dataDir, trailingLog: 0 },
-  };
+  node.raftSettings = { trailingLog: 0 };
   node.start();
   await node.waitUntilReady();
   await node.request('/set', { key: 'a', value: 'kept' });
@@ -98,6 +96,12 @@ longTest('a diverged survivor with a compacted log is refused, and keeps its sna
   writeStateMarker(node.dataDir, DIVERGED);
   await t.throwsAsync(force(node), { message: /too short to rebuild.*nothing was changed/ });
   t.deepEqual(listSnapshots(node), snapshots);
+
+  rmSync(`${node.dataDir}/state.unusable`);
+  await force(node);
+  node.start();
+  await node.waitUntilReady();
+  t.regex((await node.request('/kv/a')).text, /"kept"/);
 });
 
 longTest("a new cluster is not forced while a member rejects the command's credentials", async (t) => {

@@ -30,6 +30,8 @@ export class TestNode {
   readonly log: string[] = [];
   /** Further sections of its configuration. */
   settings: object = {};
+  /** Further keys under `raft`. */
+  raftSettings: object = {};
   /** The addresses at which it should rejoin, once it has found that it is in the wrong cluster. */
   rejoinAt: readonly string[] | undefined;
   onFatal = (error: unknown): void => {
@@ -49,7 +51,13 @@ export class TestNode {
     const { address } = this;
     // These nodes share the test's event loop, which a busy machine can block for seconds.
     const stalls = { loopStallTimeout: '1m', diskStallTimeout: '1m' };
-    const raft = { nodeID: this.id, bindAddr: address, dataDir: this.dataDir, ...stalls };
+    const raft = {
+      nodeID: this.id,
+      bindAddr: address,
+      dataDir: this.dataDir,
+      ...stalls,
+      ...this.raftSettings,
+    };
     const file = `${this.dataDir}.json`;
     writeFileSync(
       file,
