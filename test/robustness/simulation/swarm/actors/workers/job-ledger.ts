@@ -27,6 +27,8 @@ export interface JobHistory {
 }
 
 export class JobLedger {
+  /** The claims that left a hold, which blocks their group until the handler has ended. */
+  readonly heldClaims = new Set<StoredJob['claim']>();
   /** In the order in which they were added. */
   readonly jobs = new Map<string, JobHistory>();
   /** The ids of the dead jobs that were retried, in that order. */
@@ -59,6 +61,7 @@ export class JobLedger {
     const record = value === undefined ? undefined : decodeStoredJob(id, Buffer.from(value));
     const known = this.jobs.get(id);
     if (record === undefined || isHold(record)) {
+      if (record !== undefined) this.heldClaims.add(record.claim);
       if (known !== undefined) known.exists = false;
       return;
     }

@@ -340,7 +340,8 @@ export class Pool {
     const { job, claim, successors, isCommit } = end;
     const goesOn = claim !== job.claims.at(-1) || this.ledger.list('waiting', 'delayed').includes(job);
     // A commit that finds its claim ended frees nothing.
-    if (goesOn || (isCommit && this.#isExcused(member, claim))) return;
+    const hasEnded = this.ledger.heldClaims.has(job.record.claim) || this.#isExcused(member, claim);
+    if (goesOn || (isCommit && hasEnded)) return;
     if (successors.some((one) => one.id === id))
       this.#context.reached('a job followed the last one of its group');
     const isPassed = (one: JobHistory): boolean =>
