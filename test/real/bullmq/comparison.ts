@@ -3,9 +3,11 @@
  * every twentieth call all events so far, the order of the jobs, and all their fields.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import * as newest from 'bullmq';
 import { LOOPBACK_HOST, freePort } from '../../../scripts/launcher/loopback.js';
+import { waitFor } from '../../support/wait-for.js';
 import { Daemon, STEP_MS_MAX } from '../daemon.js';
 import { Dice, makeCall } from './calls.js';
 import { abridge, type Setup, System } from './system.js';
@@ -37,6 +39,20 @@ export async function openSystems(
   return systems;
 }
 
+function runOnEach<T>(systems: readonly System[], task: (system: System) => Promise<T>): Promise<T[]> {
+  return Promise.all(systems.map((system) => system.run(() => task(system))));
+}
+
+/** A worker that takes its next job applies `removeOnComplete` to older jobs in the background. */
+async function waitForTrimming(systems: readonly System[]): Promise<void> {
+  await waitFor('both keep as many completed jobs', async () => {
+    const [expected, actual] = await runOnEach(systems, ({ queues }) =>
+      Promise.all(queues.map((queue) => queue.getCompletedCount())),
+    );
+    return isDeepStrictEqual(actual, expected);
+  });
+}
+
 export async function compare(
   t: ExecutionContext,
   systems: readonly System[],
@@ -49,15 +65,15 @@ export async function compare(
   t.teardown(() => void (Date.now = now));
   for (let step = 0; step < STEPS; step += 1) {
     Date.now = () => startMs + step * 1000;
-    const play = async (system: System) => ({
-      call: await makeCall(system, Object.assign(new Dice(seed * STEPS + step), { isWide }), step),
-      queues: step % 20 === 19 && (await system.observe()),
-    });
-    const [expected, actual] = await Promise.all(systems.map((system) => system.run(() => play(system))));
-    t.deepEqual(
-      abridge(actual),
-      abridge(expected),
-      `step ${step}: ${JSON.stringify(abridge(expected!.call))}`,
+    const [expected, actual] = await runOnEach(systems, (system) =>
+      makeCall(system, Object.assign(new Dice(seed * STEPS + step), { isWide }), step),
     );
+    const message = `step ${step}: ${JSON.stringify(abridge(expected))}`;
+    t.deepEqual(abridge(actual), abridge(expected), message);
+    if (expected![0] === 'completeAndTake') await waitForTrimming(systems);
+    if (step % 20 === 19) {
+      const [theirs, ours] = await runOnEach(systems, (system) => system.observe());
+      t.deepEqual(abridge(ours), abridge(theirs), message);
+    }
   }
 }
