@@ -255,7 +255,8 @@ const AUTH: readonly KnownDifference[] = [
   {
     row: 'The permission `write`',
     explains: ({ step, actual }) =>
-      contains(step.request, ({ permType }) => permType === 1) && errorOf(actual).endsWith('grant readwrite'),
+      contains(step.request, ({ permType }) => permType === 1) &&
+      errorOf(actual).endsWith('grant readwrite instead'),
     diverges: oneFailed,
   },
   {
