@@ -198,15 +198,17 @@ export async function readRecordsAt(
   return records;
 }
 
+/** @throws ErasedError if one of the records is erased */
 async function findRecords(state: StateReads, rows: readonly Row[], at: number): Promise<Records> {
-  const current = (await state.get(rows, indexOfRevision(at))).map((record) =>
+  const revision = indexOfRevision(at);
+  const current = (await state.get(rows, revision)).map((record) =>
     record !== undefined && identifyRecord(record).etcdRevision <= at ? record : undefined,
   );
-  const versions = await findVersions(
-    state,
-    rows.filter((_, index) => current[index] === undefined),
-    at,
-  );
+  const others = rows.filter((_, index) => current[index] === undefined);
+  if (others.length === 0) return current;
+  const erasures = await Erasures.read(state, revision);
+  const versions = await findVersions(state, others, at);
+  erasures.check([...versions]);
   return rows.map((row, index) => current[index] ?? versions.get(row));
 }
 
@@ -216,10 +218,7 @@ async function getAt(
   moment: Moment,
 ): Promise<ReadResult['entries']> {
   const at = toEtcdRevision(moment);
-  const rows = keys.map(keyRow);
-  const erasures = await Erasures.read(state, moment.revision);
-  const records = await findRecords(state, rows, at);
-  erasures.check(rows.map((row, index) => [row, records[index]]));
+  const records = await findRecords(state, keys.map(keyRow), at);
   const blobs = await state.blobs(records);
   await checkKept(state, at);
   return keys.map((key, index) => {

@@ -17,7 +17,6 @@ import type { AnyTxn } from '../../state-machine/any-txn.js';
 import type { RowReads } from '../../state-machine/kv/row-reads.js';
 import { isKeyRow, type Row } from '../../state-machine/kv/rows.js';
 import { WorkingSet } from '../../state-machine/kv/working-set.js';
-import { Erasures } from '../history/erasures.js';
 import { readRecordsAt, scanAt } from '../history/past-reads.js';
 import { futureRevisionError, type Moment } from '../queries.js';
 import type { Reader } from './reader.js';
@@ -60,9 +59,7 @@ export async function readTxnAt({ store, state }: Reader, txn: AnyTxn, at: Momen
   if (revision > store.appliedIndex) throw futureRevisionError(revision, store.appliedIndex);
   const rows = [...METADATA_ROWS, ...rowsToFetch(MACHINE, [{ commands: [txn], index: 0 }])];
   const [keys, others] = [rows.filter(isKeyRow), rows.filter((row) => !isKeyRow(row))];
-  const erasures = await Erasures.read(state, revision);
   const [past, current] = await Promise.all([readRecordsAt(state, keys, at), state.get(others)]);
-  erasures.check(keys.map((row, index) => [row, past[index]]));
   // Ignore the current pending deletes, which may be newer than `at`.
   const facts = current.map((record, index) => (others[index] === PENDING_DELETES_ROW ? undefined : record));
   const workingSet = new WorkingSet([...others, ...keys], [...facts, ...past], MACHINE.createHooks);

@@ -90,6 +90,41 @@ for (const [kind, secret, hasRule] of [
     }
   });
 
+test('a read of unchanged keys at a past revision makes no scan', async (t) => {
+  const { leader, run, set } = await start({ size: 1 });
+  const { store, stateStore } = leader;
+  const at = { revision: await set('p/a', 'same') };
+  await set('p/b', 'later');
+  let scans = 0;
+  const scan = stateStore.scan.bind(stateStore);
+  stateStore.scan = (range, done) => {
+    scans += 1;
+    scan(range, done);
+  };
+  await run(store.readTxnAt({ op: 'txn', checks: [], ops: [{ op: 'get', key: 'p/a' }] }, at));
+  t.is(String((await run(store.getAt(['p/a'], at))).entries[0]?.value), 'same');
+  t.is(scans, 0);
+  await run(store.getAt(['p/b'], at));
+  t.not(scans, 0);
+});
+
+test('a key that awaits its purge is erased too', async (t) => {
+  const { leader, run, set } = await start({ size: 1 });
+  const { store, service } = leader;
+  for (const half of [0, 1]) {
+    const ops = Array.from({ length: 600 }, (_, at) => setOf(`p/${half}/${at}`, ''));
+    await run(service.update({ op: 'txn', checks: [], ops }));
+  }
+  const at = { revision: await set('p/a', 'secret') };
+  await run(service.update({ op: 'delete-prefix', prefix: 'p/' }));
+  t.is(String((await run(store.getAt(['p/a'], at))).entries[0]?.value), 'secret');
+  t.is(store.pendingDeletes.length, 1);
+  await run(service.eraseHistory('p/a'));
+  await t.throwsAsync(run(store.getAt(['p/a'], at)), ERASED);
+  const txn = { op: 'txn', checks: [], ops: [{ op: 'get', key: 'p/a' }] } as const;
+  await t.throwsAsync(run(store.readTxnAt(txn, at)), ERASED);
+});
+
 test('a watch that has an erased value in its queue does not deliver it', async (t) => {
   const { leader, run, set, drain, watch } = await start({ size: 1 });
   const seen = leader.node.appliedIndex;
