@@ -43,6 +43,8 @@ interface PastReader extends Pick<Store, 'list'> {
 }
 
 type Records = readonly (Buffer | undefined)[];
+/** What a caller uses of the records. An erasure hides a value, but not its size or deadline. */
+type Need = 'values' | 'metadata';
 type Rows = Pick<Scan, 'entries' | 'more'>;
 
 /**
@@ -183,32 +185,40 @@ export async function readPast(
   return { entries, revision, etcdRevision: etcdRevisionOf(store.newestChange) };
 }
 
-/** Rejects with `revision-compacted` if the history has no versions of that moment. */
+/**
+ * Rejects with `revision-compacted` if the history has no versions of that moment, or if the caller
+ * needs the values and one of them is erased.
+ */
 export async function readRecordsAt(
   state: StateReads,
   rows: readonly Row[],
   moment: Moment,
+  need: Need,
 ): Promise<Records> {
   const at = toEtcdRevision(moment);
   const [since] = await state.get([VERSIONS_SINCE_ROW]);
   if (at < decodeCount(since))
     throw new ServiceError('revision-compacted', `revision ${moment.revision} predates state format 5`);
-  const records = await findRecords(state, rows, at);
+  const records = await findRecords(state, rows, at, need);
   await checkKept(state, at);
   return records;
 }
 
-/** @throws ErasedError if one of the records is erased */
-async function findRecords(state: StateReads, rows: readonly Row[], at: number): Promise<Records> {
+async function findRecords(
+  state: StateReads,
+  rows: readonly Row[],
+  at: number,
+  need: Need,
+): Promise<Records> {
   const revision = indexOfRevision(at);
   const current = (await state.get(rows, revision)).map((record) =>
     record !== undefined && identifyRecord(record).etcdRevision <= at ? record : undefined,
   );
   const others = rows.filter((_, index) => current[index] === undefined);
   if (others.length === 0) return current;
-  const erasures = await Erasures.read(state, revision);
+  const erasures = need === 'values' ? await Erasures.read(state, revision) : undefined;
   const versions = await findVersions(state, others, at);
-  erasures.check([...versions]);
+  erasures?.check([...versions]);
   return rows.map((row, index) => current[index] ?? versions.get(row));
 }
 
@@ -218,7 +228,7 @@ async function getAt(
   moment: Moment,
 ): Promise<ReadResult['entries']> {
   const at = toEtcdRevision(moment);
-  const records = await findRecords(state, keys.map(keyRow), at);
+  const records = await findRecords(state, keys.map(keyRow), at, 'values');
   const blobs = await state.blobs(records);
   await checkKept(state, at);
   return keys.map((key, index) => {

@@ -125,7 +125,8 @@ export class LiveReader {
    */
   async #subtract(page: ListResult, query: ListQuery, keys: readonly string[]): Promise<ListResult> {
     const rows = keys.map(keyRow);
-    const records = await readRecordsAt(this.#reader.state, rows, query.at ?? { revision: page.revision });
+    const moment = query.at ?? { revision: page.revision };
+    const records = await readRecordsAt(this.#reader.state, rows, moment, 'metadata');
     const now = this.#store.now();
     const last = keyRow(page.lastKey ?? '');
     const folders = page.folders?.map((folder) => ({ ...folder }));

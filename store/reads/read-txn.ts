@@ -59,7 +59,7 @@ export async function readTxnAt({ store, state }: Reader, txn: AnyTxn, at: Momen
   if (revision > store.appliedIndex) throw futureRevisionError(revision, store.appliedIndex);
   const rows = [...METADATA_ROWS, ...rowsToFetch(MACHINE, [{ commands: [txn], index: 0 }])];
   const [keys, others] = [rows.filter(isKeyRow), rows.filter((row) => !isKeyRow(row))];
-  const [past, current] = await Promise.all([readRecordsAt(state, keys, at), state.get(others)]);
+  const [past, current] = await Promise.all([readRecordsAt(state, keys, at, 'values'), state.get(others)]);
   // Ignore the current pending deletes, which may be newer than `at`.
   const facts = current.map((record, index) => (others[index] === PENDING_DELETES_ROW ? undefined : record));
   const workingSet = new WorkingSet([...others, ...keys], [...facts, ...past], MACHINE.createHooks);

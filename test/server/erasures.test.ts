@@ -125,6 +125,21 @@ test('a key that awaits its purge is erased too', async (t) => {
   await t.throwsAsync(run(store.readTxnAt(txn, at)), ERASED);
 });
 
+test('a listing of folders keeps its revision past a key that is erased and has expired', async (t) => {
+  const { cluster, leader, run, set } = await start({ size: 1 });
+  const { service } = leader;
+  for (const key of ['p/a/1', 'p/b/1', 'p/z/1']) await set(key, 'v');
+  const query = { ...LIST, delimiter: '/', limit: 1 };
+  const { revision, lastKey } = await run(service.list(query, 'linearizable'));
+  await run(service.update({ ...setOf('p/z/1', 'w'), ttlMs: 1000 }));
+  await run(service.eraseHistory('p/z/1'));
+  await set('p/b/2', 'v');
+  const expiredMs = cluster.clock.nowMs() + 3000;
+  await cluster.clock.when(() => cluster.clock.nowMs() >= expiredMs, 'the deadline');
+  const next = { ...query, after: lastKey, preferredRevision: revision };
+  t.like(await run(service.list(next, 'linearizable')), { revision, folders: [{ count: 1 }] });
+});
+
 test('a watch that has an erased value in its queue does not deliver it', async (t) => {
   const { leader, run, set, drain, watch } = await start({ size: 1 });
   const seen = leader.node.appliedIndex;
