@@ -14,6 +14,11 @@ import { abridge, type Setup, System } from './system.js';
 
 export const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const STEPS = 120;
+/**
+ * Where the last comparison has left the clock. It must not go back, since each copy of the adapter
+ * remembers the latest time by which it has ordered a job.
+ */
+let clockEndMs = 0;
 
 async function startValkey(t: ExecutionContext) {
   const [valkey, host, port] = [new Daemon(t), LOOPBACK_HOST, await freePort()];
@@ -61,7 +66,8 @@ export async function compare(
 ): Promise<void> {
   // Both get the same times, which they store and by which they order jobs.
   const { now } = Date;
-  const startMs = now();
+  const startMs = Math.max(now(), clockEndMs);
+  clockEndMs = startMs + STEPS * 1000;
   t.teardown(() => void (Date.now = now));
   for (let step = 0; step < STEPS; step += 1) {
     Date.now = () => startMs + step * 1000;
