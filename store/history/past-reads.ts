@@ -43,7 +43,10 @@ interface PastReader extends Pick<Store, 'list'> {
 }
 
 type Records = readonly (Buffer | undefined)[];
-/** What a caller uses of the records. An erasure hides a value, but not its size or deadline. */
+/**
+ * Which part of the records a caller needs. An erased value can't be read, but the record's size
+ * and deadline can.
+ */
 type Need = 'values' | 'metadata';
 type Rows = Pick<Scan, 'entries' | 'more'>;
 
