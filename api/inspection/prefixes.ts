@@ -18,8 +18,6 @@ export interface PrefixUsage {
 export interface MissingNodes {
   /** The members that did not respond. */
   readonly unreachable?: readonly string[];
-  /** The members whose release has no such data. */
-  readonly unsupported?: readonly string[];
 }
 
 export interface PrefixesResponse extends MissingNodes {
@@ -27,9 +25,6 @@ export interface PrefixesResponse extends MissingNodes {
   readonly prefixes: readonly PrefixUsage[];
 }
 
-export function describeMissingNodes({ unreachable, unsupported }: MissingNodes): string[] {
-  return [
-    unreachable && `data from unreachable nodes is missing: ${unreachable.join(', ')}`,
-    unsupported && `nodes with an earlier release have no such data: ${unsupported.join(', ')}`,
-  ].filter((text) => text !== undefined);
+export function describeMissingNodes({ unreachable }: MissingNodes): string[] {
+  return unreachable ? [`data from unreachable nodes is missing: ${unreachable.join(', ')}`] : [];
 }

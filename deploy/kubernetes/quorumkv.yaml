@@ -14,7 +14,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 spec:
   podSelector:
     matchLabels:
@@ -39,7 +39,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -54,7 +54,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -64,7 +64,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 data:
   node.yaml: |
     advertisedHttpAddr: ${POD_NAME}.quorumkv-nodes.${POD_NAMESPACE}.svc:8080
@@ -108,7 +108,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
@@ -123,7 +123,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: quorumkv }
 subjects:
   - { kind: ServiceAccount, name: quorumkv }
@@ -137,7 +137,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 spec:
   type: ClusterIP
   selector:
@@ -154,7 +154,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
     app.kubernetes.io/component: nodes
 spec:
   clusterIP: None
@@ -173,7 +173,7 @@ metadata:
     app: quorumkv
     app.kubernetes.io/name: quorumkv
     app.kubernetes.io/instance: quorumkv
-    app.kubernetes.io/version: "0.18.0"
+    app.kubernetes.io/version: "0.19.0"
 spec:
   serviceName: quorumkv-nodes
   replicas: 3
@@ -223,7 +223,7 @@ spec:
                 topologyKey: kubernetes.io/hostname
       containers:
         - name: node
-          image: "quorumkv:0.18.0"
+          image: "quorumkv:0.19.0"
           imagePullPolicy: IfNotPresent
           command: [kv-server, --config, /etc/quorumkv/config/node.yaml]
           env:

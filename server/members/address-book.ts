@@ -8,7 +8,7 @@ import type { MovedMember } from '../../persistence/directory/start-notes.js';
 import type { Index } from '../../raft/entry.js';
 
 /** The oldest release whose nodes may share a cluster with this one. */
-const OLDEST_PEER_VERSION = '0.17.0';
+const OLDEST_PEER_VERSION = '0.18.0';
 
 /** The node learns from the `term` in an outcome of `kv.propose` that the entry is committed. */
 export const COMMIT_FEATURE = 'commit-in-outcome';

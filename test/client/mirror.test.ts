@@ -331,9 +331,9 @@ test('events that sync has passed do not take the mirror back', async (t) => {
   t.deepEqual(await nextChanges(mirror), [{ type: 'put', key: 'd', value: '1' }]);
 });
 
-/** What a request for progress gets from a node of 0.17.0, and from a node without the stream. */
+/** What a request for progress gets from a node that refuses it, and from one without the stream. */
 const REFUSALS = {
-  'an older node': problem('bad-request'),
+  'a refusal': problem('bad-request'),
   'a proxy that spreads requests': ok({ accepted: false, refused: [] }),
 };
 

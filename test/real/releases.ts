@@ -19,8 +19,8 @@ import { waitFor } from '../support/wait-for.js';
 import { cachedFolder, NPM_INSTALL, run, temporaryFolder, type Command } from './programs.js';
 
 /** The release that must be able to share a cluster with this one, and its commit. */
-export const PREVIOUS_VERSION = '0.17.0';
-export const PREVIOUS_RELEASE = '11da0c8a';
+export const PREVIOUS_VERSION = '0.18.0';
+export const PREVIOUS_RELEASE = '65ed5673';
 
 const UPGRADE_MS_MAX = 120_000;
 

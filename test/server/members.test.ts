@@ -40,7 +40,7 @@ test('a change that contradicts the configuration is refused with the reason', a
 });
 
 test('a node that asks to join with too old a release is refused, and no member changes', async (t) => {
-  let introduction = { version: '0.17.0', features: ['state-9'] };
+  let introduction = { version: '0.18.0', features: ['state-9'] };
   const greet = () => Promise.resolve({ incarnation: 'new', clusterId: null, introduction });
   const cluster = await startCluster({ greet });
   const { id: leaderId, node } = await cluster.leader();
@@ -55,7 +55,7 @@ test('a node that asks to join with too old a release is refused, and no member 
   for (const id of ['n4', cluster.followers()[0]!.id])
     t.deepEqual(await join(id), {
       status: 'refused',
-      why: `${id} runs a release (0.17.0) that does not support state format ${STATE_FORMAT}, which this cluster uses: start it with a later release`,
+      why: `${id} runs a release (0.18.0) that does not support state format ${STATE_FORMAT}, which this cluster uses: start it with a later release`,
     });
   t.is(node.configuration, before);
 

@@ -92,8 +92,6 @@ export const kvShapes = {
     timeoutMs,
   },
   readIndex: { lease: z.boolean(), timeoutMs, term: index.optional() },
-  // A node of 0.17.0 sends `withJump`, which has no effect.
-  time: { withJump: z.boolean().optional() },
   load: { tenant: z.string().optional() },
   workers: { queues: z.array(z.string()).max(JOBS_MAX), limit: index.max(JOBS_MAX) },
 } as const;

@@ -8,7 +8,6 @@ import { EVENTS_LIMIT_MAX } from '../../../api/limits.js';
 import type { ClusterObserver, ObserveRequest } from '../../observability/cluster-observer.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { ControlClient } from '../control-client.js';
-import { RPC_CODES, RpcError } from '../connection/errors.js';
 import type { Methods } from '../connection/rpc-server.js';
 import { identifiedMethod, type Roster } from './identity.js';
 
@@ -78,9 +77,5 @@ export function askObserver(
   const isChecked = authRevision !== undefined && RESTRICTED.has(request.what);
   const isAboutLoad = request.what === 'slow-calls' || request.what === 'prefixes';
   const params = { request, ...(isChecked && { authRevision }) };
-  if (!isAboutLoad) return control.call(id, METHOD, params, TIMEOUT_MS);
-  return control.call(id, METHOD, params, LOAD_TIMEOUT_MS).catch((error: unknown) => {
-    // A node before 0.18.0 refuses these requests as invalid.
-    if (!(error instanceof RpcError && error.code === RPC_CODES.invalidParams)) throw error;
-  });
+  return control.call(id, METHOD, params, isAboutLoad ? LOAD_TIMEOUT_MS : TIMEOUT_MS);
 }

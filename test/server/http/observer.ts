@@ -61,6 +61,7 @@ export function testObserver(
       isDiskStalled: false,
       unreachableRpcs: [],
       hasBackups: false,
+      slowPeriods: 0,
       peerSecret: { fingerprint: '', graceLeftMs: 0 },
     }),
     facts: () =>

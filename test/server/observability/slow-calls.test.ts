@@ -5,8 +5,6 @@ import type { VitalsSample } from '../../../api/observability.js';
 import type { RequestUsage } from '../../../server/admission/admitter.js';
 import { mergeReports, reportNode } from '../../../server/observability/slow-calls/merge-reports.js';
 import { SlowCallLog, measureLoopDelay } from '../../../server/observability/slow-calls/slow-call-log.js';
-import { invalidParams } from '../../../server/rpc/connection/errors.js';
-import { askObserver } from '../../../server/rpc/methods/observe-methods.js';
 import { virtualClock } from '../virtual-clock.js';
 
 function startLog(node = 'n1', clock = virtualClock(() => undefined)) {
@@ -131,13 +129,4 @@ test("the event loop's delay is how late a timer fires", async (t) => {
   measured.background(60, () => t.fail())();
   await clock.run(3000);
   t.deepEqual(delays, [2500, -1]);
-});
-
-test('a node of an earlier release has no such data, which is not an outage', async (t) => {
-  const ask = (error: Error, what: 'slow-calls' | 'facts') =>
-    askObserver({ call: () => Promise.reject(error) }, 'n2', { what });
-  const refusal = invalidParams('request.what', 'Invalid input');
-  t.is(await ask(refusal, 'slow-calls'), undefined);
-  await t.throwsAsync(ask(refusal, 'facts'));
-  await t.throwsAsync(ask(new Error('no answer'), 'slow-calls'));
 });

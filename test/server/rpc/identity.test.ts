@@ -106,7 +106,7 @@ test('a node without a cluster id checks the name and the incarnations', async (
   }
 });
 
-test('a release before 0.17.0, or without the state format, is refused before it receives anything', async (t) => {
+test('a release before 0.18.0, or without the state format, is refused before it receives anything', async (t) => {
   let format = 1;
   const node = await granting({ stateFormat: () => format });
   t.teardown(node.close);
@@ -125,22 +125,22 @@ test('a release before 0.17.0, or without the state format, is refused before it
     return ask(node, HELLO_METHOD, params);
   };
   for (format of [1, 11]) {
-    for (const version of ['0.2.0', '0.10.0', '0.16.0']) {
+    for (const version of ['0.2.0', '0.10.0', '0.17.0']) {
       const { error } = await hello(version, 'state-11');
       t.like(error, { code: -32005, data: { field: 'introduction' } });
-      t.regex(error?.message ?? '', /n2 runs a release \(0\.\d+\.0\) .*upgrade every node to 0\.17\.0/);
+      t.regex(error?.message ?? '', /n2 runs a release \(0\.\d+\.0\) .*upgrade every node to 0\.18\.0/);
     }
-    for (const version of ['0.17.0', '0.100.0', '1.0.0'])
+    for (const version of ['0.18.0', '0.100.0', '1.0.0'])
       t.like((await hello(version, 'state-11')).result, { id: 'n1' });
   }
   format = 12;
   t.regex(
-    (await hello('0.17.0', 'state-11')).error?.message ?? '',
+    (await hello('0.18.0', 'state-11')).error?.message ?? '',
     /format 12.*start it with a later release/,
   );
 });
 
-test('a node announces its newest state format, and the feature that leaders of 0.17.0 ask for', (t) => {
+test('a node announces its newest state format, and the feature that leaders of 0.18.0 ask for', (t) => {
   t.is(formatKnownBy({ features: FEATURES }), STATE_FORMAT);
   t.true(FEATURES.includes('commit-in-outcome'));
   t.is(formatKnownBy({ features: ['state-2', 'state-3'] }), 3);
