@@ -28,7 +28,7 @@ const ENTRIES = [
 ];
 const COMMONJS = [
   '--module commonjs --moduleResolution bundler --verbatimModuleSyntax false --noCheck',
-  '--outDir dist/cjs --composite false --declaration false --declarationDir null --tsBuildInfoFile null',
+  '--outDir dist/cjs --declaration false --declarationDir null --tsBuildInfoFile null',
 ].flatMap((options) => options.split(' '));
 
 // TypeScript before 5.8 lets CommonJS programs use only declarations that are CommonJS.

@@ -18,11 +18,12 @@ const PREPARE = `
   export const withLock = (action) => action();
   export const run = () => Number(existsSync('fails'));`;
 
-const STEPS = ['sdk', 'compile', 'schemas', 'vendor', 'bundle', 'console', 'audit'];
+const STEPS = ['sdk', 'compile', 'schemas', 'vendor', 'bundle', 'console', 'types', 'audit'];
 
 const OUTPUTS = [
   'client/dist/index.mjs',
-  'dist/.tsbuildinfo',
+  'dist/server/a',
+  'dist/types/a',
   'dist/answer-schemas.json',
   'dist/vendor/a',
   'dist/bundle/a',
@@ -40,15 +41,19 @@ function createProject(t: ExecutionContext) {
   };
   cpSync(path.join(ROOT, 'scripts/build'), path.join(cwd, 'scripts/build'), { recursive: true });
   write('scripts/prepare.mjs', PREPARE);
+  write(
+    'scripts/build/compile.mjs',
+    `export { run as compileModules, run as writeDeclarations } from '../prepare.mjs';`,
+  );
   for (const file of [...OUTPUTS, 'kv/a.ts']) write(file);
   /** Returns the steps that ran. */
   const build = (...testFiles: string[]): string => {
     const args = ['scripts/build/main.mjs', '--outdated', ...testFiles];
     const { stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
-    const numbers = stdout.match(/(?<=^Building .* \(step )\d(?= of 7\))/gm) ?? [];
+    const numbers = stdout.match(/(?<=^Building .* \(step )\d(?= of 8\))/gm) ?? [];
     return numbers.map((number) => STEPS[Number(number) - 1]).join(' ');
   };
-  t.is(build(), 'sdk compile schemas vendor bundle console audit');
+  t.is(build(), STEPS.join(' '));
   return { write, build, remove: (file: string) => rmSync(path.join(cwd, file)) };
 }
 
