@@ -1,4 +1,4 @@
-/** Where an archive ends, whose it is, and whether it shows that it once went further. */
+/** Finds an archive's last revision and its owner, and detects whether later writes were lost. */
 
 import { isClientCommand } from './client-commands.js';
 import type { KeyRing } from '../persistence/encryption/key-ring.js';
@@ -13,18 +13,18 @@ export interface ArchiveEnd {
   /** The revision to restore. */
   readonly index: Index;
   readonly hasFullBackup: boolean;
-  /** It has no full backup, since its cluster has ended before it had any data or client. */
+  /** True if there is no full backup because the cluster ended before it had any data or client. */
   readonly isUnused?: boolean;
   readonly owner: Owner | undefined;
-  /** Empty if the owner has recorded none. */
+  /** The owner's members, or an empty list if the owner has not recorded them. */
   readonly members: OwnerRecord['members'];
   /** The owner has stopped cleanly, and has written nothing since. */
   readonly isClosed: boolean;
-  /** Set if its newest writes were archived, and can't be restored any more. */
+  /** Describes the loss if the newest writes were archived, but can no longer be restored. */
   readonly loss: string | undefined;
 }
 
-/** Undefined if the target answers, and has no trace of an archive. */
+/** Resolves with undefined if the target is reachable, but holds no archive. */
 export async function readArchiveEnd(
   target: Target,
   keys: KeyRing | undefined,
@@ -33,7 +33,7 @@ export async function readArchiveEnd(
   const generation = await readNewestGeneration(target, call);
   const owner = generation ?? (await readIntactMarker(target, call));
   const firstIndex = generation?.firstIndex ?? 0;
-  // Before the listings, which therefore have all that the record speaks of.
+  // Read before the listings, so that they include every object that the record refers to.
   const stored = await readOwnerRecord(target, firstIndex, call);
   const record = owner === undefined || stored?.clusterId === owner.clusterId ? stored : undefined;
   const full = (await listFullBackups(target, call)).at(-1);
@@ -48,7 +48,8 @@ export async function readArchiveEnd(
     full === undefined &&
     owner?.beganEmpty === true &&
     !(await hasServed(target, { firstIndex, endIndex: Infinity, keys }, call));
-  // A takeover that was interrupted has fixed the revision, for nodes that resume it too.
+  // An interrupted takeover has already chosen the revision. Nodes that resume it must use the
+  // same.
   const resumed = isUnused || (lacksBase && lost?.firstIndex !== firstIndex) ? generation?.after : undefined;
   const closedAt = record?.closedAt ?? -1;
   const cut = `its cluster closed it at revision ${closedAt}, but it ends at revision ${lastIndex}`;
@@ -65,8 +66,8 @@ export async function readArchiveEnd(
 }
 
 /**
- * The newest generation that has served clients, if no full backup of it is left. One that ended
- * before its first full backup has served nobody, and is no loss.
+ * Finds the newest generation that served clients, but has no full backup left. A generation that
+ * ended before its first full backup never served a client, so nothing is lost with it.
  */
 export async function findLostGeneration(
   target: Target,
@@ -78,7 +79,7 @@ export async function findLostGeneration(
   let endIndex = Infinity;
   for (const firstIndex of (await listGenerations(target, call)).firstIndexes.toReversed()) {
     if (!(await lacksBase(firstIndex))) return undefined;
-    // A running cluster may have written its first one meanwhile.
+    // Checks twice, since a running cluster may have written its first full backup meanwhile.
     if ((await hasServed(target, { firstIndex, endIndex, keys }, call)) && (await lacksBase(firstIndex))) {
       const message = `the archive generation that starts at revision ${firstIndex} has lost its full backups, so its writes can't be restored; put one of them back in full/`;
       return { firstIndex, message };
@@ -88,7 +89,7 @@ export async function findLostGeneration(
   return undefined;
 }
 
-/** In doubt it has, as when its segments can't be read. */
+/** Whether the generation served clients. An unreadable segment counts as proof that it did. */
 async function hasServed(
   target: Target,
   { firstIndex, endIndex, keys }: { firstIndex: Index; endIndex: Index; keys: KeyRing | undefined },

@@ -1,4 +1,4 @@
-/** What an archive holds, and which moments it can restore, as far as the names of objects tell. */
+/** An archive's contents and restorable moments, derived from the names of its objects. */
 
 import type { Index } from '../raft/entry.js';
 import {
@@ -19,7 +19,7 @@ import {
 } from './names.js';
 import { readObject, type ListOptions, type Target, type TargetCall } from './targets/target.js';
 
-/** Segments without a hole between them. Index and time are those of their last entry. */
+/** Consecutive segments without a gap. `index` and `timeMs` belong to their last entry. */
 export interface Run extends Moment {
   readonly firstIndex: Index;
 }
@@ -41,11 +41,13 @@ export interface Gap {
 export class Catalog {
   fullBackups: readonly FullBackup[] = [];
   runs: readonly Run[] = [];
-  /** The first indexes of the clusters that were restored from the archive and went on in it. */
+  /** The first index of each cluster that was restored from the archive and kept writing to it. */
   generations: readonly Index[] = [];
   segmentCount = 0;
   segmentBytes = 0;
-  /** The size of all segments that were added, also of those that are merged or deleted by now. */
+  /**
+   * The total size of all added segments, including those that have since been merged or deleted.
+   */
   addedBytes = 0;
 
   addSegment(segment: SegmentObject): void {
@@ -55,7 +57,7 @@ export class Catalog {
     this.addRun(segment);
   }
 
-  /** Joins it with the runs that it overlaps or touches. */
+  /** Adds the run, and merges it with the runs that it overlaps or touches. */
   addRun(run: Run): void {
     const before = this.runs.filter(({ index }) => index + 1 < run.firstIndex);
     const after = this.runs.filter(({ firstIndex }) => firstIndex > run.index + 1);
@@ -80,7 +82,7 @@ export class Catalog {
     return spans;
   }
 
-  /** The jump of the revisions between two generations is no gap. */
+  /** The jump in revisions between two generations doesn't count as a gap. */
   get gaps(): Gap[] {
     const { spans } = this;
     return spans
@@ -88,7 +90,7 @@ export class Catalog {
       .filter(({ after }) => after.index < this.lastOfGeneration(after.index).index);
   }
 
-  /** The first index of the generation after that of `index`; Infinity if there is none. */
+  /** The first index of the generation that follows the one containing `index`, or Infinity. */
   generationEnd(index: Index): Index {
     return this.generations.find((firstIndex) => firstIndex > index) ?? Infinity;
   }
@@ -118,13 +120,17 @@ export async function readCatalog(target: Target, call?: TargetCall): Promise<Ca
   return catalog;
 }
 
-/** Reaches the segments just before the first full backup, past one page of markers at most. */
+/**
+ * Without a stored floor, listing starts this many entries before the oldest full backup. That
+ * includes the segments just before the backup, and skips all but one page of delete markers.
+ */
 const FLOOR_GUESS_ENTRIES = 1000;
 
 /**
- * The index after which the segments are listed. A bucket with versions keeps a marker for each
- * deleted one, and passing a million of those takes minutes. So retention stores how far it has
- * got. Without that, only segments that no restore can use may be overlooked.
+ * Finds the floor: the index after which segments are listed. A versioned bucket keeps a delete
+ * marker for each deleted segment, and listing a million markers takes minutes, so retention stores
+ * how far it has deleted. If no floor is stored, the guess only misses segments that no restore can
+ * use.
  */
 export async function findFloor(target: Target, { fullBackups }: Catalog, call?: TargetCall) {
   if (!target.mayKeepVersions) return { index: 0, isStored: false };
@@ -182,7 +188,7 @@ export async function* listSegments(
   yield* listMerged();
   let lastIndex = mergedIndex;
   for await (const segment of listFolder(target, LOG_FOLDER, mergedIndex, call)) {
-    // What is missing may have been merged during the listing.
+    // The missing segments may have moved to `merged/` during the listing.
     if (segment.firstIndex > Math.max(lastIndex, mergedIndex) + 1) yield* listMerged();
     if (segment.index > mergedIndex) yield segment;
     lastIndex = segment.index;

@@ -1,4 +1,4 @@
-/** Tells the entries that show a client's use of a cluster from those of its own maintenance. */
+/** Distinguishes entries written for clients from the cluster's own maintenance entries. */
 
 import type { Entry } from '../raft/entry.js';
 import { commandsOf } from '../state-machine/codec/batch.js';

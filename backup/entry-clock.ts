@@ -1,4 +1,4 @@
-/** The wall-clock times of log entries, the same that the history of keys has for their writes. */
+/** Calculates the wall-clock times of log entries, which match the times in a key's history. */
 
 import { STAMP_BYTES, decodeCommand, readStamp } from '../state-machine/codec/commands.js';
 import { COMMANDS } from '../state-machine/commands.js';

@@ -1,6 +1,7 @@
 /**
- * Of two clusters that run on copies of the same data, only one keeps the archive, and that may be
- * the copy. No object of it is damaged then, so the other cluster leaves an empty one as a sign.
+ * If two clusters run on copies of the same data, only one of them keeps writing to the archive,
+ * and it may be the copy. The archive then looks intact, so the other cluster records the fork by
+ * writing an empty object.
  */
 
 import { listGenerations } from './catalog.js';
@@ -20,7 +21,7 @@ export async function recordFork(target: Target, call: TargetCall): Promise<void
     await target.putIfAbsent(FORK_NAME, Buffer.alloc(0), call);
 }
 
-/** Empty if there is no such sign. */
+/** Returns a warning if a fork was recorded, and otherwise an empty list. */
 export async function describeForks(target: Target, call: TargetCall): Promise<string[]> {
   if (!(await listGenerations(target, call)).isForked) return [];
   return [

@@ -1,6 +1,6 @@
 /**
- * A hold asks retention to keep the archive from an index on, while a restore reads it. It is an
- * empty object among the full backups, so that it needs no folder of the restoring user.
+ * A hold tells retention to keep the archive from an index onward while a restore reads it. A hold
+ * is an empty object in `full/`, so that a restore creates no folder owned by its own user.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -8,13 +8,19 @@ import type { Index } from '../raft/entry.js';
 import { FULL_FOLDER, holdName, parseHold, type Hold } from './names.js';
 import type { Target, TargetCall } from './targets/target.js';
 
-/** A hold gets a new name this often, which shows without a common clock that its restore lives. */
+/**
+ * A hold is renamed at this interval, which proves that its restore is alive without a shared
+ * clock.
+ */
 const RENEW_MS = 60_000;
-/** A hold whose name has been there for this long was left by a restore that was killed. */
+/** A hold that keeps its name for this long was left behind by a killed restore. */
 export const HOLD_MS_MAX = 10 * RENEW_MS;
 const CALL_MS_MAX = 5000;
 
-/** Runs `work` without a hold if the target refuses it: a restore needs no right to write. */
+/**
+ * Runs `work` under a hold, or without one if the target refuses the write: restores may be
+ * read-only.
+ */
 export async function withHold<T>(target: Target, index: Index, work: () => Promise<T>): Promise<T> {
   const call = (): TargetCall => ({ signal: AbortSignal.timeout(CALL_MS_MAX) });
   let held: string[] = [];

@@ -2,10 +2,10 @@
  * Merges old segments, of which a cluster writes 43,200 a day, so that a restore needs fewer
  * requests. A merged segment has the format and the name of any other.
  *
- * The segments move from `log/` to `merged/` in the order of their indexes, also those that stay as
- * they are. So `log/` is only ever listed after the end of `merged/`, and never where a bucket with
- * versions has a marker for each deleted segment. Each is written before its parts are deleted, so
- * a crash leaves an overlap at most.
+ * Segments move from `log/` to `merged/` in index order, even if they aren't merged with another.
+ * Listings of `log/` can therefore start after the end of `merged/`, and skip the delete markers of
+ * a versioned bucket. A merged segment is written before its parts are deleted, so a crash leaves
+ * at most an overlap.
  */
 
 import type { KeyRing } from '../persistence/encryption/key-ring.js';
@@ -17,18 +17,21 @@ import { decodeObject, fetchAhead } from './read-log.js';
 import { SEGMENT_BYTES, encodeSegment, identifyEntry, isSameEntry, type Segment } from './segment.js';
 import type { Target, TargetCall } from './targets/target.js';
 
-/** One call merges this many segments, if as many follow them, which others may be reading. */
+/**
+ * A call merges this many segments, and leaves at least as many newer ones, which others may be
+ * reading.
+ */
 const BATCH_SEGMENTS = 1000;
-/** A segment of this size is worth its request, and is moved without being read. */
+/** A segment of this size gains little from merging, so it is moved without being read. */
 const LARGE_BYTES = 1024 * 1024;
 const DELETE_OBJECTS_MAX = 100;
 
 export interface MergeOptions extends TargetCall {
-  /** What the last call has resolved with. Undefined at first, and after a failure. */
+  /** The `afterIndex` from the previous call. Undefined for the first call, and after a failure. */
   readonly afterIndex?: Index | undefined;
   readonly keys: KeyRing | undefined;
   readonly batchSegments?: number;
-  /** @param bytes that the next call transfers */
+  /** @param bytes the size of the next transfer */
   readonly progress?: (bytes?: number) => void;
   /** Ends the call early, between two objects. */
   readonly shouldPause?: () => boolean;
@@ -37,16 +40,16 @@ export interface MergeOptions extends TargetCall {
 /** Consecutive segments that become one. */
 interface Group {
   readonly parts: SegmentObject[];
-  /** Undefined: the only part is moved as it is. */
+  /** Undefined if the group's only part is moved unchanged. */
   readonly content: (Segment & { readonly entries: Entry[] }) | undefined;
-  /** The last of the parts that have added entries. */
+  /** The last part that added entries. */
   last: SegmentObject;
-  /** After the last entry. */
+  /** The clock after the group's last entry. */
   clock: EntryClock | undefined;
   rawBytes: number;
 }
 
-/** Merges one batch, and keeps the counts of the catalog right. */
+/** Merges one batch, and updates the catalog's counts. */
 export async function mergeSegments(
   target: Target,
   catalog: Catalog,
@@ -59,7 +62,8 @@ export async function mergeSegments(
   for await (const object of listFolder(target, LOG_FOLDER, afterIndex, options))
     if (listed.push(object) === 2 * batchSegments) break;
   if (listed.length < 2 * batchSegments) return { afterIndex, hasMore: false };
-  // Two leaders may have written segments that end with the same entry. They stay together.
+  // Two leaders may have written segments that end with the same entry. A batch never separates
+  // them.
   const endIndex = listed[batchSegments]?.index ?? 0;
   const batch = listed.filter(({ index }) => index < endIndex);
   for await (const group of formGroups(target, batch, options)) {
@@ -71,7 +75,9 @@ export async function mergeSegments(
   return { afterIndex, hasMore: batch.length > 0 };
 }
 
-/** Before the newest merged segment, whose parts a crash may have left. They are merged again. */
+/**
+ * Starts before the newest merged segment, so that parts left behind by a crash are merged again.
+ */
 async function findStart(target: Target, floor: Index, options: MergeOptions): Promise<Index> {
   let afterIndex = floor;
   for await (const { firstIndex } of listFolder(target, MERGED_FOLDER, afterIndex, options))
@@ -91,9 +97,11 @@ async function* formGroups(
     progress?.(LARGE_BYTES);
     if (stored === undefined && isSmall(object))
       throw new Error(`${object.name} was deleted in the meantime`);
-    // One that is damaged, or has an unknown key, may yet be of use to somebody.
+    // A segment that is damaged or has an unknown key is moved unchanged, since it may still be
+    // useful.
     const segment = stored && (await decodeObject(object, stored, keys).catch(() => undefined));
-    // `--at` finds a clock that was set back by the names of the segments on either side.
+    // Never merges across a backward clock step, since `--at` detects those from the segments'
+    // names.
     const isStepBack = object.timeMs < previousMs;
     previousMs = object.timeMs;
     if (

@@ -39,14 +39,14 @@ export interface Moment {
 /** A snapshot, as `GET /snapshot` returns it. None of its writes is later than `timeMs`. */
 export interface FullBackup extends StoredObject, Position, Moment {}
 
-/** Consecutive log entries. Index, term and time are those of the last one. */
+/** Consecutive log entries. `index`, `term` and `timeMs` belong to the last entry. */
 export interface SegmentObject extends StoredObject, Position, Moment {
   readonly firstIndex: Index;
 }
 
 export interface Hold {
   readonly name: string;
-  /** That of the full backup which a restore has begun with. */
+  /** The index of the full backup that the restore started from. */
   readonly index: Index;
 }
 
@@ -108,7 +108,10 @@ export function parseGeneration(name: string): Index | undefined {
   return firstIndex === undefined ? undefined : Number(firstIndex);
 }
 
-/** With a probe, a new node asks whether the archive's owner lives. The owner deletes it. */
+/**
+ * A new node writes a probe to ask whether the archive's owner is alive. The owner replies by
+ * deleting it.
+ */
 export function probeName(incarnation: string): string {
   return `${GENERATIONS_FOLDER}${incarnation}.probe`;
 }

@@ -1,7 +1,7 @@
 /**
- * What the owner of an archive records about itself, so that a node with an empty disk knows whom
- * to ask before it restores. Each generation has its own record, which a late write of a replaced
- * cluster therefore can't overwrite. Releases before 0.5.0 write none.
+ * The archive's owner records its members here, so that a node with an empty disk knows which nodes
+ * to ask before it restores. Each generation has its own record, so a late write from a replaced
+ * cluster can't overwrite its successor's. Releases before 0.5.0 write no record.
  */
 
 import { z } from 'zod';
@@ -16,15 +16,15 @@ const RECORD = z.object({
   members: z
     .array(z.object({ id: z.string(), raft: z.string(), rpc: z.string(), http: z.string() }))
     .readonly(),
-  /** With `backups.restore`, a cluster serves clients only from its first full backup on. */
+  /** With `backups.restore`, a cluster serves clients only after its first full backup. */
   hasFullBackup: z.boolean(),
-  /** A clean close: the cluster has stopped, and has archived all its writes up to this index. */
+  /** Set on a clean shutdown: the cluster archived all its writes, which end at this index. */
   closedAt: z.int().optional(),
 });
 
 export type OwnerRecord = z.infer<typeof RECORD>;
 
-/** @param firstIndex that of the cluster's generation, or 0 if it has none */
+/** @param firstIndex the first index of the cluster's generation, or 0 if it has none */
 export function writeOwnerRecord(
   target: Target,
   firstIndex: Index,
@@ -35,7 +35,10 @@ export function writeOwnerRecord(
   return target.put(ownerRecordName(firstIndex), content, call);
 }
 
-/** Undefined if it is missing or damaged. The archived log names the members too. */
+/**
+ * Resolves with undefined if the record is missing or damaged. The archived log also lists the
+ * members.
+ */
 export async function readOwnerRecord(
   target: Target,
   firstIndex: Index,

@@ -1,8 +1,9 @@
 /**
- * Whose archive a target holds. The first cluster writes its id into the marker. A cluster that is
- * restored from the archive and goes on in it begins a generation, like a timeline of PostgreSQL:
- * its objects lie in the same folders, at higher indexes. The newest generation owns the archive.
- * Its cluster copies it into the marker, so that either object can be lost.
+ * Tracks which cluster owns an archive. The first cluster writes its id into the marker
+ * (`archive.json`). A cluster that is restored from the archive and keeps writing to it begins a
+ * generation, like a PostgreSQL timeline: its objects are in the same folders, at higher indexes.
+ * The newest generation owns the archive. Its cluster copies the generation into the marker, so
+ * that the archive survives the loss of either object.
  */
 
 import { z } from 'zod';
@@ -24,20 +25,22 @@ const OWNER = z.object({
   replaces: z.array(z.string().max(200)).optional(),
   /** In a generation: the index at which the archive ended before it. */
   after: z.int().optional(),
-  /** The cluster had no data, and was to serve no client before its first full backup. */
+  /** The cluster started without data, and serves no client before its first full backup. */
   beganEmpty: z.boolean().optional(),
-  /** In a marker that is the copy of a generation. Releases before 0.5.0 copy only id and name. */
+  /**
+   * Set in a marker that copies a generation. Releases before 0.5.0 copy only the id and the name.
+   */
   firstIndex: z.int().optional(),
 });
 
 export type Owner = Omit<z.infer<typeof OWNER>, 'format'>;
 
 export interface Generation extends Owner {
-  /** The index at which its cluster has started. */
+  /** The index at which the generation's cluster started. */
   readonly firstIndex: Index;
 }
 
-/** A cluster that was restored from the archive has taken the place of this one. */
+/** This cluster was replaced by a cluster that was restored from the archive. */
 export class ReplacedError extends ArchiveError {
   constructor({ location }: Target, { clusterId, firstIndex }: Generation) {
     super(
@@ -47,12 +50,12 @@ export class ReplacedError extends ArchiveError {
   }
 }
 
-/** Undefined if the target has none. */
+/** Resolves with undefined if the target has no marker. */
 export function readMarker(target: Target, call?: TargetCall): Promise<Owner | undefined> {
   return readOwner(target, MARKER_NAME, call);
 }
 
-/** Undefined for a damaged marker too. */
+/** Like `readMarker`, but treats a damaged marker as missing. */
 export function readIntactMarker(target: Target, call?: TargetCall): Promise<Owner | undefined> {
   return readIntact(target, MARKER_NAME, call);
 }
@@ -64,7 +67,7 @@ function readIntact(target: Target, name: string, call?: TargetCall): Promise<Ow
   });
 }
 
-/** Undefined if the archive is that of a single cluster. */
+/** Resolves with undefined if only one cluster has ever owned the archive. */
 export async function readNewestGeneration(
   target: Target,
   call?: TargetCall,
@@ -89,7 +92,10 @@ export async function readGeneration(
   return { ...owner, firstIndex };
 }
 
-/** A cluster writes the marker before its first segment, so that one tells whose the marker is. */
+/**
+ * Reads a damaged generation's copy from the marker. A cluster writes the marker before its first
+ * segment, so a marker without `firstIndex` belongs to this generation if it has any segment.
+ */
 async function readCopy(target: Target, firstIndex: Index, call?: TargetCall): Promise<Owner> {
   const isUsed = (await listSegments(target, firstIndex, call).next()).done !== true;
   const marker = await readIntactMarker(target, call);
@@ -104,7 +110,9 @@ async function readCopy(target: Target, firstIndex: Index, call?: TargetCall): P
   );
 }
 
-/** Of two clusters that begin the same generation, one succeeds. Resolves with that one's. */
+/**
+ * If two clusters begin the same generation, only one succeeds. Resolves with the winner's record.
+ */
 export async function beginGeneration(
   target: Target,
   { firstIndex, ...owner }: Generation,
@@ -115,8 +123,8 @@ export async function beginGeneration(
 }
 
 /**
- * For a target that had an archive. A new one in its mount point would fill the local disk, and
- * would be hidden when the volume returns.
+ * Throws if a previously used target looks unmounted. A new archive in the bare mount point would
+ * fill the local disk, and be hidden when the volume returns.
  */
 export async function checkMounted(target: Target, call?: TargetCall): Promise<void> {
   if (!target.canBeUnmounted || (await readMarker(target, call)) !== undefined) return;
@@ -132,8 +140,8 @@ export interface ClaimOptions extends TargetCall {
 }
 
 /**
- * Marks the target as the archive of this cluster, unless it holds that of another one. Resolves
- * with the first index of the cluster's generation, or with 0 if it has none.
+ * Marks the target as this cluster's archive, unless it belongs to another cluster. Resolves with
+ * the first index of the cluster's generation, or with 0 if it has none.
  *
  * @throws ArchiveError `conflict`
  */
@@ -161,7 +169,10 @@ export async function claimTarget(target: Target, own: Owner, options: ClaimOpti
   return 0;
 }
 
-/** The marker is the oldest object, so a lifecycle rule deletes it before the rest. */
+/**
+ * Checks who wrote the objects of an archive that has no marker. The marker is the oldest object,
+ * so a bucket's lifecycle rule deletes it first.
+ */
 async function checkObjects(target: Target, own: Owner, { wasUsed, keys, signal }: ClaimOptions) {
   const full = (await listFullBackups(target, { signal })).at(-1);
   let newest: SegmentObject | undefined;

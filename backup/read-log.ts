@@ -21,19 +21,19 @@ export interface ReadOptions extends TargetCall {
   readonly keys: KeyRing | undefined;
 }
 
-/** With 100 ms for a request, that is 640 segments a second. */
+/** At 100 ms per request, this fetches 640 segments per second. */
 const AHEAD_REQUESTS_MAX = 64;
-/** As stored. One segment is fetched whatever its size. */
+/** Counts stored bytes. One segment is always fetched, even if it is larger. */
 const AHEAD_BYTES_MAX = 32 * 1024 * 1024;
 
 export interface FetchOptions extends TargetCall {
-  /** Others are not read. */
+  /** Segments for which this returns false are not read. */
   readonly isWanted?: (object: SegmentObject) => boolean;
 }
 
 export interface Fetched {
   readonly object: SegmentObject;
-  /** Undefined if it is missing, or not wanted. */
+  /** Undefined if the segment is missing or not wanted. */
   readonly stored: Buffer | undefined;
 }
 
@@ -60,7 +60,7 @@ export async function* fetchAhead(
       while (pending.length > 0 && isFull(bytes))
         for (const { fetched } of pending.splice(0, 1)) yield await fetched;
       const fetched = fetch(object);
-      // Its failure is thrown in its turn.
+      // A failure is thrown later, when this segment is due to be yielded.
       fetched.catch(() => undefined);
       pending.push({ bytes, fetched });
     }
@@ -71,8 +71,9 @@ export async function* fetchAhead(
 }
 
 /**
- * Lists and fetches the segments that end after `afterIndex`, and before `endIndex`. One that has
- * vanished may have been merged, so the listing starts again there, and some may come twice.
+ * Lists and fetches the segments that end between `afterIndex` and `endIndex`, both exclusive. If a
+ * listed segment has vanished, it may have been merged, so the listing restarts there. Some entries
+ * may then be yielded twice.
  */
 export async function* fetchSegments(
   target: Target,
@@ -151,7 +152,7 @@ export async function* readLog(
   options: ReadOptions & { readonly endIndex?: Index },
 ): AsyncGenerator<{ readonly object: SegmentObject; readonly entries: readonly TimedEntry[] }> {
   let last: EntryId = { index: from.index, term: from.term };
-  // A later segment, of another leader, may overlap the one that failed.
+  // Thrown only at the end, since another leader's segment may cover the same entries.
   let failure: ArchiveError | undefined;
   for await (const fetched of fetchSegments(target, from.index, options)) {
     const { object } = fetched;

@@ -19,17 +19,19 @@ export type Retention =
 const DELETE_OBJECTS_MAX = 1000;
 
 /**
- * A cluster that hardly runs between its full backups keeps this many of them; see `findExpired`.
+ * How many full backups a cluster keeps if it runs only briefly between them; see `findExpired`.
  */
 const BRIEF_RUNS_KEPT = 100;
 
 /**
- * The full backups that may go. To restore the oldest moment of a duration takes the last full
- * backup before it. The age of a full backup is how long the cluster has run from it to the newest.
+ * Returns the full backups that can be deleted. Restoring the oldest moment of the retention period
+ * needs the last full backup before it. A backup's age is how long the cluster ran between it and
+ * the newest backup.
  *
- * By that alone, a program that embeds a node for a few seconds each day would keep its backups for
- * ever. So the time of day gives a second age, in which an interval counts as a hundredth of the
- * duration at most, and as half of `everyMs` at most. It is the higher one only for such a cluster.
+ * With only that age, a program that embeds a node for a few seconds each day would keep its
+ * backups forever. The wall clock therefore gives a second age, in which each interval counts as at
+ * most a hundredth of the duration, and at most half of `everyMs`. The higher age applies, and the
+ * second is higher only for such a cluster.
  *
  * @param fullBackups oldest first
  */
@@ -43,8 +45,8 @@ export function findExpired(
   const { durationMs, everyMs = findShortestMs(intervals) } = retention;
   let [runAgeMs, wallAgeMs] = [0, 0];
   const oldestKept = intervals.findLastIndex(({ name, wallMs, isOneTerm }) => {
-    // Without a record, only this much is certain: within a term the cluster has not stopped, and
-    // its leader has waited for `everyMs` by a clock that never jumps.
+    // Without a recorded run time, use a lower bound: the cluster didn't stop within a term, and
+    // its leader waited for `everyMs` on a monotonic clock.
     runAgeMs += runTimes.get(name) ?? (isOneTerm ? Math.min(wallMs, everyMs) : 0);
     wallAgeMs += Math.min(wallMs, durationMs / BRIEF_RUNS_KEPT, everyMs / 2);
     return Math.max(runAgeMs, wallAgeMs) >= durationMs;
@@ -52,7 +54,7 @@ export function findExpired(
   return fullBackups.slice(0, Math.max(0, oldestKept));
 }
 
-/** The time from the full backup of this name to the next one, as far as their names tell. */
+/** The time from the named full backup to the next, according to their names. */
 interface Interval {
   readonly name: string;
   /** 0 if the clock was set back. */
@@ -67,7 +69,7 @@ function listIntervals(fullBackups: readonly FullBackup[]): Interval[] {
   });
 }
 
-/** What stands in for `everyMs` where the settings of the cluster are not known. */
+/** Estimates `everyMs` when the cluster's settings are unknown. */
 function findShortestMs(intervals: readonly Interval[]): number {
   return intervals
     .filter(({ wallMs, isOneTerm }) => isOneTerm && wallMs > 0)
@@ -77,14 +79,14 @@ function findShortestMs(intervals: readonly Interval[]): number {
 export interface RetentionOptions extends TargetCall {
   readonly runTimes?: RunTimes;
   readonly progress?: () => void;
-  /** Whether the restore that has left this hold is gone; the hold is then deleted. */
+  /** Whether the restore that created this hold has died. If so, the hold is deleted. */
   readonly isAbandoned?: (hold: Hold) => boolean;
 }
 
 /**
- * Deletes from the target and from its catalog. Full backups go first, so that an interruption
- * leaves none without its segments; the next call deletes the rest. Resolves with the hold that has
- * kept it from deleting more, if any.
+ * Deletes expired objects from the target and the catalog. Full backups are deleted first, so that
+ * an interruption never leaves one without its segments; the next call deletes the rest. Resolves
+ * with the hold that prevented further deletions, if any.
  */
 export async function applyRetention(
   target: Target,
@@ -94,7 +96,7 @@ export async function applyRetention(
 ): Promise<Hold | undefined> {
   const { signal, progress } = options;
   const floor = await findFloor(target, catalog, { signal });
-  // After an interruption, the deleted full backups would no longer tell where to go on.
+  // Stores the floor first: after an interruption, it can't be derived from the deleted backups.
   if (!floor.isStored) await storeFloor(target, floor.index, { signal });
   let hold: Hold | undefined;
   for (const full of findExpired(catalog.fullBackups, retention, options.runTimes)) {
@@ -118,7 +120,8 @@ export async function applyRetention(
     batch = [];
   };
   for await (const segment of listSegments(target, floor.index, { signal, progress })) {
-    // The segment that ends with a full backup stays: the next leader continues from it.
+    // Keeps the segment that ends at the oldest full backup, since the next leader may continue
+    // from it.
     if (segment.index >= oldestIndex) break;
     progress?.();
     if (batch.push(segment) === DELETE_OBJECTS_MAX) await deleteBatch();

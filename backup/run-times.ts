@@ -1,6 +1,6 @@
 /**
- * How long the cluster has run between its full backups, which is what retention counts. The times
- * in their names can't tell that, since they include outages and jumps of the clock.
+ * Records how long the cluster ran between its full backups, which retention uses as their age. The
+ * times in their names don't show that, since they include outages and clock jumps.
  */
 
 import { z } from 'zod';
@@ -9,8 +9,8 @@ import { RUN_TIMES_NAME } from './names.js';
 import { readObject, type Target, type TargetCall } from './targets/target.js';
 
 /**
- * By the name of a full backup: the milliseconds for which the cluster has run until the next one,
- * or since the newest. Each may be too low, but never too high. Releases before 0.8.0 record none.
+ * Maps a full backup's name to the milliseconds that the cluster ran until the next backup, or
+ * until now. A value may be too low, but never too high. Releases before 0.8.0 record none.
  */
 export type RunTimes = ReadonlyMap<string, number>;
 

@@ -39,7 +39,7 @@ export interface Segment {
   readonly clusterId: string;
   /** The entry before the first one. */
   readonly previous: EntryId;
-  /** As of `previous`. */
+  /** The clock after the entry `previous`. */
   readonly clock: EntryClock;
   /** Committed, consecutive, and at least one. */
   readonly entries: readonly Entry[];
@@ -56,7 +56,7 @@ export function isSameEntry(one: EntryId, other: EntryId): boolean {
   );
 }
 
-/** The entries of one segment before compression, give or take one read of the log. */
+/** The approximate size limit of a segment's entries, before compression. */
 export const SEGMENT_BYTES = 8 * 1024 * 1024;
 
 const MAGIC = Buffer.from('qkvlog\n', 'latin1');
@@ -65,7 +65,7 @@ const CHECKSUM_BYTES = 4;
 const ENTRY_HEADER_BYTES = 13;
 /** The order is part of the format. */
 const ENTRY_TYPES: readonly EntryType[] = ['command', 'noop', 'configuration'];
-/** Above the largest entry, which is a transaction of 64 MiB with its keys. */
+/** Exceeds the largest possible entry, which is a transaction of 64 MiB plus its keys. */
 const RAW_BYTES_MAX = 256 * 1024 * 1024;
 
 interface Header extends Omit<Segment, 'entries'> {
@@ -82,7 +82,7 @@ const HEADER: Field<Header> = struct({
   isCompressed: BOOLEAN,
 });
 
-/** Encrypted in one turn of the event loop. */
+/** How much is encrypted in one turn of the event loop. */
 const TURN_BYTES = 1024 * 1024;
 
 /** @param key undefined: not encrypted */
@@ -114,7 +114,7 @@ async function* sliceForTurns(parts: readonly Buffer[]): AsyncGenerator<Buffer> 
 }
 
 /**
- * @param name of the object, for messages
+ * @param name the object's name, for error messages
  * @throws ArchiveError `damaged` or `unsupported`
  */
 export async function decodeSegment(

@@ -1,6 +1,6 @@
 /**
- * How a new cluster takes an archive over from a lost one: it begins a generation, at which the old
- * cluster stops if it ever reads the target again.
+ * A new cluster takes over a lost cluster's archive by beginning a generation. If the old cluster
+ * ever reads the target again, it finds that generation and stops.
  */
 
 import type { Index } from '../raft/entry.js';
@@ -9,11 +9,17 @@ import { listGenerations } from './catalog.js';
 import { beginGeneration, readGeneration, type Generation, type Owner } from './ownership.js';
 import type { Target, TargetCall } from './targets/target.js';
 
-/** The lost cluster is assumed to have used fewer revisions that never reached the archive. */
+/**
+ * Revisions jump by at least this, which is assumed to exceed the lost cluster's unarchived
+ * revisions.
+ */
 const JUMP_MIN = 100_000_000;
-/** A generation begins at a multiple of this, so that rivals try to create the same object. */
+/**
+ * A generation begins at a multiple of this, so that competing clusters try to create the same
+ * object.
+ */
 const JUMP_STEP = 10_000_000;
-/** The ids of earlier clusters that a generation names. */
+/** How many ids of earlier clusters a generation lists. */
 const REPLACED_MAX = 100;
 
 export interface Takeover {
@@ -24,9 +30,9 @@ export interface Takeover {
 }
 
 /**
- * Resolves with the first index of the cluster's generation; undefined if a rival has come since
- * the end was read. Each node of the cluster gets the same one: a generation is created only if it
- * is absent, at an index that follows from the one before it.
+ * Resolves with the first index of the cluster's generation, or with undefined if another cluster
+ * has taken over since `end` was read. All nodes of the cluster get the same generation, because it
+ * is only created if absent, and its index is derived from the previous generation.
  */
 export async function takeOverArchive(
   target: Target,

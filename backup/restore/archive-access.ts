@@ -19,14 +19,14 @@ import { sourceOfFile, type ReadOptions, type ReadSnapshot } from '../../snapsho
 export interface ArchiveAccess {
   readonly target: Target;
   readonly keys: KeyRing | undefined;
-  /** For temporary files; the caller removes it. */
+  /** A directory for temporary files, which the caller removes. */
   readonly directory: string;
   readonly signal: AbortSignal;
-  /** Gets the current step, and the part of it that is done, from 0 to 1. */
+  /** Called with the current step and its progress, from 0 to 1. */
   readonly progress: (step: string, share: number) => void;
 }
 
-/** Reads a file like that of `storage.encryption.keyFile`. */
+/** Reads a key file in the format of `storage.encryption.keyFile`. */
 export async function readKeyFile(file: string): Promise<KeyRing> {
   const bytes = await readFile(file).catch((error: unknown) => {
     throw new Error(describeReadError(error));
@@ -99,7 +99,9 @@ async function download({ target, signal, progress }: ArchiveAccess, full: FullB
   return bytes;
 }
 
-/** Whether the error concerns some objects, so that the rest of the archive may be usable. */
+/**
+ * Whether the error affects only individual objects, so that the rest of the archive may be usable.
+ */
 export function isFaultOfObject(error: unknown): error is ArchiveError {
   return error instanceof ArchiveError && (error.fault === 'damaged' || error.fault === 'conflict');
 }

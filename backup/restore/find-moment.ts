@@ -1,7 +1,7 @@
 /**
- * Finds the revision that a time means. Times are those of the leader's clock, which may have been
- * set, so the log can cross a time more than once. Where the clock has only jumped across it, that
- * crossing gives way to one where it has run through it.
+ * Finds the revision for a point in time. Times come from the leader's clock, which may have been
+ * adjusted, so the log can cross a time more than once. A crossing where the clock ran through that
+ * time is preferred to one where it jumped over it.
  *
  * Say that the clock is ten minutes ahead for a second at 12:00. The log crosses 12:05 with that
  * jump, and again five minutes later, which is the moment meant. But if a clock that was ahead all
@@ -20,13 +20,13 @@ import { isFaultOfObject, type ArchiveAccess } from './archive-access.js';
 
 /** A step back of this size is the usual difference between the clocks of two leaders. */
 const SKEW_MS_MAX = 1000;
-/** Stands for every moment before the oldest full backup. */
+/** Represents any moment before the oldest full backup. */
 const TOO_EARLY: Moment = { index: 0, timeMs: -Infinity };
 
 export interface FoundMoment {
-  /** The last entry up to the time. */
+  /** The last entry at or before the requested time. */
   readonly moment: Moment;
-  /** Why entries after it, which may belong to the time too, can't be read. */
+  /** Why the following entries can't be read. They may also precede the requested time. */
   readonly obstacle?: string | undefined;
   readonly warnings: readonly string[];
 }
@@ -38,7 +38,7 @@ interface Crossing extends Omit<FoundMoment, 'warnings'> {
 /**
  * Reads only the segments whose names show a crossing. The index is 0 if the time is too early.
  *
- * @throws Error if the time is ambiguous; it offers the revisions
+ * @throws Error if the time is ambiguous; the message lists the candidate revisions
  */
 export async function findMoment(
   access: ArchiveAccess,
@@ -71,7 +71,10 @@ async function findCrossings(access: ArchiveAccess, catalog: Catalog, timeMs: nu
     if (last.timeMs > timeMs && next.timeMs <= timeMs && isSkew) crossings.pop();
     last = { index: next.index, timeMs: next.timeMs };
   };
-  /** To an entry that need not follow `last`. Between two generations, no cluster was running. */
+  /**
+   * Advances to an entry that may not directly follow `last`. A hole between two generations is not
+   * a loss, since no cluster was running then.
+   */
   const advanceAfterHole = (
     next: Moment,
     obstacle = `the changes after revision ${last.index} are missing`,
@@ -103,8 +106,8 @@ async function findCrossings(access: ArchiveAccess, catalog: Catalog, timeMs: nu
 }
 
 /**
- * The segments of the generations that have a full backup, and the full backups that no segment
- * reaches, by index. The time of a segment is exact; that of a full backup is only an upper bound.
+ * Lists, in index order, the segments of generations that have a full backup, and the full backups
+ * that no segment reaches. A segment's time is exact, but a full backup's is only an upper bound.
  */
 async function* listObjects(
   { target, signal }: ArchiveAccess,
@@ -121,7 +124,9 @@ async function* listObjects(
   yield* fulls;
 }
 
-/** If it has been merged since it was listed, the result has further entries around its own. */
+/**
+ * Reads a listed segment. If it has since been merged, the result also has neighbouring entries.
+ */
 async function readListed({ target, keys, signal }: ArchiveAccess, object: SegmentObject): Promise<Segment> {
   const stored = await readObject(target, object.name, { signal });
   if (stored === undefined) {
@@ -132,7 +137,7 @@ async function readListed({ target, keys, signal }: ArchiveAccess, object: Segme
   return decodeObject(object, stored, keys);
 }
 
-/** The time of each entry, and the time that it would have if it had not set the clock. */
+/** Returns each entry's time, and its time without any clock adjustment made by that entry. */
 async function readTimes(access: ArchiveAccess, object: SegmentObject) {
   const segment = await readListed(access, object);
   let { clock } = segment;

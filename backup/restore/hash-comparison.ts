@@ -1,6 +1,6 @@
 /**
- * Compares the hash of a replayed state with those that the nodes have published in the log, for
- * the same `mark` (`server/node/maintenance/verification.ts`).
+ * Compares a replayed state's hash with the hashes that the nodes wrote to the log for the same
+ * `mark` (`server/node/maintenance/verification.ts`).
  */
 
 import type { ChainHash } from '../../state-machine/kv/hash-chain.js';
@@ -25,7 +25,7 @@ export class HashComparison {
     }
   }
 
-  /** A node that had diverged from the others does not count. */
+  /** A differing hash counts only if more nodes reported it than the replayed hash. */
   get result(): Comparison {
     let confirmed: Comparison['confirmed'];
     for (const [index, { own, attested }] of this.#marks) {

@@ -29,19 +29,21 @@ export interface Goal {
   readonly timeMs?: number | undefined;
   /** Later full backups are not used. */
   readonly baseIndexMax?: Index;
-  /** Entries that can't be applied; see `OfflineApplier.dropFailingWrites`. */
+  /** Entries whose failing writes are dropped; see `OfflineApplier.dropFailingWrites`. */
   readonly skipped?: readonly Index[] | undefined;
 }
 
 export interface Replayed {
   readonly state: RestoredState;
-  /** The last entry that it includes. */
+  /** The last entry that the state includes. */
   readonly moment: Moment;
   /** The cluster that has written that entry. */
   readonly clusterId: string;
   /** Whether the archive has no later entry. */
   readonly isNewest: boolean;
-  /** The hash of the state at its full backup and at its end, and how it compares on the way. */
+  /**
+   * The state's hashes before and after the replay, and their comparison with the cluster's hashes.
+   */
   readonly hashes: Comparison & {
     readonly baseIndex: Index;
     readonly baseHash: string;
@@ -49,7 +51,7 @@ export interface Replayed {
   };
   /** Set if the archive had later writes, which can't be restored any more. */
   readonly loss: string | undefined;
-  /** Such as the damage of a full backup in whose place an older one was used. */
+  /** For example, that an older full backup was used because a newer one is damaged. */
   readonly warnings: readonly string[];
 }
 
@@ -75,7 +77,9 @@ export async function replay<T>(
   }
 }
 
-/** Undefined if retention has deleted the full backup meanwhile, so that another may serve. */
+/**
+ * Resolves with undefined if retention deleted the full backup meanwhile, so the caller can retry.
+ */
 async function tryReplay(access: ArchiveAccess, goal: Goal, state: ScratchState) {
   const { target, signal } = access;
   const catalog = await readBackups(target, signal);
@@ -92,7 +96,7 @@ async function tryReplay(access: ArchiveAccess, goal: Goal, state: ScratchState)
 interface Plan extends Partial<FoundMoment>, Pick<Goal, 'skipped'> {
   /** The last entry to apply. */
   readonly index: Index;
-  /** The full backups from which it may be reached, newest first. */
+  /** The full backups from which that entry may be reachable, newest first. */
   readonly bases: readonly [FullBackup, ...FullBackup[]];
   readonly isNewest: boolean;
 }
@@ -196,7 +200,10 @@ async function loadBase(access: ArchiveAccess, bases: readonly FullBackup[], sta
   );
 }
 
-/** Resolves with the last entry that was applied, and with the reason if that is too early. */
+/**
+ * Resolves with the last applied entry, and with the reason if the replay stopped before
+ * `lastIndex`.
+ */
 async function applyLog(
   { target, keys, signal, progress }: ArchiveAccess,
   { base, header }: { readonly base: FullBackup; readonly header: SnapshotHeader },

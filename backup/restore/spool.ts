@@ -8,7 +8,7 @@ import { readFully, withFile } from '../../persistence/files.js';
 
 export class Spool<T> {
   readonly #file: string;
-  /** The items may come from encrypted backups. */
+  /** The file is encrypted, since the items may come from encrypted backups. */
   readonly #aead = createAead(randomBytes(KEY_BYTES));
   readonly #lengths: number[] = [];
 

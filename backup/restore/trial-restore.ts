@@ -9,14 +9,14 @@ import { replay, type Goal } from './replay.js';
 export interface Trial {
   readonly moment: Moment;
   readonly keyCount: number;
-  /** The newest hash of the cluster that the restore has reproduced; undefined if it has none. */
+  /** The newest of the cluster's hashes that the restore reproduced, if any. */
   readonly confirmed: { readonly index: Index; readonly hash: string } | undefined;
   readonly problems: readonly string[];
 }
 
 /**
- * The hashes in the log cover the changes, but not the rows of the full backup that they leave
- * alone. So the newest full backup is compared too, with a replay from the one before it.
+ * The hashes in the log cover the changes, but not the full backup's unchanged rows. The newest
+ * full backup is therefore also compared with a replay from the previous one.
  *
  * @throws Error if the newest moment can't be restored
  */

@@ -28,7 +28,7 @@ interface Check {
   readonly onSegment: () => void;
 }
 
-/** Says nothing about `archive.json`, which no restore needs. */
+/** Doesn't check `archive.json`, since no restore needs it. */
 export async function verifyArchive(access: ArchiveAccess): Promise<Verdict> {
   const catalog = await readBackups(access.target, access.signal);
   const { fullBackups, segmentCount } = catalog;
@@ -58,7 +58,7 @@ export async function verifyArchive(access: ArchiveAccess): Promise<Verdict> {
 /**
  * Verifies the objects of one cluster.
  *
- * @param lastIndex the last entry that it had archived when the check began
+ * @param lastIndex the cluster's last archived entry when the check began
  */
 async function verifyGeneration(
   { access, problems, note, onSegment }: Check,
@@ -91,7 +91,8 @@ async function verifyGeneration(
     if (failure !== undefined) note(failure);
     spans.push({ from: { index: full.index, timeMs: full.timeMs }, to });
   }
-  // The segments that no intact full backup leads to matter once the damage before them is mended.
+  // Also checks segments that no intact full backup leads to, since a repair would make them
+  // usable.
   const isWanted = ({ index }: SegmentObject): boolean =>
     !spans.some(({ from, to }) => from.index < index && index <= to.index);
   const afterIndex = Math.max(fullBackups[0]?.index ?? 0, await readOldestIndex());

@@ -9,7 +9,7 @@ import type { ListOptions, StoredObject, StreamedContent, Target, TargetCall } f
 
 /** Holds files while they are written. */
 const PARTIAL_FOLDER = 'partial';
-/** A file there that has not changed for this long was left by a process that was killed. */
+/** A file in that folder that is unchanged for this long was left behind by a killed process. */
 const PARTIAL_AGE_MS_MAX = 3_600_000;
 const READ_BYTES = 1024 * 1024;
 /** A large file is synced in steps, since a long sync would delay the log on the same disk. */
@@ -161,7 +161,7 @@ export class DirectoryTarget implements Target {
     try {
       for (let at = folder; at !== '.'; at = path.dirname(at)) await rmdir(path.join(this.location, at));
     } catch {
-      // It is not empty.
+      // The folder is not empty.
     }
   }
 
@@ -174,12 +174,12 @@ export class DirectoryTarget implements Target {
     }
   }
 
-  /** Undefined if the file is missing; throws if the whole target is. */
+  /** Resolves with undefined if the file is missing. Throws if the whole target is missing. */
   async #unlessMissing<T>(work: () => Promise<T>): Promise<T | undefined> {
     const result = await ifExists(work());
     if (result !== undefined) return result;
     await stat(this.location);
-    // The target may have been away a moment ago.
+    // Tries again, since the volume may have been unmounted during the first attempt.
     return ifExists(work());
   }
 
@@ -199,7 +199,7 @@ export class DirectoryTarget implements Target {
         this.#isBusy = true;
         void work()
           .catch(async (error: unknown) => {
-            // If the whole target has gone, that is the cause to report.
+            // If the whole target is missing, report that instead.
             if (errorCode(error) === 'ENOENT') await stat(this.location);
             throw error;
           })

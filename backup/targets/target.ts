@@ -13,14 +13,14 @@ export interface StreamedContent {
 }
 
 export interface TargetCall {
-  /** Ends the call at once, which then rejects. A write may still take effect. */
+  /** Aborting rejects the call at once. A write may still take effect. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface ListOptions extends TargetCall {
   /** Only names that sort after this one, which need not exist. */
   readonly after?: string | undefined;
-  /** Sizes may be 0, which saves a directory one system call for each file. */
+  /** Allows sizes of 0, which saves a directory target one system call per file. */
   readonly namesOnly?: boolean;
   /** Called for each page, which in a versioned bucket may hold nothing but deleted objects. */
   readonly progress?: (() => void) | undefined;
@@ -30,13 +30,13 @@ export interface ListOptions extends TargetCall {
 export interface Target {
   /** For messages: the path or URL, without credentials. */
   readonly location: string;
-  /** Whether it may look empty because its volume is away. */
+  /** Whether the target may look empty because its volume is unmounted. */
   readonly canBeUnmounted: boolean;
-  /** Whether it may keep a marker for each deleted object, which slows listings. */
+  /** Whether the target may keep a delete marker for each deleted object, which slows listings. */
   readonly mayKeepVersions: boolean;
-  /** Creates the place itself, if the target can. Other calls fail while it is missing. */
+  /** Creates the target's location, if possible. Other calls fail while the location is missing. */
   prepare(call?: TargetCall): Promise<void>;
-  /** Stores an object durably, and as a whole or not at all. It replaces one of that name. */
+  /** Stores an object durably and atomically, replacing any object with that name. */
   put(name: string, content: Buffer | StreamedContent, call?: TargetCall): Promise<void>;
   /** Like `put`, but does nothing if the object exists. */
   putIfAbsent(name: string, content: Buffer, call?: TargetCall): Promise<void>;
@@ -44,9 +44,9 @@ export interface Target {
   get(name: string, call?: TargetCall): Promise<AsyncIterable<Buffer> | undefined>;
   /** The objects below a folder such as `log/`, at any depth, in the order of their names. */
   list(folder: string, options?: ListOptions): AsyncIterable<StoredObject>;
-  /** The object is never without a name, but a failure may leave it with both. */
+  /** Renames an object. A failure may leave it under both names, but never loses it. */
   move(from: string, to: string, call?: TargetCall): Promise<void>;
-  /** Missing objects are no error. */
+  /** Ignores missing objects. */
   delete(names: readonly string[], call?: TargetCall): Promise<void>;
   /** Closes idle connections. */
   close(): void;

@@ -3,7 +3,7 @@
 import { hideQuery } from '../../../api/secrets.js';
 import { ArchiveError } from '../../errors.js';
 
-/** An empty string is a missing setting. */
+/** An empty string means that the setting is absent. */
 export interface S3Key {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
@@ -17,7 +17,7 @@ export interface S3Settings extends S3Key {
   readonly pathStyle: boolean | 'auto';
   /** Whether the credentials come from the provider chain of AWS's SDK. */
   readonly credentialChain?: boolean;
-  /** Whether a provider may ask a person, as for a second factor, and so take long. */
+  /** Whether a provider may prompt the user, such as for an MFA code, and so take a long time. */
   readonly isInteractive?: boolean;
 }
 
@@ -27,14 +27,14 @@ export interface S3Address {
   readonly bucket: string;
   /** Empty, or with a slash at its end. */
   readonly prefix: string;
-  /** It may have a path, which precedes that of every request. */
+  /** The endpoint's path, if any, is prepended to every request's path. */
   readonly endpoint: URL;
   readonly region: string;
   readonly pathStyle: boolean;
   readonly credentialChain: boolean;
   readonly isInteractive: boolean;
   readonly currentKey: () => S3Key;
-  /** For credentials, proxies and authorities. */
+  /** The variables for credentials, proxies and certificate authorities. */
   readonly env: NodeJS.ProcessEnv;
 }
 

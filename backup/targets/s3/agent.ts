@@ -1,4 +1,4 @@
-/** Connections to S3: through the proxy, and with the authorities, that the variables name. */
+/** Connections to S3, using the proxy and certificate authorities from the environment. */
 
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { ArchiveError } from '../../errors.js';
 import { firstGiven } from './address.js';
 
 /**
- * For requests to the server of `url`.
+ * Creates the agent for requests to the server at `url`.
  *
  * @param connectMs how long a proxy may take to open a tunnel
  * @throws ArchiveError if a variable is invalid
@@ -72,7 +72,7 @@ function readAuthorities(env: NodeJS.ProcessEnv): Trust {
     if (file === undefined) continue;
     try {
       const pem = readFileSync(file, 'utf8');
-      // TLS would skip in silence what is not a certificate.
+      // Validates the file, since TLS silently ignores anything that is not a certificate.
       new X509Certificate(pem);
       ca.push(pem);
     } catch (error) {
@@ -83,7 +83,10 @@ function readAuthorities(env: NodeJS.ProcessEnv): Trust {
   return { secureContext: createSecureContext({ ca }) };
 }
 
-/** Adds what the library lacks: a time limit, the authorities, and servers named by address. */
+/**
+ * Adds what the library lacks: a timeout, custom certificate authorities, and servers named by IP
+ * address.
+ */
 class TunnelAgent extends HttpsProxyAgent<string> {
   readonly #trust: Trust;
   readonly #connectMs: number;

@@ -1,6 +1,6 @@
 /**
- * Which provider of AWS's credential chain has failed, and why. The chain's own error says only
- * that all have, so this follows the lines that it logs.
+ * Finds out which provider of AWS's credential chain failed, and why. The chain's own error only
+ * says that all providers failed, so this class reads the chain's log lines.
  */
 
 import { hideSecretsIn } from '../../../api/secrets.js';
@@ -8,7 +8,7 @@ import { firstGiven } from './address.js';
 
 const STEP = / - (?:\w+::)?(from\w+)/;
 const FAILURE = /^@smithy\/property-provider -> (.*)/s;
-/** What a provider says that was never set up, and the chain at its end. */
+/** Matches the messages of unconfigured providers, and the chain's final message. */
 const NOT_A_CAUSE =
   /AWS_PROFILE is set|environment variable credentials|Skipping SSO|did not contain credential_process|could not be found in shared|using profile: \[default\]|configuration not specified|access disabled|from any providers/;
 
@@ -16,7 +16,7 @@ const ignore = (): void => undefined;
 
 export class ChainTrace {
   readonly logger = { debug: (line: unknown) => this.#read(line), info: ignore, warn: ignore, error: ignore };
-  /** For messages, by the name of the provider in the SDK. */
+  /** Display names for error messages, keyed by the provider's name in AWS's SDK. */
   readonly #names: Readonly<Record<string, string>>;
   readonly #failures = new Map<string, string>();
   /** The addresses of providers, which their errors may quote. */
@@ -37,7 +37,7 @@ export class ChainTrace {
     };
   }
 
-  /** One line, for the error with which a lookup has ended. */
+  /** Explains a failed lookup in one line. */
   explain(error: unknown): string {
     this.#record(this.#current ?? 'initialization', error instanceof Error ? error.message : String(error));
     const causes = [...this.#failures].map(([provider, why]) => `${provider}: ${why}`);
@@ -51,7 +51,7 @@ export class ChainTrace {
     else if (this.#current !== undefined) this.#record(this.#current, failure);
   }
 
-  /** Keeps the first failure of a provider, since later ones are those of its fallbacks. */
+  /** Keeps a provider's first failure, since later failures come from its fallbacks. */
   #record(provider: string, message: string): void {
     if (NOT_A_CAUSE.test(message) || this.#failures.has(provider)) return;
     const why = hideSecretsIn(message, this.#urls)

@@ -19,7 +19,7 @@ export interface CredentialSource {
   close(): void;
 }
 
-/** The key of the settings, otherwise that of the variables. */
+/** Uses the key from the settings, or else from the environment variables. */
 export function configuredCredentials({ location, currentKey, env }: S3Address): CredentialSource {
   const read = (): Credentials => {
     const key = currentKey();
@@ -41,7 +41,7 @@ export function configuredCredentials({ location, currentKey, env }: S3Address):
 }
 
 const REQUEST_MS_MAX = 10_000;
-/** Less than the time after which the archiver takes silence for a fault of the bucket. */
+/** Shorter than the archiver's stall timeout, which would blame the bucket for the delay. */
 const LOOKUP_MS_MAX = 10_000;
 
 interface Provider {
@@ -56,9 +56,10 @@ export function usesChain({ credentialChain, env }: S3Address): boolean {
 }
 
 /**
- * The provider chain of AWS's SDK: profiles, and the roles of pods, containers and instances. It
- * renews credentials that expire. Others it keeps for good, as it does a lookup that hangs. So
- * after a refusal or a failure a new chain is made, which reads the files again.
+ * The provider chain of AWS's SDK: profiles, and the roles of pods, containers and instances. The
+ * chain renews expiring credentials, but permanently caches other credentials, and also a hanging
+ * lookup. After a refusal or a failure, this class therefore creates a new chain, which rereads the
+ * files.
  */
 export class CredentialChain implements CredentialSource {
   readonly #address: S3Address;
@@ -87,7 +88,7 @@ export class CredentialChain implements CredentialSource {
     } catch (error) {
       if (this.#provider === provider) this.#provider = undefined;
       const message = `the AWS credential chain found no credentials for ${location}: ${provider.trace.explain(error)}`;
-      // Without the cause, which may quote a command or a URL with their secrets.
+      // Omits the cause, which may quote a command or a URL that contains secrets.
       throw new ArchiveError('unavailable', message);
     } finally {
       clearTimeout(timer);
@@ -106,7 +107,7 @@ export class CredentialChain implements CredentialSource {
 
   async #ask(provider: Provider): Promise<Credentials> {
     const { accessKeyId, secretAccessKey, sessionToken } = await provider.provide();
-    // Also after it was given up, so that a provider that is always slow serves the next request.
+    // Keeps the provider even after a timeout, so that a slow provider can serve the next request.
     this.#provider = provider;
     this.#hasAnswered = true;
     return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) };

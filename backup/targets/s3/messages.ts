@@ -9,7 +9,7 @@ import type { Credentials } from './credentials.js';
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** The whole name of an object; absent: the bucket. */
+  /** The object's full key. Absent for a request to the bucket itself. */
   readonly key?: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
@@ -38,7 +38,7 @@ export class S3Error extends Error {
   }
 }
 
-/** Above a listing of 1,000 names of 1,024 bytes, all escaped. */
+/** Exceeds a listing of 1,000 fully escaped names of 1,024 bytes each. */
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 
 export function signRequest(
@@ -73,7 +73,7 @@ export function signRequest(
   );
 }
 
-/** @throws S3Error if it is a refusal, which S3 may also send with the status 200 */
+/** @throws S3Error if the answer is an error, which S3 may also send with status 200 */
 export async function readAnswer(response: IncomingMessage, result?: string): Promise<S3Answer> {
   const { statusCode = 0, headers } = response;
   const chunks: Buffer[] = [];

@@ -24,11 +24,11 @@ export interface RequestLimits {
   readonly retryDelaysMs: readonly number[];
 }
 
-/** Refusals that another attempt may not get. */
+/** Errors that a retry may avoid. */
 const TRANSIENT_STATUSES = [408, 429, 500, 502, 503, 504];
 const TRANSIENT_CODES = ['RequestTimeout', 'InternalError', 'SlowDown', 'ConditionalRequestConflict'];
 
-/** Refusals that newer credentials may not get. */
+/** Errors that fresh credentials may avoid. */
 const STALE_CODES = [
   'ExpiredToken',
   'InvalidToken',
@@ -41,7 +41,7 @@ const CHECK_CREDENTIALS = 'check the access key, its secret and its permissions'
 const CHECK_REGION = "check the bucket's region";
 const TRUST_AUTHORITY = "set AWS_CA_BUNDLE or NODE_EXTRA_CA_CERTS to a file with the server's CA certificate";
 const NAME_BUCKET_IN_HOST = 'set backups.s3.pathStyle: false, or pass --no-s3-path-style to kv';
-/** By the code of an error of S3, or of TLS. */
+/** Advice for the user, keyed by S3 or TLS error code. */
 const REMEDIES: Readonly<Record<string, string>> = {
   AccessDenied: CHECK_CREDENTIALS,
   InvalidAccessKeyId: CHECK_CREDENTIALS,
@@ -65,7 +65,9 @@ export class S3Requests {
   readonly #limits: RequestLimits;
   readonly #transport: typeof http | typeof https;
   readonly #credentials: CredentialSource;
-  /** Made by the first request, so that a wrong variable stops the backups and not the node. */
+  /**
+   * Created by the first request, so that an invalid variable stops only the backups, not the node.
+   */
   #agent: http.Agent | undefined;
   #proxy: URL | undefined;
 
@@ -94,7 +96,7 @@ export class S3Requests {
     });
   }
 
-  /** Waits before the next attempt; throws if there is none. Attempts count from 0. */
+  /** Waits before the next attempt, or throws if no retry is allowed. Attempts count from 0. */
   async pauseOrThrow(error: unknown, attempt: number, signal: AbortSignal | undefined): Promise<void> {
     const delayMs = this.#limits.retryDelaysMs[attempt];
     if (delayMs === undefined || !isTransient(error)) throw this.describe(error);
@@ -127,7 +129,7 @@ export class S3Requests {
     signal: AbortSignal | undefined,
     read: (response: http.IncomingMessage) => Promise<T>,
   ): Promise<T> {
-    // Concurrent requests share it.
+    // Concurrent requests share the signal, so it can have many listeners.
     if (signal !== undefined) setMaxListeners(0, signal);
     for (let attempt = 0; ; attempt += 1) {
       let outgoing: http.ClientRequest | undefined;
@@ -174,7 +176,9 @@ export function refusalOf(error: unknown): S3Error | undefined {
   return error instanceof ArchiveError && error.cause instanceof S3Error ? error.cause : undefined;
 }
 
-/** Neither a lookup of credentials nor a request that waits for its proxy heeds a signal. */
+/**
+ * Needed because credential lookups, and requests that wait for their proxy, ignore abort signals.
+ */
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal?.reason as Error);

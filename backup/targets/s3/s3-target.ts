@@ -58,7 +58,7 @@ export class S3Target implements Target {
       return;
     }
     await this.#putInParts(key, parts, signal).catch(async (error: unknown) => {
-      // If the answer to the upload's end was lost, MinIO answers its repetition like this.
+      // If the response to a completed upload was lost, MinIO answers the retry with this error.
       const mayBeStored = refusalOf(error)?.code === 'NoSuchUpload';
       if (!mayBeStored || (await this.#find(name, { signal }))?.bytes !== bytes) throw error;
     });
@@ -134,7 +134,7 @@ export class S3Target implements Target {
     return undefined;
   }
 
-  /** Continues where a connection broke. */
+  /** Resumes the download if the connection breaks. */
   async *#read(
     key: string,
     first: AsyncIterable<Buffer>,
@@ -176,7 +176,8 @@ export class S3Target implements Target {
         signal,
       );
     } catch (error) {
-      // The parts are invisible, and would be billed for ever. A cancelled caller does not wait.
+      // Aborts the upload, since its hidden parts would be billed forever. A cancelled caller
+      // doesn't wait for that.
       const aborted = requests
         .send({ ...upload, method: 'DELETE' }, AbortSignal.timeout(ABORT_MS_MAX))
         .catch(() => undefined);

@@ -65,9 +65,9 @@ export class Backend extends QueueCommands implements IQueueBackend {
   readonly keys: KeysMap;
   closing: Promise<void> | undefined;
   readonly #options: Options;
-  /** That of the factory. A worker's `store` is its own, for the calls of its handlers. */
+  /** The factory's store. A worker has a separate `store` for the calls of its handlers. */
   readonly #shared: Store;
-  /** The latest change of each job that is under way in `store`. */
+  /** Each job's latest pending change in `store`. */
   readonly #changes = new Map<string, Promise<unknown>>();
   readonly #consumer: Consumer;
   readonly #events: EventReader;
@@ -82,7 +82,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
     backendOptions: BullmqBackendOptions,
   ) {
     const names = new QueueKeys(options.prefix);
-    // BullMQ repeats the end of a job after an outage, but not what its handler has called.
+    // After an outage, BullMQ retries finishing a job, but not the calls that its handler made.
     super(
       role === 'worker' ? store.withoutTimeLimit() : store,
       names.getQueueQualifiedName(name),
@@ -99,7 +99,8 @@ export class Backend extends QueueCommands implements IQueueBackend {
     const started = role === 'listener' ? this.#events.start() : undefined;
     const suffix = role === 'listener' ? QUEUE_EVENT_SUFFIX : options.name && `:w:${options.name}`;
     if (role !== 'producer') this.#presence = new Presence(store, this.queue, this.clientName(suffix));
-    // An outage at the start must not be final. Each call reports its own failure.
+    // Ignores failures, so that an outage at startup isn't permanent. Each call reports its own
+    // failure.
     this.#ready = Promise.allSettled([started, this.#presence?.announced]);
   }
 
@@ -140,7 +141,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
     return this.close();
   }
 
-  /** BullMQ gives only the name that the constructor has announced. */
+  /** Does nothing, since BullMQ only passes the name that the constructor already announced. */
   setName(): Promise<void> {
     return Promise.resolve();
   }
@@ -276,7 +277,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
     try {
       return await this.#consumer.stalls.run();
     } catch (error) {
-      // BullMQ closes without waiting for its check, and the client may be closed next.
+      // BullMQ closes without waiting for the stall check, and the client may be closed next.
       if (this.closing !== undefined) return [];
       throw error;
     }
@@ -295,7 +296,9 @@ export class Backend extends QueueCommands implements IQueueBackend {
     return result;
   }
 
-  /** The end of the job goes through the other store, and must follow this change. */
+  /**
+   * Tracks a pending change. Finishing the job uses the other store, and must wait for the change.
+   */
   #track(ref: JobRef, change: Promise<unknown>): void {
     const untrack = () => this.#changes.get(ref.id) === ended && this.#changes.delete(ref.id);
     const ended: Promise<unknown> = change.then(untrack, untrack);

@@ -1,6 +1,6 @@
 /**
- * Calls on any number of jobs. They list an index, and run a script for each job that is still in
- * that state. So they are atomic for each job, but not as a whole.
+ * Operations on many jobs. Each lists a state's index, and runs a script for every job that is
+ * still in that state, so it is atomic per job, but not as a whole.
  */
 
 import type { JobState } from 'bullmq';
@@ -16,15 +16,15 @@ import type { Draft } from './store/draft.js';
 import type { Store } from './store/store.js';
 import type { Outcome } from './worker/finish.js';
 
-/** The jobs that the end of one job removes for their age, unless BullMQ names a limit. */
+/** How many old jobs are removed when a job finishes, unless BullMQ passes a limit. */
 const TRIM_LIMIT = 1000;
-/** The jobs that are removed at a time for exceeding a count. */
+/** How many jobs are removed per batch when a retention count is exceeded. */
 const TRIM_BATCH = 64;
 
 export interface Selection {
   readonly queue: string;
   readonly state: JobState;
-  /** The latest time at which a job is due, or has finished. */
+  /** Selects only jobs that are due, or have finished, by this time. */
   readonly until?: number | undefined;
   readonly limit?: number | undefined;
 }
@@ -72,7 +72,7 @@ export function requeue(store: Store, selection: Selection): Promise<string[]> {
   });
 }
 
-/** Removes the jobs that last changed up to that time, unless they are locked or scheduled. */
+/** Removes the jobs last changed by `until`, except locked jobs and a scheduler's next job. */
 export function clean(store: Store, selection: Selection, until = Infinity): Promise<string[]> {
   return changeEach(store, selection, async (draft, job) => {
     const startedOn = job.state === 'prioritized' ? undefined : job.processedOn;
@@ -107,7 +107,7 @@ export async function obliterate(store: Store, queue: string, force: boolean): P
   if (paused !== true) throw new Error('Cannot obliterate non-paused queue');
   if (!force && (await store.count({ prefix: keys.index(queue, 'active') })) > 0)
     throw new Error('Cannot obliterate queue with active jobs');
-  // Their parents in other queues would wait for ever.
+  // Detaches jobs from their parents in other queues, which would otherwise wait forever.
   for await (const jobs of store.pages<Job>({ prefix: keys.jobs(queue) }))
     await removeAll(
       store,
@@ -134,7 +134,7 @@ async function removeUnlocked(draft: Draft, job: Job): Promise<void> {
   if (await isRemovable(draft, job)) await removeJob(draft, job);
 }
 
-/** Parents come before their children, so that removing them in order releases none. */
+/** Lists parents before their children, so that removing them in order never releases a parent. */
 async function listDescendants(
   store: Store,
   root: JobRef,
@@ -154,7 +154,7 @@ async function listDescendants(
   return [...found.values()];
 }
 
-/** Returns false if the job or one of those descendants is locked. */
+/** Returns false if the job is locked, or with `withChildren` if any descendant is locked. */
 export async function removeTree(store: Store, ref: JobRef, withChildren: boolean): Promise<boolean> {
   const first = await removeRoot(store, ref, withChildren ? undefined : []);
   if (first !== 'has-children') return first === 'removed';
@@ -164,7 +164,7 @@ export async function removeTree(store: Store, ref: JobRef, withChildren: boolea
   return true;
 }
 
-/** @param descendants is undefined until they are listed, which only a parent needs */
+/** @param descendants undefined if not listed yet; a job without children doesn't need the list */
 function removeRoot(
   store: Store,
   ref: JobRef,

@@ -23,7 +23,7 @@ export const errors = {
       ),
       { code: ErrorCode.JobHasFailedChildren },
     ),
-  /** Another attempt would only repeat the effects of the handler. */
+  /** Unrecoverable, since another attempt would only repeat the handler's side effects. */
   largeResult: (id: string) =>
     Object.assign(
       new UnrecoverableError(
@@ -54,7 +54,7 @@ export const errors = {
     new Error(`quorumkv/bullmq does not support ${what}; ${remedy}`),
 };
 
-/** Not by `instanceof`, since the error may come from another copy of the SDK. */
+/** Avoids `instanceof`, since the error may come from another copy of the SDK. */
 export function isConnectionError(error: unknown): boolean {
   const { retryable, outcome } = error as Partial<KVError>;
   return retryable === true || outcome === 'unknown';
@@ -64,9 +64,9 @@ export const hasCode = (error: unknown, code: KVError['code']): boolean =>
   (error as Partial<KVError>).code === code;
 
 /**
- * A worker repeats a call only after an error of its connection. After any other, it would fail a
- * job whose handler has succeeded, or end a job scheduler. A framework's own copy of BullMQ does
- * not know this class, but it knows the code.
+ * BullMQ's worker retries a call only after a connection error. After any other error, it would
+ * fail a job whose handler succeeded, or stop a job scheduler. A framework's own copy of BullMQ
+ * doesn't recognize this error class, but does recognize the code.
  */
 export function translateError(error: unknown): Error {
   if (!isConnectionError(error)) return error as Error;

@@ -1,6 +1,6 @@
 /**
- * Each transaction writes its events to one key of their queue, so the history of that key is the
- * stream. The id of an event is the revision, and its position there.
+ * Each transaction writes its events to one key of their queue, so that key's history is the event
+ * stream. An event's id is the revision plus the event's position in that revision.
  */
 
 import type { EntryRaw } from 'bullmq';
@@ -30,7 +30,7 @@ export class EventReader {
   #wantsAll = false;
   #start: Promise<bigint> | undefined;
   #changes: AsyncIterator<WatchEvent> | undefined;
-  /** Of the long fields in the next events. */
+  /** The parts of long fields, collected for the events that follow them. */
   #parts: unknown[] = [];
 
   constructor(store: Store, queue: string) {
@@ -39,7 +39,7 @@ export class EventReader {
     this.#cluster = store.engine.cluster;
   }
 
-  /** Fixes the revision from which events are new. */
+  /** Sets the revision from which events count as new. */
   async start(): Promise<bigint> {
     const read = async () => {
       const revision = await this.#readRevision();
@@ -54,7 +54,7 @@ export class EventReader {
     }
   }
 
-  /** Waits for further events. `lastId` matters only at first; `$` stands for now. */
+  /** Waits for more events. Only the first call uses `lastId`, where `$` means "from now on". */
   async read(lastId: string): Promise<EntryRaw[]> {
     const { signal } = this.#closed;
     try {
@@ -97,9 +97,10 @@ export class EventReader {
   }
 
   /**
-   * Where to go on if the cluster has been replaced. One that was restored, or made of a survivor,
-   * may have the old events in its history, and its own come after a jump of the revisions. A
-   * cluster that has made no such jump has begun empty, so all its events are new.
+   * Finds where to continue after the cluster was replaced. A cluster that was restored, or
+   * recovered from a surviving node, may have the old events in its history, and its own events
+   * follow a jump in revisions. A cluster without such a jump started empty, so all its events are
+   * new.
    */
   async #followCluster(next: Position): Promise<Position> {
     // The read also makes the client notice a replacement.

@@ -62,7 +62,7 @@ export class Getters extends EventEmitter {
   }
 
   protected ref(id: string | number): JobRef {
-    // Programs in JavaScript also pass numbers, which Redis takes for text.
+    // JavaScript callers may pass numeric ids, which Redis treats as strings.
     return { queue: this.queue, id: String(id) };
   }
 
@@ -144,7 +144,7 @@ export class Getters extends EventEmitter {
     const read = async (state: JobState) => {
       const entries = await this.store.slice<IndexEntry>(keys.index(this.queue, state), start, end, !asc);
       const ids = entries.map(([id]) => id);
-      // BullMQ reverses what is a list in Redis.
+      // BullMQ reverses the result for states that Redis stores as lists.
       return (asc && (state === 'waiting' || state === 'active') ? ids.reverse() : ids) as [string];
     };
     return Promise.all(types.map(toState).map(read));

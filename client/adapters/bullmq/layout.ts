@@ -16,7 +16,7 @@ export interface JobRef {
 export const CHILD_STATES = ['processed', 'ignored', 'failed', 'unprocessed'] as const;
 export type ChildState = (typeof CHILD_STATES)[number];
 
-/** All keys here are relative to it. */
+/** All keys in this file are relative to this prefix. */
 export const NAMESPACE = 'bullmq/';
 
 const DIGITS = 16;
@@ -24,7 +24,7 @@ const DIGITS = 16;
 /** The key of a queue with up to this many characters is never too long, and needs no check. */
 const SHORT_KEY_LENGTH = 300;
 
-/** Keys with such numbers sort by them. */
+/** Pads the number with zeros, so that keys sort numerically. */
 export const encodeNumber = (value: number): string => String(Math.floor(value)).padStart(DIGITS, '0');
 export const decodeNumber = (text: string): number => Number(text.slice(0, DIGITS));
 
@@ -39,8 +39,8 @@ const hashName = (name: string): string =>
   `sha256:${createHash('sha256').update(name, 'utf16le').digest('hex')}`;
 
 /**
- * The id of a job in the engine and in keys: its own, or a hash if the engine would refuse that.
- * The document has the real one. A hash stays as it is, so a claimed job finds its keys.
+ * A job's id in the engine and in keys: its BullMQ id, or a hash if the engine would refuse that
+ * id. The document has the real id. A hash maps to itself, so a claimed job's keys can be found.
  */
 export const toEngineId = (id: string): string =>
   id === '' || jobIdError(id) === undefined ? id : hashName(id);
@@ -94,7 +94,10 @@ export const keys = {
   index: (queue: string, state: JobState) => own(queue, `state/${state}/`),
   indexEntry: ({ queue, id }: JobRef, state: JobState, place: string): string =>
     `${keys.index(queue, state)}${place}-${escapeId(id)}`,
-  /** Only an id that does not fit is hashed, since stored keys must be found. No escape is `%#`. */
+  /**
+   * Hashes an id only if the key would be invalid, so that existing keys stay the same. No escaped
+   * id starts with `%#`, so a hash can't collide with one.
+   */
   deduplication(queue: string, id: string, namespacePrefix: string): string {
     const key = own(queue, `deduplication/${escapeName(id)}`);
     return keyError(namespacePrefix + key) === undefined

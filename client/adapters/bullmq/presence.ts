@@ -1,7 +1,7 @@
 import { keys } from './layout.js';
 import { CLOSE_GRACE_MS, type Store } from './store/store.js';
 
-/** For so long, a process that has died is still listed. */
+/** How long a dead process stays listed. */
 const TTL_MS = 60_000;
 
 /** The key by which `getWorkers` and `getQueueEvents` find a worker or a listener. */
@@ -18,7 +18,7 @@ export class Presence {
     this.announced = this.#renew(JSON.stringify(`id=${id} name=${name}`));
   }
 
-  /** A worker that is not listed works all the same, so failures are passed over. */
+  /** Ignores failures, since a worker also runs without being listed. */
   async #renew(value: string): Promise<void> {
     this.#cancelRenewal = this.#store.clock.after(TTL_MS / 3, () => void this.#renew(value), true);
     await this.#store.kv.set(this.#key, value, { ttlMs: TTL_MS }).catch(() => undefined);

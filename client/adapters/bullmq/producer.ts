@@ -1,4 +1,6 @@
-/** Adds jobs, bulks and flows. What one transaction can't hold goes into several, in order. */
+/**
+ * Adds jobs, bulks and flows. A call that is too large for one transaction uses several, in order.
+ */
 
 import type { JobJson, ParentKeyOpts } from 'bullmq';
 import { toInteger } from './arguments.js';
@@ -21,7 +23,7 @@ import type { Store } from './store/store.js';
 
 const CHUNK_JOBS_MAX = 100;
 const CHUNK_CHARACTERS_MAX = 1_000_000;
-/** Up to so many jobs share their transaction with other calls. */
+/** A call with at most this many jobs shares its transaction with other calls. */
 const SMALL_CHUNK_JOBS = 25;
 
 export interface Entry {
@@ -35,24 +37,26 @@ interface Addition {
   readonly job: NewJob;
   readonly hasOwnId: boolean;
   readonly isParent: boolean;
-  /** The id that the caller gets, once its script has run. */
+  /** The id to return to the caller, set by the script. */
   result?: string;
-  /** The parent of its root is missing. */
+  /** Set if the root of the job's tree names a parent that doesn't exist. */
   error?: Error | undefined;
-  /** It has an error, or it or an ancestor was deduplicated, or has ended and is gone. */
+  /**
+   * True if the job or an ancestor has an error, was deduplicated, or already ran and was removed.
+   */
   isSkipped?: boolean;
-  /** Its parent, if the same call adds that. */
+  /** The job's parent, if the same call adds it. */
   parent?: Addition | undefined;
-  /** The parents whose last descendant it is, the nearest first. */
+  /** The ancestors for which this job is the last descendant to be added, nearest first. */
   readonly completes: Addition[];
   hasChildren?: boolean;
-  /** It is a parent that an earlier call has left incomplete. */
+  /** True for a parent whose children an earlier call added only in part. */
   isResumed?: boolean;
 }
 
 interface Listeners {
   readonly onAdded?: ((index: number, id: string) => void) | undefined;
-  /** With it, a root whose parent is missing fails only its own tree. */
+  /** If set, a root whose parent is missing fails only its own tree, not the whole call. */
   readonly onOrphaned?: (index: number, error: Error) => void;
 }
 
@@ -66,7 +70,7 @@ export async function addJobs(
   const chunks = [...split(additions)];
   const series = {};
   const ids: string[] = [];
-  // All take their places now, so that no later call comes between them.
+  // Queues all chunks at once, so that no later call runs between them.
   const runs = chunks.map(async (chunk) => {
     const reads = chunk.flatMap(({ job }) => listKeys(job, store.engine.prefix));
     const guesses = chunk.flatMap(({ job, hasOwnId }) =>
@@ -92,7 +96,7 @@ export async function addJobs(
 async function prepare(store: Store, { queue, job: json, jobId, parentKeyOpts }: Entry): Promise<Addition> {
   const { name, data, opts, parent, parentKey, repeatJobKey, deduplicationId } = json;
   const timestamp = toInteger(json.timestamp, Date.now());
-  // A job with an id of its own waits for a number too, or it would overtake those before it.
+  // A job with a custom id also waits for a number, or it would overtake the jobs added before it.
   const number = await store.ids.take(queue).catch((error: unknown) => Promise.reject(translateError(error)));
   const id = jobId || number;
   const job = { name, data, queue, id, opts, timestamp, parent, parentKey, repeatJobKey, deduplicationId };
@@ -179,7 +183,10 @@ async function addChunk(
   for (const parent of parents) if (isReady(parent)) release(draft, parent);
 }
 
-/** Whether the job has run since its flow was cut short, and was removed when it ended. */
+/**
+ * Whether the job was added by an interrupted call for this flow, and has since run and been
+ * removed.
+ */
 async function hasEnded(draft: Draft, { job, parent }: Addition): Promise<boolean> {
   return (
     parent?.isResumed === true &&

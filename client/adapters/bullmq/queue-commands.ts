@@ -52,8 +52,8 @@ export class QueueCommands extends Getters {
   }
 
   /**
-   * As on Redis, a flow whose parent is missing does not stop the others. Anything else throws,
-   * since BullMQ passes over most errors among the results.
+   * As on Redis, a flow whose parent is missing doesn't stop the other flows. Any other error is
+   * thrown, since BullMQ ignores most errors in the results.
    */
   async addFlow(nodes: Parameters<IQueueBackend['addFlow']>[0]): Promise<[Error | null, string][]> {
     const entries = nodes.map(({ prefix, queueName, jobData, ...rest }) => ({
@@ -137,12 +137,12 @@ export class QueueCommands extends Getters {
     return 0;
   }
 
-  /** There are none, since a job and its index change in one transaction. */
+  /** Jobs are never orphaned, since a job and its index change in one transaction. */
   removeOrphanedJobs(): Promise<number> {
     return Promise.resolve(0);
   }
 
-  /** Only earlier releases of BullMQ wrote that key. */
+  /** Does nothing: only earlier BullMQ releases wrote the priority key, and only to Redis. */
   removeDeprecatedPriorityKey(): Promise<number> {
     return Promise.resolve(0);
   }

@@ -9,7 +9,7 @@ import { checkJob, findJob, type Job, type NewJob, saveData, saveJob } from './j
 import { findParent, link, linkFinished, reportFailure } from './parents.js';
 import { choosePosition, emit, moveToDelayed, moveToWaiting, moveToWaitingChildren } from './states.js';
 
-/** Returns its id, or that of the job which stands in for it. */
+/** Returns the job's id, or the existing job's id if the new job is deduplicated. */
 export async function addJob(draft: Draft, given: NewJob, isParent = false): Promise<string> {
   const parent = await findParent(draft, given);
   const existing = await findJob(draft, given);
@@ -25,7 +25,7 @@ export async function addJob(draft: Draft, given: NewJob, isParent = false): Pro
   return given.id;
 }
 
-/** Its id must be free. */
+/** Stores a new job. The caller must check that its id is unused. */
 export function storeJob(draft: Draft, given: NewJob, isParent = false): void {
   checkJob(given);
   const [delay, priority] = [given.opts.delay, given.opts.priority].map(toOptionalNumber);
@@ -45,6 +45,6 @@ async function adopt(draft: Draft, parent: Job, child: Job, given: NewJob): Prom
   saveJob(draft, child);
   if (child.state === 'completed') await linkFinished(draft, parent, 'processed', child);
   else await link(draft, parent, 'unprocessed', child);
-  // A flow is being repeated. Its parent would wait for ever for what this child has reported.
+  // The flow is being added again. Report the failure again, or the parent would wait forever.
   if (child.state === 'failed' && former === parent) await reportFailure(draft, child);
 }

@@ -1,4 +1,4 @@
-/** What anybody may do to a job, without its lock. */
+/** Changes to a job that don't require its lock. */
 
 import type { JobProgress, JobState, RetryOptions } from 'bullmq';
 import { errors } from '../errors.js';
@@ -39,12 +39,12 @@ export function updateProgress(draft: Draft, job: Job, progress: JobProgress): v
   emit(draft, job, 'progress', { data: toJsonText(progress) });
 }
 
-/** Listeners parse it, so `undefined` becomes `null`. */
+/** Event listeners parse the result, so `undefined` becomes `null`. */
 export function toJsonText(value: unknown): string {
   return JSON.stringify([value]).slice(1, -1);
 }
 
-/** Returns the number of lines. */
+/** Returns the number of log lines that the job now has. */
 export function addLog(draft: Draft, job: Job, line: string, keep: number): number {
   const { start = 0, end = 0 } = job.logs ?? {};
   if (draft.lacksRoom) return end - start;

@@ -1,4 +1,4 @@
-/** The option `deduplication`: one job at a time holds each of its ids. */
+/** Implements the `deduplication` option: each deduplication id is held by one job at a time. */
 
 import type { DeduplicationOptions } from 'bullmq';
 import { TTL_MS_MAX } from '../../../../api/limits.js';
@@ -10,9 +10,9 @@ import { deleteJob, emit, moveToDelayed } from './states.js';
 
 interface Holder {
   readonly jobId: string;
-  /** If absent, it holds the id until it has finished. */
+  /** When the id expires. If absent, the job holds the id until it finishes. */
   readonly until?: number | undefined;
-  /** With `keepLastIfActive`: the job that is added then. */
+  /** With `keepLastIfActive`: the job to add when the holder finishes. */
   readonly next?: NewJob | undefined;
 }
 
@@ -33,7 +33,7 @@ function calculateEnd(draft: Draft, { ttl, keepLastIfActive }: DeduplicationOpti
   return toNumber(ttl) > 0 && !keepLastIfActive ? draft.now + toNumber(ttl) : undefined;
 }
 
-/** Returns the id of the job that stands in for the new one, if there is such a job. */
+/** Returns the existing job's id if the new job is a duplicate, and otherwise undefined. */
 export async function deduplicate(draft: Draft, job: NewJob, isParent: boolean): Promise<string | undefined> {
   const options = job.opts.deduplication;
   if (!options) return undefined;
@@ -67,7 +67,7 @@ export async function deduplicate(draft: Draft, job: NewJob, isParent: boolean):
   return holder.jobId;
 }
 
-/** Frees the id of a job that has finished. Returns the job that has waited for that. */
+/** Frees a finished job's deduplication id. Returns the job that was waiting for the id, if any. */
 export async function passOnId(draft: Draft, job: Job): Promise<NewJob | undefined> {
   if (job.deduplicationId === undefined) return undefined;
   const key = keys.deduplication(job.queue, job.deduplicationId, draft.source.prefix);
@@ -77,7 +77,10 @@ export async function passOnId(draft: Draft, job: Job): Promise<NewJob | undefin
   return holder.next && { ...holder.next, timestamp: draft.now };
 }
 
-/** Returns whether it was held: by that job, or without `jobId` by any. */
+/**
+ * Frees a deduplication id, but with `jobId` only if that job holds it. Returns whether it was
+ * freed.
+ */
 export async function freeId(draft: Draft, queue: string, id: string, jobId?: string): Promise<boolean> {
   const key = keys.deduplication(queue, id, draft.source.prefix);
   const holder = await findHolder(draft, key);

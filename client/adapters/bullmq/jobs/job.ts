@@ -9,27 +9,27 @@ import { type JobRef, keys } from '../layout.js';
 import type { Draft } from '../store/draft.js';
 import { loadFields, storeFields } from './long-texts.js';
 
-/** Longer data has a key of its own, since each change of a job writes its document. */
+/** Longer data is stored under its own key, since every change to a job rewrites its document. */
 const INLINE_DATA_LENGTH_MAX = 700;
 
 type Optional<T> = { [Name in keyof T]?: T[Name] | undefined };
 
 interface OwnFields {
-  /** Absent if it has a key of its own. */
+  /** Absent if the data is stored under its own key. */
   data: unknown;
   /** Absent only while the job is being added. */
   state: JobState;
-  /** Its position in the index of that state. */
+  /** The job's position in the index for that state. */
   place: string;
   /** BullMQ's token, and the engine's claim, which may have run out. */
   lock: { readonly token: string; readonly claim: string };
-  /** The numbers of its first line, and of the line after its last. */
+  /** The numbers of the job's log lines. `end` is exclusive. */
   logs: { readonly start: number; readonly end: number };
-  /** Absent if it has never had a child. */
+  /** Absent if the job has never had a child. */
   children: { unprocessed: number; failed: number };
-  /** A later transaction adds further descendants. */
+  /** True while a later transaction still has to add descendants of this job. */
   isIncomplete: boolean;
-  /** Meanwhile a child has failed, after which it waits for no others. */
+  /** A child failed while the job was incomplete, so the job won't wait for its other children. */
   isWoken: boolean;
   /** See `long-texts.ts`. */
   hasParts: boolean;
@@ -41,10 +41,10 @@ export interface Job extends JobRef, Optional<OwnFields & Omit<JobJson, 'id' | '
   timestamp: number;
 }
 
-/** Its data is still the text of JSON. */
+/** A job whose data is still a JSON string. */
 export type NewJob = Job & { readonly data: string };
 
-/** Throws for what the engine would refuse, perhaps only when the job's turn comes. */
+/** Rejects options that the engine would refuse, possibly not until the job is enqueued later. */
 export function checkJob({ opts }: Job): void {
   checkPriority(toNumber(opts.priority));
 }
@@ -82,7 +82,7 @@ export async function toJson(reader: Pick<Draft, 'get'>, job: Job): Promise<JobJ
   return { delay: 0, priority: 0, ...json, data: JSON.stringify(data) } as JobJson;
 }
 
-/** What the engine has of the job. The commit fails if that changes. */
+/** Reads the engine's record of the job. The commit fails if the record changes meanwhile. */
 export async function readRecord(draft: Draft, ref: JobRef): Promise<{ state?: JobStatus; claim?: number }> {
   const text = await draft.source.readText(keys.record(ref), true);
   return text === undefined ? {} : (JSON.parse(text.slice(0, text.indexOf('\n'))) as object);

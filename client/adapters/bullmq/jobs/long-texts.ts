@@ -1,4 +1,4 @@
-/** The results, errors and progress of a job, once they have made a transaction too large. */
+/** Splits a job's result, errors and progress into parts if they make a transaction too large. */
 
 import type { JobProgress } from 'bullmq';
 import { encodeNumber, type JobRef, keys } from '../layout.js';
@@ -17,7 +17,9 @@ interface Job extends JobRef, Partial<Record<(typeof FIELDS)[number], string | u
 
 const INLINE_LENGTH_MAX = 1024;
 
-/** Returns the text, or the note that stands for it. Its parts last as long as their owner. */
+/**
+ * Returns the text, or a placeholder if it was split. The parts are deleted with the `owner` job.
+ */
 export function storeText(draft: Draft, owner: Job, name: string, text: string | undefined) {
   if (draft.texts === 'whole' || text === undefined || text.length <= INLINE_LENGTH_MAX) return text;
   const { note, parts } = splitText(text);

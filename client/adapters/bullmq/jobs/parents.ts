@@ -1,4 +1,4 @@
-/** A parent has a key for each child, and counts those that hold it back. */
+/** A parent job has a key for each child, and counts its unprocessed and failed children. */
 
 import type { ParentKeys } from 'bullmq';
 import { type ChildState, type JobRef, keys, qualify, qualifyInKey } from '../layout.js';
@@ -8,7 +8,7 @@ import { loadText, storeText } from './long-texts.js';
 import { choosePosition, emit, moveToDelayed, reposition } from './states.js';
 
 export interface Child extends JobRef {
-  /** Its result as JSON, or why it has failed. */
+  /** The child's result as JSON, or the reason for its failure. */
   readonly value?: string | undefined;
 }
 
@@ -18,7 +18,7 @@ export function toParentRef({ parent }: MaybeChild): JobRef | undefined {
   return parent && { queue: parent.queueKey, id: parent.id ?? '' };
 }
 
-/** What a script is likely to read if it changes the state of this job. */
+/** The keys that a script is likely to read when it changes this job's state. */
 export function listParentKeys(job: MaybeChild): string[] {
   const parent = toParentRef(job);
   return parent === undefined ? [] : [keys.job(parent), keys.child(parent, 'unprocessed', job)];
@@ -72,7 +72,7 @@ export function release(draft: Draft, parent: Job): void {
   }
 }
 
-/** Releases it in spite of its other children, but not before all of them are added. */
+/** Releases the parent despite unfinished children, but not before all children have been added. */
 function wake(draft: Draft, parent: Job): void {
   if (parent.state !== 'waiting-children') return;
   if (parent.isIncomplete) parent.isWoken = true;

@@ -1,4 +1,4 @@
-/** Removes one job, and lets go of what depends on it. */
+/** Removes one job, and releases its parent and its deduplication id. */
 
 import { errors } from '../errors.js';
 import type { JobRef } from '../layout.js';
@@ -8,10 +8,10 @@ import { type Job, requireJob, saveJob } from './job.js';
 import { findParent, isReady, unlink } from './parents.js';
 import { deleteJob, emit, moveToWaiting, reposition } from './states.js';
 
-/** Where a parent goes that has lost its last child. */
+/** A parent whose last child is removed goes to the front of the queue. */
 const FRONT = { isFirst: true, priority: 0 };
 
-/** Returns whether its parent was waiting for it. */
+/** Unlinks the job from its parent. Returns whether the parent was waiting for the job. */
 export async function detach(draft: Draft, job: Job): Promise<boolean> {
   const parent = await findParent(draft, job);
   if (parent === undefined || !(await unlink(draft, parent, 'unprocessed', job))) return false;
@@ -34,14 +34,17 @@ async function deleteWithId(draft: Draft, job: Job): Promise<void> {
   deleteJob(draft, job);
 }
 
-/** As `job.remove` does. */
+/** Removes a job like BullMQ's `job.remove`. */
 export async function removeJob(draft: Draft, job: Job): Promise<void> {
   await detach(draft, job);
   await deleteWithId(draft, job);
   emit(draft, job, 'removed', { prev: job.state === 'waiting' ? 'wait' : job.state });
 }
 
-/** As `drain` and `clean` do: no events, and a parent in its queue goes with its last child. */
+/**
+ * Removes a job like `drain` and `clean`: without events, and a parent in the same queue is removed
+ * with its last child.
+ */
 export async function purgeJob(draft: Draft, job: Job): Promise<void> {
   await deleteWithId(draft, job);
   const parent = await findParent(draft, job);

@@ -1,6 +1,7 @@
 /**
- * Job schedulers. They are not our schedules: BullMQ calculates their times, perhaps with the
- * application's own strategy, and the worker that starts one of their jobs adds the next.
+ * BullMQ's job schedulers, which don't use quorumkv's schedules. BullMQ calculates their times,
+ * possibly with the application's own strategy, and the worker that starts one of their jobs adds
+ * the next.
  */
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
@@ -13,7 +14,7 @@ import { findJob, type Job } from './job.js';
 import { purgeJob } from './remove.js';
 import { deleteJob, emit } from './states.js';
 
-/** So many times of an interval are passed over if they have jobs already. */
+/** How many consecutive run times an upsert may skip because they already have jobs. */
 const TAKEN_SLOTS_MAX = 32;
 
 export interface Template extends RepeatableOptions {
@@ -21,13 +22,19 @@ export interface Template extends RepeatableOptions {
   readonly id: string;
   readonly data: string;
   readonly opts: JobsOptions;
-  /** When its latest job is due. For an interval, BullMQ leaves that to the backend. */
+  /**
+   * When the scheduler's latest job is due. For an interval, BullMQ lets the backend calculate
+   * this.
+   */
   next: number;
 }
 
 export interface Scheduler extends Template {
   iterations: number;
-  /** Milliseconds that make the id of the latest job unique, if a promoted job has its time. */
+  /**
+   * Added to the time in the latest job's id, to keep the id unique if a promoted job has that
+   * time.
+   */
   idOffset?: number | undefined;
 }
 
@@ -43,13 +50,13 @@ function withNumbers<T extends RepeatableOptions>(options: T): T {
   return { ...options, every: toOptionalNumber(options.every), offset: toOptionalNumber(options.offset) };
 }
 
-/** Without this job, its scheduler would stop. */
+/** Whether this is a scheduler's next job, whose removal would stop the scheduler. */
 export async function isNextIteration(draft: Draft, job: Job): Promise<boolean> {
   const scheduler = await findScheduler(draft, job.queue, job.repeatJobKey);
   return scheduler !== undefined && toJobRef(scheduler).id === job.id;
 }
 
-/** Times that were missed get no jobs. */
+/** Calculates an interval's next run time, skipping missed runs. */
 function calculateNext({ every = 1, offset = 0, startDate }: Template, now: number, last?: number): number {
   const inThisPeriod = now - (now % every) + offset;
   const upcoming = inThisPeriod > now ? inThisPeriod : inThisPeriod + every;
@@ -67,7 +74,7 @@ function addIteration(draft: Draft, scheduler: Scheduler, options: JobsOptions):
   return [ref.id, opts.delay];
 }
 
-/** As on Redis, a job that waits in a paused queue keeps its turn. */
+/** As on Redis, an upsert doesn't replace a job that is waiting in a paused queue. */
 async function isReplaceable(draft: Draft, { queue, state }: Job): Promise<boolean> {
   if (state !== 'waiting') return state === 'delayed' || state === 'prioritized';
   return !(await draft.source.readText(keys.root(queue)))?.includes('"paused":true');
@@ -91,13 +98,13 @@ export async function upsertScheduler(
   };
   const { every = 0 } = scheduler;
   if (every > 0) {
-    // As on Redis, an interval that is text counts as a new one.
+    // As on Redis, an interval passed as a string always counts as changed.
     const last = former && Number(former.every) === given.every ? former.next : undefined;
     scheduler.next = isReplacing && last !== undefined ? last : calculateNext(scheduler, draft.now, last);
     scheduler.offset ||= Math.floor(scheduler.next % every);
   }
   if (isReplacing) scheduler.offset = template.offset ?? former?.offset ?? 0;
-  // The job of that time has been promoted, so the one that is replaced keeps its turn.
+  // The job for the new time was already promoted, so reuse the time of the job being replaced.
   if (!every && !repeatsPromoted && isReplacing && former && (await findJob(draft, toJobRef(scheduler))))
     Object.assign(scheduler, { next: former.next, idOffset: former.idOffset });
   for (let taken = 0; (await findJob(draft, toJobRef(scheduler))) !== undefined; taken += 1) {
@@ -109,7 +116,7 @@ export async function upsertScheduler(
   return addIteration(draft, scheduler, options);
 }
 
-/** Adds the job after `producerId`, unless that has been done. */
+/** Adds the scheduler's job that follows `producerId`, unless it was already added. */
 export async function advanceScheduler(
   draft: Draft,
   { queue, id, next }: Pick<Template, 'queue' | 'id' | 'next'>,
@@ -125,7 +132,7 @@ export async function advanceScheduler(
     iterations: former.iterations + 1,
   };
   if (former.every) scheduler.next = calculateNext(scheduler, draft.now, former.next);
-  // After a time that was repeated, further ones may have been promoted.
+  // After a repeated run time, later times may also have promoted jobs whose ids are taken.
   while (former.idOffset !== undefined && (await findJob(draft, toJobRef(scheduler))) !== undefined)
     scheduler.idOffset = (scheduler.idOffset ?? 0) + 1;
   const existing = await findJob(draft, toJobRef(scheduler));
@@ -146,7 +153,7 @@ export async function removeScheduler(draft: Draft, queue: string, id: string): 
   return true;
 }
 
-/** As BullMQ reads it from Redis. */
+/** Converts a scheduler to the Redis hash that BullMQ expects. */
 export function toHash({
   queue,
   id,

@@ -8,18 +8,23 @@ import type { Draft } from '../store/draft.js';
 import type { QueueEvent } from '../store/engine.js';
 import { type Job, saveJob } from './job.js';
 
-/** BullMQ decides when a job has failed for good. */
+/** Practically unlimited, since BullMQ decides when a job has failed permanently. */
 const ENGINE_ATTEMPTS = 1_000_000;
-/** Workers promote delayed jobs, by their clocks and in order. The engine does if they are late. */
+/**
+ * Workers promote delayed jobs in order, by their own clocks. The engine takes over if they are
+ * this late.
+ */
 const PROMOTION_GRACE_MS = 5000;
-/** The largest number with the digits that an index has for it. */
+/** The largest time that fits into the 16 digits of an index key. */
 const DUE_AT_MAX = 1e16 - 2;
-/** The end of an index grows upwards from here, and its front downwards. */
+/**
+ * Jobs added at the back of an index count up from this number, and those at the front count down.
+ */
 const MIDDLE = 2 ** 52;
 
 /** Up to this size, the engine keeps a value in the record of its job. */
 const ENGINE_VALUE_BYTES_MAX = 1024;
-/** What the fields in `measureReserve` take, with a token as long as those of BullMQ's workers. */
+/** The space for the fields in `measureReserve`, assuming a lock token as long as BullMQ's own. */
 const RESERVE_BYTES = 224;
 
 export type IndexEntry = readonly [id: string, reserve: string];
@@ -35,8 +40,8 @@ function unindex(draft: Draft, job: Job): void {
 }
 
 /**
- * The entry of an unfinished job is padded by what its runs will add to its document. So both
- * together keep their size, and a full quota does not stop the job.
+ * An unfinished job's index entry is padded by the bytes that running will add to its document.
+ * Their combined size thus stays constant, so a full quota doesn't stop the job.
  */
 function measureReserve(job: Job): number {
   const { state = '', lock, delay, processedOn, attemptsStarted, attemptsMade, stalledCounter } = job;
@@ -46,8 +51,8 @@ function measureReserve(job: Job): number {
 }
 
 /**
- * Leaves the engine alone, and follows the other changes of the job. An index is ordered by
- * `score`, and then by arrival.
+ * Updates the document and the index, but not the engine. Call it after all other changes to the
+ * job, since the padding depends on them. An index is ordered by `score`, and then by arrival.
  */
 export function setState(draft: Draft, job: Job, state: JobState, score: number, isFirst = false): void {
   unindex(draft, job);
@@ -66,7 +71,10 @@ export function setWaiting(draft: Draft, job: Job, isFirst: boolean, priority = 
   setState(draft, job, priority > 0 ? 'prioritized' : 'waiting', priority, isFirst);
 }
 
-/** Takes the job out of the engine. After a `cancel`, its claim would hold up other jobs. */
+/**
+ * Removes the job from the engine by deleting its keys. A `cancel` would leave its claim in place,
+ * which would block other jobs.
+ */
 export function dequeue(draft: Draft, job: Job): void {
   const { state } = job;
   if (state === undefined || state === 'completed' || state === 'waiting-children') return;
@@ -95,7 +103,7 @@ function enqueue(draft: Draft, job: Job, priority: number, when: { lifo?: true; 
 
 export interface Position {
   readonly isFirst?: boolean | undefined;
-  /** In place of its own. */
+  /** Overrides the job's own priority. */
   readonly priority?: number;
 }
 
@@ -111,7 +119,7 @@ export function moveToWaiting(draft: Draft, job: Job, position: Position = {}): 
   reposition(draft, job, position);
 }
 
-/** BullMQ heeds `lifo` only for a job without a priority. */
+/** BullMQ applies `lifo` only to jobs without a priority. */
 export function choosePosition({ priority = 0 }: Job, lifo: boolean | undefined): Position {
   return { isFirst: Boolean(lifo) && priority === 0 };
 }
@@ -133,7 +141,7 @@ export function moveToWaitingChildren(draft: Draft, job: Job): void {
   setState(draft, job, 'waiting-children', draft.now);
 }
 
-/** Leaves the engine alone. */
+/** Deletes the adapter's keys for the job, but not the engine's record. */
 export function deleteKeys(draft: Draft, job: Job): void {
   unindex(draft, job);
   draft.delete(keys.job(job));

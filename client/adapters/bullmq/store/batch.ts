@@ -3,11 +3,11 @@ import { hasCode } from '../errors.js';
 import { type Draft, isInRange } from './draft.js';
 import { type QueueEngine, type KeyRange, type Part, type QueueEvent, toEventOps } from './engine.js';
 
-/** A batch takes no further script beyond these, which leaves that script room of its own. */
+/** A batch accepts no more scripts beyond these limits, which leave room for the last script. */
 const PARTS_MAX = 700;
 const CHARACTERS_MAX = 500_000;
 
-/** What a key is taken to hold. The commit checks its revision, or without one its value. */
+/** A key's assumed content. The commit checks its revision if known, and otherwise its value. */
 export interface Found {
   readonly value?: string | undefined;
   readonly revision?: string | null;
@@ -17,7 +17,7 @@ export interface Found {
 export const ABSENT: Found = { revision: null };
 const NEW_RECORD = '{"state":"waiting"}\n';
 
-/** A node names the operation that it refuses by its position, which the caller does not know. */
+/** Puts the key into an error message, in place of a position that means nothing to the caller. */
 function nameKey(error: Error, ops: readonly Part[]): Error {
   const [position, at] = /^then\.(\d+)/.exec(error.message) ?? [];
   const key = ops[Number(at)]?.['key'];
@@ -35,7 +35,7 @@ export class Batch {
   readonly #fetched: Map<string, Found>;
   readonly #writes = new Map<string, Part & { readonly value?: string }>();
   readonly #deletedRanges: KeyRange[] = [];
-  /** By the keys of their records. A node runs them after all other operations. */
+  /** Job operations, keyed by the job's record. A node runs them after all other operations. */
   readonly #completions = new Map<string, Part>();
   readonly #enqueues = new Map<string, Part>();
   readonly #events = new Map<string, QueueEvent[]>();
@@ -44,7 +44,7 @@ export class Batch {
   #splitsTexts = false;
   #revision = '';
 
-  /** @param guesses are not read, since the commit checks them anyway */
+  /** @param guesses assumed contents of keys, which need no read because the commit checks them */
   constructor(engine: QueueEngine, guesses: Map<string, Found>) {
     this.#engine = engine;
     this.prefix = engine.prefix;
@@ -89,7 +89,7 @@ export class Batch {
   }
 
   add(draft: Draft): void {
-    // First, so that a value that is no JSON leaves the batch as it was.
+    // Encodes first, so that a value that isn't valid JSON leaves the batch unchanged.
     const writes = [...draft.writes].map(([key, { value, ttlMs }]) =>
       value === undefined ? { op: 'delete', key } : { op: 'set', key, value: JSON.stringify(value), ttlMs },
     );
@@ -129,7 +129,10 @@ export class Batch {
     return true;
   }
 
-  /** Each part costs every node time, so a check is a condition of a write wherever it can be. */
+  /**
+   * Turns checks into conditions on writes where possible, since each compare costs every node
+   * time.
+   */
   #toTransaction(): { compares: Part[]; ops: Part[] } {
     const compares: Part[] = [];
     for (const [key, { value, revision }] of this.checks) {

@@ -1,8 +1,8 @@
 import type { Clock } from '../../../clock.js';
 
 /**
- * Lets the calls of one turn of the event loop share one run of `work`, and likewise those that
- * arrive while it runs. Each call gets the result, and its own position among the items.
+ * Batches calls into one run of `work`: the calls from one event loop turn, or all calls that
+ * arrive during the previous run. Each call gets the result, and its item's position in the batch.
  */
 export function coalesce<Item, Result>(
   clock: Clock,

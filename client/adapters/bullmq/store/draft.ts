@@ -3,16 +3,16 @@ import type { KeyRange, Part, QueueEvent } from './engine.js';
 
 export const isInRange = (key: string, { start, end }: KeyRange): boolean => start <= key && key < end;
 
-/** What a script does differently, since the cluster has refused it before. */
+/** How a script must adapt after the cluster refused its transaction. */
 export interface Fallback {
-  /** A quota has refused it, so it should leave out what it can. */
+  /** A quota refused the transaction, so the script should omit optional data. */
   readonly lacksRoom: boolean;
-  /** Each time that it is too large, its long texts take the next form. */
+  /** How long texts are stored. Each `too-large` error moves on to the next form. */
   readonly texts: 'whole' | 'split' | 'cut';
 }
 
 interface Source {
-  /** What precedes each key in the cluster. */
+  /** The prefix of every key in the cluster. */
   readonly prefix: string;
   /** @param outlastsRenewals lets the commit pass if only the deadline of the key has changed */
   readText(key: string, outlastsRenewals?: boolean): Promise<string | undefined>;
@@ -21,19 +21,19 @@ interface Source {
 }
 
 /**
- * What one script reads and writes with. Values are JSON. A key gives the same object each time it
- * is read, and a written object is encoded only when the script has returned.
+ * Records one script's reads and writes. Values are JSON. Reading a key again returns the same
+ * object, and written objects are encoded only after the script returns.
  */
 export class Draft implements Fallback {
   readonly now = Date.now();
   /** Without a value, the key is deleted. */
   readonly writes = new Map<string, { readonly value?: unknown; readonly ttlMs?: number | undefined }>();
   readonly deletedRanges: KeyRange[] = [];
-  /** Operations of the engine, by the keys of their records. */
+  /** Operations for the engine, keyed by the job's record. */
   readonly completions = new Map<string, Part>();
   readonly enqueues = new Map<string, Part>();
   readonly events: (readonly [queue: string, event: QueueEvent])[] = [];
-  /** They follow the commit. If one is lost, its claim runs out instead. */
+  /** Sent after the commit. If a settlement is lost, its claim expires instead. */
   readonly settlements: (readonly [queue: string, settlement: Settlement])[] = [];
   readonly source: Source;
   readonly lacksRoom: boolean;
@@ -73,7 +73,7 @@ export class Draft implements Fallback {
     }
   }
 
-  /** @param folder ends with a slash, which "0" follows */
+  /** @param folder ends with "/", and "0" is the next character in sort order */
   deleteFolder(folder: string): void {
     this.deleteRange({ start: folder, end: `${folder.slice(0, -1)}0` });
   }

@@ -3,7 +3,7 @@ import { keys } from '../layout.js';
 
 const BLOCK_MIN = 16;
 const BLOCK_MAX = 4096;
-/** Beyond so many queues, the unused ids of all are given up. */
+/** With more queues than this, all reserved but unused ids are discarded. */
 const QUEUES_MAX = 10_000;
 
 interface Block {
@@ -12,7 +12,10 @@ interface Block {
   left: number;
 }
 
-/** Numbers jobs. It reserves growing blocks, so that processes don't compete for each id. */
+/**
+ * Allocates job ids. It reserves blocks of growing size, so that processes don't compete for each
+ * id.
+ */
 export class IdAllocator {
   /** The latest reservation, while it is under way. */
   reserving: Promise<unknown> | undefined;

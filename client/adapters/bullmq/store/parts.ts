@@ -1,6 +1,6 @@
 /**
- * A text that is too long for one key is stored in parts, and a note takes its place. The note is
- * stored data, so its wording can't change.
+ * A text that is too long for one key is stored in parts, and replaced by a placeholder (`note`).
+ * The placeholder is stored data, so its wording can't change.
  */
 
 /** Even if JSON escapes each character, a part stays well below the default `limits.valueBytes`. */
@@ -14,7 +14,7 @@ export function splitText(text: string): { note: string; parts: string[] } {
   return { note: `["too long for quorumkv/bullmq 0.6: ${parts.length} parts"]`, parts };
 }
 
-/** 0 for anything but a note. */
+/** Returns the number of parts that a placeholder refers to, or 0 for any other value. */
 export function countParts(value: unknown): number {
   return typeof value === 'string' ? Number(NOTE.exec(value)?.[1] ?? 0) : 0;
 }

@@ -1,7 +1,7 @@
 /**
- * Runs scripts, which are to this backend what Lua is to that of Redis: each takes effect as a
- * whole or not at all, in the order of the calls. Those that wait share one optimistic transaction,
- * so the scripts of one process never conflict with each other.
+ * Runs scripts, this backend's equivalent of the Redis backend's Lua scripts: each is atomic, and
+ * they take effect in call order. Waiting scripts share one optimistic transaction, so the scripts
+ * of one process never conflict with each other.
  */
 
 import { TimeLimit } from '../../../calls/time-limit.js';
@@ -13,39 +13,52 @@ import { Draft, type Fallback } from './draft.js';
 import type { QueueEngine, Part } from './engine.js';
 
 const BATCH_SCRIPTS_MAX = 128;
-/** As many as the calls of a client. */
+/** Matches the client's limit on pending calls. */
 const PENDING_SCRIPTS_MAX = 250_000;
-/** Enough for 5,000 running jobs. Beyond it, all are forgotten. */
+/** Enough for 5,000 running jobs. The cache of keys is cleared when it exceeds this. */
 const KEPT_KEYS_MAX = 10_000;
-/** The most that one attempt counts of the time for conflicts. The rest of it was an outage. */
+/**
+ * One attempt uses at most this fraction of the timeout for conflicts. Any longer delay is assumed
+ * to be an outage.
+ */
 const ATTEMPT_SHARE_MAX = 1 / 10;
 
 const NO_FALLBACK: Fallback = { lacksRoom: false, texts: 'whole' };
 
-/** It may run several times, so it must change nothing but its draft. */
+/** A script may run several times, so it must change nothing but its draft. */
 export type Script<T> = (draft: Draft) => T | Promise<T>;
 
 export type EnqueueListener = (op: Part) => void;
 
-/** They save time. A wrong one costs a further attempt, and changes no result. */
+/**
+ * Hints for running a script. A wrong read or guess costs another attempt, but never changes the
+ * result.
+ */
 export interface Hints {
   readonly reads?: readonly string[];
-  /** What some of those keys probably hold. */
+  /** The probable contents of some keys in `reads`. */
   readonly guesses?: readonly (readonly [key: string, found: Found])[];
-  /** What these keys hold afterwards is the guess of the next script that reads them. */
+  /** Keys whose committed contents are cached as guesses for the next script that reads them. */
   readonly keeps?: readonly string[];
-  /** Called after each transaction of it is sent, so that a call may share the request. */
+  /**
+   * Called after each of the script's transactions is sent, so that another call can share the
+   * request.
+   */
   readonly onSent?: () => void;
-  /** It needs a transaction of its own. */
+  /** The script needs a transaction of its own. */
   readonly isLarge?: boolean;
-  /** Large scripts with the same object are not run once one of them has failed. */
+  /**
+   * Once a script fails, later large scripts with the same `series` object fail without running.
+   */
   readonly series?: { error?: Error };
-  /** A lock may run out meanwhile, so it passes a backlog of scripts that are not urgent. */
+  /** The script overtakes a backlog of non-urgent scripts, since its job's lock could expire. */
   readonly isUrgent?: boolean;
 }
 
 interface Task extends Hints {
-  /** Returns what tells the caller, once the batch is committed. */
+  /**
+   * Runs the script, and returns a function that resolves the caller's promise after the commit.
+   */
   readonly run: (draft: Draft) => Promise<() => void>;
   readonly reject: (error: Error) => void;
 }
@@ -59,7 +72,7 @@ export class ScriptRunner {
   readonly #tasks: Task[] = [];
   /** The position after the last urgent task. */
   #urgentEnd = 0;
-  /** Their revisions mean something only to the cluster that `#pinned` goes to. */
+  /** Cached keys. Their revisions are valid only in the cluster that `#pinned` is bound to. */
   readonly #kept = new Map<string, Found>();
   #pinned: QueueEngine;
 
@@ -76,7 +89,7 @@ export class ScriptRunner {
       throw translateError(createError({ code: 'rate-limited', message, retryable: true }));
     }
     const { length } = this.#tasks;
-    // The first tasks may be under way. After them, both kinds take turns.
+    // The first batch may already be running. After it, urgent and other tasks alternate.
     const at = hints.isUrgent ? Math.min(length, Math.max(BATCH_SCRIPTS_MAX, this.#urgentEnd + 1)) : length;
     if (hints.isUrgent) this.#urgentEnd = at + 1;
     const result = new Promise<T>((resolve, reject) => {
@@ -92,7 +105,7 @@ export class ScriptRunner {
     return result;
   }
 
-  /** The key has changed without a script. */
+  /** Drops a cached key that was changed outside a script. */
   forget(key: string): void {
     this.#kept.delete(key);
   }
@@ -110,7 +123,7 @@ export class ScriptRunner {
     if (this.#tasks.length > 0) this.#schedule();
   }
 
-  /** Resolves with the number of tasks that have ended, which are the first ones. */
+  /** Runs tasks from the start of the list, and resolves with how many have finished. */
   async #runSome(tasks: readonly Task[], fallback = NO_FALLBACK): Promise<number> {
     const [first] = tasks;
     if (first?.series?.error !== undefined) {
@@ -136,7 +149,9 @@ export class ScriptRunner {
     }
   }
 
-  /** A refusal, as for a size or a right, must fail only the call that has caused it. */
+  /**
+   * Bisects a refused batch, so that a size or permission error fails only the call that caused it.
+   */
   async #runHalves(tasks: readonly Task[]): Promise<number> {
     const count = await this.#runSome(tasks.slice(0, tasks.length >> 1));
     return count + (await this.#runSome(tasks.slice(count)));
@@ -163,7 +178,7 @@ export class ScriptRunner {
     const { clock, context, settings } = this.#namespace;
     const limit = new TimeLimit(context, settings.timeoutMs, true);
     let reads = tasks.flatMap((task) => task.reads ?? []);
-    // A refusal for room comes before the checks, so a wrong guess may have caused it.
+    // Quotas are checked before conditions, so a wrong guess may have caused a quota error.
     for (let mayGuess = !fallback.lacksRoom; limit.leftMs() > 0; mayGuess = false) {
       const startMs = limit.nowMs();
       const batch = new Batch(this.#pinned, mayGuess ? this.#guess(tasks, reads) : new Map<string, Found>());
@@ -197,7 +212,7 @@ function chooseFallback(error: unknown, { lacksRoom, texts }: Fallback): Fallbac
   return { lacksRoom, texts: texts === 'whole' ? 'split' : 'cut' };
 }
 
-/** The error of a script waits for the commit too, since it may stem from outdated reads. */
+/** A script's error is reported only after the commit, since outdated reads may have caused it. */
 async function fill(batch: Batch, tasks: readonly Task[], fallback: Fallback): Promise<(() => void)[]> {
   const replies: (() => void)[] = [];
   for (const { run, reject } of tasks) {

@@ -11,23 +11,23 @@ import { IdAllocator } from './id-allocator.js';
 import { type EnqueueListener, type Hints, type Script, ScriptRunner } from './script-runner.js';
 import { openNamespace } from '../../check-client.js';
 
-/** For so long, closing waits for a call that it can do without. An outage would last longer. */
+/** How long closing waits for an optional call, which an outage could otherwise block. */
 export const CLOSE_GRACE_MS = 1000;
 
-/** What all queues and workers of one factory share. Its reads follow its earlier scripts. */
+/** The state shared by all queues and workers of one factory. Reads wait for earlier scripts. */
 export class Store {
   readonly kv: KVClient;
   readonly engine: QueueEngine;
   readonly ids: IdAllocator;
   readonly clock: Clock;
   readonly internals: Internals;
-  /** They learn of each enqueue that a script of this factory has committed. */
+  /** Called for each enqueue that one of this factory's scripts commits. */
   readonly enqueueListeners: Set<EnqueueListener>;
   readonly #client: KVClient<unknown>;
   readonly #runner: ScriptRunner;
   readonly #readOptions: ReadOptions;
 
-  /** @param shared makes it the store of `shared.withoutTimeLimit()` */
+  /** @param shared the original store, when called by its `withoutTimeLimit()` */
   constructor(kv: KVClient<unknown>, shared?: Store) {
     const outlastsOutages = shared !== undefined;
     this.enqueueListeners = shared?.enqueueListeners ?? new Set();
@@ -48,8 +48,8 @@ export class Store {
   }
 
   /**
-   * A store whose calls wait for the cluster until its `kv` is closed. The client's session repeats
-   * them, so each takes effect once. They hold up no calls of this store.
+   * Returns a store whose calls wait for the cluster until its `kv` is closed. The client retries
+   * them in its session, so each takes effect once. They don't block this store's calls.
    */
   withoutTimeLimit(): Store {
     return new Store(this.#client, this);
@@ -64,7 +64,10 @@ export class Store {
     this.#runner.forget(key);
   }
 
-  /** Resolves when the calls so far have ended, so that a read sees even those not awaited. */
+  /**
+   * Resolves when all earlier calls have ended, so that a read also sees writes that weren't
+   * awaited.
+   */
   async idle(): Promise<void> {
     if (this.ids.reserving !== undefined) {
       await this.ids.reserving;
@@ -100,9 +103,9 @@ export class Store {
     return (await this.engine.transact([], [{ op: 'get', key }])).revision;
   }
 
-  /** The first values with the prefix, up to `limit`, beyond which `kept` keys remain. */
+  /** Lists up to `limit` of the first values under the prefix, excluding the last `kept` keys. */
   async listExcess<T>(prefix: string, kept: number, limit: number): Promise<T[]> {
-    // Both are of one revision, or two workers would remove too many.
+    // Counts and lists at the same revision, or two workers would remove too many jobs.
     const revision = await this.#readRevision(prefix);
     const excess = (await this.count({ prefix, revision })) - kept;
     return excess > 0 ? this.list<T>({ prefix, revision, limit: Math.min(excess, limit) }) : [];
@@ -120,7 +123,7 @@ export class Store {
     return values;
   }
 
-  /** See `sliceRange`. Its cost does not depend on the position. */
+  /** Reads a range by position, like `sliceRange`. The cost doesn't depend on the position. */
   async slice<T>(prefix: string, from: number, to: number, reverse = false): Promise<T[]> {
     const [start, end] = [toInteger(from), toInteger(to, -1)];
     const revision = start < 0 || end < -1 ? await this.#readRevision(prefix) : undefined;

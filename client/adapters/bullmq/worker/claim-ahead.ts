@@ -1,7 +1,7 @@
 /**
- * A job needs a claim, and then a commit that starts it. A worker would wait for both in a row when
- * it fills its slots, or if it has only one and its jobs are quick. So the commit that starts job A
- * takes along the claim of job B. To BullMQ, B is still waiting, and can be changed or removed.
+ * Starting a job takes a claim and then a commit. A worker would wait for both in sequence while it
+ * fills its slots, or if it has one slot and quick jobs. The request that starts job A therefore
+ * also claims job B. To BullMQ, B is still waiting, and can be changed or removed.
  */
 
 import type { ClaimResponse } from '../../../../api/types/queues.js';
@@ -10,13 +10,13 @@ import type { Draft } from '../store/draft.js';
 import type { Part } from '../store/engine.js';
 import type { Store } from '../store/store.js';
 
-/** A job that runs for longer is not quick, and the next one goes back to its place. */
+/** If a job runs longer than this, the job that was claimed ahead is returned to the queue. */
 export const HOLD_MS = 25;
 
 interface Held {
   readonly response: Promise<ClaimResponse | undefined>;
   readonly sentAtMs: number;
-  /** The best priority that this process has enqueued since; half a step more with `lifo`. */
+  /** The highest priority that this process has enqueued since the claim, plus 0.5 for `lifo`. */
   addedPriority: number;
   cancelRelease?: () => void;
 }
@@ -44,14 +44,17 @@ export class ClaimAhead {
     return this.#store.clock.nowMs() - this.#startedAtMs <= HOLD_MS;
   }
 
-  /** A pause must stop the next job, and a held one would take the place of a running one. */
+  /**
+   * Claiming ahead is forbidden in a paused queue, and under a concurrency or rate limit, where the
+   * held job would use up a running job's share.
+   */
   async isForbidden(draft: Draft): Promise<boolean> {
     return /"paused":true|"concurrency"|"rate"/.test(
       (await draft.source.readText(keys.root(this.#queue))) ?? '',
     );
   }
 
-  /** If it fails, the worker's next claim reports the cause. */
+  /** Sends the claim. If it fails, the worker's next claim reports the cause. */
   send(): void {
     if (this.#held !== undefined) return;
     const response = this.#store.engine.claim(this.#queue, 1, this.#ttlMs).catch(() => undefined);
@@ -72,7 +75,9 @@ export class ClaimAhead {
       this.#held.cancelRelease ??= clock.after(HOLD_MS, () => void this.release());
   }
 
-  /** Undefined if no job is held, or if another one should come first by now. */
+  /**
+   * Resolves with the held job, or with undefined if there is none or another job now comes first.
+   */
   async take(): Promise<(ClaimResponse & Pick<Held, 'sentAtMs'>) | undefined> {
     const held = this.isQuick ? this.#held : undefined;
     const response = await held?.response;
@@ -85,7 +90,7 @@ export class ClaimAhead {
     return undefined;
   }
 
-  /** Resolves when the job is back in its place. If that fails, its claim runs out instead. */
+  /** Returns the held job to the queue. If that fails, its claim expires instead. */
   async release(): Promise<void> {
     const held = this.#drop();
     if (held !== undefined) this.#released = this.#giveBack(held);

@@ -18,12 +18,14 @@ import { findLimit, measureWait } from './rate-limit.js';
 import { StallCheck } from './stall-check.js';
 import { type Claimed, failIfCancelled, listStartHints, type Options, start } from './start.js';
 
-/** BullMQ fetches again at once after a refusal. */
+/** The pause after a failed fetch, since BullMQ would retry immediately. */
 const REFUSAL_PAUSE_MS = 1000;
-/** A job that was claimed ahead has lost some of its lock by the time that it starts. */
+/**
+ * Claiming ahead needs at least this lock duration, since part of it passes before the job starts.
+ */
 const AHEAD_LOCK_MS_MIN = 40 * HOLD_MS;
 
-/** As BullMQ's worker expects it. */
+/** The result of a fetch, in the form that BullMQ's worker expects. */
 export type Fetched = [job: JobJson | null, id: string, rateLimitMs: number, nextDueAt: number];
 
 interface FinishScript {
@@ -40,7 +42,7 @@ interface Next {
 }
 
 interface StartOptions {
-  /** The commit that starts this job may take along the claim of the next one. */
+  /** Whether the request that starts this job may also claim the next job. */
   readonly goesAhead: boolean;
   readonly before?: FinishScript;
 }
@@ -49,7 +51,7 @@ const NO_JOB: Next = { claimed: undefined, wasAhead: false, sentAtMs: 0 };
 
 type AnyJob = Pick<MinimalJob, 'id' | 'opts' | 'parent'>;
 
-/** Its end can't put another job first. */
+/** Whether finishing the job can't enqueue a parent or a deduplicated job that should run next. */
 const isPlain = ({ parent, opts }: Pick<JobJson, 'opts'> & { parent?: unknown }): boolean =>
   !parent && !opts.deduplication;
 
@@ -68,7 +70,7 @@ export class Consumer {
   readonly #countTogether;
   readonly #trimTogether;
   readonly #reportTogether;
-  /** A job has finished since the event `drained`. */
+  /** Whether a job has finished since the last `drained` event. */
   #hasFinished = false;
 
   constructor(store: Store, queue: string, options: Options, onError: (error: unknown) => void) {
@@ -94,7 +96,7 @@ export class Consumer {
     this.#reportTogether = coalesce(clock, () => this.#reportDrained());
   }
 
-  /** Whether the next job can be claimed without a look at the queue. */
+  /** Whether the next job can be claimed without first reading the queue's state. */
   get #hasBacklog(): boolean {
     return (this.waiter.hasReadyJobs || this.ahead.isHeld) && Date.now() < this.waiter.nextDueAt;
   }
@@ -106,7 +108,7 @@ export class Consumer {
       const fetched = await this.#fetch(token, this.locks.count + 1 < (this.#options.concurrency ?? 1));
       const [job, id] = fetched;
       if (job === null) this.locks.endSeries();
-      // Given a time to fetch again, BullMQ runs this job before it fills its other slots.
+      // With a `nextDueAt`, BullMQ starts this job before it fills its other slots.
       return job === null ? fetched : [job, id, 0, Date.now()];
     } catch (error) {
       await new Promise<void>((resolve) => this.#store.clock.after(REFUSAL_PAUSE_MS, resolve));
@@ -116,7 +118,7 @@ export class Consumer {
     }
   }
 
-  /** After the end of a run. It never rejects. */
+  /** Fetches the next job after a run has ended. Never rejects. */
   async fetchNext(token: string): Promise<Fetched | undefined> {
     if (this.waiter.isInterrupted) return undefined;
     await this.ahead.release();
@@ -177,7 +179,7 @@ export class Consumer {
     return { claimed: job && { ...job, queue: this.#queue }, wasAhead: held !== undefined, sentAtMs };
   }
 
-  /** Starts the claimed job, if there is one, in one script with what comes `before`. */
+  /** Starts the claimed job, if any. The `before` script runs first, in the same transaction. */
   async #start(
     { claimed, wasAhead, sentAtMs }: Next,
     token: string,
@@ -219,7 +221,7 @@ export class Consumer {
       return [started.job, own.id, 0, 0];
     } catch (error) {
       void this.#aside(this.#store.engine.settle(queue, { action: 'release', id, claim }));
-      // Or it would overtake that job.
+      // Also releases the job that was claimed ahead, which would otherwise overtake this job.
       void this.ahead.release();
       throw error;
     } finally {
@@ -240,7 +242,8 @@ export class Consumer {
     this.#hasFinished = !isLast;
     const { count = -1, age } = outcome.keep;
     const trimmed = count > 0 || age !== undefined ? this.#aside(this.#trimTogether(outcome)) : undefined;
-    // Nobody renews the lock of the next job until BullMQ has it.
+    // Returns without waiting for the trim, since the next job's lock isn't renewed until BullMQ
+    // has the job.
     if (next !== undefined) return next;
     await trimmed;
     if (isLast) return [];
@@ -250,7 +253,7 @@ export class Consumer {
     return [];
   }
 
-  /** Whether the end of a job will drain the queue, so that one commit can report both. */
+  /** Whether finishing this job drains the queue, so that the same commit can emit `drained`. */
   async #hasOneJob(): Promise<boolean> {
     if (this.waiter.hasReadyJobs || this.#options.limiter !== undefined) return false;
     const [{ waiting, delayed, active }] = await this.#countTogether(undefined);
@@ -285,7 +288,10 @@ export class Consumer {
     return { script, reads: [keys.job(ref), keys.record(ref), ...listParentKeys(ref)] };
   }
 
-  /** For work whose failure must not look like one of the job that has finished. */
+  /**
+   * Reports a failure of `work` as a worker error, so that it doesn't fail the job that just
+   * finished.
+   */
   async #aside<T>(work: Promise<T>): Promise<T | undefined> {
     try {
       return await work;

@@ -1,4 +1,4 @@
-/** The ways in which the holder of a lock ends a run. */
+/** Ends a job's run, on behalf of the worker that holds its lock. */
 
 import type { FinishedStatus, KeepJobs } from 'bullmq';
 import { toOptionalNumber } from '../arguments.js';
@@ -13,13 +13,15 @@ import { deleteKeys, dequeue, emit, moveToWaitingChildren, setState } from '../j
 import { type JobRef, keys, toEngineId } from '../layout.js';
 import type { Draft } from '../store/draft.js';
 
-/** With this token, BullMQ asks for no lock. */
+/** BullMQ passes this token to skip the lock check. */
 export const ANY_TOKEN = '0';
 
-/** So many characters of an error fit into the room that a failed job gives up. */
+/**
+ * Under a full quota, an error is cut to this length, which fits into the space that failing frees.
+ */
 const SHORT_REASON_LENGTH = 48;
 
-/** What is left of errors that no request can hold. */
+/** Limits for errors that are too large for any request. */
 const CUT_LENGTH = 4000;
 const CUT_STACKS = 10;
 
@@ -40,12 +42,12 @@ export function toRetention(option: boolean | number | KeepJobs | undefined): Re
   return { count, age, limit };
 }
 
-/** The part of BullMQ's `fieldsToUpdate` that it reads again. */
+/** Picks the fields of BullMQ's `fieldsToUpdate` that BullMQ later reads back. */
 export function pickFailure({ failedReason, stacktrace }: Outcome['fields'] = {}): Outcome['fields'] {
   return stacktrace === undefined ? {} : { failedReason, stacktrace };
 }
 
-/** As much of the errors of a job as can be stored. */
+/** Truncates a job's errors if they are too large to store. */
 export function fitFailure({ texts }: Draft, fields: Outcome['fields']): Outcome['fields'] {
   if (texts !== 'cut') return fields;
   const cut = (text: unknown) => String(text).slice(0, CUT_LENGTH);
@@ -109,7 +111,7 @@ async function endClaim(draft: Draft, job: Job, { state, keep }: Outcome): Promi
   else dequeue(draft, job);
 }
 
-/** A failed job is a dead one to the engine, so that the console and the alarms show it. */
+/** Marks a failed job as dead in the engine, so that the console and the alarms show it. */
 export function markDead(draft: Draft, { queue, id }: JobRef, claim: string, reason = ''): void {
   draft.settlements.push([queue, { action: 'fail', id, claim, final: true, error: reason.toWellFormed() }]);
 }

@@ -6,11 +6,11 @@ import { CLOSE_GRACE_MS, type Store } from '../store/store.js';
 
 /** Wakes an idle worker when the engine has a job for it, or when a delayed one is due. */
 export class JobWaiter implements Subscriber {
-  /** The engine has lately had jobs to claim. */
+  /** Whether the engine recently reported jobs to claim. */
   hasReadyJobs = false;
   /** When the first delayed job is due, as far as is known. */
   nextDueAt = Infinity;
-  /** While it is set, no wait begins. */
+  /** While this is true, `wait` returns at once. */
   isInterrupted = false;
   readonly #store: Store;
   readonly #queue: string;
@@ -20,7 +20,7 @@ export class JobWaiter implements Subscriber {
   readonly #interruptListeners = new Set<() => void>();
   #poller: Poller | undefined;
   #isWatching = false;
-  /** When the current waits end by themselves. */
+  /** When the current waits time out. */
   #wakesAt = Infinity;
 
   constructor(store: Store, queue: string, name = 'bullmq') {
@@ -49,7 +49,7 @@ export class JobWaiter implements Subscriber {
   }
 
   onFailure(): void {
-    // The wait runs out, and the worker's next fetch reports the cause.
+    // The wait times out, and the worker's next fetch reports the cause.
   }
 
   /** Reads `nextDueAt`, and keeps it current from then on. */
@@ -116,7 +116,7 @@ export class JobWaiter implements Subscriber {
     for (const listener of this.#interruptListeners) listener();
   }
 
-  /** Resolves with undefined if the work goes on for long after an interruption. */
+  /** Resolves with undefined if `work` is still pending `CLOSE_GRACE_MS` after an interruption. */
   unlessInterrupted<T>(work: Promise<T>): Promise<T | undefined> {
     return new Promise((resolve, reject) => {
       let cancel: (() => void) | undefined;

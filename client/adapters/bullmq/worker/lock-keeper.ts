@@ -1,7 +1,8 @@
 /**
- * BullMQ renews a lock only while the handler runs. Before that, a job may wait while the worker
- * fills its other slots. Afterwards, its end may wait for a limit or for other calls. If the lock
- * ran out meanwhile, the job would run twice. So it is renewed here in both periods.
+ * BullMQ renews a job's lock only while its handler runs. Before that, the job may wait while the
+ * worker fills its other slots. Afterwards, finishing it may wait for a rate limit or for other
+ * calls. If the lock expired then, the job would run twice, so this class renews it in both
+ * periods.
  */
 
 import { CLAIM_TTL_MS } from '../../../../api/queues.js';
@@ -11,7 +12,7 @@ import { keys } from '../layout.js';
 import type { Store } from '../store/store.js';
 import type { Claimed, Options } from './start.js';
 
-/** A worker that is driven by hand may abandon jobs, so only this many locks are remembered. */
+/** A worker that fetches jobs manually may abandon them, so at most this many locks are tracked. */
 const LOCKS_MAX = 10_000;
 
 interface Lock {
@@ -25,10 +26,10 @@ export class LockKeeper {
   readonly #store: Store;
   readonly #queue: string;
   readonly #options: Options;
-  /** This worker's locks, so that a renewal needs no read, which a limit would delay. */
+  /** This worker's locks, so that a renewal needs no read, which a rate limit could delay. */
   readonly #locks = new Map<string, Lock>();
   readonly #ending = new Set<Lock>();
-  /** The jobs that may still wait for their handlers, since BullMQ has kept fetching. */
+  /** The jobs from consecutive fetches, whose handlers BullMQ may not have started yet. */
   #series: Lock[] = [];
   #pendingFetches = 0;
   #isScheduled = false;
@@ -48,7 +49,7 @@ export class LockKeeper {
   async add({ id, claim }: Claimed, token: string, claimedAtMs: number): Promise<boolean> {
     const lock = { id, token, claim };
     const isOld = this.#store.clock.nowMs() - claimedAtMs >= this.ttlMs / 4;
-    // After an outage the lock most likely holds, since the cluster's time has stood still.
+    // If the renewal fails, assume that the lock holds: the cluster's time stops during an outage.
     if (isOld && !this.#options.skipLockRenewal && !(await this.#renew(lock, this.ttlMs).catch(() => true)))
       return false;
     this.#locks.set(id, lock);
@@ -63,7 +64,7 @@ export class LockKeeper {
   /** Returns whether the fetch continues a series. */
   beforeFetch(): boolean {
     this.#pendingFetches += 1;
-    // The worker has room for a further job, so the oldest ones have had their turn.
+    // The worker has a free slot, so the oldest jobs of the series must have started.
     this.#series.splice(0, this.#series.length + 1 - (this.#options.concurrency ?? 1));
     this.#schedule();
     return this.#series.length > 0;
@@ -78,7 +79,7 @@ export class LockKeeper {
     this.#series = [];
   }
 
-  /** A series goes on if the next fetch follows in this turn of the event loop. */
+  /** Ends the series unless another fetch starts in this turn of the event loop. */
   #endSeriesSoon(): void {
     this.#store.clock.soon(() => {
       if (this.#pendingFetches === 0) this.endSeries();
@@ -122,7 +123,7 @@ export class LockKeeper {
     const renewAll = () => {
       this.#isScheduled = false;
       const locks = [...this.#series, ...this.#ending].filter((lock) => this.#locks.get(lock.id) === lock);
-      // The call that waits meets the same failure, and reports it.
+      // A failure is ignored here, since the pending call fails the same way and reports it.
       for (const lock of locks) this.#renew(lock, this.ttlMs).catch(() => undefined);
       if (locks.length > 0 || this.#pendingFetches > 0) this.#schedule();
     };

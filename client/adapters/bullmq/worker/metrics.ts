@@ -1,4 +1,4 @@
-/** The finished jobs of each minute, for workers with the option `metrics`. */
+/** Counts finished jobs per minute, for workers with the `metrics` option. */
 
 import type { Draft } from '../store/draft.js';
 
@@ -11,7 +11,7 @@ export interface Metrics {
   pointCount: number;
 }
 
-/** The newest point comes first. They have a key of their own, which changes once a minute. */
+/** The data points, newest first, have their own key, which changes only once a minute. */
 export const toPointsKey = (key: string): string => `${key}-points`;
 
 export async function countFinished(

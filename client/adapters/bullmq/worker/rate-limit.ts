@@ -1,4 +1,7 @@
-/** BullMQ's rate limit is a fixed window, which a handler can close. The engine's slides. */
+/**
+ * Implements BullMQ's rate limit: a fixed window that a handler can close. The engine's own rate
+ * limit doesn't fit, since it uses a sliding window.
+ */
 
 import type { RateLimiterOptions } from 'bullmq';
 import { keys } from '../layout.js';
@@ -15,7 +18,7 @@ const WINDOW_LENGTH = 64;
 
 type Reader = Pick<Draft, 'get'>;
 
-/** That of the queue comes before that of the worker. */
+/** The queue's rate limit takes precedence over the worker's. */
 export async function findLimit(
   reader: Reader,
   queue: string,
@@ -48,14 +51,16 @@ export function closeWindow(draft: Draft, queue: string, forMs: number): void {
   saveWindow(draft, queue, { starts: Number.MAX_SAFE_INTEGER, until: draft.now + forMs });
 }
 
-/** Returns whether one was under way. */
+/** Clears the window, and returns whether it was still running. */
 export async function resetWindow(draft: Draft, queue: string): Promise<boolean> {
   const waitMs = await measureWait(draft, queue, 0);
   saveWindow(draft, queue, { starts: 0, until: 0 });
   return waitMs > 0;
 }
 
-/** A queue has the key from its beginning and at one size, since a full quota lets nothing grow. */
+/**
+ * Creates the window's key with the queue, at a fixed size, since a full quota lets no key grow.
+ */
 export async function reserveWindow(draft: Draft, queue: string): Promise<void> {
   if ((await draft.get(keys.limiter(queue))) === undefined) await resetWindow(draft, queue);
 }

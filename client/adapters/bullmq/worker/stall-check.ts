@@ -4,7 +4,9 @@ import { isLocked } from '../jobs/job.js';
 import type { Store } from '../store/store.js';
 import { type Claimed, failIfCancelled, type Options, stall } from './start.js';
 
-/** A job that has stalled waits no longer than this for its worker's check. */
+/**
+ * The longest that a stalled job waits for its worker's check to report it before it runs again.
+ */
 const REPORT_WAIT_MS_MAX = 1000;
 /** The engine ends claims in rounds, so those of one dead worker may end this far apart. */
 const EXPIRY_ROUND_MS = 100;
@@ -14,7 +16,9 @@ export class StallCheck {
   readonly #store: Store;
   readonly #queue: string;
   readonly #options: Options;
-  /** Jobs that have stalled. A check has found them, or this worker has claimed them first. */
+  /**
+   * Stalled jobs that await their report: found by a check, or claimed by this worker before one.
+   */
   readonly #unreported: string[] = [];
   readonly #reportListeners = new Set<() => void>();
   #isRunning = false;
@@ -26,14 +30,15 @@ export class StallCheck {
   }
 
   /**
-   * Resolves when this job may run. On Redis, `stalled` comes before that. So the job waits for its
-   * report if that is near, and well within its lock, which nobody renews meanwhile.
+   * Resolves when the job may run. On Redis, the `stalled` event precedes the new run, so the job
+   * waits for the next check if that is due soon. The wait must be much shorter than the lock,
+   * which isn't renewed meanwhile.
    */
   async admit({ id, attempt }: Claimed, hasStalled: boolean): Promise<void> {
     const { skipStalledCheck, stalledInterval = Infinity, lockDuration = CLAIM_TTL_MS } = this.#options;
     if (skipStalledCheck) return;
     if (hasStalled) this.#unreported.push(id);
-    // The check that is under way may have noticed the end of the job's earlier claim first.
+    // A running check may already have found the job's earlier claim expired, and will report it.
     const awaitsReport = hasStalled || (attempt > 1 && this.#isRunning);
     const waitMs = Math.min(REPORT_WAIT_MS_MAX, lockDuration / 4);
     if (!awaitsReport || stalledInterval > waitMs) return;
@@ -70,7 +75,9 @@ export class StallCheck {
     for (const id of ids) this.#unreported.push(id);
   }
 
-  /** Cancelled jobs gather at the front of an index, since the others leave it. */
+  /**
+   * Checks only the front of each index, where cancelled jobs collect because no worker takes them.
+   */
   async #failCancelled(): Promise<void> {
     const [store, queue] = [this.#store, this.#queue];
     for (const state of ['waiting', 'prioritized'] as const)

@@ -1,4 +1,4 @@
-/** Brings the document of a job up to what the engine has done: a claim, an expiry or a cancel. */
+/** Updates a job's document after the engine has claimed, expired or cancelled the job. */
 
 import type { JobJson, WorkerOptions } from 'bullmq';
 import type { ClaimedJob } from '../../../../api/types/queues.js';
@@ -26,7 +26,7 @@ export interface Start {
   readonly isRateLimited: boolean;
 }
 
-/** With them, neither the start nor the end of a job usually needs a read. */
+/** Hints that usually let a job start and finish without any read. */
 export function listStartHints(
   job: Claimed,
   { limiter }: Options,
@@ -37,7 +37,7 @@ export function listStartHints(
   const reads = [...keeps];
   if (limiter !== undefined) reads.push(keys.limiter(queue));
   if (!value.includes('"data":')) reads.push(keys.data(job));
-  // A claim is the revision at which it wrote the record.
+  // A claim's id is the revision at which the claim wrote the job's record.
   const guesses: [string, Found][] = [
     [record, { value: `{"state":"active","claim":${claim}}\n`, revision: claim }],
   ];
@@ -59,7 +59,8 @@ export async function start(
     return undefined;
   }
   const job = await findJob(draft, claimed);
-  // A failed job returns if `markDead` was lost, or with its first attempt by an operator's retry.
+  // A failed job is claimed again if `markDead` was lost. An operator's retry differs: its attempt
+  // is 1.
   if (job === undefined || (job.state === 'failed' && attempt > 1)) {
     markDead(draft, claimed, claim, job === undefined ? FOREIGN_JOB : job.failedReason);
     return undefined;
@@ -80,7 +81,7 @@ export async function start(
   return { job: await toJson(draft, job), hasStalled, isRateLimited };
 }
 
-/** The claim has run out, and the engine has put the job back. */
+/** Records a stall: the job's claim expired, and the engine put the job back. */
 export async function stall(draft: Draft, job: Job, { maxStalledCount = 1 }: Options): Promise<void> {
   job.stalledCounter = (job.stalledCounter ?? 0) + 1;
   const isSpent = job.stalledCounter > maxStalledCount && !draft.lacksRoom;
@@ -91,7 +92,7 @@ export async function stall(draft: Draft, job: Job, { maxStalledCount = 1 }: Opt
   emit(draft, job, 'stalled');
 }
 
-/** Fails a job that an operator has taken out of the engine. Returns whether it has. */
+/** Fails the job if an operator removed it from the engine. Returns whether the job was failed. */
 export async function failIfCancelled(draft: Draft, job: Job): Promise<boolean> {
   const { state } = await readRecord(draft, job);
   if (state === 'waiting' || state === 'delayed' || state === 'active') return false;
