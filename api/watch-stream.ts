@@ -59,6 +59,12 @@ export function progressOf(comment: string): string | undefined {
 }
 
 /**
+ * A comment that comes before a watch passes a write that it skips because the value was erased. A
+ * copy of the keys would be incomplete from there until the key's next change.
+ */
+export const ERASED_COMMENT = 'skipping an erased write';
+
+/**
  * With this `Accept`, a stream also has keep-alive comments. A browser may send a header of its own
  * only if every proxy allows it.
  */

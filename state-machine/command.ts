@@ -99,7 +99,7 @@ interface UpdateResults {
   readonly lock: LockResult;
   readonly unlock: UnlockResult;
   readonly txn: TxnResult;
-  readonly 'compare-txn': Exclude<CompareTxnResult, TxnRefusal | CheckFailed>;
+  readonly 'compare-txn': Extract<CompareTxnResult, { readonly status: 'compared' }>;
   readonly 'delete-prefix': DeletePrefixResult;
 }
 

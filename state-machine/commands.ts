@@ -1,7 +1,7 @@
 /** All commands, one row each. The rows in this file are those that consist of operations. */
 
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../api/limits.js';
-import { KEY, concat, list, rest, struct, VALUE } from './kv/codec/fields.js';
+import { KEY, PRESENT, concat, list, rest, struct, VALUE } from './kv/codec/fields.js';
 import { CHECK, FLAG_SESSION, SESSION, TAGGED } from './kv/commands/bodies.js';
 import type { SetCommand } from './kv/commands/command.js';
 import {
@@ -41,7 +41,15 @@ import {
   type Update,
   type TxnCommand,
 } from './command.js';
-import { comparesCount, comparesOf, opsOf, partsOf, type Branches } from './compare-txn.js';
+import {
+  comparesCount,
+  comparesOf,
+  opsOf,
+  partsOf,
+  type Branches,
+  type CompareTxnCommand,
+  type ExpiryBacklog,
+} from './compare-txn.js';
 import { findFirstLayout } from './first-layouts.js';
 import type { KeyOp, TxnRefusal } from './operation.js';
 import {
@@ -58,7 +66,10 @@ import { applyCompareTxn } from './transactions/apply-compare-txn.js';
 import { applyTxn } from './transactions/apply-txn.js';
 import { COMPARE_TXN } from './transactions/compare-txn-codec.js';
 
-type Outcome<C extends Update> = ResultOf<C> | TxnRefusal | (C extends Branches ? CheckFailed : never);
+type Outcome<C extends Update> =
+  | ResultOf<C>
+  | TxnRefusal
+  | (C extends Branches ? CheckFailed | ExpiryBacklog : never);
 
 type Definitions = {
   readonly [C in Command as C['op']]: C extends Update
@@ -137,9 +148,19 @@ export const COMMANDS: Definitions = {
     ...consistsOf(opsOf),
     code: 22,
     feature: 'operations',
-    codec: concat(TAGGED, COMPARE_TXN),
+    codec: concat(
+      struct<Pick<CompareTxnCommand, 'session' | 'skipsExpired'>>({
+        session: [FLAG_SESSION, SESSION],
+        skipsExpired: [1, PRESENT],
+      }),
+      COMPARE_TXN,
+    ),
     formatOfOptions: (txn) =>
-      Math.max(formatOfOps(opsOf(txn)), FIRST_FORMAT[comparesCount(txn) ? 'countCompare' : 'base']),
+      Math.max(
+        formatOfOps(opsOf(txn)),
+        FIRST_FORMAT[comparesCount(txn) ? 'countCompare' : 'base'],
+        FIRST_FORMAT[txn.skipsExpired === true ? 'rangeExpiry' : 'base'],
+      ),
     keys: (txn, format) => partsOf(txn).flatMap((part) => ('key' in part ? keysOfPart(part, format) : [])),
     rows: (txn, at) => [REVISION_ROW, ...rowsOfOps(opsOf(txn), at)],
     inspects: (txn) =>

@@ -28,6 +28,11 @@ export interface NestedTxn extends Branches {
 export interface CompareTxnCommand extends Branches {
   readonly op: 'compare-txn';
   readonly session?: SessionTag;
+  /**
+   * Compares of ranges only skip expired keys, and don't delete them, as before the feature
+   * `rangeExpiry`. etcd's `Txn` sets this, since its clients don't retry a write.
+   */
+  readonly skipsExpired?: boolean;
 }
 
 /** The depth of nested transactions, and the compares and operations of all of them together. */
@@ -77,7 +82,13 @@ export type CompareTxnResult =
     }
   /** Its positions are those in `opsOf`. */
   | CheckFailed
+  | ExpiryBacklog
   | TxnRefusal;
+
+/** The compared ranges have more expired keys than one entry may delete. A retry may succeed. */
+export interface ExpiryBacklog {
+  readonly status: 'expiry-backlog';
+}
 
 /**
  * The total size of the keys, values and metadata that a transaction may return before state format

@@ -234,7 +234,10 @@ export const FIRST_LAYOUTS: { readonly [C in Command as C['op']]?: FirstLayout<C
   'compare-txn': {
     feature: 'compareTxn',
     codec: concat(TAGGED, BRANCHES),
-    fits: (txn) => !comparesCount(txn) && opsOf(txn).every((op) => FITS_BRANCH[op.op]?.(op) === true),
+    fits: (txn) =>
+      txn.skipsExpired !== true &&
+      !comparesCount(txn) &&
+      opsOf(txn).every((op) => FITS_BRANCH[op.op]?.(op) === true),
     formatOfOptions: (txn) => Math.max(...partsOf(txn).map(formatOfPart)),
   },
 };

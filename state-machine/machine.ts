@@ -22,7 +22,8 @@ export const MACHINE: StateMachine<Command, CommandResult> = {
   definitionOf,
   fingerprintOf: (command: Update) =>
     hasHeaderSession(command) ? command.fingerprint : fingerprintOf(command),
-  isFinal: (command, { status }) => !hasHeaderSession(command) || !RETRIED.has(status),
+  isFinal: (command, { status }) =>
+    status !== 'expiry-backlog' && (!hasHeaderSession(command) || !RETRIED.has(status)),
   encodeResult: (result) => encodeResult(toStoredResult(result)),
   decodeResult,
   createHooks: (workingSet) => new QueueHooks(workingSet),

@@ -86,6 +86,8 @@ export interface Watch {
   readonly etcdRevision: number;
   /** How far it has been read. */
   readonly position: WatchPosition;
+  /** Grows when a read leaves out an erased write, or sooner. */
+  readonly erasedWrites: number;
   /** False if the watch has returned all changes that this node has applied. */
   readonly isReadable: boolean;
   /**

@@ -214,6 +214,7 @@ const RESULT: Field<CommandResult> = variants('status', {
   'holds-data': struct({ revision: INTEGER, position: UINT16, currentRevision: INTEGER }),
   'rule-overlaps': struct({ prefix: KEY }),
   'rules-full': NOTHING,
+  'expiry-backlog': NOTHING,
 });
 
 export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);

@@ -191,6 +191,9 @@ export const FIRST_FORMAT = {
   pauseTtl: 13,
   /** The result of an increment that is out of bounds tells how long its key has left. */
   outOfBoundsTtl: 13,
+
+  /** A transaction deletes the expired keys that its compares of ranges have taken for missing. */
+  rangeExpiry: 14,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

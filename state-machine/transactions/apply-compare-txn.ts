@@ -3,10 +3,13 @@
  * can happen between the compares and the operations.
  */
 
+import { countKeysOfStep } from '../kv/kept/step-size.js';
+import { removeKeys } from '../kv/keys/keys.js';
+import { fetchKeys } from '../kv/keys/reads.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../kv/layout/etcd-revision.js';
 import { findFailedTxns, type ValueBudget } from '../kv/operations/evaluate-compares.js';
 import { executeOps } from '../kv/operations/execute.js';
-import { TxnView, type PlanningView } from '../kv/operations/txn-view.js';
+import { COMPARED_EXPIRIES_MAX, TxnView, type PlanningView } from '../kv/operations/txn-view.js';
 import type { RowReads } from '../kv/row-reads.js';
 import { supports } from '../kv/state-format.js';
 import type { WorkingSet } from '../kv/working-set.js';
@@ -31,6 +34,14 @@ export function* applyCompareTxn(workingSet: WorkingSet, txn: CompareTxnCommand)
   const view = new TxnView(workingSet, { bytesMax, countsKeys: true });
   const successes = yield* findSuccesses(view, txn, { bytes: readBytesMax });
   if (successes === undefined) return { status: 'too-large' };
+  if (view.skippedRows.size > 0 && txn.skipsExpired !== true && supports(workingSet.format, 'rangeExpiry')) {
+    // Sorted, since the order in which a count finds them depends on this node's stretches.
+    const rows = [...view.skippedRows].sort();
+    if (rows.length > COMPARED_EXPIRIES_MAX || (yield* countKeysOfStep(workingSet, rows)) < rows.length)
+      return { status: 'expiry-backlog' };
+    yield* fetchKeys(workingSet, rows);
+    removeKeys(workingSet, rows, 'expired');
+  }
   const succeeded = successes.has(txn);
   const path = listPath(txn, successes);
   const ops = path.filter((op) => typeof op !== 'boolean');

@@ -57,7 +57,12 @@ interface PageEnd {
 }
 
 export type HistoryPage =
-  | ({ readonly status: 'complete'; readonly events: readonly HistoryEvent[] } & PageEnd)
+  | ({
+      readonly status: 'complete';
+      readonly events: readonly HistoryEvent[];
+      /** The keys of the writes that `events` lacks because they were erased. */
+      readonly erasedKeys: readonly string[];
+    } & PageEnd)
   /** Some of these changes are gone from the history; `oldest` is the first complete revision. */
   | { readonly status: 'compacted'; readonly oldest: Index; readonly oldestEtcdRevision: number };
 
@@ -84,17 +89,20 @@ export async function readHistory(state: StateReads, query: HistoryQuery): Promi
     const oldestEtcdRevision = Math.max(extent.compacted, extent.lost && lastEtcdRevisionOf(extent.lost) + 1);
     return { status: 'compacted', oldest: extent.lost + 1, oldestEtcdRevision };
   }
+  const erasedKeys: string[] = [];
   const events = changes.flatMap(({ revision, n: number }, at) => {
     const change = values[at];
     if (change === undefined) throw new Error('the history refers to a missing value');
+    if (erasures.find(change.key, change.record) === undefined)
+      return { change, revision, n: number, of: totals.get(revision) ?? number };
     // A later change of the key supersedes an erased write.
-    if (erasures.find(change.key, change.record) !== undefined) return [];
-    return { change, revision, n: number, of: totals.get(revision) ?? number };
+    erasedKeys.push(change.key);
+    return [];
   });
   let through = cut === undefined && !more ? applied.index : end.through;
   if (nextChange !== undefined && endAt >= extent.oldestReadable)
     through = Math.min(indexOfRevision(nextChange) - 1, applied.index);
-  return { status: 'complete', events, ...(through > end.through ? { through, n: 0 } : end) };
+  return { status: 'complete', events, erasedKeys, ...(through > end.through ? { through, n: 0 } : end) };
 }
 
 function isCompacted(extent: HistoryExtent, { after, from }: HistoryQuery): boolean {

@@ -11,7 +11,7 @@ import type { Check } from '../../state-machine/kv/operations/operation.js';
 import { entryBytes } from '../../state-machine/kv/layout/stretches.js';
 import { dueRows, keyOfExpiryRow, listKeyIndexes } from '../../state-machine/kv/layout/deadlines.js';
 import { endsAtDeadline, isExpiredRecord } from '../../state-machine/expiry.js';
-import { decodeCount, type RowBounds } from '../../state-machine/kv/rows.js';
+import { decodeCount, type Row, type RowBounds } from '../../state-machine/kv/rows.js';
 import type { Scan } from '../../persistence/state-store.js';
 import { readRecordsAt } from '../history/past-reads.js';
 import { planExpiry } from '../maintenance/due-keys.js';
@@ -19,9 +19,6 @@ import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.
 import type { Expire, Store } from '../store.js';
 import { rowRangesOf } from './range-reader.js';
 import type { Reader } from './reader.js';
-
-/** The most attempts at one page. During a large expiry, each attempt finds more expired keys. */
-const LISTINGS_MAX = 3;
 
 /**
  * If more keys than this are due, a count scans its range instead of waiting for their deletion.
@@ -50,8 +47,8 @@ export class LiveReader {
   }
 
   /**
-   * Lists live keys. If a page can't be read again, as at a cursor's revision, it is shortened
-   * instead.
+   * Lists live keys. A first page commits the expiry of its keys, and then shows its revision as it
+   * is. A stale page, or one at a cursor's revision, omits its expired keys instead.
    */
   async list(query: ListQuery, expire?: Expire): Promise<ListResult> {
     if (query.at !== undefined && query.forTxn === true) {
@@ -66,21 +63,21 @@ export class LiveReader {
     const due = skipsKeys ? await this.#findDue(query) : [];
     if (due === 'backlog') return this.#listEveryRow(query, expire);
     if (due.length > 0) await expire?.(planExpiry(due));
-    const seesDeletions = expire !== undefined && (query.at ?? query.preferredRevision) === undefined;
-    for (let listings = 1; ; listings += 1) {
-      const page = await this.#reader.list(query);
-      const expired = page.entries.filter(isExpired);
-      if (expired.length === 0 && (seesDeletions || due.length === 0)) return page;
-      if (expired.length > 0) await expire?.(planExpiry(expired));
-      if (seesDeletions && listings < LISTINGS_MAX) continue;
-      const gone = await this.#findGone([...due, ...expired], expire === undefined);
-      const entries = page.entries.filter((entry) => !isExpired(entry) || !gone.delete(entry.key));
-      const count = page.count && page.count - (page.entries.length - entries.length);
-      const shorter = { ...page, entries, count };
-      if (gone.size === 0) return shorter;
-      const exact = await unlessError('revision-compacted', this.#subtract(shorter, query, [...gone]));
-      return exact ?? this.#listEveryRow(query, expire);
-    }
+    const isFirst = expire !== undefined && (query.at ?? query.preferredRevision) === undefined;
+    const page = await this.#reader.list(query);
+    // The keys that were due when the call began have just been deleted.
+    if (isFirst && skipsKeys) return page;
+    const expired = page.entries.filter(isExpired);
+    if (expired.length === 0 && due.length === 0) return page;
+    if (expired.length > 0) await expire?.(planExpiry(expired));
+    if (isFirst) return endBeforeExpired(await this.#reader.list(query), page, query);
+    const gone = await this.#findGone([...due, ...expired], expire === undefined);
+    const entries = page.entries.filter((entry) => !isExpired(entry) || !gone.delete(entry.key));
+    const count = page.count && page.count - (page.entries.length - entries.length);
+    const shorter = { ...page, entries, count };
+    if (gone.size === 0) return shorter;
+    const exact = await unlessError('revision-compacted', this.#subtract(shorter, query, [...gone]));
+    return exact ?? this.#listEveryRow(query, expire);
   }
 
   /** The expired keys of the query, from the index by deadline. */
@@ -156,6 +153,21 @@ export class LiveReader {
     // since.
     return this.#reader.list({ ...query, preferredRevision: undefined, liveAt });
   }
+}
+
+/**
+ * The deletions of the `earlier` page's expired keys have made room for further keys, which may be
+ * long overdue. The page ends before the first such key. In the part that `earlier` has covered,
+ * every key was alive at some moment during the call.
+ */
+function endBeforeExpired(page: ListResult, earlier: ListResult, { reverse }: ListQuery): ListResult {
+  if (!earlier.more || earlier.lastKey === undefined) return page;
+  const covered = keyRow(earlier.lastKey);
+  const isFurther = (row: Row): boolean => (reverse ? row < covered : row > covered);
+  const end = page.entries.findIndex((entry) => isExpired(entry) && isFurther(keyRow(entry.key)));
+  if (end < 0) return page;
+  const entries = page.entries.slice(0, end);
+  return { ...page, entries, more: true, lastKey: entries.at(-1)?.key ?? earlier.lastKey };
 }
 
 function isExpired(entry: StoredEntry | undefined): boolean {

@@ -81,8 +81,11 @@ async function execute(
   txn: AnyTxn,
   { at, needsEntry }: View,
 ): Promise<CommandResult | undefined> {
+  // A read can't delete keys. Unless it is stale, `needsEntry` ends it before it skips any.
   const reading: RowReads<CommandResult> =
-    txn.op === 'txn' ? applyTxn(workingSet, txn) : applyCompareTxn(workingSet, txn);
+    txn.op === 'txn'
+      ? applyTxn(workingSet, txn)
+      : applyCompareTxn(workingSet, { skipsExpired: true, ...txn });
   for (let step = reading.next(); ; step = reading.next()) {
     if (step.done === true) return step.value;
     const request = step.value;

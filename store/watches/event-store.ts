@@ -29,6 +29,8 @@ export type EventPage =
   | {
       readonly status: 'complete';
       readonly events: readonly { readonly encodedKey: string; readonly event: ChangeEvent }[];
+      /** The keys of the writes that `events` lacks because they were erased. */
+      readonly erasedKeys: readonly string[];
       readonly end: WatchPosition;
     }
   | Extract<HistoryPage, { readonly status: 'compacted' }>;
@@ -197,6 +199,6 @@ export async function readEventPage(state: StateReads, request: PageRequest): Pr
     encodedKey: encodeKey(event.change.key),
     event: { type: 'event', ...event } as const,
   }));
-  const { through: seen, n } = page;
-  return { status: 'complete', events, end: n === 0 ? { seen } : { seen, n } };
+  const { through: seen, n, erasedKeys } = page;
+  return { status: 'complete', events, erasedKeys, end: n === 0 ? { seen } : { seen, n } };
 }

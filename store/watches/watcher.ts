@@ -5,6 +5,7 @@
  * the watch waits there until all those deletions are in the history.
  */
 
+import { encodeKey } from '../../state-machine/kv/key-order.js';
 import type { PendingDelete } from '../../state-machine/kv/layout/pending-deletes.js';
 import type { Index } from '../../raft/entry.js';
 import { ServiceError } from '../../api/service-error.js';
@@ -33,6 +34,7 @@ export class Watcher implements Watch, ChunkReader {
   readonly query: WatchQuery;
   readonly etcdRevision: number;
   onReadable: (() => void) | undefined;
+  erasedWrites = 0;
   readonly #context: WatcherContext;
   readonly #group: Group<Watcher>;
   /** Changes up to this revision are left out, even if this node has yet to apply them. */
@@ -152,7 +154,7 @@ export class Watcher implements Watch, ChunkReader {
       const chunk = this.#queue[finished];
       const event = chunk?.events[this.#offset];
       if (chunk === undefined || event === undefined || event.revision > through) break;
-      if (event.revision > this.#after && this.#isVisible(event)) events.push(event);
+      if (event.revision > this.#after && this.#isVisible(event.change.key)) events.push(event);
       bytes += eventBytes(event);
       this.#offset += 1;
       if (this.#offset < chunk.events.length) continue;
@@ -178,17 +180,19 @@ export class Watcher implements Watch, ChunkReader {
     if (last <= from.seen) return [];
     gap.from = page.end.seen < last ? page.end : { seen: last };
     if (gap.from.seen === gap.through) this.#gap = undefined;
+    for (const key of page.erasedKeys)
+      if (includes(this.#group, encodeKey(key)) && this.#isVisible(key)) this.erasedWrites += 1;
     const events: ChangeEvent[] = [];
     for (const { encodedKey, event } of page.events) {
       if (event.revision > last) break;
       const isNew = event.revision > from.seen + 1 || event.n > (from.n ?? 0);
-      if (isNew && includes(this.#group, encodedKey) && this.#isVisible(event)) events.push(event);
+      if (isNew && includes(this.#group, encodedKey) && this.#isVisible(event.change.key)) events.push(event);
     }
     return events;
   }
 
-  #isVisible({ change }: ChangeEvent): boolean {
-    return this.query.isVisible?.(change.key) ?? true;
+  #isVisible(key: string): boolean {
+    return this.query.isVisible?.(key) ?? true;
   }
 }
 

@@ -28,8 +28,11 @@ const WRITERS_PER_CLIENT = 16;
 /** Between two steps of the upgrade, so that every mix of releases serves requests. */
 const WRITES_PER_STEP = scaled(3000);
 const STEP_MS_MAX = 120_000;
-/** A write that needs the new format. */
-const HEARTBEAT = { key: 'device', value: '', ttlMs: STEP_MS_MAX, pauseTtl: true };
+/** The effect of this transaction on an expired hold depends on the format. */
+const CLOSE_SHOP = {
+  compares: [{ prefix: 'holds/', count: 0 }],
+  then: [{ op: 'set', key: 'shop', value: '' }],
+};
 /** Every tenth value is a blob. */
 const valueFor = (count: number): string => String(count).padEnd(count % 10 === 0 ? 5000 : 100);
 
@@ -133,6 +136,11 @@ for (const order of firstOrAll(['last', 'first']))
       await start(node);
     }
 
+    async function closeShop(node: ClusterNode): Promise<void> {
+      t.like(await post(node, '/set', { key: 'holds/1', value: '', expiresAt: 1 }), { success: true });
+      t.like(await post(node, '/txn', CLOSE_SHOP), { succeeded: true });
+    }
+
     async function checkMixed(): Promise<void> {
       for (const node of cluster.nodes) {
         const value = `${upgraded.size} ${node.id}`;
@@ -140,7 +148,7 @@ for (const order of firstOrAll(['last', 'first']))
         const state = `upgraded: ${[...upgraded].join(', ')}`;
         t.like(written, { success: true }, `${node.id} answered ${JSON.stringify(written)} (${state})`);
         if (!upgraded.has(node.id)) continue;
-        t.like(await post(node, '/set', HEARTBEAT), { code: 'upgrade-pending', outcome: 'not-applied' });
+        await closeShop(node);
         t.like(await post(node, '/set', { key: 'full/a', value }), { code: 'disk-full', quota: 'full/' });
         const stale = await fetch(`http://${node.http}/get?key=forwarded&consistency=stale`);
         t.like(await stale.json(), { value });
@@ -163,8 +171,7 @@ for (const order of firstOrAll(['last', 'first']))
       await writers.progress();
     }
     for (const node of cluster.nodes) await waitForFormat(node);
-    for (const node of cluster.nodes) t.like(await post(node, '/set', HEARTBEAT), { success: true });
-    for (const client of clients) t.like(await client.getEntry(HEARTBEAT.key), { pauseTtl: true });
+    for (const node of cluster.nodes) await closeShop(node);
     await kv.keepHistory('counter/');
     // The next write of this key may have been applied before the rule, but not the one after it.
     const readCount = (): number => writers.counts.get(keyFor(1, 0)) ?? 0;

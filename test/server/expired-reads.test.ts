@@ -7,6 +7,7 @@ import { longTest, thinOut } from '../support/size.js';
 import { startCluster } from './cluster.js';
 import { setOf } from './requests.js';
 import {
+  callEtcd,
   DELETING_WAYS,
   KEY_WAYS,
   RANGE_WAYS,
@@ -93,6 +94,45 @@ for (const consistency of ['lease', 'stale'] as const) {
     await walk({ range: RANGE_WAYS['etcd Range']! }, follower, consistency, 1900);
   });
 }
+
+for (const reverse of [false, true])
+  test.serial(
+    `a first page ends before the overdue keys that it has not deleted${reverse ? ', in reverse' : ''}`,
+    async (t) => {
+      const cluster = await startCluster({ size: 1 });
+      const { kv } = await serve(t, cluster, await cluster.leader());
+      const keys = reverse ? [...'fedcba'] : [...'abcdef'];
+      const [, second, , fourth, , sixth] = keys;
+      const live = [second, fourth, sixth];
+      for (const key of keys) await kv.set(key, '', live.includes(key) ? {} : { ttlMs: TTL_MS });
+      await cluster.clock.run(TTL_MS + 10);
+      const pages: string[][] = [];
+      for await (const { entries, revision } of kv.listPages({ reverse, pageSize: 2 })) {
+        const listed = entries.map(({ key }) => key);
+        if (pages.push(listed) > 1) continue;
+        const stored = await kv.listPage({ reverse, revision, limit: 1 });
+        t.is(stored.entries[0]?.key, second, 'the log has deleted the key that the page lacks');
+      }
+      t.deepEqual(pages, [[second], [fourth], [sixth]]);
+    },
+  );
+
+longTest.serial("a backlog in a compared range fails a transaction retryably, but not etcd's", async (t) => {
+  const { cluster, follower, store, fill } = await setUp(t, 5);
+  const { prefix, keys } = await fill(1100, 1);
+  await cluster.clock.run(TTL_MS + 10);
+  const body = JSON.stringify({
+    compares: [{ prefix, count: 0 }],
+    then: [{ op: 'set', key: 'k', value: '' }],
+  });
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`${follower.url}/txn`, { method: 'POST', headers, body });
+  t.like(await response.json(), { code: 'overloaded', retryable: true, outcome: 'not-applied' });
+  const compare = [{ key: Buffer.from(prefix), range_end: Buffer.from(`${prefix}~`), version: 0 }];
+  const question = { ...follower, prefix, keys, consistency: 'linearizable' } as const;
+  t.true((await callEtcd(question, 'Txn', { compare })).succeeded);
+  t.is(store.keyCount, 1100);
+});
 
 longTest.serial('an export has no expired keys', async (t) => {
   const { follower, walk } = await setUp(t, 3);

@@ -65,7 +65,11 @@ function rangeOf({ prefix, consistency }: Question): Message<'RangeRequest'> {
   };
 }
 
-async function callEtcd<Name extends 'Range' | 'Txn'>({ service }: Question, name: Name, request: object) {
+export async function callEtcd<Name extends 'Range' | 'Txn'>(
+  { service }: Question,
+  name: Name,
+  request: object,
+) {
   const call = new EtcdCall(service);
   const received = decode(`${name}Request`, encode(`${name}Request`, request));
   const answer = await kvHandlers(service)[`etcdserverpb.KV/${name as 'Range'}`]!(received as never, call);

@@ -1,7 +1,7 @@
 /** Parses a stream of server-sent events, and sorts them by their watch. */
 
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { KEEPALIVE_COMMENTS, progressOf, SWITCH_EVENT } from '../../../api/watch-stream.js';
+import { ERASED_COMMENT, KEEPALIVE_COMMENTS, progressOf, SWITCH_EVENT } from '../../../api/watch-stream.js';
 import type { Failure } from '../../transport/failure.js';
 import { badResponse } from '../../transport/response.js';
 
@@ -28,6 +28,7 @@ export class EventReader {
     onComment: (comment) => {
       const next = progressOf(comment);
       if (next !== undefined) this.#add({ event: 'progress', id: `${next}.0`, data: '' });
+      else if (comment.trim() === ERASED_COMMENT) this.#add({ event: 'erased', data: '' });
       else if (comment.trim() === KEEPALIVE_COMMENTS.leader) this.hasLeader = true;
       else if (comment.trim() === KEEPALIVE_COMMENTS.noLeader) this.hasLeader = false;
     },

@@ -157,6 +157,7 @@ export class EventStream {
         const messages = await subscription.take();
         if (!Array.isArray(messages)) return messages;
         for (const message of messages) {
+          if (message.event === 'erased') yield { type: 'erased' };
           const event = this.#eventOf(message, origin);
           if (event === undefined) continue;
           if ('code' in event) return event;

@@ -23,6 +23,8 @@ export interface StreamProgress {
 export type StreamItem =
   | WatchEvent<Uint8Array>
   | StreamProgress
+  /** The stream is about to skip a write whose value was erased. */
+  | { readonly type: 'erased' }
   | { readonly type: 'connected'; readonly requestProgress: RequestProgress }
   /** An attempt has failed, or a connection has ended. The stream tries again. */
   | { readonly type: 'disconnected'; readonly error: KVError };

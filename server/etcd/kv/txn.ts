@@ -6,8 +6,14 @@
  */
 
 import type { Consistency } from '../../../api/types.js';
+import { comparesOf } from '../../../state-machine/compare-txn.js';
 import { etcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
-import type { OpOutcome, GetOptions, TxnEntry } from '../../../state-machine/kv/operations/operation.js';
+import {
+  isRange,
+  type OpOutcome,
+  type GetOptions,
+  type TxnEntry,
+} from '../../../state-machine/kv/operations/operation.js';
 import type { StoredEntry } from '../../../store/queries.js';
 import type { ClientService, NodeStatusSource } from '../../service/service.js';
 import { TxnAbortedError } from '../../service/writes/results.js';
@@ -128,7 +134,9 @@ export async function execute(
   request: TxnRequest,
   { consistency, external = new Map(), readExternal }: ExecuteOptions = {},
 ): Promise<TxnOutcome> {
-  const txn = { op: 'compare-txn', ...branchesOf(request, { external }) } as const;
+  const branches = branchesOf(request, { external });
+  const comparesRange = comparesOf(branches).some(isRange);
+  const txn = { op: 'compare-txn', ...branches, ...(comparesRange && { skipsExpired: true }) } as const;
   checkDuplicates(request);
   const { succeeded, newest, results } = await (consistency === undefined
     ? service.update(txn)

@@ -2,7 +2,7 @@
 
 import type { LeaseId } from '../codec/integers.js';
 import { removeExpiredKeys, type RemovalResult } from '../keys/expiry.js';
-import { findKey, removeKey } from '../keys/keys.js';
+import { findKey, removeKeys } from '../keys/keys.js';
 import { attachedRows, endLease, keyRowOfAttached, leaseKeysRow, type LeaseResult } from '../keys/leases.js';
 import { measureKeys } from '../keys/measure.js';
 import { fetchKeys, scanRows } from '../keys/reads.js';
@@ -60,13 +60,6 @@ export function* endLeaseWithKeys(
   if (deferred !== undefined && result.status === 'lease-ended')
     yield* scheduleLeaseKeys(workingSet, deferred, kind);
   return result;
-}
-
-/** Returns how many of the keys existed. */
-function removeKeys(workingSet: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): number {
-  return rows.filter((row) =>
-    removeKey(workingSet, findKey(workingSet, workingSet.order.keyOfRow(row)), kind),
-  ).length;
 }
 
 /**

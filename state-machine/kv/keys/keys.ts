@@ -126,6 +126,13 @@ export function removeKey(
   return true;
 }
 
+/** Returns how many of the keys existed. */
+export function removeKeys(workingSet: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): number {
+  return rows.filter((row) =>
+    removeKey(workingSet, findKey(workingSet, workingSet.order.keyOfRow(row)), kind),
+  ).length;
+}
+
 /**
  * Writes a row of the deadline index. The store can have this row only if the key had the same
  * deadline before, and then this batch has already deleted the row. So a row that the working set

@@ -34,6 +34,9 @@ const ENTRY_BYTES = 64;
 /** If a count would have to look up more keys than this, it scans its range instead. */
 const LOOKUPS_MAX = 1000;
 
+/** The most expired keys that a transaction deletes from its compared ranges; part of the format. */
+export const COMPARED_EXPIRIES_MAX = 1000;
+
 export interface FoundKeys {
   readonly count: number;
   /** The rows of the first keys that were found, in order. They are loaded in the working set. */
@@ -51,6 +54,8 @@ export interface PlanningView extends Omit<TxnView, 'workingSet' | 'commit'> {
 
 export class TxnView {
   readonly workingSet: WorkingSet;
+  /** The expired keys that reads of ranges have skipped, up to one more than may be deleted. */
+  readonly skippedRows = new Set<Row>();
   /**
    * The keys that a range delete defers past the first batch. Unset for commands without a range.
    */
@@ -223,7 +228,9 @@ export class TxnView {
     // Hide the expired keys that the command has already deleted from the working set.
     if (supports(workingSet.format, 'liveRanges') && workingSet.has(row) && workingSet.get(row) === undefined)
       return true;
-    return use === 'read' && this.isExpired(row, record);
+    if (use !== 'read' || !this.isExpired(row, record)) return false;
+    if (this.skippedRows.size <= COMPARED_EXPIRIES_MAX) this.skippedRows.add(row);
+    return true;
   }
 
   /** @param use `take` deletes the keys and returns them, so they must all fit in one batch */

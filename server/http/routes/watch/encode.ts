@@ -2,7 +2,7 @@
 
 import { unshare } from '../../../../raft/unshare.js';
 import type { WatchCutOff, WatchEvent } from '../../../../api/types.js';
-import { progressComment, SWITCH_EVENT } from '../../../../api/watch-stream.js';
+import { ERASED_COMMENT, progressComment, SWITCH_EVENT } from '../../../../api/watch-stream.js';
 import type { ChangeEvent } from '../../../../store/changes.js';
 import type { WatchItem } from '../../../service/service.js';
 import { wireEntry, wireValue } from '../../answer.js';
@@ -16,6 +16,8 @@ export function encodeWatchItem(item: WatchItem): string {
     case 'progress':
       // An id without data triggers no event, but sets where the client resumes.
       return `: ${progressComment(item.seen + 1)}\nid: ${resumeIdOf(item)}\n\n`;
+    case 'erased':
+      return `: ${ERASED_COMMENT}${END}`;
     case 'cut-off': {
       const resumeAt = resumeIdOf(item);
       const oldestRevision = item.oldest === undefined ? {} : { oldestRevision: String(item.oldest) };
