@@ -1,6 +1,8 @@
 /** A consumer that saves the cursor of each event, and restarts after every one. */
 
 import test, { type ExecutionContext } from 'ava';
+import fc from 'fast-check';
+import { formatEntryPosition, parsePosition } from '../../client/operations/watches/watch-source.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 import { scripted, type Step } from './scripted-server.js';
@@ -72,6 +74,47 @@ test('after accepts a cursor that names no cluster, as those of 0.16.0', async (
     // 0.16.0 rejects whatever doesn't begin like this.
     t.notRegex(cursor, /^\d+\.\d/);
   }
+});
+
+/** Each key that looks encoded has a neighbour that a wrong decoding would lead to. */
+const ODD_KEYS = ['100%', '100%25', '50%zz', 'a\nb', 'a b ', 'a%0Ab', 'a.b:1.0', 'Ü', 'Ü%C3%9C', 'ÜÜ', '😀'];
+
+test('the cursor of an initial entry is printable ASCII, and resumes after its key', async (t) => {
+  const { kv } = await setUp(t);
+  await Promise.all(ODD_KEYS.map((key) => kv.set(key, '1')));
+  let after: string | undefined;
+  for (const key of ODD_KEYS) {
+    const event = await takeFirst(kv.watch({ prefix: '' }, { initial: true, after }));
+    t.is(event.key, key);
+    after = event.cursor;
+    t.regex(after, /^[!-~]+$/);
+  }
+});
+
+/** How the SDK of 0.18.0 finds the key in a cursor. It rejects whatever doesn't match. */
+const PREVIOUS_CURSOR = /^(?:[^.:]+:)?[1-9]\d{0,18}\.\d{1,9}(?:\.(.*))?$/su;
+
+test('any key survives in a cursor, and the previous SDK reads the same key or rejects it', (t) => {
+  const keys = fc.oneof(fc.string(), fc.string({ unit: 'binary' }));
+  const property = fc.property(keys, fc.constantFrom('', 'cluster:'), (key, cluster) => {
+    const after = cluster + formatEntryPosition(7n, key);
+    t.regex(after, /^[!-~]+$/);
+    t.is(parsePosition({ after })?.lastKey, key);
+    const read = PREVIOUS_CURSOR.exec(after);
+    t.is(read === null ? 'rejected' : read[1], /[^!-~]/.test(key) ? 'rejected' : key);
+  });
+  fc.assert(property, { examples: [['\uFEFFa', '']] });
+  for (const after of ['7.0~', '7.0~ww', '7.0~Ü'])
+    t.throws(() => parsePosition({ after }), { message: /must be the cursor of an event/ });
+});
+
+test('a saved cursor with a raw key resumes after that key', async (t) => {
+  const { kv } = await setUp(t);
+  await Promise.all(ODD_KEYS.map((key) => kv.set(key, '1')));
+  const { cursor } = await takeFirst(kv.watch({ prefix: '' }, { initial: true }));
+  const [position] = /^[^:]+:\d+\.0/.exec(cursor)!;
+  for (const [at, key] of ODD_KEYS.slice(0, -1).entries())
+    t.is((await takeFirst(kv.watch({ prefix: '' }, { after: `${position}.${key}` }))).key, ODD_KEYS[at + 1]);
 });
 
 test('progress never leads back to a change, if a node stops within its revision', async (t) => {

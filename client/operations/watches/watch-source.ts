@@ -7,6 +7,7 @@ import type { Codec } from '../../codec.js';
 import { invalidArgument, type KVError } from '../../errors.js';
 import { isRecord } from '../../json.js';
 import type { CallOptions, ReadOptions, WatchOptions } from '../../options.js';
+import { fromBase64, toBase64 } from '../../platform.js';
 import { checkKnownOptions } from '../../settings.js';
 import type { KVEntry, ListPage, WatchEvent } from '../../types.js';
 import { checkRevision, fullKey } from '../encoding.js';
@@ -120,8 +121,11 @@ export function fullTarget(namespace: string, target: WatchTarget): WatchTarget 
   return { prefix: prefix === '' ? namespace : fullKey(namespace, prefix, 'prefix') };
 }
 
-/** An event's cluster, if known, its revision, its number there and, if it is initial, its key. */
-const CURSOR = /^(?:([^.:]+):)?([1-9]\d{0,18})\.(\d{1,9})(?:\.(.*))?$/su;
+/**
+ * An event's cluster, if known, its revision, its number there and, if it is initial, its key:
+ * either unchanged after a dot, or in base64url after a tilde.
+ */
+const CURSOR = /^(?:([^.:]+):)?([1-9]\d{0,18})\.(\d{1,9})(?:\.(.*)|~([\w-]+))?$/su;
 
 /** Where a stream resumes. */
 export interface Position extends Required<Pick<StreamOptions, 'fromRevision' | 'seen'>> {
@@ -136,14 +140,36 @@ export function parsePosition(options: Pick<WatchOptions, 'after' | 'fromRevisio
   checkRevision(fromRevision, 'fromRevision');
   if (after === undefined || after === null)
     return fromRevision === undefined ? undefined : { fromRevision: BigInt(fromRevision), seen: 0 };
-  const [, clusterId, revision, seen, lastKey] = (typeof after === 'string' && CURSOR.exec(after)) || [];
-  if (revision === undefined)
+  const [, clusterId, revision, seen, plain, encoded] =
+    (typeof after === 'string' && CURSOR.exec(after)) || [];
+  const lastKey = encoded === undefined ? plain : decodeKey(encoded);
+  if (revision === undefined || (encoded !== undefined && lastKey === undefined))
     throw invalidArgument('after', 'after must be the cursor of an event; pass a revision as fromRevision');
   return { fromRevision: BigInt(revision), seen: Number(seen), lastKey, clusterId };
 }
 
 export function formatCursor(clusterId: string | undefined, position: string): string {
   return clusterId === undefined ? position : `${clusterId}:${position}`;
+}
+
+/**
+ * The position of an initial entry, in printable ASCII, so that it fits into a header or an event's
+ * id. An SDK that doesn't know the tilde rejects the cursor, instead of resuming at another key.
+ */
+export function formatEntryPosition(fromRevision: bigint, key: string): string {
+  if (/^[!-~]*$/.test(key)) return `${fromRevision}.0.${key}`;
+  const base64 = toBase64(new TextEncoder().encode(key));
+  return `${fromRevision}.0~${base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')}`;
+}
+
+/** Undefined if the text is not the base64url of UTF-8. */
+function decodeKey(encoded: string): string | undefined {
+  try {
+    const bytes = fromBase64(encoded.replaceAll('-', '+').replaceAll('_', '/'));
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return undefined;
+  }
 }
 
 /** The first page of the current entries of a target, whose revision the others share. */

@@ -11,6 +11,7 @@ import { asyncOnly, refuseWildcard, tryDecode } from '../encoding.js';
 import { createProgressEvent, type ProgressOptions, type WatchProgress } from './progress.js';
 import {
   formatCursor,
+  formatEntryPosition,
   fullTarget,
   parsePosition,
   readCurrent,
@@ -102,7 +103,7 @@ class Watcher<V> {
           stop.signal.throwIfAborted();
           if (key === lastKey) continue;
           const decoded = tryDecode(this.#source.codec, key, value, this.#options.onDecodeError);
-          const cursor = formatCursor(this.#source.clusterId(), `${fromRevision}.0.${key}`);
+          const cursor = formatCursor(this.#source.clusterId(), formatEntryPosition(fromRevision, key));
           if (decoded) yield { type: 'put', key, ...decoded, revision, cursor, n: 1, of: 1, initial: true };
         }
     } catch (error) {
