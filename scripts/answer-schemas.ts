@@ -2,6 +2,8 @@
  * A step of the build: writes the JSON Schemas of `api/types/answers.ts` for the OpenAPI document.
  * The first paragraph of a field's doc comment is its description. A `number` is an integer from 0
  * on, and a union of objects is one object with optional fields, unless a tag says otherwise.
+ *
+ * The schemas are open, so that a generated client accepts the fields and values of later releases.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -11,7 +13,7 @@ import ts from 'typescript';
 import { z } from 'zod';
 import { RUN_OPTIONS, RUN_OPTION_NAMES } from '../api/job-options.js';
 
-const integer = { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER };
+const integer = { type: 'integer', format: 'int64', minimum: 0, maximum: Number.MAX_SAFE_INTEGER };
 const { pattern: DATE_TIME } = z.toJSONSchema(z.iso.datetime());
 
 /** The tags that give a number or a string its schema, such as `@float`. */
@@ -31,12 +33,15 @@ interface Schema {
   readonly description?: string;
   readonly const?: unknown;
   readonly enum?: readonly unknown[];
+  /** The values so far. Unlike `enum`, it doesn't make validators and clients reject others. */
+  readonly 'x-extensible-enum'?: readonly unknown[];
+  readonly additionalProperties?: object;
   readonly items?: Schema;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
   /** `@pattern` takes a regular expression. */
   readonly pattern?: string;
-  /** `@open`: later releases may add fields to this object, or values to this union of strings. */
+  /** `@open`: even the tests allow further fields in this object, or values in this union. */
   readonly open?: unknown;
   /** `@alternatives`: the members of this union stay separate objects. */
   readonly alternatives?: unknown;
@@ -106,12 +111,14 @@ function mergeForms(type: string, forms: readonly Schema[]): Schema {
   const isOpen = forms.some(({ open }) => open !== undefined);
   if (type === 'null') return { type };
   if (type === 'array') return { type, items: merge(forms.flatMap(({ items }) => items ?? [])) };
-  if (type === 'object') return Object.assign(mergeObjects(forms), { additionalProperties: isOpen && {} });
+  if (type === 'object') return { ...mergeObjects(forms), ...(isOpen && { additionalProperties: {} }) };
   const format = Object.entries(FORMATS).find(([tag]) => forms.some((form) => tag in form))?.[1];
   const allowed = forms.flatMap((form) => form.enum ?? [form.const]).filter((value) => value !== null);
   const values = [...new Set(allowed)];
-  if (!isOpen && !values.includes(undefined))
+  if (!isOpen && !values.includes(undefined)) {
+    if (type === 'string') return { type, 'x-extensible-enum': values };
     return values.length === 1 ? { type, const: values[0] } : { type, enum: values };
+  }
   const { pattern } = forms[0] ?? {};
   return format ?? (type === 'number' ? integer : { type, ...(pattern !== undefined && { pattern }) });
 }

@@ -24,7 +24,7 @@ const GET = { ...READ_KEY, output: json<GetResponse>() } as const;
 const SET = {
   ...KEY_WRITE,
   output: json<SetResponse>(),
-  errors: [...WRITE_ERRORS, 'revision-mismatch', 'upgrade-pending'],
+  errors: [...WRITE_ERRORS, 'revision-mismatch', 'lease-not-found', 'upgrade-pending'],
 } as const;
 const DELETE = {
   ...SET,
@@ -41,11 +41,13 @@ const SET_BY_PATH = {
   body: json<ValueRequest>(),
 } as const;
 
+const READ_SUMMARY = 'Read a key; as raw bytes if Accept prefers application/octet-stream';
+
 /** The calls that the SDK queues by key, and sends together in pipelines. */
 const QUEUED = { isOrdered: true } as const;
 
 export const KEY_OPERATIONS = {
-  get: { ...GET, ...QUEUED, path: '/get', summary: 'Read a key' },
+  get: { ...GET, ...QUEUED, path: '/get', summary: READ_SUMMARY },
   set: { ...SET, ...QUEUED, method: 'POST', path: '/set', summary: 'Set a key', body: json<SetRequest>() },
   delete: {
     ...DELETE,
@@ -55,11 +57,7 @@ export const KEY_OPERATIONS = {
     summary: 'Delete a key',
     query: ['key', 'ifRevision'],
   },
-  getByPath: {
-    ...GET_BY_PATH,
-    summary: 'Read a key; as raw bytes if Accept prefers application/octet-stream',
-    output: GET.output,
-  },
+  getByPath: { ...GET_BY_PATH, summary: READ_SUMMARY, output: GET.output },
   headByPath: {
     ...GET_BY_PATH,
     method: 'HEAD',

@@ -10,6 +10,7 @@ export interface Schema {
   readonly const?: unknown;
   readonly default?: unknown;
   readonly enum?: readonly unknown[];
+  readonly 'x-extensible-enum'?: readonly unknown[];
   readonly anyOf?: readonly Schema[];
   readonly oneOf?: readonly Schema[];
   readonly items?: Schema;
@@ -22,7 +23,7 @@ export function alternativesOf(schema: Schema): readonly Schema[] {
 }
 
 function valuesOf(schema: Schema | undefined): readonly unknown[] | undefined {
-  return schema?.const === undefined ? schema?.enum : [schema.const];
+  return schema?.const === undefined ? (schema?.enum ?? schema?.['x-extensible-enum']) : [schema.const];
 }
 
 export function typeOf(schema: Schema): string {

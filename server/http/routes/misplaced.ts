@@ -18,9 +18,13 @@ const AS_HEADER: ReadonlyMap<string, readonly [name: string, value: string]> = n
   ['session', [HEADERS.session, '<clientId>/<seq>/<lowestPendingSeq>']],
 ] as const);
 
+const RAW_ADVICE = 'is unknown here; to get the bare value, send the header Accept: application/octet-stream';
+
 /** Returns a more helpful error for a misplaced field, and any other error as it is. */
 export function explainMisplaced(error: unknown, route: DescribedRoute, { req, state }: Context): unknown {
   if (error instanceof UnknownField) {
+    // Consul returns the bare value for `?raw`.
+    if (error.field === 'raw' && route.raw === 'answer') return badField('raw', RAW_ADVICE);
     const isInQuery = Object.hasOwn(parseParams(state.target.query), error.field);
     const place = findPlace(error.field, route, isInQuery);
     return place === undefined ? error : badField(error.field, `belongs ${place}`);

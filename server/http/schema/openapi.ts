@@ -80,7 +80,9 @@ export function openApiDocument(operations: readonly DescribedRoute[], version: 
       title: 'quorumkv',
       version,
       license: { name: 'MIT', identifier: 'MIT' },
-      description: 'A distributed, fault-tolerant key-value store. Any node serves any request.',
+      description:
+        'A distributed, fault-tolerant key-value store. Any node serves any request. Later releases ' +
+        'may add fields to a response, and values to an `x-extensible-enum`.',
     },
     servers: [{ url: '/' }],
     // Either with a token, or without one if the node requires none.
@@ -101,9 +103,16 @@ export function openApiDocument(operations: readonly DescribedRoute[], version: 
   };
 }
 
-function jsonSchema(schema: z.ZodType): Json {
-  const { $schema: _, ...rest } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' });
+function jsonSchema(schema: z.ZodType): z.core.JSONSchema.BaseSchema {
+  const options = { io: 'input', unrepresentable: 'any', override: markInt64 } as const;
+  const { $schema: _, ...rest } = z.toJSONSchema(schema, options);
   return rest;
+}
+
+/** Without a format, generators give an integer 32 bits in languages such as Go and Java. */
+function markInt64({ jsonSchema: schema }: { readonly jsonSchema: z.core.JSONSchema.BaseSchema }): void {
+  const { type, minimum = -Infinity, maximum = Infinity } = schema;
+  if (type === 'integer' && (minimum < -(2 ** 31) || maximum >= 2 ** 31)) schema.format = 'int64';
 }
 
 function responseHeaders(): Json {
@@ -157,7 +166,7 @@ function parameters({ path, query, headers }: DescribedRoute): Json[] {
     description: PATH_PARAMETERS[segment],
     schema: name === 'key' ? jsonSchema(keyField) : { type: 'string' },
   }));
-  const { properties = {}, required = [] } = z.toJSONSchema(query, { io: 'input', unrepresentable: 'any' });
+  const { properties = {}, required = [] } = jsonSchema(query);
   const inQuery = Object.entries(properties).map(([name, schema]) => ({
     name,
     in: 'query',

@@ -14,6 +14,7 @@ import { encodeRecord } from '../../../server/access/records.js';
 import { openApiDocument, admissionErrors } from '../../../server/http/schema/openapi.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { mayBePriorityCall } from '../../../api/priority-lane.js';
+import { closeSchemas } from '../../support/assert-answer.js';
 import { longTest, thinOut } from '../../support/size.js';
 import { type Node, rawConnection, startNode } from './harness.js';
 import { type Example, KEY, addJob, exampleOf, ID, send } from '../../support/examples.js';
@@ -24,8 +25,14 @@ const sha256 = (token: string): string => createHash('sha256').update(token).dig
 type Json = Record<string, unknown>;
 
 const document = openApiDocument(ROUTES, '1.2.3');
-const ajv = new Ajv2020({ strict: false, allErrors: true, inlineRefs: false, code: { optimize: false } });
-ajv.addSchema({ $id: 'doc', ...document });
+const ajv = new Ajv2020({
+  strict: false,
+  allErrors: true,
+  inlineRefs: false,
+  code: { optimize: false },
+  formats: { int64: true },
+});
+ajv.addSchema({ $id: 'doc', ...document, components: closeSchemas(document['components']) });
 
 const nameOf = ({ method, path }: Route): string => `${method} ${path}`;
 
@@ -129,6 +136,46 @@ test('an independent validator accepts the document', async (t) => {
   const result = await new Validator().validate(structuredClone(document));
   t.true(result.valid, JSON.stringify(result.errors));
   t.true(ROUTES.flatMap(listDocumented).length > 300);
+});
+
+test('every integer that can exceed 32 bits has the format int64', (t) => {
+  const formats: unknown[] = [];
+  JSON.stringify(document, (_, part: Json | null) => {
+    const { type, minimum = -Infinity, maximum = Infinity, format } = part ?? {};
+    const fits = Number(minimum) >= -(2 ** 31) && Number(maximum) < 2 ** 31;
+    if ([type].flat().includes('integer') && !fits) formats.push(format);
+    return part;
+  });
+  t.true(formats.length > 600);
+  t.deepEqual([...new Set(formats)], ['int64']);
+});
+
+test("the published answers allow a later release's fields and values, but these tests don't", async (t) => {
+  const { url } = await startNode(t);
+  const problem = (await (await fetch(`${url}/get?key=missing`)).json()) as Json;
+  const published = at(document, 'components', 'schemas');
+  const isPublished = ajv.compile(at(published, 'Problem'));
+  const isDocumented = (body: Json): boolean => ajv.validate('doc#/components/schemas/Problem', body);
+  t.true(isDocumented(problem));
+  for (const later of [{ hint: 'a new field' }, { code: 'a-new-code' }]) {
+    t.true(isPublished({ ...problem, ...later }));
+    t.false(isDocumented({ ...problem, ...later }));
+  }
+  t.false(isPublished({ ...problem, code: 404 }));
+  t.notRegex(JSON.stringify(published), /"additionalProperties":false|"enum":|"const":"/);
+});
+
+test('a set with an unknown lease fails as documented', async (t) => {
+  const node = await startNode(t);
+  const sets = ROUTES.filter(({ body }) => body !== undefined && 'lease' in body.shape);
+  t.true(sets.length >= 4);
+  for (const operation of sets) {
+    const sent = exampleOf(operation);
+    sent.body = { ...('key' in (sent.body as Json) && { key: KEY }), value: 'v', lease: '404' };
+    const { code } = await assertDocumented(t, operation, await send(node.url, operation, sent));
+    t.is(code, 'lease-not-found');
+    t.true(operation.errors.includes('lease-not-found'), nameOf(operation));
+  }
 });
 
 longTest('every valid request is answered as documented, with a body that matches its schema', async (t) => {

@@ -294,6 +294,33 @@ test('octet-stream transfers raw bytes in both directions', async (t) => {
   await assertProblem(t, tooLong, 413, 'too-large');
 });
 
+test('/get returns raw bytes as /kv/K does, and the refusal of ?raw says how', async (t) => {
+  const { url } = await startNode(t);
+  const bytes = Buffer.from('<script>\xff', 'latin1');
+  await postJson(`${url}/set`, { key: 'k', valueBase64: bytes.toString('base64') });
+  const headers = { Accept: 'application/octet-stream' };
+  for (const target of ['/get?key=k&', '/kv/get?key=k&', '/kv/k?']) {
+    const raw = await fetch(url + target, { headers });
+    t.deepEqual(Buffer.from(await raw.arrayBuffer()), bytes, target);
+    t.like(Object.fromEntries(raw.headers), {
+      'content-type': 'application/octet-stream',
+      'x-content-type-options': 'nosniff',
+      etag: '"4-bytes"',
+    });
+    const same = await fetch(url + target, { headers: { ...headers, 'If-None-Match': '"4-bytes"' } });
+    t.is(same.status, 304);
+    const json = await fetch(url + target);
+    t.like(await json.json(), { key: 'k' });
+    for (const response of [raw, same, json]) t.is(response.headers.get('vary'), 'Accept', target);
+    for (const flag of ['raw', 'raw=true'])
+      t.like(await (await fetch(url + target + flag)).json(), {
+        status: 400,
+        detail:
+          'raw is unknown here; to get the bare value, send the header Accept: application/octet-stream',
+      });
+  }
+});
+
 test('/kv/get, /kv/put and /kv/del are recognised by their parameters, and the keys put, del, get stay usable', async (t) => {
   const { url, service } = await startNode(t);
   const put = await fetch(`${url}/kv/put`, { method: 'PUT', body: '{"key":"k","value":"v"}' });
