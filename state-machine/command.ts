@@ -30,7 +30,7 @@ import type {
   ClaimResult,
   SettleResult,
 } from './queues/command.js';
-import type { CompareTxnCommand, CompareTxnResult } from './compare-txn.js';
+import type { CompareTxnCommand, CompareTxnResult, ExpiryBacklog } from './compare-txn.js';
 import type { KeyOp, TxnOpResult, TxnRefusal } from './operation.js';
 
 /** Runs all `ops` in order if all `checks` and their own conditions hold, and none otherwise. */
@@ -107,7 +107,7 @@ export type ResultOf<C extends Update> = UpdateResults[C['op']];
 
 export type UpdateResult = ResultOf<Update> | TxnRefusal;
 
-export type CommandResult = UpdateResult | StoreResult | CommandRefusal;
+export type CommandResult = UpdateResult | ExpiryBacklog | StoreResult | CommandRefusal;
 
 /** The total size of the values that a transaction may read, since they are part of its result. */
 export const TXN_READ_BYTES_MAX = 1024 * 1024;

@@ -101,7 +101,7 @@ for (const reverse of [false, true])
     async (t) => {
       const cluster = await startCluster({ size: 1 });
       const { kv } = await serve(t, cluster, await cluster.leader());
-      const keys = reverse ? [...'fedcba'] : [...'abcdef'];
+      const keys = reverse ? 'fedcba'.split('') : 'abcdef'.split('');
       const [, second, , fourth, , sixth] = keys;
       const live = [second, fourth, sixth];
       for (const key of keys) await kv.set(key, '', live.includes(key) ? {} : { ttlMs: TTL_MS });

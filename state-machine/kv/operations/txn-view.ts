@@ -34,7 +34,10 @@ const ENTRY_BYTES = 64;
 /** If a count would have to look up more keys than this, it scans its range instead. */
 const LOOKUPS_MAX = 1000;
 
-/** The most expired keys that a transaction deletes from its compared ranges; part of the format. */
+/**
+ * The most expired keys that a transaction deletes from its compared ranges. The limit is part of
+ * the state format.
+ */
 export const COMPARED_EXPIRIES_MAX = 1000;
 
 export interface FoundKeys {

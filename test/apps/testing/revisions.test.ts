@@ -82,8 +82,9 @@ test('a mirror that lags never stops between an erased write and its successor',
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
   const [kv, reader] = [cluster.client(), cluster.client()];
   const write = (value: string) => kv.atomic().set('config/db', value).set('config/version', value).commit();
-  const { revision } = await cluster.until(() => write('1'));
+  await cluster.until(() => write('1'));
   const mirror = await cluster.until(() => reader.mirror('config/'));
+  const { revision } = mirror;
   const states: string[] = [];
   mirror.onChange(() => states.push([...mirror.values()].join()));
   cluster.partition([reader]);
