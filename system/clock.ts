@@ -14,11 +14,17 @@ export interface Clock {
   background(delayMs: number, task: () => void): () => void;
   /** For how long the event loop has worked so far. Absent if work takes no time. */
   busyMs?(): number;
+  /** The CPU time of all threads of this process so far. Absent if work takes no time. */
+  cpuMs?(): number;
 }
 
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
   busyMs: () => performance.eventLoopUtilization().active,
+  cpuMs() {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1000;
+  },
   soon: (task) => void setImmediate(task),
   after(delayMs, task) {
     const timer = setTimeout(task, delayMs);

@@ -32,6 +32,7 @@ import { ReadIndexWaiters, type ProposalOutcome, type ReadIndexOutcome } from '.
 import { NEXT_INTERVAL, Scheduler, type Task } from './scheduler.js';
 import { Ticker } from './ticker.js';
 import { SlowDiskHandover } from './watchdog/slow-disk-handover.js';
+import { StallMeter } from './watchdog/stall-meter.js';
 import { Watchdog } from './watchdog/watchdog.js';
 import { TICK_MS } from './raft-options.js';
 import { AwaitableValue } from './awaitable-value.js';
@@ -39,6 +40,7 @@ import { AwaitableValue } from './awaitable-value.js';
 export class Node implements Inbox {
   readonly store: Store;
   readonly handover: SlowDiskHandover;
+  readonly stalls: StallMeter;
   readonly #ports: NodePorts;
   readonly #options: NodeOptions;
   readonly #events: NodeEvents;
@@ -97,6 +99,7 @@ export class Node implements Inbox {
       drive: (action) => this.#drive(() => action(this.#core)),
       compact: (index, done) => this.#compact(index, done),
     });
+    this.stalls = new StallMeter(this.#core.state, ports.clock);
     this.handover = new SlowDiskHandover({
       node: this,
       clock: ports.clock,
@@ -107,6 +110,7 @@ export class Node implements Inbox {
       core: this.#core,
       clock: ports.clock,
       watchdog: new Watchdog(options.watchdog, this.#core, this.handover, events),
+      stalls: this.stalls,
       logWriter: this.#logWriter,
       logClock: this.#logClock,
       snapshots: this.#snapshots,

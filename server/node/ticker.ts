@@ -22,12 +22,14 @@ import type { LogWriter } from './log-writer.js';
 import type { NodeOptions } from './options.js';
 import { CATCH_UP_TICKS_MAX } from './raft-options.js';
 import { SLEEP_MS_MAX } from './scheduler.js';
+import type { StallMeter } from './watchdog/stall-meter.js';
 import type { Watchdog } from './watchdog/watchdog.js';
 
 export interface TickerParts {
   readonly core: Pick<Raft, 'state' | 'clock' | 'tick'>;
   readonly clock: Pick<Clock, 'nowMs' | 'background'>;
   readonly watchdog: Pick<Watchdog, 'check'>;
+  readonly stalls: StallMeter;
   readonly logWriter: Pick<LogWriter, 'appendingSinceMs'>;
   readonly logClock: Pick<LogClock, 'run' | 'runLonger' | 'setStalled'>;
   readonly snapshots: Pick<NodeSnapshots, 'tick' | 'nextTickMs' | 'isSending'>;
@@ -87,9 +89,10 @@ export class Ticker {
   beforeReady(nowMs: number): void {
     this.catchUp(nowMs);
     this.#checkCommits();
+    this.#parts.stalls.timeRounds(nowMs);
     const hasTicked = this.#parts.core.state.now !== this.#checkedTick;
     if (!hasTicked || this.#phase !== 'sleeping' || this.#isOverdue(nowMs)) return;
-    this.#checkStalls(nowMs, 0);
+    this.#checkStalls(nowMs, 0, 0);
     this.#afterTicks(nowMs);
   }
 
@@ -98,13 +101,14 @@ export class Ticker {
     const phase = this.#phase;
     // Don't replace an overdue timer, since its lateness is how a pause of the process is detected.
     if (phase === 'stopped' || (phase === 'sleeping' && this.#isOverdue(nowMs))) return;
-    const { core, snapshots } = this.#parts;
+    const { core, snapshots, stalls } = this.#parts;
     if (this.#mayRest()) {
       if (phase !== 'resting') this.#rest(nowMs);
       return;
     }
     if (phase === 'resting') this.#endRest(nowMs);
-    const ticks = snapshots.isSending ? 1 : Math.max(1, countTicksToSleep(core.state, this.#sleepTicksMax));
+    const needsEveryTick = snapshots.isSending || nowMs < stalls.watchfulUntilMs;
+    const ticks = needsEveryTick ? 1 : Math.max(1, countTicksToSleep(core.state, this.#sleepTicksMax));
     // Under load there are many iterations per tick, so the timer is postponed only once per tick.
     const mayPostpone = core.state.now > this.#sleep.fromTick;
     if (phase !== 'sleeping' || ticks < this.#ticksLeft || (ticks > this.#ticksLeft && mayPostpone))
@@ -155,7 +159,8 @@ export class Ticker {
     core.clock(nowMs);
     if (this.#phase === 'resting') this.#endRest(nowMs);
     else {
-      this.#checkStalls(nowMs, nowMs - this.#sleep.sinceMs);
+      const lateMs = nowMs - this.#lastTickMs - this.#ticksLeft * this.#tickMs;
+      this.#checkStalls(nowMs, nowMs - this.#sleep.sinceMs, lateMs);
       const due = this.#dueTicks(nowMs);
       const ticks = Math.min(due, this.#ticksLeft - 1 + CATCH_UP_TICKS_MAX);
       this.#count(ticks);
@@ -166,9 +171,11 @@ export class Ticker {
     processReady();
   }
 
-  #checkStalls(nowMs: number, sleptMs: number): void {
-    const { watchdog, logWriter } = this.#parts;
-    watchdog.check(sleptMs, nowMs - (logWriter.appendingSinceMs ?? nowMs));
+  #checkStalls(nowMs: number, sleptMs: number, lateMs: number): void {
+    const { watchdog, stalls, logWriter } = this.#parts;
+    const writingMs = nowMs - (logWriter.appendingSinceMs ?? nowMs);
+    stalls.sample(nowMs, lateMs, writingMs);
+    watchdog.check(sleptMs, writingMs);
   }
 
   /** Counts ticks, so that a pause of this process isn't taken for a stall. */

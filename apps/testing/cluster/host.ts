@@ -9,6 +9,7 @@ import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { memberOf } from '../../../membership/configuration.js';
 import type { ObservedNode } from '../invariants/raft-invariants.js';
+import { bytesOfEntries } from '../../../raft/entry.js';
 import type { Message } from '../../../raft/messages.js';
 import { isResponse } from '../../../raft/messages.js';
 import type { Trace } from '../../../raft/trace.js';
@@ -39,6 +40,7 @@ import type { Oracle } from '../invariants/oracle.js';
 import { checkKnown, watchProposals } from '../invariants/oracle.js';
 import type { Process } from './process.js';
 import { SILENT_LOGGER, peersWithoutHello, serveMethods } from './process.js';
+import { Processor } from './processor.js';
 import type { Random } from '../random.js';
 import type { RaftSettings, RequestSettings, SessionSettings, Timeouts, ValueSettings } from './settings.js';
 import type { World } from '../world.js';
@@ -88,6 +90,7 @@ type Membership = 'outside' | 'member' | 'returning';
 
 export class Host {
   readonly id: NodeId;
+  readonly processor: Processor;
   disk: Disk;
   membership: Membership;
   /**
@@ -128,6 +131,7 @@ export class Host {
     this.membership = membership;
     this.#environment = environment;
     this.#random = random;
+    this.processor = new Processor(environment.world);
     this.disk = new Disk(environment.world, random.fork(), incarnationOf(id));
   }
 
@@ -186,10 +190,15 @@ export class Host {
   #run(generation: number, task: () => void): void {
     if (generation !== this.#generation) return;
     const { world } = this.#environment;
-    if (world.nowMs >= this.#pausedUntilMs) {
+    if (world.nowMs < this.#pausedUntilMs) {
+      world.after(this.#pausedUntilMs - world.nowMs, () => this.#run(generation, task));
+      return;
+    }
+    this.processor.run(() => {
+      if (generation !== this.#generation) return;
       this.#touched = true;
       task();
-    } else world.after(this.#pausedUntilMs - world.nowMs, () => this.#run(generation, task));
+    });
   }
 
   /** Whether anything happened on this machine since the last call. */
@@ -233,6 +242,7 @@ export class Host {
         () => this.clockRate,
       ),
       nowMs: () => this.localMs(),
+      cpuMs: () => this.processor.usedMs,
     };
   }
 
@@ -415,14 +425,15 @@ export class Host {
     if ((lastNode?.stateFormat ?? 1) > target.knownFormat) return;
     this.#checked(() => checkKnown(message, target));
     const from = { id, incarnation: disk.incarnation };
-    network.send(id, message.to, () =>
+    const deliver = (): void =>
       target.arrive((running) => {
         if (target.disk.incarnation === incarnation && isAccepted(from, isReply, running.roster)) {
           if (!isReply) running.callers.set(id, from.incarnation);
           running.node.receive(message);
         }
-      }),
-    );
+      });
+    const countBytes = (): number => (message.type === 'appendEntries' ? bytesOfEntries(message.entries) : 0);
+    network.send(id, message.to, deliver, { connection: 'raft', countBytes });
   }
 
   /** The node has left the cluster: its process exits for good. */

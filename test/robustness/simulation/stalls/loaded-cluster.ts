@@ -1,0 +1,53 @@
+/** A simulated cluster with a server's timeouts, under a light and steady load. */
+
+import type { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../../../apps/testing/cluster/host.js';
+import { Random } from '../../../../apps/testing/random.js';
+import { Scene, setSyncTime } from '../liveness/scene.js';
+import { leaderOf, pass } from '../scripted-run.js';
+
+export interface LoadedCluster {
+  readonly cluster: SimulatedCluster;
+  readonly leader: Host;
+  readonly followers: readonly Host[];
+}
+
+export interface LoadOptions {
+  readonly nodes?: number;
+  readonly seed?: number;
+  /** The time between two writes. */
+  readonly everyMs?: number;
+  readonly slowNodeTimeoutMs?: number;
+}
+
+export async function startLoadedCluster(options: LoadOptions = {}): Promise<LoadedCluster> {
+  const { nodes = 3, seed = 1, everyMs = 100, slowNodeTimeoutMs = 'auto' } = options;
+  const scene = new Scene(new Random(seed), { nodes, syncMsMax: 1, slowNodeTimeoutMs });
+  const { cluster } = scene;
+  await scene.start();
+  for (const host of cluster.hostList) setSyncTime(host, 1);
+  await scene.requireProgress(cluster.hostList);
+  let writes = 0;
+  const write = (): void => {
+    cluster.leader()?.arrive(({ service }) => {
+      writes += 1;
+      service
+        .update({ op: 'set', key: 'load', value: Buffer.from(`write ${writes}`) })
+        .catch(() => undefined);
+    });
+    cluster.world.after(everyMs, write);
+  };
+  write();
+  await pass(cluster, 200);
+  const leader = leaderOf(cluster);
+  return { cluster, leader, followers: cluster.hostList.filter((host) => host !== leader) };
+}
+
+/** Keeps the node's event loop busy, with tasks of `taskMs`, for as long as its process runs. */
+export function overload(host: Host, taskMs: number): void {
+  const work = (): void => {
+    host.processor.work(taskMs);
+    host.clock.soon(work);
+  };
+  host.clock.soon(work);
+}
