@@ -7,10 +7,11 @@
  * - `web` serves browsers and edge runtimes: in it, `web/NAME.ts` replaces `NAME.ts`.
  *
  * All three load superjson from `vendor`. Jest couldn't require its package, and a stored format
- * must not depend on the version that an application installs.
+ * must not depend on the version that an application installs. With `--minimal`, only `node` is
+ * built.
  */
-import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { build } from 'rolldown';
@@ -26,61 +27,70 @@ const ENTRIES = [
   'adapters/rate-limit',
   'adapters/socket.io',
 ];
-const COMMONJS = [
-  '--module commonjs --moduleResolution bundler --verbatimModuleSyntax false --noCheck',
-  '--outDir dist/cjs --declaration false --declarationDir null --tsBuildInfoFile null',
-].flatMap((options) => options.split(' '));
+/** The options with which the compiler neither checks types nor reads those of dependencies. */
+const TRANSPILE =
+  '--noCheck --noResolve --declaration false --declarationDir null --incremental false --tsBuildInfoFile null';
+const COMMONJS =
+  '--module commonjs --moduleResolution bundler --verbatimModuleSyntax false --outDir dist/cjs';
 
-// TypeScript before 5.8 lets CommonJS programs use only declarations that are CommonJS.
-for (const folder of ['types', 'cjs']) {
-  mkdirSync(path.join(DIST, folder), { recursive: true });
-  writeFileSync(path.join(DIST, folder, 'package.json'), '{ "type": "commonjs" }\n');
+const require = createRequire(import.meta.url);
+const isMinimal = process.argv.includes('--minimal');
+
+function compile(...options) {
+  const tsc = path.join(require.resolve('typescript-7/package.json'), '../bin/tsc');
+  const args = [tsc, ...options.flatMap((text) => text.split(' '))];
+  const { status } = spawnSync(process.execPath, args, { cwd: ROOT, stdio: 'inherit' });
+  if (status !== 0) process.exit(status ?? 1);
 }
 
-const compiler = createRequire(import.meta.url).resolve('typescript-7/package.json');
-const tsc = path.join(path.dirname(compiler), 'bin/tsc');
-try {
-  for (const options of [[], COMMONJS])
-    execFileSync(process.execPath, [tsc, ...options], { cwd: ROOT, stdio: 'inherit' });
-} catch (error) {
-  process.exit(error.status ?? 1);
+/** Changes the text of a folder's files in `dist` whose paths have this ending. */
+function rewrite(folder, ending, change) {
+  for (const name of readdirSync(path.join(DIST, folder), { recursive: true })) {
+    const file = path.join(DIST, folder, name);
+    if (!file.endsWith(path.normalize(ending))) continue;
+    const text = readFileSync(file, 'utf8');
+    if (change(text) !== text) writeFileSync(file, change(text));
+  }
 }
-// `quorumkv` and `quorumkv-client` each ship these declarations. TypeScript compares classes with
-// `#private` by their file, so it would refuse a simulated client as the other package's client.
-for (const name of readdirSync(path.join(DIST, 'types'), { recursive: true })) {
-  const file = path.join(DIST, 'types', name);
-  const text = name.endsWith('.d.ts') ? readFileSync(file, 'utf8') : '';
-  if (text.includes('#private;')) writeFileSync(file, text.replaceAll(/^ *#private;\r?\n/gm, ''));
+
+async function bundleSuperjson(format, name) {
+  const input = require.resolve('superjson');
+  const postBanner = `/*! superjson\n${readFileSync(path.join(input, '../../LICENSE'), 'utf8')}*/`;
+  const output = { file: path.join(DIST, 'vendor', name), format, postBanner, exports: 'named' };
+  await build({ cwd: path.join(ROOT, '..'), input, output });
 }
-// CommonJS has no `import.meta`.
-const sender = path.join(DIST, 'cjs/client/transport/send.js');
-writeFileSync(
-  sender,
-  readFileSync(sender, 'utf8').replace(/\S+createRequire\(import\.meta\.url\)/, 'require'),
-);
-// Under Jest, jsdom hides these two globals.
-for (const name of readdirSync(path.join(DIST, 'cjs'), { recursive: true })) {
-  const file = path.join(DIST, 'cjs', name);
-  const text = name.endsWith('.js') ? readFileSync(file, 'utf8') : '';
-  const changed = text.replaceAll(/new (TextDecoder|TextEncoder)\(/g, "new (require('node:util').$1)(");
-  if (changed !== text) writeFileSync(file, changed);
+
+async function buildOtherCopies() {
+  compile(TRANSPILE, COMMONJS);
+  // TypeScript before 5.8 lets CommonJS programs use only declarations that are CommonJS.
+  for (const folder of ['types', 'cjs'])
+    writeFileSync(path.join(DIST, folder, 'package.json'), '{ "type": "commonjs" }\n');
+  // `quorumkv` and `quorumkv-client` each ship these declarations. TypeScript compares classes with
+  // `#private` by their file, so it would refuse a simulated client as the other package's client.
+  rewrite('types', '.d.ts', (text) => text.replaceAll(/^ *#private;\r?\n/gm, ''));
+  // CommonJS has no `import.meta`.
+  rewrite('cjs', 'transport/send.js', (text) =>
+    text.replace(/\S+createRequire\(import\.meta\.url\)/, 'require'),
+  );
+  // Under Jest, jsdom hides these two globals.
+  rewrite('cjs', '.js', (text) =>
+    text.replaceAll(/new (TextDecoder|TextEncoder)\(/g, "new (require('node:util').$1)("),
+  );
+  cpSync(path.join(DIST, 'esm'), path.join(DIST, 'web'), { recursive: true });
+  for (const name of readdirSync(path.join(DIST, 'web/client/web'))) {
+    const replaced = path.join(DIST, 'web/client', name);
+    if (existsSync(replaced)) writeFileSync(replaced, `export * from './web/${name}';\n`);
+  }
+  await bundleSuperjson('cjs', 'superjson.cjs');
+  for (const [copy, name] of Object.entries({ web: 'superjson.mjs', cjs: 'superjson.cjs' }))
+    rewrite(copy, 'structured/format.js', (text) =>
+      text.replace(/(["'])superjson\1/, `'../../../vendor/${name}'`),
+    );
 }
-cpSync(path.join(DIST, 'esm'), path.join(DIST, 'web'), { recursive: true });
-for (const name of readdirSync(path.join(DIST, 'web/client/web'))) {
-  const replaced = path.join(DIST, 'web/client', name);
-  if (existsSync(replaced)) writeFileSync(replaced, `export * from './web/${name}';\n`);
-}
-const superjson = createRequire(import.meta.url).resolve('superjson');
-const licence = readFileSync(path.join(superjson, '../../LICENSE'), 'utf8');
-for (const [copy, format, name] of [
-  ['web', 'esm', 'superjson.mjs'],
-  ['cjs', 'cjs', 'superjson.cjs'],
-]) {
-  const output = { file: path.join(DIST, 'vendor', name), format, postBanner: `/*! superjson\n${licence}*/` };
-  await build({ cwd: path.join(ROOT, '..'), input: superjson, output: { ...output, exports: 'named' } });
-  const user = path.join(DIST, copy, 'client/structured/format.js');
-  writeFileSync(user, readFileSync(user, 'utf8').replace(/(["'])superjson\1/, `'../../../vendor/${name}'`));
-}
+
+compile(...(isMinimal ? [TRANSPILE] : []));
+if (!isMinimal) await buildOtherCopies();
+await bundleSuperjson('esm', 'superjson.mjs');
 // Node.js takes longer to find and link a hundred modules than to run them, so joining them halves
 // the CPU time of an import. The entries share their chunks, and so their classes.
 await build({
@@ -106,8 +116,9 @@ if (hasCoverage) cpSync(path.join(DIST, 'esm'), path.join(DIST, 'node'), { recur
 for (const entry of ENTRIES) {
   const name = path.basename(entry);
   const target = hasCoverage ? `client/${entry}` : name;
-  writeFileSync(path.join(DIST, `${name}.web.mjs`), `export * from './web/client/${entry}.js';\n`);
   writeFileSync(path.join(DIST, `${name}.mjs`), `export * from './node/${target}.js';\n`);
+  if (isMinimal) continue;
+  writeFileSync(path.join(DIST, `${name}.web.mjs`), `export * from './web/client/${entry}.js';\n`);
   writeFileSync(path.join(DIST, `${name}.cjs`), `module.exports = require('./cjs/client/${entry}.js');\n`);
   writeFileSync(path.join(DIST, `${name}.d.mts`), `export * from './types/client/${entry}.js';\n`);
 }

@@ -48,11 +48,11 @@ export function temporaryFolder(name) {
 }
 
 /** Installs and builds what is outdated; on failure, ends the process with the reason. */
-export async function prepare() {
+export async function prepare(args = []) {
   try {
     await withLock(async () => {
       await ensureInstalled();
-      await ensureBuilt();
+      await ensureBuilt({}, args);
     });
   } catch (error) {
     if (!(error instanceof PrepareError)) throw error;
@@ -156,13 +156,9 @@ async function showSeconds(task) {
   }
 }
 
-/**
- * Runs the steps of the build that are outdated.
- *
- * @param testFiles if there are any, only the steps that these need
- */
-export async function ensureBuilt(options = {}, testFiles = []) {
-  const code = await run([process.execPath, 'scripts/build/main.mjs', '--outdated', ...testFiles], options);
+/** Runs the steps of the build that are outdated. `args` are for `scripts/build/main.mjs`. */
+export async function ensureBuilt(options = {}, args = []) {
+  const code = await run([process.execPath, 'scripts/build/main.mjs', '--outdated', ...args], options);
   if (code !== 0) throw new PrepareError(`the build failed with exit code ${code}`);
 }
 
@@ -190,4 +186,8 @@ export function removeOrphans(outputs) {
 
 // npm's `prepare` script, run at each `npm install` and `npm pack`, and at the first `npx kv` in a
 // clone. It only builds after a change, since a cluster may be running from `dist/`.
-if (process.argv[1] === import.meta.filename) await withLock(ensureBuilt);
+if (process.argv[1] === import.meta.filename) {
+  // A package manager that npx has started inherits the variable, but installs from an unbuilt clone.
+  const isNpxInClone = process.env.npm_command === 'exec' && existsSync(OUTPUTS[0]);
+  await withLock(() => ensureBuilt({}, isNpxInClone ? ['--minimal'] : []));
+}

@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { prepare, ROOT } from './prepare.mjs';
 
 const [target, ...args] = process.argv.slice(2);
-await prepare();
+await prepare(target === 'dist/scripts/cluster.js' ? ['--minimal'] : []);
 const file = path.join(ROOT, target);
 process.argv = [process.execPath, file, ...args];
 await import(pathToFileURL(file).href);
