@@ -187,7 +187,7 @@ export function removeOrphans(outputs) {
 // npm's `prepare` script, run at each `npm install` and `npm pack`, and at the first `npx kv` in a
 // clone. It only builds after a change, since a cluster may be running from `dist/`.
 if (process.argv[1] === import.meta.filename) {
-  // A package manager that npx has started inherits the variable, but installs from an unbuilt clone.
+  // Yarn inherits the variable if npx starts it, but its clone of a git dependency has no build.
   const isNpxInClone = process.env.npm_command === 'exec' && existsSync(OUTPUTS[0]);
   await withLock(() => ensureBuilt({}, isNpxInClone ? ['--minimal'] : []));
 }

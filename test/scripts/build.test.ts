@@ -1,7 +1,7 @@
 /** `scripts/build/`, in a project whose tools only say that they were called. */
 
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -18,7 +18,22 @@ const PREPARE = `
   export const withLock = (action) => action();
   export const run = () => Number(existsSync('fails'));`;
 
-const STEPS = ['sdk', 'compile', 'schemas', 'vendor', 'bundle', 'console', 'types', 'audit'];
+const COMPILE = `
+  import { writeFileSync } from 'node:fs';
+  import { run } from '../prepare.mjs';
+  export const compileModules = (files) => writeFileSync('compiled', files.join(' ')) ?? run();
+  export const writeDeclarations = run;`;
+
+const STEPS: Readonly<Record<string, string>> = {
+  SDK: 'sdk',
+  modules: 'compile',
+  schemas: 'schemas',
+  native: 'vendor',
+  programs: 'bundle',
+  console: 'console',
+  declarations: 'types',
+  bill: 'audit',
+};
 
 const OUTPUTS = [
   'client/dist/index.mjs',
@@ -41,27 +56,25 @@ function createProject(t: ExecutionContext) {
   };
   cpSync(path.join(ROOT, 'scripts/build'), path.join(cwd, 'scripts/build'), { recursive: true });
   write('scripts/prepare.mjs', PREPARE);
-  write(
-    'scripts/build/compile.mjs',
-    `export { run as compileModules, run as writeDeclarations } from '../prepare.mjs';`,
-  );
+  write('scripts/build/compile.mjs', COMPILE);
   for (const file of [...OUTPUTS, 'kv/a.ts']) write(file);
   /** Returns the steps that ran. */
   const build = (...testFiles: string[]): string => {
     const args = ['scripts/build/main.mjs', '--outdated', ...testFiles];
     const { stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
-    const numbers = stdout.match(/(?<=^Building .* \(step )\d(?= of 8\))/gm) ?? [];
-    return numbers.map((number) => STEPS[Number(number) - 1]).join(' ');
+    return (stdout.match(/(?<=^Building the )\w+/gm) ?? []).map((word) => STEPS[word]).join(' ');
   };
-  t.is(build(), STEPS.join(' '));
-  return { write, build, remove: (file: string) => rmSync(path.join(cwd, file)) };
+  const read = (file: string): string => readFileSync(path.join(cwd, file), 'utf8');
+  return { write, read, build, remove: (file: string) => rmSync(path.join(cwd, file)) };
 }
 
 test('a build runs the steps whose input has changed, or that have failed', (t) => {
-  const { write, build, remove } = createProject(t);
+  const { write, read, build, remove } = createProject(t);
+  t.is(build(), Object.values(STEPS).join(' '));
   t.is(build(), '');
   write('test/a.test.ts');
   t.is(build(), 'compile');
+  t.is(read('compiled'), 'test/a.test.ts');
   write('api/a.ts');
   t.is(build(), 'sdk compile schemas bundle console audit');
   remove('kv/a.ts');
@@ -71,8 +84,38 @@ test('a build runs the steps whose input has changed, or that have failed', (t) 
   t.is(build(), 'compile bundle audit');
 });
 
+longTest('a file is compiled again after a failure, and every file after a change of options', (t) => {
+  const { write, read, build, remove } = createProject(t);
+  build();
+  for (const file of ['kv/b.ts', 'fails']) write(file);
+  build();
+  remove('fails');
+  write('kv/c.ts');
+  build();
+  t.is(read('compiled'), 'kv/b.ts kv/c.ts');
+  write('tsconfig.json');
+  build();
+  t.regex(read('compiled'), /^kv\/a.ts kv\/b.ts kv\/c.ts /);
+});
+
+longTest('npm start builds less, a full build adds the rest, and npm start then keeps it full', (t) => {
+  const { write, read, build, remove } = createProject(t);
+  remove('dist/sbom.cdx.json');
+  write('test/a.test.ts');
+  write('docs/openapi.json', '{ "components": { "schemas": { "Status": {} } } }');
+  t.is(build('--minimal'), 'sdk compile schemas vendor bundle console');
+  t.notRegex(read('compiled'), /a\.test/);
+  t.is(read('dist/answer-schemas.json'), '{"Status":{}}');
+  t.is(build('--minimal'), '');
+  t.is(build(), 'sdk compile schemas bundle types audit');
+  t.is(read('compiled'), 'test/a.test.ts');
+  write('dist/sbom.cdx.json');
+  t.is(build('--minimal'), '');
+});
+
 longTest('a test file gets the programs only if it might use them, and never outdated ones', (t) => {
   const { write, build } = createProject(t);
+  build();
   write('dist/test/a.test.js', "import '../kv/a.js';");
   write('dist/kv/a.js', "const url = '/ui/';");
   write('kv/a.ts');
