@@ -14,15 +14,16 @@ import { Addresses } from './addresses.js';
 import { blocksOf, readPage, stepsOf } from './blocks.js';
 import { matchesAll, matchesSome } from './output.js';
 
-function findPages(folder: string): readonly string[] {
+function findFiles(folder: string): readonly string[] {
   return readdirSync(path.join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
     const name = path.join(folder, entry.name);
     if (/^(\.|dist|data$|node_modules$)/.test(entry.name)) return [];
-    return entry.isDirectory() ? findPages(name) : name.endsWith('.md') ? [name] : [];
+    return entry.isDirectory() ? findFiles(name) : [name];
   });
 }
 
-const pages = findPages('.');
+const repository = findFiles('.');
+const pages = repository.filter((file) => file.endsWith('.md'));
 const blocks = pages.flatMap((page) =>
   blocksOf(readPage(page)).map((block) => ({ ...block, page, where: `${page}:${block.line}` })),
 );
@@ -67,6 +68,23 @@ test('every link leads to a file, and to a heading that it has', (t) => {
       .map(({ link }) => `${page}: ${link}`),
   );
   t.deepEqual(broken, []);
+});
+
+test('every source file and test folder that a page names exists', (t) => {
+  const pathPattern = /(?<![\w/.*-])(\w[\w.-]*\/[\w/.-]+\.(tsx?|mjs)\b|test\/[\w/.-]+\/(?=`))/g;
+  const named = pages
+    .filter((page) => page !== 'CHANGELOG.md')
+    .flatMap((page) => (readPage(page).match(pathPattern) ?? []).map((file) => ({ page, file })));
+  t.true(named.some(({ file }) => file === 'server/node/proposals/quota-guard.ts'));
+  // A page about one folder may shorten the path of a source file. Tests share too many names.
+  const exists = (file: string): boolean =>
+    ['.', 'test'].some((folder) => existsSync(path.join(ROOT, folder, file))) ||
+    (!file.endsWith('.test.ts') && repository.some((other) => other.endsWith(`/${file}`)));
+  // The recipe for a new operation creates this file.
+  const missing = named.filter(
+    ({ file }) => !exists(file) && file !== 'state-machine/kv/operations/append.ts',
+  );
+  t.deepEqual(missing, []);
 });
 
 test('every page of docs/ is within two clicks of the README', (t) => {
