@@ -6,21 +6,18 @@ import { tableHead, tableRow } from './format.js';
 export const HEADLINES = [
   ['etcd', 'get over HTTP, 64 callers', 'get over HTTP, 64 callers'],
   ['etcd', 'put over HTTP, 64 callers', 'set over HTTP, 64 callers'],
-  ['etcd', 'get of 64 KiB over HTTP, 16 callers', 'get of 64 KiB over HTTP, 16 callers'],
-  ['etcd', 'put over HTTP, one caller', 'set over HTTP, one at a time'],
-  ['etcd', 'get, 64 callers', 'get over gRPC, 64 callers'],
   ['etcd', 'put, 64 callers', 'put over gRPC, 64 callers'],
   ['secured', 'set, 64 callers', 'set from Node.js, 64 callers'],
   ['secured', 'set, one at a time', 'set from Node.js, one at a time'],
 ] as const;
 
-/** The rows of the failover table whose gaps the README shows. */
-const QUOTED_FAULTS = ['the leader is killed', 'the leader loses power', 'the leader freezes'];
+/** The row of the failover table whose gaps the README shows. */
+const QUOTED_FAULT = 'the leader is killed';
 
 /** Its last cell is the memory of both systems. */
 const MEMORY_ROW = 'put, 64 callers';
 
-type QuotedSection = (typeof HEADLINES)[number][0] | 'cold' | 'failover';
+type QuotedSection = (typeof HEADLINES)[number][0] | 'failover';
 
 /** A row that was not measured is left out. */
 export function quoteHeadlines(readSection: (section: QuotedSection) => string): string {
@@ -35,16 +32,11 @@ export function quoteHeadlines(readSection: (section: QuotedSection) => string):
     if (ratio === undefined) return [];
     return tableRow([title, `${ours}/s`, `${theirs}/s`, dropRange(ratio)]);
   });
-  const coldSet = findRow('cold', 'set')?.slice(1, 4);
-  if (coldSet !== undefined)
-    lines.push(tableRow(['set from Node.js, new cluster, 10 calls/s', ...coldSet.map(dropRange)]));
   const memory = findRow('etcd', MEMORY_ROW)?.at(-1)?.split(' / ');
   if (memory !== undefined)
     lines.push(tableRow(['memory per node under write load', `${memory[0]} MiB`, `${memory[1]} MiB`, '']));
-  for (const fault of QUOTED_FAULTS) {
-    const gaps = findRow('failover', fault)?.slice(1, 3);
-    if (gaps !== undefined) lines.push(tableRow([`failover when ${fault}`, ...gaps.map(dropRange), '']));
-  }
+  const gaps = findRow('failover', QUOTED_FAULT)?.slice(1, 3);
+  if (gaps !== undefined) lines.push(tableRow([`failover when ${QUOTED_FAULT}`, ...gaps.map(dropRange), '']));
   return ['', ...tableHead(['3 nodes each, fsync on', 'quorumkv', 'etcd', 'ratio']), ...lines, '', ''].join(
     '\n',
   );

@@ -41,7 +41,17 @@ export function renderPages(section: Section, block: string): Record<string, str
   const at = indexOf(section);
   const updated = parts.with(at, withBlock(parts[at] ?? '', block));
   const headlines = quoteHeadlines((name) => updated[indexOf(name)] ?? '');
-  return { 'README.md': withBlock(read('README.md'), headlines), 'docs/performance.md': updated.join('') };
+  return {
+    'README.md': withBlock(read('README.md'), headlines),
+    'docs/performance.md': dropRepeatedMachine(updated.join('')),
+  };
+}
+
+/** The page's introduction names its machine. Only a table from another machine names its own. */
+function dropRepeatedMachine(page: string): string {
+  const lines = page.split('\n');
+  const first = lines.findIndex((line) => line.startsWith('The machine: '));
+  return lines.filter((line, at) => at === first || line !== lines[first]).join('\n');
 }
 
 export function writeFiles(files: Readonly<Record<string, string>>): void {
@@ -50,10 +60,11 @@ export function writeFiles(files: Readonly<Record<string, string>>): void {
 
 /** One sentence for each run that has contributed, followed by its machine if that is new. */
 export function describeOrigins(origins: readonly Origin[]): string[] {
-  const sentences = origins.flatMap(({ date, command, machine }) => [
-    `Measured on ${date.slice(0, 10)} by \`${command}\`.`,
-    `The machine: ${machine}.`,
-  ]);
+  const sentences = origins.flatMap(({ date, command, machine }) => {
+    const [host, versions] = machine.split(/; (?=quorumkv )/);
+    const run = `Measured on ${date.slice(0, 10)} by \`${command}\``;
+    return [versions === undefined ? `${run}.` : `${run}, with ${versions}.`, `The machine: ${host}.`];
+  });
   return [...new Set(sentences)];
 }
 

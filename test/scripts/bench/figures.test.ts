@@ -9,7 +9,13 @@ import { renderFiles } from '../../../scripts/bench/etcd/documents.js';
 import { readMeasurements, toRows, type Measurement } from '../../../scripts/bench/etcd/measurements.js';
 import { fullTables } from '../../../scripts/bench/etcd/tables.js';
 import { HEADLINES, quoteHeadlines } from '../../../scripts/bench/report/headlines.js';
-import { MARKERS, SECTIONS, renderPages, withBlock } from '../../../scripts/bench/report/pages.js';
+import {
+  MARKERS,
+  SECTIONS,
+  describeOrigins,
+  renderPages,
+  withBlock,
+} from '../../../scripts/bench/report/pages.js';
 
 test('the README, docs/performance.md and the chart show the saved comparison with etcd', (t) => {
   for (const [file, content] of Object.entries(renderFiles(readMeasurements())))
@@ -52,10 +58,19 @@ test('a ratio to etcd divides the rates that are shown, and its range is that of
   t.regex(drawChart(toRows(measured)), /put, 64 callers<.*\n.*>1\.00</);
 });
 
-test("the README quotes the time of a set that isn't warmed up", (t) => {
-  const table = '| set | 3.0 ms (2.9 to 3.4) | 2.1 ms | **0.70** (0.62 to 0.72) |\n';
-  const readme = renderPages('cold', table)['README.md']!;
-  t.true(readme.includes('| set from Node.js, new cluster, 10 calls/s | 3.0 ms | 2.1 ms | 0.70 |'), readme);
+test('Performance names its machine once, and another machine beside its table', (t) => {
+  const render = (host: string) => {
+    const origin = { machine: `${host}; quorumkv 1.0.0`, command: 'npm run bench', date: '2026-01-02' };
+    return renderPages('cold', `${describeOrigins([origin]).join('\n')}\n`)['docs/performance.md']!;
+  };
+  const findMachines = (page: string) => page.match(/(?<=^The machine: ).*(?=\.$)/gm)!;
+  const machines = findMachines(render('one core'));
+  t.true(machines.includes('one core'));
+  t.deepEqual(
+    findMachines(render(machines[0])),
+    machines.filter((name) => name !== 'one core'),
+  );
+  t.true(render(machines[0]).includes('by `npm run bench`, with quorumkv 1.0.0.\n'));
 });
 
 test('each benchmark has a place for its figures in its own section', (t) => {
