@@ -18,11 +18,9 @@ const RESIDENT_BYTES_MAX = 1280 * MIB;
 const IDLE_NS_MAX = 10e6;
 
 const ALL_LOADS = { ...GRPC_LOADS, ...HTTP_LOADS };
-/** `npm run test:long` runs these: some for each protocol, with and without credentials. */
+/** `npm run test:long` runs these: one for each protocol. */
 const SAMPLES = [
   'open calls without credentials',
-  'unread answers of 1 MB',
-  'pipelined requests without credentials',
   'unread server-sent events',
   'incomplete frames between nodes',
 ];

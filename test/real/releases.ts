@@ -44,7 +44,7 @@ const LINK_OR_COPY_PACKAGES =
 /** The programs and the SDK. Most of `npm run build` would go into type checks and the console. */
 const BUILD_COMMANDS: readonly Command[] = [
   ['node', 'client/build.mjs'],
-  [path.join(ROOT, 'node_modules/typescript-7/bin/tsc'), '--noCheck', '--project', '.'],
+  [path.join(ROOT, 'node_modules/typescript-7/bin/tsc'), '--noCheck', '--noResolve', '--project', '.'],
   ['node', 'scripts/vendor.mjs'],
   ['node', 'scripts/bundle.mjs'],
 ];

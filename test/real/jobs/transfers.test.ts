@@ -7,15 +7,16 @@ import test from 'ava';
 import { codecs, KVClient, KVError } from 'quorumkv-client';
 import { startCluster } from '../../support/cluster.js';
 import { rest, WAIT_MS, waitFor } from '../../support/wait-for.js';
+import { isFullMatrix } from '../matrix.js';
 import { startWorker } from './start-worker.js';
 import type { Transfer } from './transfer-worker.js';
 
-const JOBS = Number(process.env['JOBS'] ?? 5000);
+const JOBS = Number(process.env['JOBS'] ?? (isFullMatrix ? 5000 : 2000));
 const ACCOUNTS = 1000;
 const WORKERS = 3;
 /** Further jobs are enqueued while fewer are waiting. */
 const BACKLOG = 500;
-const ROUNDS_MIN = 2;
+const ROUNDS_MIN = isFullMatrix ? 2 : 1;
 
 const createTransfer = (index: number): Transfer => ({
   from: `accounts/${index % ACCOUNTS}`,

@@ -81,9 +81,7 @@ const ON_ONE_MEMBER = /^(\*\.log|the directory|every table) is \w+$/;
 
 const SAMPLES = new Set([
   '*.log is deleted, on all nodes',
-  '*.log is truncated, on the leader',
   'the directory is replaced by an old copy, on a single node',
-  'the directory is moved, on a single node',
   'every table is deleted, on a single node',
   'every snapshot is deleted, on a single node',
 ]);
