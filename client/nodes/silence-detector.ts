@@ -9,7 +9,8 @@
  *
  * Retries would add to an overloaded node's work, so the waits grow with the node's response times.
  * An overloaded node's kernel also still accepts the probe's connection, as a frozen node's does.
- * The third step then keeps asking the other nodes, and ends only when one names a new leader.
+ * The third step then keeps asking the other nodes, until one names a new leader or leads itself.
+ * Another address for the leader is not enough, since it may be the same node's, behind a port map.
  *
  * Requests also end if a probe or a late response shows that the leader has changed. They are then
  * probably stuck behind the former leader's disk, or were forwarded to a leader that is gone.
@@ -172,19 +173,20 @@ export class SilenceDetector {
   /** The third step. It lasts until the node sends data, or has no repeatable request left. */
   #askOthers(node: NodeState, intervalMs: number): void {
     let isSilent = true;
-    const onAnswer = (answer: Exchange): void => {
+    const onAnswer = (other: NodeState, answer: Exchange): void => {
       if (!isSilent || answer.kind !== 'response' || answer.status >= 500) return;
       const leader = readLeader(answer.headers);
       if (leader !== undefined && isNewLeader(node, node.leader, leader)) this.#pool.recordLeader(leader);
-      else if (node.isAccepting === true) return;
+      else if (node.isAccepting === true && !isAt(other, leader)) return;
       for (const signal of node.repeatable) signal.abort();
     };
     const listOthers = () => this.#pool.listAlternatives(node.origin).map((origin) => this.#getNode(origin));
     // Many clients may be waiting for an overloaded leader, so each asks one node at a time.
     const poll = (count: number): void => {
       const others = listOthers().filter(({ isPolled }) => isPolled !== true);
-      const other = others[count % others.length];
-      if (other !== undefined) void this.#poll(other).then(onAnswer);
+      const leader = count === 0 ? others.find((one) => isAt(one, node.leader)) : undefined;
+      const other = leader ?? others[count % others.length];
+      if (other !== undefined) void this.#poll(other).then((answer) => onAnswer(other, answer));
       scheduleNext(count + 1);
     };
     const scheduleNext = (count: number): void => {
@@ -198,7 +200,7 @@ export class SilenceDetector {
       poll(0);
       return;
     }
-    for (const other of listOthers()) void this.#probe(other).then(onAnswer);
+    for (const other of listOthers()) void this.#probe(other).then((answer) => onAnswer(other, answer));
     scheduleNext(0);
   }
 
@@ -269,8 +271,12 @@ export class SilenceDetector {
 /**
  * Whether the leader has moved to another node. If this node now leads, its requests should stay.
  */
-function isNewLeader({ origin }: NodeState, before: string | undefined, leader: string): boolean {
-  return leader !== before && !origin.endsWith(`//${leader}`);
+function isNewLeader(node: NodeState, before: string | undefined, leader: string): boolean {
+  return leader !== before && !isAt(node, leader);
+}
+
+function isAt({ origin }: NodeState, address: string | undefined): boolean {
+  return address !== undefined && origin.endsWith(`//${address}`);
 }
 
 /** An "unreachable" error from a router counts the same as silence from the machine. */

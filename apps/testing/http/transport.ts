@@ -70,7 +70,8 @@ export class SimulatedTransport implements Transport {
 
   async exchange(request: Request): Promise<Exchange> {
     const connection = this.#connect(request);
-    const { remainingMs, phaseMs, responseMs = phaseMs } = request;
+    const { remainingMs, phaseMs, responseMs = phaseMs, onNewConnection } = request;
+    if (onNewConnection !== undefined) connection.onAccepted(onNewConnection);
     const response = await this.#send(connection, request, Math.min(remainingMs, responseMs));
     connection.close();
     return 'kind' in response ? response : { kind: 'response', ...response };
@@ -167,6 +168,11 @@ class Connection {
 
   close(): void {
     this.#closed.abort();
+  }
+
+  /** The peer's kernel accepts the connection after a round trip, even if the process is paused. */
+  onAccepted(listener: () => void): void {
+    if (this.#peer !== undefined) this.#transmit(this.#client, this.#peer.id, () => this.#reply(listener));
   }
 
   /** Rejects if the connection ends first. A request that is under way still arrives. */
