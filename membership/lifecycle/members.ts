@@ -218,8 +218,9 @@ export class Members {
       );
     const waitMs = Math.min(2 * state.options.electionTicks[1] * tickMs, deadline.remainingMs());
     const isElected = ({ leader }: HostStatus): boolean => leader !== undefined && leader !== state.id;
+    // A `TimeoutNow` can't be taken back, and a slow node may act on it later.
     if (!(await node.whenRaftStatus(isElected, waitMs)))
-      return refusal(`${to} did not take over in time; it may be down, or still catching up`);
+      return { status: 'waiting', waitingFor: `${to} to take over` };
     const { leader } = node.raftStatus;
     if (asked === undefined || leader === asked) return { status: 'done' };
     return refusal(`${leader ?? 'another node'} was elected instead of ${to}`);

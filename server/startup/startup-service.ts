@@ -3,6 +3,7 @@
  * requests with the reason; afterwards it delegates to the real service.
  */
 
+import { ServiceError } from '../../api/service-error.js';
 import type { StatusResponse } from '../../api/types.js';
 import type { Config } from '../../configs/config.js';
 import { messageOf } from '../../configs/problem.js';
@@ -128,7 +129,8 @@ async function logMembershipChange(
     info({ ...fields, ...answer }, 'a membership change was requested');
     return answer;
   } catch (error) {
-    info({ ...fields, refused: messageOf(error) }, 'a membership change was requested and refused');
+    const ending = error instanceof ServiceError && error.outcome === 'unknown' ? 'not confirmed' : 'refused';
+    info({ ...fields, refused: messageOf(error) }, `a membership change was requested and ${ending}`);
     throw error;
   }
 }

@@ -113,7 +113,11 @@ test('a node takes over only once it has applied its log, and is not ready until
   t.true(slow.node.appliedIndex < leader.node.appliedIndex);
 
   const transfer = { type: 'transfer', to: id } as const;
-  await t.throwsAsync(ask(cluster, leader, transfer), { message: /did not take over/ });
+  // The leader can't tell whether its request is still on its way, so the outcome is unknown.
+  for (const asked of [leader, cluster.followers().find((one) => one.id !== id)!]) {
+    const error = await t.throwsAsync(ask(cluster, asked, transfer), { message: /has not taken over yet/ });
+    t.like(error, { code: 'membership-conflict', outcome: 'unknown' });
+  }
   t.true(leader.node.isLeader());
   const findMember = async () =>
     (await cluster.clock.until(leader.service.leaderMembers(), 'the members'))?.members.find(

@@ -41,6 +41,11 @@ export async function changeCluster(
         leader === node.state.id
           ? await members.execute(request, deadline)
           : await link.change(leader, request, deadline.remainingMs());
+      // Clients don't retry this code. Each further attempt would hold up all writes again.
+      if (outcome.status === 'waiting' && request.type === 'transfer') {
+        const why = `${request.to ?? 'the successor'} has not taken over yet: it may be slow, down or catching up; check which node leads`;
+        throw new ServiceError('membership-conflict', why, { outcome: 'unknown' });
+      }
       if (outcome.status === 'done' || outcome.status === 'waiting') {
         if (leader !== node.state.id) await catchUp(parts, request, deadline);
         return outcome;

@@ -10,7 +10,7 @@ import { needs } from '../../support/needs.js';
 import { ServerProcess } from '../../support/server-process.js';
 import { shared } from '../../support/shared-fixture.js';
 import { BROWSER } from './browser.js';
-import { consoleFor, member, MEMBERS, statusOf } from './mock-node.js';
+import { consoleFor, member, MEMBERS, refused, statusOf } from './mock-node.js';
 import { AUTH, readOutcome, startStore } from './store-fixture.js';
 
 const test = needs(BROWSER).serial;
@@ -137,4 +137,18 @@ test('a member that cannot serve yet is not up to date, and is not offered as th
     await row.getByText('unknown').waitFor();
     t.deepEqual(await row.getByRole('button').allInnerTexts(), ['Remove']);
   }
+});
+
+test('the error of a late transfer goes away once the node leads', async (t) => {
+  let leaderId = 'node1';
+  const page = await consoleFor(t, 'members', {
+    'cluster/status': () => ({ ...statusOf(MEMBERS), leaderId }),
+    'cluster/transfer': () => ({ ...refused(409, 'membership-conflict'), outcome: 'unknown' }),
+  });
+  await page.getByRole('row', { name: 'node3' }).getByRole('button', { name: 'Make leader' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Make leader' }).click();
+  await page.getByRole('alert').waitFor();
+  leaderId = 'node3';
+  await page.getByText('node3 is the leader now.').waitFor();
+  t.is(await page.getByRole('alert').count(), 0);
 });

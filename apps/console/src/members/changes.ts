@@ -1,5 +1,6 @@
 /** What an administrator can do with the members. */
 
+import { useEffect, useState } from 'preact/hooks';
 import { formatSize } from '../../../../api/format/format-size.js';
 import type {
   ChangeResponse,
@@ -7,10 +8,10 @@ import type {
   MemberStatus,
   SnapshotResponse,
 } from '../../../../api/types.js';
-import { call } from '../api.js';
+import { call, isInDoubt } from '../api.js';
 import { majorityOf } from '../cluster/health.js';
 import { noteRemoval } from '../cluster/status.js';
-import type { Prompt } from '../prompt.js';
+import type { Prompt, Prompts } from '../prompt.js';
 
 const CHANGE_TIMEOUT_MS = 30_000;
 const DONE = 'Done.';
@@ -23,9 +24,21 @@ async function change(method: 'POST' | 'DELETE', path: string, body?: object): P
   return answer.waitingFor === undefined ? DONE : `In progress, waiting for ${answer.waitingFor}.`;
 }
 
-export function actionsFor(
+/** Lists a member's actions. The error of a late transfer is replaced once that member leads. */
+export function useMemberActions(status: ClusterStatusResponse, { prompt, action }: Prompts) {
+  const [lateId, setLateId] = useState<string>();
+  useEffect(() => {
+    const hasTakenOver = lateId === status.leaderId;
+    if (hasTakenOver) action.run(() => Promise.resolve(`${lateId} is the leader now.`));
+    if (hasTakenOver || prompt !== undefined) setLateId(undefined);
+  }, [lateId, status.leaderId, prompt, action]);
+  return (member: MemberStatus) => actionsFor(member, status, setLateId);
+}
+
+function actionsFor(
   member: MemberStatus,
   { members, leaderId }: ClusterStatusResponse,
+  onLateTransfer: (id: string) => void,
 ): readonly Prompt[] {
   const { id, voter } = member;
   const path = `cluster/members/${encodeURIComponent(id)}`;
@@ -52,7 +65,11 @@ export function actionsFor(
       effect:
         `${leaderId ?? 'The leader'} transfers leadership to ${id}. Requests are delayed by a ` +
         'few milliseconds.',
-      work: () => change('POST', 'cluster/transfer', { to: id }),
+      work: () =>
+        change('POST', 'cluster/transfer', { to: id }).catch((error: unknown) => {
+          if (isInDoubt(error)) onLateTransfer(id);
+          throw error;
+        }),
     });
   if (members.length > 1)
     actions.push({

@@ -4,7 +4,7 @@ import type { StatusProps } from '../cluster/status.js';
 import { Field, submitTo } from '../components.js';
 import { PromptButton, PromptDialog, type Prompts, usePrompts } from '../prompt.js';
 import { useRights } from '../rights.js';
-import { actionsFor, addMember, takeSnapshot } from './changes.js';
+import { addMember, takeSnapshot, useMemberActions } from './changes.js';
 import { JoinCommand } from './join-command.js';
 import { LogTable } from './logs.js';
 
@@ -12,8 +12,9 @@ import { LogTable } from './logs.js';
 export function Members({ status }: StatusProps) {
   const { isAdmin } = useRights();
   const prompts = usePrompts();
+  const listActions = useMemberActions(status, prompts);
   const actions = (member: MemberStatus) =>
-    actionsFor(member, status).map((one) => <PromptButton key={one.title} prompts={prompts} prompt={one} />);
+    listActions(member).map((one) => <PromptButton key={one.title} prompts={prompts} prompt={one} />);
   return (
     <>
       <h1>Members</h1>

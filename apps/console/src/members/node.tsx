@@ -16,7 +16,7 @@ import { count } from '../format.js';
 import { linkTo, usePolled, useRoute } from '../hooks.js';
 import { PromptButton, PromptDialog, usePrompts } from '../prompt.js';
 import { useRights } from '../rights.js';
-import { actionsFor } from './changes.js';
+import { useMemberActions } from './changes.js';
 import { describeLogRange } from './logs.js';
 
 const EVENTS_POLL_MS = 3_000;
@@ -31,6 +31,7 @@ export function NodePage({ status }: StatusProps) {
   const range = useRange();
   const vitals = useVitals(range.ms);
   const prompts = usePrompts();
+  const listActions = useMemberActions(status, prompts);
   const member = status.members.find((one) => one.id === id);
   if (member === undefined)
     return (
@@ -58,7 +59,7 @@ export function NodePage({ status }: StatusProps) {
       <NodeFacts member={member} vitals={own} />
       {isAdmin && (
         <div class="buttons">
-          {actionsFor(member, status).map((one) => (
+          {listActions(member).map((one) => (
             <PromptButton key={one.title} prompts={prompts} prompt={one} />
           ))}
         </div>

@@ -74,11 +74,9 @@ test.serial(
     t.is(result.code, 1);
     t.regex(result.stderr, new RegExp(`${second} missing; bring them back first`));
     // The old leader goes on.
-    assertConflict(
-      t,
-      await ask('POST', '/cluster/transfer', { to: second }),
-      new RegExp(`^${second} did not take over in time; it may be down`),
-    );
+    const transfer = await ask('POST', '/cluster/transfer', { to: second });
+    t.like(transfer, { status: 409, body: { code: 'membership-conflict', outcome: 'unknown' } });
+    t.regex(String(transfer.body['detail']), new RegExp(`^${second} has not taken over yet`));
     t.is(await cluster.leader(), leader);
     await cluster.http.store(cluster.url(first), 'k', 'v');
     links.heal();
