@@ -163,6 +163,8 @@ export interface Alarm {
     | 'backup-unset'
     | 'backup-unused'
     | 'calls-slow'
+    | 'node-stalled'
+    | 'leader-replaced'
     | 'disk-low'
     | 'disk-slow'
     | 'quota-near'

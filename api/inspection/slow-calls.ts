@@ -1,5 +1,7 @@
 /** Which calls were slow, and what the nodes measured meanwhile. */
 
+import { formatDuration } from '../format/format-duration.js';
+import type { Alarm } from '../observability.js';
 import type { MissingNodes } from './prefixes.js';
 
 /** The slow calls that are listed: default and limit. */
@@ -59,12 +61,28 @@ export interface NodeLoad {
   readonly slowCalls: number;
   /** The CPU time that the process got, in cores; null if it has not been measured yet. @float */
   readonly cpu: number | null;
+  /** For how long it was stalled; absent for a node before 0.19.0. */
+  readonly stalledMs?: {
+    /** Its process was not running: it was paused, swapped out, or had no CPU time left. */
+    readonly notRunning: number;
+    /** It waited for its disk. */
+    readonly disk: number;
+  };
 }
 
 export interface SlowCallsResponse extends MissingNodes {
+  /** The nodes that are stalled, were so in the incident, or had to hand over the leadership. */
+  readonly findings?: readonly Pick<Alarm, 'node' | 'message' | 'remedy'>[];
+  /** The latest run of slow calls and stalls without a break of 30 s, in the last 15 minutes. */
+  readonly incident?: {
+    /** When it began, in RFC 3339. */
+    readonly start: string;
+    /** How long it has lasted. */
+    readonly durationMs: number;
+  };
   /** The latest slow calls of the last 15 minutes, newest first. */
   readonly calls: readonly SlowCall[];
-  /** From the ten-second periods of these calls, or else the last minute; largest mean first. */
+  /** From the ten-second periods of the incident, or else the last minute; largest mean first. */
   readonly measurements: readonly Measurement[];
   /** The load on each node that responded, in the same periods. */
   readonly nodes: readonly NodeLoad[];
@@ -74,8 +92,13 @@ export type TableCell = string | number | { readonly ms: number } | { readonly b
 
 /** The tables that `kv slow` and the console show. */
 export function tabulateSlowCalls(report: SlowCallsResponse, formatTime: (time: string) => string) {
-  const { calls, measurements, nodes } = report;
-  const during = calls.length > 0 ? 'in the periods of these calls' : 'in the last minute';
+  const { incident, measurements, nodes } = report;
+  const calls = report.calls.filter(({ time }) => time >= (incident?.start ?? ''));
+  const during = incident !== undefined || calls.length > 0 ? 'meanwhile' : 'in the last minute';
+  const period =
+    incident === undefined
+      ? 'the last 15 minutes'
+      : `the latest incident (${formatDuration(incident.durationMs)} from ${formatTime(incident.start)})`;
   const callRows = calls.map((call): TableCell[] => [
     ...[formatTime(call.time), { ms: call.durationMs }, call.node, call.operation, call.tenant],
     ...[call.prefix || '-', call.operations, { bytes: call.bytes }, call.result],
@@ -85,7 +108,7 @@ export function tabulateSlowCalls(report: SlowCallsResponse, formatTime: (time: 
   return [
     {
       kind: 'call',
-      title: calls.length > 0 ? 'Slow calls, newest first' : 'No slow calls in the last 15 minutes',
+      title: calls.length > 0 ? `Slow calls in ${period}, newest first` : `No slow calls in ${period}`,
       head: [...callHead, 'limit wait', 'turn wait', 'count'],
       rows: callRows,
     },
@@ -98,10 +121,11 @@ export function tabulateSlowCalls(report: SlowCallsResponse, formatTime: (time: 
     {
       kind: 'node',
       title: `Nodes ${during}`,
-      head: ['node', 'leader', 'calls', 'slow', 'CPU time'],
-      rows: nodes.map(({ id, isLeader, cpu, ...load }) => [
+      head: ['node', 'leader', 'calls', 'slow', 'CPU time', 'not running', 'disk wait'],
+      rows: nodes.map(({ id, isLeader, cpu, stalledMs, ...load }) => [
         ...[id, isLeader ? 'yes' : 'no', load.calls, load.slowCalls],
         cpu === null ? '-' : `${Math.round(cpu * 100)}% of a core`,
+        ...(stalledMs === undefined ? ['-', '-'] : [{ ms: stalledMs.notRunning }, { ms: stalledMs.disk }]),
       ]),
     },
   ];

@@ -219,6 +219,7 @@ const OWN_ALERTS: Readonly<Record<string, readonly [string, readonly string[], I
   'follower-lags': ['FollowerLags', ['warning'], LAG],
   'quota-full': ['QuotaFull', ['warning']],
   'disk-slow': ['SlowDisk', ['critical']],
+  'node-stalled': ['NodeStalled', ['warning']],
   'backup-failing': ['BackupLags', BOTH_LEVELS],
   'certificate-expires': ['CertificateExpires', BOTH_LEVELS],
 };
@@ -304,6 +305,7 @@ needs(program('promtool'))('one cause raises one alert, and hides no other cause
     [{ ...noBackups, ...alarm('backup-conflict', 'critical') }, 'Alarm critical'],
     [slowSyncs, 'SlowDisk warning'],
     [{ ...slowSyncs, ...alarm('disk-slow', 'critical') }, 'SlowDisk critical'],
+    [{ ...alarm('node-stalled', 'warning'), ...alarm('disk-slow', 'critical') }, 'SlowDisk critical'],
   ];
   runPromtool(
     t,
@@ -374,6 +376,7 @@ const CAUSES: Readonly<Record<string, Input>> = {
   'QuotaFull warning': alarm('quota-full', 'warning', UNTIL_WORSE, ''),
   'SlowDisk critical': alarm('disk-slow', 'critical', UNTIL_WORSE),
   'SlowDisk warning': SLOW_SYNCS,
+  'NodeStalled warning': alarm('node-stalled', 'warning', UNTIL_WORSE),
   'BackupLags critical': alarm('backup-failing', 'critical', UNTIL_WORSE, ''),
   'BackupLags warning': until('kv_backup_lag_seconds', '90'),
   'BackupOld warning': {

@@ -90,13 +90,9 @@ function addLoadReports(program: KVCommand): void {
     .option('--limit <number>', `the maximum number to print (default: ${TENANTS_LIMIT})`, parseCount)
     .examples('\n  kv top\n  kv top --by prefix --depth 2\n  kv top --limit 5 --output json');
   program
-    .add(
-      'slow',
-      'Show the calls that took over http.slowCallThreshold, and where their time went.',
-      listSlowCalls,
-    )
+    .add('slow', 'Show stalled nodes, the latest slow calls, and where their time went.', listSlowCalls)
     .option('--limit <number>', `the maximum number of calls (default: ${SLOW_CALLS_LIMIT})`, parseCount)
-    .addHelpText('after', '\nIn plain output, each line begins with call, measurement or node.')
+    .addHelpText('after', '\nIn plain output, each line begins with finding, call, measurement or node.')
     .examples('\n  kv slow\n  kv slow --limit 100 --output json');
 }
 

@@ -13,7 +13,7 @@ import {
 import { PATHS } from '../../../api/paths.js';
 import type { Context } from '../context.js';
 import { getFromAny } from '../http.js';
-import { print, warn, write } from '../output.js';
+import { print, printable, warn, write } from '../output.js';
 import { listTenants } from './tenants.js';
 
 export async function top(context: Context, options: { by?: string; depth?: number; limit?: number }) {
@@ -38,6 +38,9 @@ export async function listSlowCalls(context: Context, { limit = SLOW_CALLS_LIMIT
   const report = (await getFromAny(context, `${PATHS.clusterSlowCalls}?limit=${limit}`)) as SlowCallsResponse;
   const formatTime = (time: string) =>
     format === 'table' ? new Date(time).toTimeString().slice(0, 8) : time;
+  for (const { node, message, remedy } of format === 'json' ? [] : (report.findings ?? []))
+    if (format === 'table') await write(process.stdout, `${printable(message)} ${remedy}\n\n`);
+    else await print(format, [], [], [['finding', node, message]]);
   if (format === 'json') await print(format, [report], [], []);
   else
     for (const { kind, title, head, rows } of tabulateSlowCalls(report, formatTime)) {

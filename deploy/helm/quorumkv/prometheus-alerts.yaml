@@ -147,6 +147,17 @@ groups:
           summary: 'synced writes on {{ $labels.instance }} take {{ $value | humanizeDuration }}'
           description: 'Check what else is using that disk.'
       # A node without a leader can't know how far the backups are, and has an alert already.
+      - alert: QuorumkvNodeStalled
+        expr: >-
+          (
+          max by (job, node) (kv_alarm{type="node-stalled"})
+          or on (job, node) quorumkv:held_alerts{alertname="QuorumkvNodeStalled",severity="warning"}
+          ) unless on (job, node) ALERTS{alertname="QuorumkvSlowDisk",severity="critical",alertstate="firing"}
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.node }} is not running, or waits for its disk, for much of the time'
+          description: 'kv slow shows which. Check its CPU limit, its swap and its disk.'
       - alert: QuorumkvBackupLags
         expr: >-
           max by (job) (
@@ -208,7 +219,7 @@ groups:
       - alert: QuorumkvAlarm
         expr: >-
           max by (job, type, node) (
-          kv_alarm{level="critical",type!~"no-leader|node-unreachable|no-quorum-margin|follower-lags|quota-full|disk-slow|backup-failing|certificate-expires"}
+          kv_alarm{level="critical",type!~"no-leader|node-unreachable|no-quorum-margin|follower-lags|quota-full|disk-slow|node-stalled|backup-failing|certificate-expires"}
           unless (kv_alarm{type="disk-low"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="disk"})
           unless (kv_alarm{type="quota-near"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="quota"})
           )
@@ -223,7 +234,7 @@ groups:
         expr: >-
           (
           max by (job, type, node) (
-          kv_alarm{type!~"no-leader|node-unreachable|no-quorum-margin|follower-lags|quota-full|disk-slow|backup-failing|certificate-expires"}
+          kv_alarm{type!~"no-leader|node-unreachable|no-quorum-margin|follower-lags|quota-full|disk-slow|node-stalled|backup-failing|certificate-expires"}
           unless (kv_alarm{type="disk-low",level="critical"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="disk",alertstate="firing"})
           unless (kv_alarm{type="quota-near"} and on (job) ALERTS{alertname="QuorumkvSpaceShort",of="quota",alertstate="firing"})
           unless (

@@ -15,7 +15,7 @@ const SINGLE_CALLS_MAX = 10;
 const KINDS_MAX = 32;
 /** The followers or tenants for which a period measures one step. */
 const SUBJECTS_MAX = 32;
-/** `calls-slow` is raised if more than this share of calls was slow, in so many recent periods. */
+/** An alarm needs so many bad periods. For `calls-slow`, more than this share of calls is slow. */
 export const SLOW_ALARM = { share: 0.1, periodsMin: 3, periods: 6 } as const;
 
 type OwnStep = 'event loop delay' | 'log sync' | 'write queue' | 'apply';
@@ -23,7 +23,11 @@ type Step = OwnStep | 'append to' | 'heartbeat to' | 'limit wait of' | 'turn wai
 /** @param subject the follower that has responded, or the tenant that has waited */
 export type Measure = (step: Step, durationMs: number, subject?: string) => void;
 
+/** For how long a node was not running, and for how long it waited for its disk. */
+export type StalledMs = Record<'notRunning' | 'disk', number>;
+
 class Period {
+  readonly stalledMs: StalledMs = { notRunning: 0, disk: 0 };
   /** `limited` calls were slow only because of their tenant's own limit. */
   readonly counts = { calls: 0, slow: 0, limited: 0 };
   readonly singles: SlowCall[] = [];
@@ -48,6 +52,8 @@ export interface SlowCallLogOptions {
   readonly clock: Pick<Clock, 'nowMs' | 'background'>;
   readonly wallMs: () => number;
   readonly thresholdMs: () => number;
+  /** The totals since the node's start; undefined while it is starting. */
+  readonly stalledMs?: () => StalledMs | undefined;
   readonly logger: { warn(message: string): void };
 }
 
@@ -57,6 +63,7 @@ export class SlowCallLog {
   readonly #options: SlowCallLogOptions;
   /** By the monotonic time, divided by `PERIOD_MS`. They begin on demand, without a timer. */
   readonly #periods = new Map<number, Period>();
+  #countedMs: StalledMs = { notRunning: 0, disk: 0 };
   #unlogged = 0;
   #cancelLog: (() => void) | undefined;
 
@@ -107,21 +114,25 @@ export class SlowCallLog {
     });
   }
 
-  /** How many of the periods that `SLOW_ALARM` looks at were slow. The current one is not over. */
-  countSlowPeriods(): number {
+  /** What the periods that `SLOW_ALARM` looks at have shown. The current one is not over. */
+  summarize() {
+    this.#findCurrentPeriod();
     const current = Math.floor(this.#options.clock.nowMs() / PERIOD_MS);
-    return [...this.#periods]
-      .filter(([number]) => number < current && number >= current - SLOW_ALARM.periods)
+    const recent = [...this.#periods].filter(([at]) => at < current && at >= current - SLOW_ALARM.periods);
+    const slowPeriods = recent
       .map(([, { counts }]) => counts)
       .filter(({ calls, slow, limited }) => slow - limited > SLOW_ALARM.share * (calls - limited)).length;
+    return { slowPeriods, stalls: recent.map(([, { stalledMs }]) => stalledMs) };
   }
 
   report() {
     const { clock, wallMs } = this.#options;
     this.#findCurrentPeriod();
-    return [...this.#periods].map(([number, { counts, singles, slowestByKind, steps }]) => ({
+    this.#countStalls();
+    return [...this.#periods].map(([number, { counts, stalledMs, singles, slowestByKind, steps }]) => ({
       startMs: wallMs() - clock.nowMs() + number * PERIOD_MS,
       counts,
+      stalledMs,
       listed: counts.slow > SINGLE_CALLS_MAX ? [...slowestByKind.values()] : singles,
       durations: Object.entries(steps).flatMap(([step, bySubject]) =>
         [...bySubject].map(([subject, sums]) => ({ name: `${step} ${subject}`.trim(), ...sums })),
@@ -137,9 +148,19 @@ export class SlowCallLog {
     const number = Math.floor(this.#options.clock.nowMs() / PERIOD_MS);
     const period = this.#periods.get(number) ?? new Period();
     if (this.#periods.has(number)) return period;
+    this.#countStalls();
     for (const old of this.#periods.keys()) if (old <= number - PERIODS_MAX) this.#periods.delete(old);
     this.#periods.set(number, period);
     return period;
+  }
+
+  /** Adds the new stalled time to the latest period. A node that rejoins starts its totals over. */
+  #countStalls(): void {
+    const totalMs = { ...(this.#options.stalledMs?.() ?? this.#countedMs) };
+    const { stalledMs } = [...this.#periods.values()].at(-1) ?? new Period();
+    for (const cause of ['notRunning', 'disk'] as const)
+      stalledMs[cause] += Math.max(0, totalMs[cause] - this.#countedMs[cause]);
+    this.#countedMs = totalMs;
   }
 
   /** The line names no key, since logs leave the node. */

@@ -108,7 +108,8 @@ longTest('kv slow and kv top --by prefix print tables, and a debug bundle has no
   const table = await run('slow --output table');
   t.regex(table, /│ set +│ \(127\.0\.0\.1\) │ SEGMENT1\/ │/);
   t.regex(table, /largest first\n[^]*limit wait of \(127\.0\.0\.1\)[^]*CPU time/);
-  t.regex(await run('slow'), /^call\t[^]*\nmeasurement\t[^]*\nnode\t/);
+  // On a busy machine, the node may really have been stalled.
+  t.regex(await run('slow'), /^(finding\t.*\n)?call\t[^]*\nmeasurement\t[^]*\nnode\t/);
   await waitFor('the prefix', async () => {
     await write();
     return /│ SEGMENT1\/SEGMENT2\/ │[^]*estimates/.test(

@@ -152,3 +152,14 @@ test('the error of a late transfer goes away once the node leads', async (t) => 
   await page.getByText('node3 is the leader now.').waitFor();
   t.is(await page.getByRole('alert').count(), 0);
 });
+
+test('the warning about a stalled node links to the slow calls, which begin with it', async (t) => {
+  const finding = { node: 'node3', message: 'node3 was not running.', remedy: 'Check it.' };
+  const page = await consoleFor(t, '', {
+    'cluster/alarms': () => ({ alarms: [{ ...finding, type: 'node-stalled', level: 'warning' }] }),
+    'cluster/slow-calls': () => ({ findings: [finding], calls: [], measurements: [], nodes: [] }),
+  });
+  await page.getByRole('link', { name: 'See the slow calls' }).click();
+  await page.getByRole('heading', { name: 'No slow calls' }).waitFor();
+  t.is(await page.locator('.banner.warning strong').innerText(), finding.message);
+});

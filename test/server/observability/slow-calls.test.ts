@@ -1,19 +1,23 @@
 /** A node's log of slow calls, and the report of several nodes, on a clock that the test moves. */
 
 import test from 'ava';
+import { tabulateSlowCalls } from '../../../api/inspection/slow-calls.js';
 import type { VitalsSample } from '../../../api/observability.js';
 import type { RequestUsage } from '../../../server/admission/admitter.js';
 import { mergeReports, reportNode } from '../../../server/observability/slow-calls/merge-reports.js';
 import { SlowCallLog, measureLoopDelay } from '../../../server/observability/slow-calls/slow-call-log.js';
+import { stallAlarms } from '../../../server/observability/slow-calls/stall-alarms.js';
 import { virtualClock } from '../virtual-clock.js';
 
 function startLog(node = 'n1', clock = virtualClock(() => undefined)) {
   const lines: string[] = [];
+  const totalMs = { notRunning: 0, disk: 0, majority: 0 };
   const log = new SlowCallLog({
     node,
     clock,
     wallMs: () => clock.nowMs(),
     thresholdMs: () => 500,
+    stalledMs: () => totalMs,
     logger: { warn: (message) => void lines.push(message) },
   });
   /** Records calls that have just ended. */
@@ -32,7 +36,16 @@ function startLog(node = 'n1', clock = virtualClock(() => undefined)) {
   const vitals = [{ time: 26_000, intervalMs: 2000, cpu: 0.5 } as VitalsSample];
   const report = () => reportNode(node, false, log, vitals);
   const listed = () => mergeReports([report()], 1000, clock.nowMs()).calls;
-  return { clock, log, lines, call, report, listed };
+  /** Each round ends with a timer, at which the meter adds the stalled time. */
+  const stall = async (cause: keyof typeof totalMs, stalledMs: number, roundMs: number, rounds: number) => {
+    for (let round = 0; round < rounds; round += 1) {
+      await clock.run(roundMs);
+      log.measure('event loop delay', 0);
+      totalMs[cause] += stalledMs;
+    }
+  };
+  const alarms = () => [...stallAlarms({ nodes: [report()] })].map(({ message }) => message);
+  return { clock, log, lines, call, report, listed, stall, alarms };
 }
 
 test('a call above the threshold is listed with its first segment, for 15 minutes', async (t) => {
@@ -80,7 +93,7 @@ test('a period is slow if more than a tenth of its calls were, for one minute', 
     call(600, {}, slow);
     call(5, {}, 100 - slow);
     await clock.run(10_000);
-    counts.push(log.countSlowPeriods());
+    counts.push(log.summarize().slowPeriods);
   }
   t.deepEqual(counts, [1, 1, 2, 2, 3, 3, 2, 2, 1, 1, 0]);
 });
@@ -90,12 +103,12 @@ test("calls that only their tenant's limit held are listed, but neither count no
   call(1000, { limitWaitMs: 990 }, 100);
   await clock.run(10_000);
   t.like(listed(), [{ limitWaitMs: 990, count: 100 }]);
-  t.deepEqual([log.countSlowPeriods(), lines], [0, []]);
+  t.deepEqual([log.summarize().slowPeriods, lines], [0, []]);
   // Nor do they hide the slow calls of others.
   call(1000, { limitWaitMs: 990 }, 100);
   call(1000, { limitWaitMs: 100 });
   await clock.run(10_000);
-  t.is(log.countSlowPeriods(), 1);
+  t.is(log.summarize().slowPeriods, 1);
 });
 
 test("the report has every node's measurements from the periods of the calls, largest first", async (t) => {
@@ -118,6 +131,82 @@ test("the report has every node's measurements from the periods of the calls, la
     { calls: 1, slowCalls: 1, cpu: 0.5 },
     { calls: 0, slowCalls: 0 },
   ]);
+});
+
+test('node-stalled needs half of the time in three of six periods, and no call', async (t) => {
+  const { stall, alarms } = startLog();
+  await stall('notRunning', 490, 1000, 70);
+  await stall('majority', 1000, 1000, 70);
+  t.deepEqual(alarms(), []);
+  await stall('notRunning', 730, 1000, 29);
+  t.deepEqual(alarms(), []);
+  await stall('notRunning', 730, 1000, 1);
+  t.is(alarms().length, 1);
+  await stall('notRunning', 730, 1000, 40);
+  t.deepEqual(alarms(), ['n1 was not running for 73% of the last minute.']);
+  await stall('disk', 900, 1000, 70);
+  t.deepEqual(alarms(), ['n1 was waiting for its disk for 90% of the last minute.']);
+  await stall('disk', 0, 1000, 40);
+  t.deepEqual(alarms(), []);
+});
+
+test('one pause never raises node-stalled, but is a finding of its incident', async (t) => {
+  for (const [pauseMs, text] of [
+    [8000, '8s'],
+    [45_000, '45s'],
+    [3_600_000, '1h'],
+  ] as const) {
+    const { clock, stall, alarms, report } = startLog();
+    await stall('notRunning', 0, 1000, 5);
+    await stall('notRunning', pauseMs, pauseMs, 1);
+    for (let periods = 0; periods < 8; periods += 1) {
+      t.deepEqual(alarms(), []);
+      await stall('notRunning', 0, 5000, 2);
+    }
+    t.like(mergeReports([report()], 20, clock.nowMs()).findings, [
+      { node: 'n1', message: `n1 was not running for ${text} in the latest incident.` },
+    ]);
+  }
+});
+
+test('the report begins with the stalled node, also if the slow calls went to a node of 0.18.0', async (t) => {
+  const old = startLog('n1');
+  const sick = startLog('n2', old.clock);
+  await sick.stall('notRunning', 800, 1000, 70);
+  old.call(900);
+  const periods = old.report().periods.map(({ stalledMs: _, ...period }) => period);
+  const report = mergeReports([{ id: 'n1', isLeader: false, periods }, sick.report()], 20, 70_000);
+  t.deepEqual(
+    report.findings?.map(({ message }) => message),
+    sick.alarms(),
+  );
+  t.deepEqual(
+    tabulateSlowCalls(report, String)[2]!.rows.map((row) => row.slice(-2)),
+    [
+      ['-', '-'],
+      [{ ms: 56_000 }, { ms: 0 }],
+    ],
+  );
+});
+
+test('the tables show only the latest incident, which a break of 30 s begins', async (t) => {
+  const { clock, log, call, report } = startLog();
+  for (const [breakMs, durationMs] of [
+    [5000, 5000],
+    [32_000, 1000],
+    [29_000, 600],
+  ] as const) {
+    await clock.run(breakMs);
+    call(durationMs);
+    log.measure('log sync', durationMs);
+  }
+  await clock.run(300_000);
+  const merged = mergeReports([report()], 20, clock.nowMs());
+  t.like(merged, { measurements: [{ count: 2, maxMs: 1000 }] });
+  t.like(tabulateSlowCalls(merged, (time) => time.slice(11, 19))[0], {
+    title: 'Slow calls in the latest incident (30s from 00:00:36), newest first',
+  });
+  t.deepEqual([merged.calls.length, tabulateSlowCalls(merged, String)[0]!.rows.length], [3, 2]);
 });
 
 test("the event loop's delay is how late a timer fires", async (t) => {

@@ -4,7 +4,7 @@ import { type ApiError, call } from '../api.js';
 import { usePolled } from '../hooks.js';
 import { useRights } from '../rights.js';
 import { findNetworkAddress } from './exposure.js';
-import { BACKUPS, describeHealth, findProblems, OUTAGE } from './problems.js';
+import { BACKUPS, describeHealth, findProblems, OUTAGE, SLOWNESS } from './problems.js';
 import type { StatusProps } from './status.js';
 
 const ALARMS_POLL_MS = 5_000;
@@ -40,7 +40,7 @@ interface BannersProps extends StatusProps {
 
 /** One banner for each cause of trouble in the cluster, or for those that concern `node`. */
 export function Banners({ status, node, children }: BannersProps) {
-  const { isAdmin } = useRights();
+  const { isAdmin, readsAll } = useRights();
   const { value, error } = usePolled(
     (signal) => call<AlarmsResponse>('cluster/alarms', { signal }),
     ALARMS_POLL_MS,
@@ -63,6 +63,7 @@ export function Banners({ status, node, children }: BannersProps) {
           {others.join(' ')}
           <p class="muted">
             {remedies.join(' ')} {cause === BACKUPS && isAdmin && <a href="#/backups">See the backups</a>}
+            {SLOWNESS.has(cause) && readsAll && <a href="#/slow">See the slow calls</a>}
           </p>
         </Banner>
       ))}

@@ -19,6 +19,8 @@ const FROM_STATUS: ReadonlySet<string> = new Set(['no-leader', 'node-unreachable
 
 export const OUTAGE = 'outage';
 export const BACKUPS = 'backups';
+/** The alarms that the page of slow calls explains, from cause to effect. */
+export const SLOWNESS: ReadonlySet<string> = new Set(['node-stalled', 'leader-replaced', 'calls-slow']);
 
 type Status = Pick<ClusterStatusResponse, 'members' | 'leaderId'>;
 
@@ -30,7 +32,9 @@ export function findProblems(status: Status, alarms: readonly Alarm[]): readonly
     alarms.some(({ type, node }) => type === 'disk-slow' && node === id);
   const causeOf = ({ type, node }: Alarm): string => {
     if (type === 'upgrade-pending' || type === 'peer-secret-missing') return outage ? OUTAGE : type;
-    if (type === 'follower-lags' && isStalled(node)) return 'disk-slow';
+    if ((type === 'follower-lags' || type === 'node-stalled') && isStalled(node)) return 'disk-slow';
+    // Calls are slow on healthy nodes too, so the sick node is named first.
+    if (SLOWNESS.has(type)) return [...SLOWNESS].find((one) => alarms.some((it) => it.type === one)) ?? type;
     return type.startsWith('backup-') ? BACKUPS : type;
   };
   const isEffect = (alarm: Alarm): number => Number(causeOf(alarm) !== alarm.type);

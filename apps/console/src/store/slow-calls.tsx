@@ -9,6 +9,7 @@ import {
   tabulateSlowCalls,
 } from '../../../../api/inspection/slow-calls.js';
 import { call } from '../api.js';
+import { Banner } from '../cluster/banners.js';
 import { PolledAlert } from '../components.js';
 import { clock, count } from '../format.js';
 import { usePolled } from '../hooks.js';
@@ -23,6 +24,13 @@ export function SlowCalls() {
       <h1>Slow calls</h1>
       <PolledAlert error={error} />
       {value === undefined && error === undefined && <Loading what="slow calls" />}
+      <div class="banners" role="status">
+        {value?.findings?.map(({ message, remedy }) => (
+          <Banner key={message} level="warning" title={message}>
+            <p class="muted">{remedy}</p>
+          </Banner>
+        ))}
+      </div>
       {value && describeMissingNodes(value).map((text) => <p key={text}>Note: {text}.</p>)}
       {value && tabulateSlowCalls(value, (time) => clock(time).slice(0, 8)).map(renderTable)}
     </>

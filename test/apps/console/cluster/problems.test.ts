@@ -80,3 +80,17 @@ test('an outage ends with the status, although the last alarms still name it', (
   t.deepEqual(findProblems(status, alarms), []);
   t.is(describeHealth(status), 'All 3 voters are up. The cluster can tolerate one failure.');
 });
+
+test('a stalled node is named before the healthy node whose calls were slow', (t) => {
+  const peerSecret = { fingerprint: '', graceLeftMs: 0 };
+  const node = { isDiskStalled: false, unreachableRpcs: [], hasBackups: false, peerSecret };
+  const stalls = Array.from({ length: 6 }, () => ({ notRunning: 7300, disk: 0 }));
+  const handover = { from: 'n3', cause: 'not-running', ageMs: 60_000 } as const;
+  const nodes = [
+    { ...node, id: 'n1', slowPeriods: 6, handover },
+    { ...node, id: 'n3', slowPeriods: 0, stalls },
+  ];
+  const { texts } = problemsOf(membersOf({}, {}, {}), { nodes });
+  t.is(texts.length, 1);
+  t.regex(texts[0]!, /^warning: n3 was not running for 73% of the last minute\. n3 handed .* calls to n1 /);
+});
