@@ -11,7 +11,7 @@ import type { WatchStats } from '../../store/changes.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';
-import { addCounter, addGauge, addLabelledGauge } from './collected.js';
+import { addCounter, addGauge, addLabelledCounter, addLabelledGauge } from './collected.js';
 
 const ROLES: readonly Role[] = ['leader', 'follower', 'candidate', 'pre-candidate'];
 
@@ -65,6 +65,15 @@ function watchMetrics(gauge: Register, total: Register, { watches }: NodeSources
   );
 }
 
+function stallMetrics(registry: Registry, { node }: NodeSources): void {
+  const help = 'Time in which the node was not running, or waited for its disk or for a majority';
+  addLabelledCounter(registry, 'kv_stalled_seconds_total', help, ['cause'], () => {
+    const { notRunning = 0, disk = 0, majority = 0 } = node()?.stalls.totalMs ?? {};
+    const totalsMs = Object.entries({ 'not-running': notRunning, disk, majority });
+    return totalsMs.map(([cause, ms]) => [{ cause }, ms / 1000]);
+  });
+}
+
 type Register = (name: string, help: string, read: () => number | undefined) => unknown;
 
 /** Registers the metrics that are read at each scrape. */
@@ -73,6 +82,7 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
   const gauge: Register = (name, help, read) => addGauge(registry, name, help, () => read() ?? 0);
   const total = addCounter.bind(undefined, registry);
   watchMetrics(gauge, total, sources);
+  stallMetrics(registry, sources);
   gauge('kv_raft_term', 'The current term', () => node()?.state.term);
   gauge('kv_raft_has_leader', '1 while a leader is known', () => (node()?.raftStatus.leader ? 1 : 0));
   gauge(
