@@ -86,6 +86,12 @@ export function ttlError(ttlMs: unknown): string | undefined {
   return fits ? undefined : `must be a whole number of milliseconds from 1 to ${TTL_MS_MAX}`;
 }
 
+/** Whether other names may begin with this prefix, as `tenant10` does with `tenant1`. */
+export function mayOverlap(prefix: string): boolean {
+  // Without `^.*`, Node.js 26 misses a final letter that takes two UTF-16 code units.
+  return /^.*[\p{L}\p{M}\p{N}]$/su.test(prefix);
+}
+
 /** What is wrong with a key, to be appended to the name of the field; undefined if it is valid. */
 export function keyError(key: string): string | undefined {
   if (key.length === 0) return 'must not be empty';

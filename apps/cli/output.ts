@@ -26,10 +26,21 @@ export async function write(stream: Writable, chunk: string | Uint8Array): Promi
 export function printable(text: string): string {
   // Most text is printable ASCII, which is much faster to check than Unicode categories.
   if (!/[^ -~]/.test(text)) return text;
-  return text.replace(/(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Surrogate}]/gu, (character) => {
-    const code = character.codePointAt(0) ?? 0;
-    return `\\u{${code.toString(16)}}`;
-  });
+  return text.replace(/(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Surrogate}]/gu, escapeCharacter);
+}
+
+function escapeCharacter(character: string): string {
+  return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
+}
+
+/** Spaces at either end, and no-break spaces anywhere. The lookbehind keeps the search linear. */
+const HIDDEN_SPACES = /^\p{Zs}+|(?<!\p{Zs})\p{Zs}+$|[\u00a0\u2007\u202f]/gu;
+
+/** For people only: shows the spaces that they would overlook, as the console does. */
+export function markSpaces(text: string): string {
+  return text.replace(HIDDEN_SPACES, (spaces) =>
+    spaces.replace(/./g, (space) => (space === ' ' ? '␣' : escapeCharacter(space))),
+  );
 }
 
 /** Prints a message to standard error. */
@@ -84,7 +95,8 @@ function textOf(cell: Cell, format: Format): string {
     return format === 'table' && typeof amount === 'number' ? describe(amount) : textOf(amount, format);
   }
   if (typeof cell === 'boolean') return cell ? 'yes' : 'no';
-  return printable(String(cell ?? '-'));
+  const text = printable(String(cell ?? '-'));
+  return format === 'table' ? markSpaces(text) : text;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Converts arguments to requests, and responses to results. */
 
-import { keyError } from '../../api/limits.js';
+import { keyError, mayOverlap } from '../../api/limits.js';
 import {
   CONDITIONS,
   PAUSE_NEEDS_TTL,
@@ -73,8 +73,7 @@ function isUpperBound(end: string, prefix: string): boolean {
 /** Refuses a prefix that other names may begin with, as `tenant10` does with `tenant1`. */
 export function refuseOverlap(what: string, prefix: unknown, allowOverlap: unknown): void {
   if (checkFlag('allowOverlap', allowOverlap, false) || typeof prefix !== 'string') return;
-  // Without `^.*`, Node.js 26 misses a final letter that takes two UTF-16 code units.
-  if (!/^.*[\p{L}\p{M}\p{N}]$/su.test(prefix)) return;
+  if (!mayOverlap(prefix)) return;
   const [name, other, fixed] = ['', '0', '/'].map((end) => JSON.stringify(prefix + end));
   throw invalidArgument(
     'prefix',

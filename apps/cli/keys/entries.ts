@@ -4,8 +4,10 @@ import { isUtf8 } from 'node:buffer';
 import { CompactedError, ForbiddenError } from 'quorumkv-client';
 import type { EntryOptions, KVKey, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
 import { formatDuration } from '../../../api/format/format-duration.js';
+import { mayOverlap } from '../../../api/limits.js';
 import { EXIT, readStdin, type Context } from '../context.js';
-import { cellOf, print, printLine, printable, warn, write } from '../output.js';
+import { refuseFlags } from '../options.js';
+import { cellOf, markSpaces, print, printLine, printable, warn, write } from '../output.js';
 import { wireValue, type Value } from '../value.js';
 import { describeKeptVersion } from './history-hints.js';
 import { list } from './list.js';
@@ -144,35 +146,49 @@ interface DeleteFlags {
   readonly prefix?: boolean;
   readonly ifRevision?: string;
   readonly dryRun?: boolean;
+  readonly allowOverlap?: boolean;
 }
 
-export async function remove(
-  context: Context,
-  key: string,
-  { prefix, ifRevision, dryRun }: DeleteFlags,
-): Promise<number> {
+export async function remove(context: Context, key: string, flags: DeleteFlags): Promise<number> {
   const { client, format, signal } = context;
-  if (dryRun === true) {
-    if (prefix !== true) throw new Error('--dry-run needs --prefix');
-    if (key === '') throw new Error('--prefix must not be empty');
-    await list(context, key, { keysOnly: true });
-    const count = await client.count({ prefix: key, signal });
-    warn(`this would delete ${count} ${count === 1 ? 'key' : 'keys'}; nothing was changed`);
-    return EXIT.done;
-  }
-  if (prefix === true) {
-    const deleted = await client.deletePrefix(key, { allowOverlap: true, signal });
-    await printLine(format, { success: true, prefix: key, deleted }, deleted, `deleted ${deleted} keys`);
-    return EXIT.done;
-  }
+  const { prefix, ifRevision } = flags;
+  if (prefix === true) return removePrefix(context, key, flags);
+  refuseFlags(flags, ['dryRun', 'allowOverlap'], 'needs --prefix');
   const deleted = await client.delete(key, { ...(ifRevision !== undefined && { ifRevision }), signal });
   if (deleted || format === 'json')
     await printLine(format, { success: true, key, deleted }, 'deleted', `deleted ${printable(key)}`);
   return deleted ? EXIT.done : notFound(key);
 }
 
+async function removePrefix(
+  context: Context,
+  prefix: string,
+  { dryRun, allowOverlap }: DeleteFlags,
+): Promise<number> {
+  const { client, format, signal } = context;
+  const isRefused = allowOverlap !== true && mayOverlap(prefix);
+  if (dryRun === true) {
+    if (prefix === '') throw new Error('--prefix must not be empty');
+    await list(context, prefix, { keysOnly: true });
+    const count = await client.count({ prefix, signal });
+    warn(`this would delete ${count} ${count === 1 ? 'key' : 'keys'}; nothing was changed`);
+    if (isRefused) warn('the delete needs --allow-overlap, because the prefix ends in a letter or digit');
+    return EXIT.done;
+  }
+  if (isRefused) {
+    const [name, other, folder] = ['', '0', '/'].map((end) => JSON.stringify(prefix + end));
+    throw new Error(
+      `nothing was deleted, because the prefix ${name} would include the keys of ${other}; end it ` +
+        `with a separator, as in ${folder}, or pass --allow-overlap if your keys have no separator there`,
+    );
+  }
+  const deleted = await client.deletePrefix(prefix, { allowOverlap, signal });
+  await printLine(format, { success: true, prefix, deleted }, deleted, `deleted ${deleted} keys`);
+  return EXIT.done;
+}
+
 export function notFound(key: string): number {
-  warn(`key not found: ${key}`);
+  warn(`key not found: ${markSpaces(key)}`);
   return EXIT.notFound;
 }
 

@@ -170,11 +170,11 @@ longTest('an export fails if its revision is compacted, and keeps the old file',
   t.is(statSync(latest).mode & 0o777, 0o600);
 });
 
-longTest('kv deletes a prefix that ends in a letter or digit', async (t) => {
+longTest('--allow-overlap and kv txn delete a prefix that ends in a letter or digit', async (t) => {
   const { client, write, run } = await start(t);
   await write({ a10: '1', b10: '1', c10: '1' });
   const { code, stderr } = await run(
-    'delete --prefix a1',
+    'delete --prefix a1 --allow-overlap',
     `txn '{"ops":[{"op":"delete","prefix":"b1"}]}'`,
     `txn '{"then":[{"op":"delete","prefix":"c1"}]}'`,
   );
