@@ -95,7 +95,7 @@ export const RELEASE = [
   ...['etcdctl', 'vault', 'patroni', 'coredns', 'traefik', 'etcd3', 'move', 'move-guides'],
   // Frameworks, and the programs that the guides use.
   ...['bullmq/nestjs', 'bullmq/releases', 'socket.io', 'adapters', 'keyv', 'keyv-6'],
-  ...['postgresql', 'python-worker', 'neighbours', 'pm2', 'backups'],
+  ...['postgresql', 'python-worker', 'neighbours', 'pm2', 'backups', 'libreoffice'],
   // Further cases and seeds of what the long list checks.
   ...within('slow/integration', ['cluster-identity', 'member-mistakes', 'membership-refusals']),
   ...within('slow/integration', ['damaged-state', 'disk-faults', 'mirror', 'network', 'backup']),

@@ -34,6 +34,9 @@ export type FitsRecord = (characters: number) => Promise<boolean>;
 
 export const RECORD_TOO_LONG = 'is too long: check for a missing closing quote, or raise limits.valueBytes';
 
+export const ETCD_RESPONSE =
+  'this is an etcd response: use --from-etcd, or extract its entries with "jq .kvs" and import those';
+
 export class LineError extends Error {
   readonly line: number;
 
@@ -109,11 +112,7 @@ export function parseEntry(text: string, onIgnored?: (what: string) => void, ord
   }
   const twice = duplicateName(text);
   if (twice !== undefined) throw new Error(`duplicate field ${JSON.stringify(twice)}; remove one`);
-  if ('header' in document && 'kvs' in document)
-    throw new Error(
-      'this is an etcd response: use --from-etcd, or extract its entries with "jq .kvs" and ' +
-        'import those',
-    );
+  if ('header' in document && 'kvs' in document) throw new Error(ETCD_RESPONSE);
   if (!Object.keys(document).some((name) => fieldOf(name, ['key', 'value'])))
     throw new Error(`this object has no "key" or "value" field; ${SETTINGS_HINT}`);
   const fields: Record<string, unknown> = {};
@@ -173,7 +172,8 @@ function readExpiry(
 function readPause(given: unknown, hasTtl: boolean): Pick<Entry, 'pauseTtl'> {
   const text = typeof given === 'string' ? given.trim() : JSON.stringify(given ?? false);
   if (/^(?:false|0(?:\.0)?|)$/i.test(text)) return {};
-  if (!/^(?:true|1(?:\.0)?)$/i.test(text)) throw new Error('"pauseTtl" must be true or false');
+  if (!/^(?:true|1(?:\.0)?)$/i.test(text))
+    throw new Error(`"pauseTtl" must be true, false, 1 or 0, not ${JSON.stringify(text.slice(0, 40))}`);
   if (!hasTtl) throw new Error('"pauseTtl" requires "ttlMs", and can\'t be combined with "expiresAt"');
   return { pauseTtl: true };
 }

@@ -3,6 +3,7 @@
 import type { DateOrder } from '../time.js';
 import {
   atLine,
+  ETCD_RESPONSE,
   LineError,
   parseEntry,
   RECORD_TOO_LONG,
@@ -15,6 +16,9 @@ import {
 
 /** A structural character, or the text up to the next one, including escape sequences. */
 const TOKENS = /["{}[\]\n]|(?:[^\\"{}[\]\n]+|\\[^])+|\\/g;
+
+/** `etcdctl get -w json` prints all keys as one object, which may be too long to parse. */
+const ETCD_RESPONSE_START = /^\{\s*"header":\s*\{[^{}]*\},\s*"kvs":/;
 
 /** Throws a `LineError` for the first invalid entry. Skips blank lines. */
 export async function* readJson(
@@ -87,7 +91,12 @@ class Splitter {
   }
 
   refuse(reason: string): never {
-    throw rejectLine(this.#startLine, this.joinText(), `this entry ${reason}`);
+    const text = this.joinText();
+    throw rejectLine(
+      this.#startLine,
+      text,
+      ETCD_RESPONSE_START.test(text) ? ETCD_RESPONSE : `this entry ${reason}`,
+    );
   }
 
   take(onIgnored: OnIgnored | undefined, order: DateOrder | undefined): EntryWithLine {

@@ -11,6 +11,7 @@ import { headOf, readEntries, textOfEntry, type ReadOptions } from '../../../app
 import { FILE_FORMATS, parseDuration, parseEncoding, parseTtl } from '../../../apps/cli/options.js';
 import { anyCharacter } from '../../support/any-character.js';
 import { bySize, longTest } from '../../support/size.js';
+import { CONVERTED_CELLS, PLAIN_CELLS } from './spreadsheet-cells.js';
 
 async function* streamOf(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) yield chunk;
@@ -407,6 +408,31 @@ test('a cell that a spreadsheet would convert stays text, and is restored', asyn
   const row = textOfEntry('csv', { key: 'a', value: bytes });
   t.is(row, `"a",,"'+ABC",,"valueBase64",,\n`);
   t.deepEqual(await read(headOf('csv') + row), [[2, 'a', bytes]]);
+});
+
+test('decimals with three places, and dates in English and German, are escaped', (t) => {
+  const isEscaped = (value: string) => textOfEntry('csv', { key: 'a', value }).startsWith(`"a","'`);
+  t.deepEqual(
+    CONVERTED_CELLS.filter((value) => !isEscaped(value)),
+    [],
+  );
+  t.deepEqual(PLAIN_CELLS.filter(isEscaped), []);
+});
+
+test('an etcd response is named as the cause, even if it is too long for an entry', async (t) => {
+  const kvs = Array<object>(100).fill({ key: 'YQ==', mod_revision: 2, value: 'Yg==' });
+  const dump = JSON.stringify({ header: { cluster_id: 1, revision: 2 }, kvs, count: kvs.length });
+  const chunks = dump.match(/.{1,500}/g)!.map((part) => Buffer.from(part));
+  const fitsRecord = (characters: number) => Promise.resolve(characters <= 1000);
+  await t.throwsAsync(read(chunks, { fitsRecord }), {
+    message: /^this is an etcd response: use --from-etcd/,
+  });
+});
+
+test('an invalid pauseTtl is shown', async (t) => {
+  await t.throwsAsync(read('key;value;ttlMs;pauseTtl\na;1;5000;WAHR\n'), {
+    message: '"pauseTtl" must be true, false, 1 or 0, not "WAHR"',
+  });
 });
 
 test('entries', (t) => {

@@ -17,17 +17,30 @@ function isFormula(text: string): boolean {
   return FORMULA.test(text) && !NUMBER.test(text);
 }
 
+/** The words of dates, in English and German. */
 const MONTH =
-  'jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sept?(?:ember)?|' +
-  'oct(?:ober)?|nov(?:ember)?|dec(?:ember)?';
+  'jan(?:uary?)?|jän(?:ner)?|feb(?:ruary?)?|mar(?:ch)?|märz?|mrz|apr(?:il)?|ma[iy]|jun[ei]?|jul[iy]?|' +
+  'aug(?:ust)?|sept?(?:ember)?|o[ck]t(?:ober)?|nov(?:ember)?|de[cz](?:ember)?';
+const WEEKDAY =
+  '(?:mon|tues|wednes|thurs|fri|satur|sun)day|mon|tue|wed|thu|fri|sat|sun|' +
+  '(?:mon|diens|donners|frei|sams|sonn)tag|mittwoch|mo|di|mi|do|fr|sa|so';
+/** What may surround a date or a time, as in `Tue, 3/4/2031 10:30 PM`. */
+const BEFORE = String.raw`(?:\s*(?:${WEEKDAY})(?:\.?[.,\s]|(?=\d+[./-]\d)))?`;
+const AFTER = String.raw`(?:(?:[ap]m?|vorm|nachm|(?<=\s)(?:${WEEKDAY}))[.\s]*)?`;
+
 /** Text that a spreadsheet reads as a number, a time, a date, or a boolean. */
 const CONVERSIONS = [
-  /^[\s(.+\p{Sc}-]*\d[\d\s.,:/()%e+\p{Sc}-]*(?:[ap]m?)?$/iu,
-  new RegExp(`^(?=.*\\d)[\\d\\s.,/-]*(?:${MONTH})[\\d\\s.,:/-]*$`, 'i'),
-  /^\s*(?:true|false)\s*$/i,
+  new RegExp(String.raw`^${BEFORE}[\s(.+\p{Sc}-]*\d[\d\s.,:/()%e+\p{Sc}-]*${AFTER}$`, 'iu'),
+  new RegExp(String.raw`^(?=.*\d)${BEFORE}[\d\s.,/-]*(?:${MONTH})[\d\s.,:/-]*${AFTER}$`, 'iu'),
+  // With a time zone, an ISO 8601 date stays text.
+  /^\s*-?\d+-\d+-\d+t[\d\s.,:]+$/i,
+  /^\s*(?:true|false|wahr|falsch)\s*$/i,
 ];
-/** A number that a spreadsheet saves unchanged: no needless zeros, and short enough to show. */
-const PLAIN_NUMBER = /^(?!-0$|(?:\D*\d){11})-?(?:0|[1-9]\d*)(?:\.\d*[1-9])?$/;
+/**
+ * A number that a spreadsheet saves unchanged: no needless zeros, and short enough to show. In
+ * German, a point before exactly three digits marks thousands, so 0.125 would become 125.
+ */
+const PLAIN_NUMBER = /^(?!-0$|(?:\D*\d){11}|.*\.\d{3}$)-?(?:0|[1-9]\d*)(?:\.\d*[1-9])?$/;
 
 function needsEscape(text: string): boolean {
   return isFormula(text) || (!PLAIN_NUMBER.test(text) && CONVERSIONS.some((pattern) => pattern.test(text)));
