@@ -1,7 +1,16 @@
 /** Output of exports and backups to targets that only a privileged user can create. */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, chownSync, lstatSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import { writeOutput } from '../../../apps/cli/files/output-file.js';
 import { write } from '../../../apps/cli/output.js';
@@ -48,12 +57,13 @@ needs(BIND_MOUNT)('a mounted file is written in place', async (t) => {
 });
 
 /** Replaces a file in another process, which then runs `setup`. Returns its warnings. */
-function replace(file: string, setup = ''): string {
+function replace(file: string, setup = '', flags: readonly string[] = []): string {
   const script = `
     import { writeText } from '${resolve('dist/apps/cli/files/output-file.js')}';
     ${setup};
     await writeText('${file}', ['secret']);`;
-  return spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' }).stderr;
+  return spawnSync(process.execPath, [...flags, '--input-type=module', '-e', script], { encoding: 'utf8' })
+    .stderr;
 }
 
 const readMode = (file: string) => (statSync(file).mode & 0o777).toString(8);
@@ -97,4 +107,32 @@ needs(ACL)("a folder's default ACL adds no readers, and stays for a file that ha
   t.regex(replace(older), /gets mode 600 instead of 640/);
   t.is(replace(newer), '');
   t.deepEqual([readMode(older), readMode(newer)], ['600', '640']);
+});
+
+/** The optional dependency that reads ACLs is an addon. */
+const WITHOUT_KOFFI = ['--no-addons'];
+
+needs(ACL)('without koffi, an ACL adds no readers, and a file without one keeps its mode', async (t) => {
+  const folder = await directory(t);
+  const [plain, shared, link] = [join(folder, 'plain'), join(folder, 'shared'), join(folder, 'link')];
+  writeFileSync(plain, 'before', { mode: 0o640 });
+  t.is(replace(plain, '', WITHOUT_KOFFI), '');
+  t.is(readMode(plain), '640');
+  writeFileSync(shared, 'before');
+  symlinkSync(shared, link);
+  for (const acl of ['u:1234:r,g::-,o::-', 'u:1234:-,g::r,o::r']) {
+    execFileSync('setfacl', ['--set', `u::rw,${acl}`, shared]);
+    t.regex(replace(link, '', WITHOUT_KOFFI), /ACL.*koffi.*\n.*gets mode 600 instead/);
+    t.deepEqual([readMode(shared), readFileSync(shared, 'utf8')], ['600', 'secret']);
+  }
+  execFileSync('setfacl', ['--default', '-m', 'u:1234:r', folder]);
+  t.regex(replace(plain, '', WITHOUT_KOFFI), /gets mode 600 instead of 640/);
+});
+
+needs(ACL)('without koffi and ls, a replaced file is private', async (t) => {
+  const file = join(await directory(t), 'api.env');
+  writeFileSync(file, 'before');
+  execFileSync('setfacl', ['--set', 'u::rw,u:1234:r,g::-,o::-', file]);
+  t.regex(replace(file, `process.env.PATH = '${file}'`, WITHOUT_KOFFI), /gets mode 600 instead of 640/);
+  t.is(readMode(file), '600');
 });
