@@ -1,11 +1,13 @@
 /** The prompt on a terminal, with history and completion. */
 
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { directory } from '../../apps/cli/kv.js';
 import { startProxiedNode } from '../../client/proxied-node.js';
-import { needs, TERMINAL } from '../../support/needs.js';
+import { needs, permission, TERMINAL } from '../../support/needs.js';
+import { waitFor } from '../../support/wait-for.js';
 
 needs(TERMINAL)('on a terminal: completion, history, exit', async (t) => {
   const store = await startProxiedNode(t);
@@ -48,3 +50,36 @@ needs(TERMINAL)('on a terminal: completion, history, exit', async (t) => {
   t.true(readFileSync(history, 'utf8').split('\n').includes('get greeting'));
   t.is(statSync(history).mode & 0o777, 0o600);
 });
+
+/** A user that /etc/passwd doesn't list, as in a container. */
+const AS_UNKNOWN_USER = 'unshare --user --map-user=54321';
+
+for (const [title, home] of Object.entries({ unknown: '-u HOME', missing: 'HOME=/nonexistent' }))
+  needs(TERMINAL, permission('create a user namespace', `${AS_UNKNOWN_USER} true`)).serial(
+    `the prompt works if the home directory is ${title}`,
+    async (t) => {
+      const store = await startProxiedNode(t);
+      const { address } = await store.serve();
+      await store.put('greeting', 'hello there');
+      const command = `${AS_UNKNOWN_USER} env -u KV_HISTORY ${home} ${process.execPath} ${resolve('bin/kv.js')}`;
+      const child = spawn('script', ['-qec', command, '/dev/null'], {
+        env: { ...process.env, KV_ENDPOINTS: address, TERM: 'xterm' },
+      });
+      t.teardown(() => child.kill('SIGKILL'));
+      const closed = once(child, 'close');
+      let output = '';
+      child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()));
+      child.stdin.on('error', () => undefined);
+      const shown = (pattern: RegExp) =>
+        waitFor(
+          `kv has printed ${pattern.source}, or exited`,
+          () => pattern.test(output) || child.exitCode !== null,
+        );
+      await shown(/kv> /);
+      child.stdin.write('get greeting\r');
+      await shown(/hello there[^]*kv> /);
+      child.stdin.write('exit\r');
+      t.deepEqual(await closed, [0, null], output);
+      t.regex(output, /hello there/);
+    },
+  );
