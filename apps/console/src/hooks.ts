@@ -13,6 +13,19 @@ export function addError<T>(before: Loaded<T>, error: ApiError): Loaded<T> {
   return error.code === 'forbidden' ? { error } : { ...before, error };
 }
 
+const RETRY_MS = 2_000;
+
+/** Calls `retry` a while after each failed read, unless the node would refuse it again. */
+export function useRetry(error: ApiError | undefined, retry: () => void): void {
+  const latest = useRef(retry);
+  latest.current = retry;
+  useEffect(() => {
+    if (error === undefined || error.problem?.retryable === false) return undefined;
+    const timer = setTimeout(() => latest.current(), RETRY_MS);
+    return () => clearTimeout(timer);
+  }, [error]);
+}
+
 /**
  * Polls `intervalMs` after each response while the page is visible. `refresh` polls immediately.
  */

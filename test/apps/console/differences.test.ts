@@ -53,6 +53,7 @@ test('only text that is not JSON in place of an object or array is a loss of JSO
 
 test('what would be invisible in a key or a value is escaped, and nothing else', (t) => {
   t.is(escapeKey(' a b\t\u0085\u200b\u{10fe80}  '), String.raw`␣a b\t\u{85}\u{200b}\x80␣␣`);
+  t.is(escapeKey('a\u00a0b\u202f'), String.raw`a\u{a0}b\u{202f}`);
   t.deepEqual(splitEscapes('é/日本/👩‍💻'), ['é/日本/👩‍💻']);
   t.deepEqual(splitEscapes(' a\tb\r\n\rc\u{10fe80} ', true), [' a\tb\r\n', '\\r', 'c\u{10fe80} ']);
 });

@@ -116,3 +116,63 @@ test('the console shows that a TTL pauses, and the editor keeps the pause', asyn
   t.true(extended.pauseTtl && extended.ttlMs! > HOUR_MS);
   t.like(await save('fourth', ''), { value: 'fourth', ttlMs: undefined, pauseTtl: undefined });
 });
+
+test('white space replaces a binary value only after a second click', async (t) => {
+  const { call } = await useStore();
+  await call('POST', '/set', { key: 'logo', valueBase64: '/wAB' });
+  const page = await edit(t, 'logo');
+  for (const stray of ['\n', ' ']) {
+    await page.getByLabel('Value').fill(stray);
+    await click(page, 'Save');
+    t.regex(await page.getByText(/^(Saved|Not saved)/).innerText(), /^Not saved: the stored value is binary/);
+  }
+  t.like(await call('GET', '/get?key=logo'), { valueBase64: '/wAB' });
+  await click(page, 'Replace the bytes anyway');
+  t.is(await readOutcome(page), 'Saved.');
+  t.like(await call('GET', '/get?key=logo'), { value: ' ' });
+});
+
+test('during a conflict, the editor of a binary key keeps the newer value', async (t) => {
+  const { call } = await useStore();
+  for (const [key, newer] of Object.entries({ icon: { valueBase64: '/wAC' }, icon2: { value: '{}' } })) {
+    await call('POST', '/set', { key, valueBase64: '/wAB' });
+    const page = await edit(t, key);
+    await page.getByLabel('Expiry').fill('3600');
+    await call('POST', '/set', { key, ...newer });
+    await click(page, 'Replace it');
+    t.is(await readOutcome(page), 'Saved.');
+    const saved = await call<GetResponse>('GET', `/get?key=${key}`);
+    t.like(saved, newer);
+    t.true(saved.ttlMs! > 0);
+  }
+});
+
+test('the editor refuses an expiry that is too long in its own words', async (t) => {
+  const kv = (await useStore()).connect(t);
+  await kv.set('lasting', 'v');
+  const page = await edit(t, 'lasting');
+  await page.getByLabel('Expiry').fill('3153600001');
+  await click(page, 'Save');
+  t.regex(
+    await page.getByRole('alert').filter({ hasText: /\w/ }).innerText(),
+    /^Not saved: .* at most 3,153,600,000 seconds/,
+  );
+  await page.getByLabel('Expiry').fill('3153600000');
+  await click(page, 'Save');
+  t.is(await readOutcome(page), 'Saved.');
+});
+
+test('the forms of users and roles refuse a name in their own words', async (t) => {
+  const page = await (await useStore()).open(t, 'admin', 'access');
+  page.on('dialog', (dialog) => void dialog.accept());
+  const cases = [
+    { field: 'User', button: 'Save', name: '..', start: '".." can\'t be a user name' },
+    { field: 'User', button: 'Save', name: 'a b', start: '"a b" can\'t be a user name' },
+    { field: 'Role', button: 'Add', name: '.', start: '"." can\'t be a role name' },
+  ];
+  for (const { field, button, name, start } of cases) {
+    await page.getByRole('textbox', { name: field, exact: true }).fill(name);
+    await click(page, button);
+    t.is((await readOutcome(page)).split(':')[0], start);
+  }
+});

@@ -5,10 +5,10 @@ import {
   type TenantsResponse,
   listLimitUses,
 } from '../../../../api/inspection/tenants.js';
-import { TOKEN_LABEL_LENGTH_MAX } from '../../../../api/limits.js';
+import { NAME_PATTERN, TOKEN_LABEL_LENGTH_MAX } from '../../../../api/limits.js';
 import { describeKeys } from '../../../../api/rules.js';
 import type { AccessRule, AuthResponse, TokenResponse } from '../../../../api/types.js';
-import { call } from '../api.js';
+import { ApiError, call } from '../api.js';
 import { type Action, useAction, usePolled } from '../hooks.js';
 import { ActionButton, Field, type FieldReader, PolledAlert, submitTo, Table } from '../components.js';
 import { dateTime } from '../format.js';
@@ -28,6 +28,16 @@ const OPEN_QUESTION =
 
 function pathOf(kind: 'users' | 'roles', name: string): string {
   return `auth/${kind}/${encodeURIComponent(name)}`;
+}
+
+/** The node can't explain every bad name, since a browser removes `.` and `..` from a path. */
+function checkName(kind: 'user' | 'role', name: string): void {
+  if (NAME_PATTERN.test(name)) return;
+  throw new ApiError(
+    'bad-request',
+    `${JSON.stringify(name)} can't be a ${kind} name: start with a letter or digit, and use at most 64 ` +
+      'characters from A-Z, a-z, 0-9, ".", "_", "@" and "-".',
+  );
 }
 
 /** Users, their roles and tokens, and what each role may do. */
@@ -91,6 +101,8 @@ interface SectionProps {
 async function saveUser(auth: AuthResponse, field: FieldReader): Promise<string> {
   const name = field('name');
   const roles: readonly string[] = field('roles').match(/[^\s,]+/g) ?? [];
+  checkName('user', name);
+  for (const role of roles) checkName('role', role);
   const before = auth.users.find((user) => user.name === name);
   const lost = before?.roles.filter((role) => !roles.includes(role)).join(', ') ?? '';
   const question = askAboutRoles(auth, name, roles);
@@ -103,6 +115,7 @@ async function saveUser(auth: AuthResponse, field: FieldReader): Promise<string>
 /** A role has one rule for a prefix, and its first rule creates it. */
 async function addRule(auth: AuthResponse, field: FieldReader): Promise<string> {
   const name = field('name');
+  checkName('role', name);
   const rule = { prefix: field('prefix'), right: field('right') as AccessRule['right'] };
   if (!confirmPrefix(rule.prefix)) return UNCHANGED;
   const question = askAboutRule(auth, name, rule);

@@ -1,6 +1,6 @@
 /** The changes of keys, from `GET /watch`. */
 
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { WatchCutOff, WatchEvent } from '../../../../api/types.js';
 import { ApiError, apiErrorOf, stream } from '../api.js';
 import { linkTo } from '../hooks.js';
@@ -65,13 +65,28 @@ function useChanges(isOn: boolean, query: Query) {
   return { events, error };
 }
 
+interface LiveChangesProps {
+  readonly prefix: string;
+  /** The list above has finished loading, and says that there are no keys. */
+  readonly isListEmpty: boolean;
+  readonly reloadList: () => void;
+}
+
 /** Shows changes below a prefix as they happen. */
-export function LiveChanges({ prefix }: { readonly prefix: string }) {
+export function LiveChanges({ prefix, isListEmpty, reloadList }: LiveChangesProps) {
   const [isOn, setOn] = useState(false);
   const { events, error } = useChanges(isOn, { prefix });
   useEffect(() => {
     if (error !== undefined) setOn(false);
   }, [error]);
+  const latestPut = events.find(({ type }) => type === 'put');
+  const listedPut = useRef<WatchEvent | undefined>(undefined);
+  useEffect(() => {
+    // The key may be gone again, so each write causes at most one reload.
+    if (!isListEmpty || latestPut === undefined || latestPut === listedPut.current) return;
+    listedPut.current = latestPut;
+    reloadList();
+  }, [isListEmpty, latestPut]);
   return (
     <section class="live">
       <label>

@@ -1,6 +1,8 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { TTL_MS_MAX } from '../../../../api/limits.js';
 import type { WireValue } from '../../../../api/types.js';
 import { Field, submitTo } from '../components.js';
+import { count } from '../format.js';
 import { confirmDiscard } from '../unsaved.js';
 import { type Entry, keepExpiry, type KeyExpiry, type Replacement } from './entry.js';
 import { escapeKey } from './escapes.js';
@@ -10,6 +12,7 @@ import {
   findJsonTypo,
   indentJson,
   losesLineBreaks,
+  toWireValue,
   withLineBreaksOf,
 } from './value.js';
 
@@ -51,8 +54,8 @@ function calculateExpiry(entry: Entry | undefined, seconds: string, pauseTtl: tr
 interface Objection {
   readonly reason: string;
   readonly detail: string;
-  /** The label of the button that overrules it. */
-  readonly override: string;
+  /** The label of the button that overrules it, if the user may. */
+  readonly override?: string;
 }
 
 /** A write that waits for a second click. */
@@ -63,6 +66,35 @@ const LINE_BREAKS: Objection = {
   detail: 'Saving turns every \\r\\n and \\r into \\n. To keep them, use kv set.',
   override: 'Save with \\n',
 };
+
+const BLANK_OVER_BINARY: Objection = {
+  reason: 'the stored value is binary, and this text has only white space',
+  detail: 'To keep the bytes, empty the field.',
+  override: 'Replace the bytes anyway',
+};
+
+const LONG_EXPIRY: Objection = {
+  reason: 'the expiry is too long',
+  detail: `Enter at most ${count(TTL_MS_MAX / 1000)} seconds (100 years), or leave the field empty.`,
+};
+
+/** @param latest the entry that `text` replaces, which differs from `entry` during a conflict */
+function listTextObjections(entry: Entry | undefined, latest: Entry | undefined, text: string): Objection[] {
+  const json = findJsonObjection(latest?.value, text);
+  const isBinary = (entry?.valueBase64 ?? latest?.valueBase64) !== undefined;
+  return [
+    ...(isBinary && /^\s+$/.test(text) ? [BLANK_OVER_BINARY] : []),
+    ...(json ? [json] : []),
+    ...(losesLineBreaks(entry?.value ?? '', text) ? [LINE_BREAKS] : []),
+  ];
+}
+
+function describeKeptValue(conflict: Conflict | undefined): string {
+  if (conflict === undefined) return 'The value is binary. It is kept';
+  return conflict.current === undefined
+    ? 'The value was binary. It is written again'
+    : 'The newer value above is kept';
+}
 
 function findJsonObjection(stored: string | undefined, text: string): Objection | undefined {
   const loss = findJsonLoss(stored, text);
@@ -99,7 +131,8 @@ export function Editor({ entry, conflict, name, suggestedKey, isBusy, onSave, on
     // Forms send CRLF, whatever was entered.
     const text = (fieldName: string): string => field(fieldName).replace(/\r\n/g, '\n');
     const value = withLineBreaksOf(entry?.value ?? '', text('value'));
-    const content = value === '' && valueBase64 !== undefined ? { valueBase64 } : { value };
+    const isKept = value === '' && valueBase64 !== undefined;
+    const kept = isKept ? toWireValue(latest?.value, latest?.valueBase64) : undefined;
     const seen = field('intent') === 'replace' ? conflict?.current : entry;
     const lifetime = {
       ...(lease !== undefined && { lease }),
@@ -108,10 +141,11 @@ export function Editor({ entry, conflict, name, suggestedKey, isBusy, onSave, on
     // The user overrules one objection after the other.
     const save = ([objection, ...others]: readonly Objection[]): void => {
       setHeld(objection && { ...objection, save: () => save(others) });
-      if (objection === undefined) onSave(seen, { key: name ?? text('key'), ...content, ...lifetime });
+      if (objection === undefined)
+        onSave(seen, { key: name ?? text('key'), ...(kept ?? { value }), ...lifetime });
     };
-    const json = findJsonObjection(latest?.value, value);
-    save([...(json ? [json] : []), ...(losesLineBreaks(entry?.value ?? '', value) ? [LINE_BREAKS] : [])]);
+    if ((lifetime.ttlMs ?? 0) > TTL_MS_MAX) save([LONG_EXPIRY]);
+    else save(isKept ? [] : listTextObjections(entry, latest, value));
   });
   const cancel = (): void => {
     if (!confirmDiscard('form')) return;
@@ -124,7 +158,7 @@ export function Editor({ entry, conflict, name, suggestedKey, isBusy, onSave, on
     <form ref={form} data-unsaved={subject} onSubmit={submit} onInput={() => setHeld(undefined)}>
       {name === undefined && <Field label="Key" name="key" defaultValue={suggestedKey} required />}
       {valueBase64 !== undefined && (
-        <p class="muted">The value is binary. It is kept unless you enter a text below.</p>
+        <p class="muted">{describeKeptValue(conflict)} unless you enter a text below.</p>
       )}
       <ValueField stored={entry?.value ?? ''} />
       <LifetimeField entry={latest} lease={lease} />
@@ -167,7 +201,7 @@ function Buttons({ conflict, held, isBusy, onCancel }: ButtonsProps) {
           Replace it
         </button>
       )}
-      {held && (
+      {held?.override !== undefined && (
         <button type="button" class="danger" disabled={isBusy} onClick={held.save}>
           {held.override}
         </button>

@@ -5,7 +5,9 @@ import { ESCAPED_BYTE } from '../../../../api/escaped-byte.js';
 /** Controls and formatting marks, but for the joiners and tags that scripts and emoji need. */
 const HIDDEN = String.raw`(?![\u200c\u200d\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]`;
 
-const IN_KEY = new RegExp(`(^ +|(?:${HIDDEN}|${ESCAPED_BYTE.source})+|(?<! ) +$)`, 'u');
+const NO_BREAK_SPACE = String.raw`[\u00a0\u2007\u202f]`;
+
+const IN_KEY = new RegExp(`(^ +|(?:${HIDDEN}|${NO_BREAK_SPACE}|${ESCAPED_BYTE.source})+|(?<! ) +$)`, 'u');
 /** A browser shows tabs and line breaks, except for a line break at the very end. */
 const IN_VALUE = new RegExp(String.raw`((?:(?!\t|\r?\n(?!$))${HIDDEN})+)`, 'u');
 

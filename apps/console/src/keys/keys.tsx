@@ -28,6 +28,7 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
   const round = `${reloads} ${signIns} ${readScope}`;
   const [separator, setSeparator] = useState(readSeparator);
   const loaded = useListing({ prefix, separator }, round, contains === '');
+  const isListEmpty = contains === '' && loaded.isLoading !== true && loaded.listing?.rows.length === 0;
   const showList = (): void => {
     reload();
     goTo('keys', { prefix, contains });
@@ -62,7 +63,7 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
               selected={key}
             />
           )}
-          <LiveChanges key={readScope} prefix={prefix} />
+          <LiveChanges key={readScope} prefix={prefix} isListEmpty={isListEmpty} reloadList={reload} />
           {contains === '' && (
             <LatestChanges
               key={prefix}

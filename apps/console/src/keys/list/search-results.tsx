@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { type ApiError, apiErrorOf } from '../../api.js';
 import { PolledAlert } from '../../components.js';
 import { count } from '../../format.js';
-import { linkTo } from '../../hooks.js';
+import { linkTo, useRetry } from '../../hooks.js';
 import { useReadableClause } from '../../rights.js';
 import { Escaped, plural } from '../parts.js';
 import { createPattern, NEW_SEARCH, type Search, searchNames } from './search.js';
@@ -81,7 +81,9 @@ function useSearch(prefix: string, pattern: RegExp) {
     void run();
     return stop;
   }, []);
-  return { ...state, goOn: () => void run(), stop };
+  const goOn = (): void => void run();
+  useRetry(state.error, goOn);
+  return { ...state, goOn, stop };
 }
 
 function Marked({ name, pattern }: { readonly name: string; readonly pattern: RegExp }) {

@@ -1,12 +1,13 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type ApiError, apiErrorOf } from '../../api.js';
+import { useRetry } from '../../hooks.js';
 import { addRows, EMPTY_LISTING, type Listing, type ListScope, ROWS } from './listing.js';
 
 /** Rows are named relative to their scope, and must never be shown under another one. */
 interface ListingState extends ListScope {
   readonly listing: Listing | undefined;
   readonly isLoading?: boolean;
-  readonly error?: ApiError;
+  readonly error?: ApiError | undefined;
 }
 
 export type LoadedListing = ReturnType<typeof useListing>;
@@ -33,7 +34,8 @@ export function useListing(scope: ListScope, round: string, isShown: boolean) {
       if (!signal.aborted) setState({ ...scope, listing: shown, ...more });
     };
     try {
-      show({ isLoading: true });
+      // The error stays until a request succeeds, or it would flicker with each retry.
+      show({ isLoading: true, error: state.error });
       for await (listing of addRows(from, scope, rowsMin, signal)) {
         // A list that is reloaded keeps its rows, and its scroll position, until it is as long.
         if (listing.rows.length >= shownRows) shown = listing;
@@ -48,8 +50,12 @@ export function useListing(scope: ListScope, round: string, isShown: boolean) {
     }
   };
 
-  useEffect(() => {
+  const reload = (): void => {
     if (isShown) void load(EMPTY_LISTING, Math.max(shownRows, ROWS));
+  };
+  useRetry(state.isLoading === true ? undefined : state.error, reload);
+  useEffect(() => {
+    reload();
     return () => stop.current.abort();
   }, [prefix, separator, round, isShown]);
   return {

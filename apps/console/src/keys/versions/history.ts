@@ -8,7 +8,7 @@ import type {
 } from '../../../../../api/types/history.js';
 import type { WireValue } from '../../../../../api/types.js';
 import { apiErrorOf, call, withTimeout } from '../../api.js';
-import { addError, type Loaded } from '../../hooks.js';
+import { addError, type Loaded, useRetry } from '../../hooks.js';
 
 const PAGE_ROWS = 10;
 /** Kept changes have no values, and one revision may have many. */
@@ -18,9 +18,11 @@ export const EXPIRY_LOST =
   'That version had an expiry or a lease, but the key will be permanent. A lock would never be ' +
   'released, and a session would never expire.';
 
-/** Loads a value, and again whenever one of the `inputs` changes. */
+/** Loads a value, and again after a failure or whenever one of the `inputs` changes. */
 export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, inputs: readonly unknown[]) {
   const [state, setState] = useState<Loaded<T>>({});
+  const [retries, setRetries] = useState(0);
+  useRetry(state.error, () => setRetries(retries + 1));
   useEffect(() => {
     const stop = new AbortController();
     load(withTimeout(stop.signal)).then(
@@ -28,7 +30,7 @@ export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, inputs: 
       (error: unknown) => !stop.signal.aborted && setState((before) => addError(before, apiErrorOf(error))),
     );
     return () => stop.abort();
-  }, inputs);
+  }, [...inputs, retries]);
   return state;
 }
 
