@@ -8,7 +8,7 @@ import { invalidArgument, messageOf } from '../errors.js';
 import { withParser } from '../json.js';
 import { describeAt, fingerprint, listDifferences, toComparable } from './compare.js';
 import type { ReadNumbers } from './exact-numbers.js';
-import { findDropped } from './find-dropped.js';
+import { type Dropped, findDropped } from './find-dropped.js';
 import { type StandardSchema, validate } from './validate.js';
 import { createWriteBackCodec } from './write-back.js';
 
@@ -24,7 +24,17 @@ const LOSS_REMEDY =
   'to keep it, use a loose schema that accepts it, such as z.looseObject; to drop it, pass { allowLoss: true } after the schema';
 
 const FALLBACK_REMEDY =
-  'make the schema accept the stored value, or replace the whole value with set; if the schema recomputes or migrates the value on purpose, pass { allowLoss: true } after the schema';
+  'make the schema accept the stored value, or replace the whole value with set; if the schema recomputes the field, declare it in its input with a narrow type, such as a boolean, number or enum; if it migrates the value, pass { allowLoss: true } after the schema';
+
+const NULL_REMEDY =
+  'make the schema accept the stored null, as .nullable() does, or replace the whole value with set; if it migrates the value, pass { allowLoss: true } after the schema';
+
+/** Each continues "the schema drops the stored value". */
+const DROP_MESSAGES: Readonly<Record<Dropped['kind'], string>> = {
+  missing: `; ${LOSS_REMEDY}`,
+  fallback: ` and returns a fallback; ${FALLBACK_REMEDY}`,
+  null: ` and returns a fallback; ${NULL_REMEDY}`,
+};
 
 /** Options of a codec with a schema. */
 export interface SchemaOptions {
@@ -82,10 +92,9 @@ export function createSchemaCodec<V>(
       ? undefined
       : findDropped(() => parse(stored), validate.bind(undefined, schema));
     if (dropped === undefined) return;
-    const { path, isFallback } = dropped;
+    const { path, kind } = dropped;
     const what = path.length === 0 ? 'value' : `field ${JSON.stringify(path.join('.'))}`;
-    const rest = isFallback ? ` and returns a fallback; ${FALLBACK_REMEDY}` : `; ${LOSS_REMEDY}`;
-    throw new Error(`the schema drops the stored ${what}${rest}`);
+    throw new Error(`the schema drops the stored ${what}${DROP_MESSAGES[kind]}`);
   };
   const schemaCheck = { schema: allowLoss ? undefined : schema, check };
   return {

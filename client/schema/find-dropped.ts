@@ -1,14 +1,17 @@
 /** Finds the stored data that a schema leaves out of its output. */
 
-import { getTag } from '../json.js';
+import { getTag, isDate } from '../json.js';
 import { fingerprint, groupBy } from './compare.js';
 import { listRejectedPaths } from './validate.js';
 
 /** Each field costs runs of the schema, which adds up for the keys of a large record. */
 const FALLBACK_CHECKS_MAX = 100;
 
-/** A fallback is recognized because the schema also returns it for these inputs. */
-const PROBES = { container: [() => false], single: [() => ({}), () => 'zq~no such value'] };
+/** Creates an input that the schema gets instead of a stored part. */
+type Probe = () => unknown;
+
+/** The fingerprints of what a stored null may always become. */
+const EMPTY_VALUES = new Set([undefined, '', [], {}, false].map(fingerprint));
 
 /** The names that `listParts` gives to the parts that lead to a part. */
 type Path = readonly unknown[];
@@ -21,38 +24,80 @@ interface Changed {
   readonly shown: unknown;
 }
 
-/** The single values that the schema has changed, and the objects and lists around them. */
-type Changes = Readonly<Record<keyof typeof PROBES, Changed[]>>;
+/** The nulls and other single values that the schema has changed, and the parts around them. */
+type Changes = Readonly<Record<'nulls' | 'singles' | 'containers', Changed[]>>;
+
+/** A stored part that the schema leaves out or replaces. `null` is a fallback for a stored null. */
+export interface Dropped {
+  readonly path: Path;
+  readonly kind: 'missing' | 'fallback' | 'null';
+}
+
+/** Runs the schema with the probe in the place of each of these parts. */
+type Run = (group: readonly Changed[], probe: Probe) => unknown;
+
+/** A changed part, and what the schema returns for a probe in its place. */
+interface Accepted extends Changed {
+  readonly probed: unknown;
+}
 
 /**
- * The path of a stored field or list item that the schema drops, or of a part that it replaces with
- * a fallback. A single value may be normalized.
+ * Finds a stored field or list item that the schema drops, or a part that it replaces with a
+ * fallback. A single value may be normalized.
  *
  * @param parse returns a new copy of the stored value each time
  */
 export function findDropped(
   parse: () => unknown,
   validate: (value: unknown) => unknown,
-): { readonly path: Path; readonly isFallback: boolean } | undefined {
-  const changes: Changes = { container: [], single: [] };
+): Dropped | undefined {
+  const changes: Changes = { nulls: [], singles: [], containers: [] };
   const missing = findMissing(parse(), validate(parse()), [], changes);
-  if (typeof missing !== 'string') return { path: missing, isFallback: false };
-  const run = (group: readonly Changed[], probe: () => unknown) =>
-    validate(replaceParts(parse(), group, probe));
-  for (const kind of ['container', 'single'] as const)
-    for (const probe of PROBES[kind]) {
-      const all = changes[kind];
-      const open = kind === 'single' && all.length > 1 ? omitRejected(all, () => run(all, probe)) : all;
-      // The same field of all items of a list is tried at once.
-      const fields = groupBy(open, ({ path, shown }) =>
-        JSON.stringify([getTag(shown), ...path.map((at) => typeof at === 'string' && at)]),
-      );
-      for (const group of [...fields.values()].slice(0, FALLBACK_CHECKS_MAX)) {
-        const fallback = findFallback(group, () => run(group, probe));
-        if (fallback !== undefined) return { path: fallback.path, isFallback: true };
-      }
+  if (typeof missing !== 'string') return { path: missing, kind: 'missing' };
+  const run: Run = (group, probe) => validate(replaceParts(parse(), group, probe));
+  const fallback = findFallback(changes, run, () => validate(parse()));
+  if (fallback !== undefined) return { path: fallback.path, kind: 'fallback' };
+  // A schema that is written for null, such as `n ?? 0` on a nullable number, rejects one of these.
+  const takingFalse = probeSingles(changes.nulls, run, () => false);
+  const [replaced] = probeSingles(takingFalse, run, () => 1);
+  return replaced && { path: replaced.path, kind: 'null' };
+}
+
+/** A fallback is recognized because the schema also returns it for nonsense. */
+function findFallback({ singles, containers }: Changes, run: Run, rerun: () => unknown): Changed | undefined {
+  const isSame = ({ shown, probed }: Accepted) => fingerprint(probed) === fingerprint(shown);
+  const takingObject = probeSingles(singles, run, () => ({}));
+  const constant =
+    probeFields(containers, run, () => false).find(isSame) ??
+    takingObject.find(isSame) ??
+    probeSingles(singles, run, () => 'zq~no such value').find(isSame);
+  if (constant !== undefined || takingObject.length === 0) return constant;
+  // A random id or the current time differs instead. This run must follow the probes: if the clock
+  // ticked before a probe, that probe differed, and so does this run.
+  const readAgain = createPathReader(rerun());
+  return takingObject.find(({ path, shown }) => fingerprint(readAgain(path)) !== fingerprint(shown));
+}
+
+/** Like `probeFields`, for parts of which none contains another. */
+function probeSingles(all: readonly Changed[], run: Run, probe: Probe): Accepted[] {
+  return probeFields(all.length > 1 ? omitRejected(all, () => run(all, probe)) : all, run, probe);
+}
+
+/** The parts in whose place the schema accepts the probe. */
+function probeFields(all: readonly Changed[], run: Run, probe: Probe): Accepted[] {
+  // The same field of all items of a list is tried at once.
+  const fields = groupBy(all, ({ path, shown }) =>
+    JSON.stringify([getTag(shown), ...path.map((at) => typeof at === 'string' && at)]),
+  );
+  return [...fields.values()].slice(0, FALLBACK_CHECKS_MAX).flatMap((group) => {
+    try {
+      const readProbed = createPathReader(run(group, probe));
+      return group.map(({ path, shown }) => ({ path, shown, probed: readProbed(path) }));
+    } catch {
+      // The schema rejects the input, so it has no fallback there.
+      return [];
     }
-  return undefined;
+  });
 }
 
 /**
@@ -79,8 +124,8 @@ function findMissing(
   if (stored === shown) return 'same';
   const parts = listParts(stored);
   if (parts.length === 0) {
-    if (fingerprint(stored) === fingerprint(shown)) return 'same';
-    if (!isHarmless(stored, shown)) changes.single.push({ path, shown });
+    if (fingerprint(stored) === fingerprint(shown) || isSameInstant(stored, shown)) return 'same';
+    if (!isHarmless(stored, shown)) changes[stored === null ? 'nulls' : 'singles'].push({ path, shown });
     return 'changed';
   }
   const shownParts = new Map(listParts(shown));
@@ -91,8 +136,13 @@ function findMissing(
     if (typeof result !== 'string') return result;
     isChanged ||= result === 'changed';
   }
-  if (isChanged) changes.container.push({ path, shown });
+  if (isChanged) changes.containers.push({ path, shown });
   return isChanged ? 'changed' : 'same';
+}
+
+function isSameInstant(stored: unknown, shown: unknown): boolean {
+  const isTime = typeof stored === 'string' || typeof stored === 'number';
+  return isTime && isDate(shown) && new Date(stored).getTime() === shown.getTime();
 }
 
 /**
@@ -100,7 +150,8 @@ function findMissing(
  * fallback by chance, as when `z.coerce.number().catch(0)` reads `'0'`.
  */
 function isHarmless(stored: unknown, shown: unknown): boolean {
-  if (stored === null || stored === undefined || getTag(stored) === 'Object') return true;
+  if (stored === null) return EMPTY_VALUES.has(fingerprint(shown));
+  if (stored === undefined || getTag(stored) === 'Object') return true;
   if (shown === undefined) return stored === '';
   if (typeof stored === 'object' || typeof shown === 'object') return false;
   // oxlint-disable-next-line eqeqeq -- a coercion such as that of '1.0' to 1 loses nothing
@@ -127,7 +178,7 @@ function hasObjectKey(map: Map<unknown, unknown>): boolean {
 }
 
 /** Puts the probe at each path of the group, none of which leads through another. */
-function replaceParts(value: unknown, group: readonly Changed[], probe: () => unknown, depth = 0): unknown {
+function replaceParts(value: unknown, group: readonly Changed[], probe: Probe, depth = 0): unknown {
   if (group[0]?.path.length === depth) return probe();
   const groups = groupBy(group, ({ path }) => path[depth]);
   const replace = (name: unknown, part: unknown): unknown => {
@@ -144,18 +195,12 @@ function replaceParts(value: unknown, group: readonly Changed[], probe: () => un
   return fields;
 }
 
-/** The first of the group for which the schema returns the same with a probe in its place. */
-function findFallback(group: readonly Changed[], validateProbe: () => unknown): Changed | undefined {
+/** Reads parts of the output, and lists each of its objects only once. */
+function createPathReader(output: unknown): (path: Path) => unknown {
   const listed = new Map<unknown, Map<unknown, unknown>>();
   const readPart = (value: unknown, name: unknown): unknown => {
     if (!listed.has(value)) listed.set(value, new Map(listParts(value)));
     return listed.get(value)?.get(name);
   };
-  try {
-    const output = validateProbe();
-    return group.find(({ path, shown }) => fingerprint(path.reduce(readPart, output)) === fingerprint(shown));
-  } catch {
-    // The schema rejects the input, so it has no fallback there.
-    return undefined;
-  }
+  return (path) => path.reduce(readPart, output);
 }

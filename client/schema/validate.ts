@@ -1,5 +1,6 @@
 /** Runs a Standard Schema. */
 
+import { messageOf } from '../errors.js';
 import { isDate } from '../json.js';
 import { describeAt, readPath } from './compare.js';
 
@@ -31,6 +32,7 @@ export function validate<V>(schema: StandardSchema<V>, value: unknown, given?: u
   const result = schema['~standard'].validate(value);
   if ('then' in result) {
     result.catch(() => undefined);
+    rethrowZodError(schema, value);
     throw new Error('the schema is asynchronous; a codec needs a synchronous one');
   }
   if (result.issues === undefined) return result.value;
@@ -41,6 +43,19 @@ export function validate<V>(schema: StandardSchema<V>, value: unknown, given?: u
     return describeAt(names, wasDate ? `${message} (${DATE_REMEDY})` : message);
   });
   throw new Error(messages.join('; '), { cause: result.issues });
+}
+
+/**
+ * If a transform throws, zod tries again asynchronously, and so returns a promise. Its `safeParse`
+ * throws the transform's error, or for an asynchronous schema one about a "synchronous parse".
+ */
+function rethrowZodError(schema: StandardSchema<unknown>, value: unknown): void {
+  if (Reflect.get(schema['~standard'], 'vendor') !== 'zod') return;
+  try {
+    (schema as { safeParse?(value: unknown): unknown }).safeParse?.(value);
+  } catch (error) {
+    if (!/synchronous parse/i.test(messageOf(error))) throw error;
+  }
 }
 
 /** The paths of the issues, if `validate` has thrown this error for an invalid value. */

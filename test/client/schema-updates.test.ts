@@ -1,5 +1,6 @@
 /** `update` and `transact` refuse to write back a value of which a schema has dropped a part. */
 
+import { randomUUID } from 'node:crypto';
 import { type } from 'arktype';
 import test, { type ExecutionContext } from 'ava';
 import { type Codec, codecs, DELETE, KVClient, type StandardSchema, type Tx } from 'quorumkv-client';
@@ -115,7 +116,6 @@ test('a normalized value is written as the schema returns it, even if that equal
     [z.number().default(1), undefined, 1],
     [z.object({ n: z.number().default(1) }), {}, { n: 1 }],
     [z.object({ name: z.string().trim() }).catch({ name: '' }), { name: ' Ada' }, { name: 'Ada' }],
-    [plan, null, 'free'],
     [plan, ' FREE', 'free'],
     [z.coerce.number().catch(1), '1.0', 1],
     [z.coerce.boolean(), 'true', true],
@@ -164,6 +164,105 @@ test('a fallback is found beside values that are only normalized', (t) => {
   for (const [schema, stored, message] of cases) t.throws(() => writeBack(schema, stored), { message });
 });
 
+test('a stored null is refused if a fallback or a coercion replaces it', (t) => {
+  const fields: z.ZodType[] = [
+    z.number().catch(5),
+    z.number().catch(0),
+    z.enum(['free', 'pro']).catch('free'),
+    z.boolean().catch(true),
+    z.array(z.string()).catch(['all']),
+    z.coerce.date(),
+    z.coerce.number(),
+    z.coerce.string(),
+  ];
+  const message = /drops the stored field "seats" and returns a fallback; .*\.nullable\(\)/;
+  for (const seats of fields) {
+    t.throws(() => writeBack(z.object({ seats }), { seats: null }), { message });
+    t.deepEqual(writeBack(z.object({ seats: seats.nullable() }), { seats: null }), { seats: null });
+    t.notThrows(() => writeBack(z.object({ seats }), { seats: null }, true));
+  }
+  t.throws(() => writeBack(v.object({ seats: v.fallback(v.number(), 5) }), { seats: null }), { message });
+  t.throws(() => writeBack(z.number().catch(5), null), { message: /drops the stored value/ });
+  const orZero = z
+    .number()
+    .nullable()
+    .transform((n) => n ?? 0);
+  t.throws(() => writeBack(z.tuple([orZero, z.number().catch(5)]), [null, null]), { message: /"1"/ });
+});
+
+test('a stored null may become an empty value, or whatever a schema for null makes of it', (t) => {
+  const cases: [z.ZodType, written: unknown][] = [
+    [z.string().optional().catch(undefined), undefined],
+    [z.string().catch(''), ''],
+    [z.array(z.string()).catch([]), []],
+    [z.looseObject({}).catch({}), {}],
+    [z.coerce.boolean(), false],
+    [
+      z
+        .number()
+        .nullable()
+        .transform((n) => n ?? 5),
+      5,
+    ],
+    [
+      z
+        .boolean()
+        .nullable()
+        .transform((flag) => flag ?? true),
+      true,
+    ],
+    [z.preprocess((name) => name ?? 'nobody', z.string()), 'nobody'],
+  ];
+  for (const [field, written] of cases)
+    t.deepEqual(
+      writeBack(z.object({ field }), { field: null }),
+      written === undefined ? {} : { field: written },
+    );
+});
+
+test('a fallback to the current time or a random id is refused', (t) => {
+  let nowMs = 0;
+  const at = z.coerce.date().catch(() => new Date((nowMs += 1)));
+  const id = z.uuid().catch(() => randomUUID());
+  const message = /drops the stored field "(at|id|1)" and returns a fallback/;
+  t.throws(() => writeBack(z.object({ at }), { at: 'soon' }), { message });
+  t.throws(() => writeBack(z.object({ id }), { id: 'user-7' }), { message });
+  t.throws(() => writeBack(z.array(id), [randomUUID(), 7]), { message });
+  const picked = v.fallback(v.string(), () => randomUUID());
+  t.throws(() => writeBack(v.object({ id: picked }), { id: 7 }), { message });
+
+  const Row = z.object({ at, n: z.coerce.number().catch(0), id: z.uuid().default(() => randomUUID()) });
+  t.like(writeBack(Row, { at: '2026-01-02', n: '3' }), { at: '2026-01-02T00:00:00.000Z', n: 3 });
+});
+
+test('a fallback to the current time is refused whenever the clock ticks', (t) => {
+  for (let tickAt = 1; tickAt < 10; tickAt += 1) {
+    let calls = 0;
+    const at = z.coerce.date().catch(() => new Date((calls += 1) > tickAt ? 2 : 1));
+    t.throws(() => writeBack(z.object({ at }), { at: 'soon' }), { message: /fallback/ }, String(tickAt));
+  }
+});
+
+test('a Date of the stored instant is no change, even if it equals the fallback', (t) => {
+  const schema = z.object({ at: z.coerce.date().catch(new Date(0)) });
+  for (const at of [0, '1970-01-01', '1970-01-01T01:00:00+01:00'])
+    t.deepEqual(writeBack(schema, { at }), { at: '1970-01-01T00:00:00.000Z' });
+  for (const at of [null, false, 'never']) t.throws(() => writeBack(schema, { at }), { message: /fallback/ });
+});
+
+test('a recomputed field passes once it has the narrow type that the error advises', (t) => {
+  const write = (declared: z.ZodRawShape) => {
+    const Task = z.object({ days: z.number(), ...declared });
+    const schema = Task.transform((task) => ({ ...task, isOverdue: task.days < 0 }));
+    return writeBack(schema, { days: -1, isOverdue: false });
+  };
+  for (const declared of [{}, { isOverdue: z.unknown() }])
+    t.throws(() => write(declared), {
+      message: /"isOverdue".* narrow type, such as a boolean, number or enum/,
+    });
+  t.deepEqual(write({ isOverdue: z.boolean().optional() }), { days: -1, isOverdue: true });
+});
+
 test('a field that the schema recomputes is refused once it differs, and the error names allowLoss', (t) => {
   const Order = z.object({ net: z.number() }).transform(({ net }) => ({ net, gross: net * 2 }));
   t.deepEqual(writeBack(Order, { net: 1, gross: 2 }), { net: 1, gross: 2 });
@@ -189,6 +288,18 @@ test("older code can't reset a newer plan by updating another field, but set rep
   t.is(await kv.get('u/ada'), stored);
   await users.set('ada', { user: 'ada', plan: 'pro' });
   t.like(await users.update('ada', (old) => ({ ...old!, user: 'Ada' })), { plan: 'pro' });
+});
+
+test("older code can't limit an unlimited account by updating its name", async (t) => {
+  const { kv } = await connect(t);
+  const stored = '{"user":"ada","seats":null}';
+  await kv.set('u/ada', stored);
+  const users = kv.namespace('u/', { codec: codecs.schema(User.extend({ seats: z.number().catch(5) })) });
+  await t.throwsAsync(
+    users.update('ada', (old) => ({ ...old!, user: 'Ada' })),
+    { code: 'invalid-argument', message: /"seats" and returns a fallback/ },
+  );
+  t.is(await kv.get('u/ada'), stored);
 });
 
 test('a dropped list item, or a fallback for an object or a list, is refused', (t) => {

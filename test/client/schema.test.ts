@@ -3,6 +3,7 @@
 import test from 'ava';
 import { codecs, type Codec, DELETE, type KVClient, type Queue, type StandardSchema } from 'quorumkv-client';
 import { z } from 'zod';
+import { z as z3 } from 'zod/v3';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf } from './helpers.js';
 
@@ -34,6 +35,19 @@ test('a schema codec writes nothing that it could not read', (t) => {
   t.throws(() => codecs.schema(z.string().refine(() => Promise.resolve(true))).encode('a'), {
     message: /asynchronous/,
   });
+});
+
+test("a zod transform that throws is reported with its own error, and an asynchronous one isn't", (t) => {
+  const fail = (): string => {
+    throw new Error('no such currency');
+  };
+  for (const schema of [z.string().transform(fail), z3.string().transform(fail)]) {
+    t.throws(() => codecs.schema(schema).encode('a'), { message: 'no such currency' });
+    t.throws(() => codecs.schema(schema).decode(Buffer.from('"a"')), { message: 'no such currency' });
+  }
+  const later = () => Promise.resolve('');
+  for (const schema of [z.string().transform(later), z3.string().transform(later), z3.string().refine(later)])
+    t.throws(() => codecs.schema(schema).encode('a'), { message: /^the schema is asynchronous/ });
 });
 
 test('a schema may report paths as objects, and a value beside its issues', (t) => {
