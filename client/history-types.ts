@@ -1,7 +1,7 @@
 /** The types for kept changes: who changed a key, and how to put it back. */
 
 import type { OlderVersions } from '../api/types/history.js';
-import type { CallOptions, ReadOptions } from './options.js';
+import type { CallOptions, Duration, ReadOptions } from './options.js';
 import type { ChangeOrigin, KVVersion } from './types.js';
 
 /** Options for `keepHistory`. When you update a rule, omitted limits stay unchanged. */
@@ -20,11 +20,15 @@ export interface KeptChangesOptions extends Omit<ReadOptions, 'revision'> {
 export interface RevertOptions extends CallOptions {
   /** The revision of a version that `history` yields. Default: the one before the last change. */
   to?: string | undefined;
+  /**
+   * A new time to live, which replaces the key's expiry and lease, or null to make the key
+   * permanent. Required if the old version had an expiry or a lease, and the key now has neither.
+   */
+  ttlMs?: Duration | null | undefined;
 }
 
 /**
  * The result of `revert`. `revision` identifies the new write, and `restored` the old version.
- * `isExpiryLost` means that the old version had an expiry or lease, but the key now has neither.
  * `isExpiryKept` means that the key kept its current expiry or lease instead of the old version's.
  * `isUnchanged` means that the key has the same value and expiry as before, or is still missing.
  */
@@ -33,7 +37,6 @@ export type RevertResult =
       readonly type: 'put';
       readonly revision: string;
       readonly restored: string;
-      readonly isExpiryLost?: true;
       readonly isExpiryKept?: true;
       readonly isUnchanged?: true;
     }

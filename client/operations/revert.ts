@@ -5,7 +5,7 @@ import { codecs } from '../codec.js';
 import { createError, invalidArgument, type KVError } from '../errors.js';
 import type { HistoryPage, RevertOptions, RevertResult } from '../history-types.js';
 import type { Namespace } from '../namespace.js';
-import { checkOptions } from '../settings.js';
+import { checkOptions, checkTtl } from '../settings.js';
 import { areEqual, checkRevision } from './encoding.js';
 import { deleteOperation, runInSlot, type Sending, setOperation } from './keys.js';
 import { historyOperation, type PagePosition, type RawHistoryPage } from './listings/history.js';
@@ -22,14 +22,15 @@ export async function revert<V>(
 ): Promise<RevertResult> {
   checkOptions('revert', options);
   namespace.refuseInCallback('revert');
-  const { to, signal } = options;
+  const { to, ttlMs, signal } = options;
   checkRevision(to, 'to');
+  if (ttlMs !== null) checkTtl('ttlMs', ttlMs);
   return runInSlot(namespace, key, options, (slot, sending) => {
     // The value that is replaced may be one that the codec refuses.
     const raw = namespace.withCodec(codecs.bytes).pinned();
     const limit = slot.startTimeLimit();
     const call: Call = (operation) => limit.count(raw.call(operation, limit.takeCallOptions(signal)));
-    return revertInSlot(raw, call, sending, key, to);
+    return revertInSlot(raw, call, sending, key, { to, ttlMs });
   });
 }
 
@@ -38,7 +39,7 @@ async function revertInSlot(
   call: Call,
   sending: Sending,
   key: string,
-  to: string | undefined,
+  { to, ttlMs }: RevertOptions,
 ): Promise<RevertResult> {
   const { latest, target } = await findVersions(raw, call, key, to);
   if (target?.type === 'erased')
@@ -47,29 +48,39 @@ async function revertInSlot(
       `the value of ${JSON.stringify(key)} at revision ${target.revision} was erased; set a new value instead`,
     );
   const ifRevision = latest.type === 'delete' ? undefined : latest.revision;
+  const hasNewTtl = ttlMs !== undefined && ttlMs !== null;
   if (target?.type === 'put') {
     const isSameValue = latest.type === 'put' && areEqual(latest.value, target.value);
-    const isExpiryKept = isExpiring(target) && isExpiring(latest);
+    // A value that was permanent must not inherit the expiry of the write that is undone.
+    const isExpiryKept = ttlMs === undefined && isExpiring(target);
+    if (isExpiryKept && !isExpiring(latest))
+      throw invalidArgument(
+        'ttlMs',
+        `that version of ${JSON.stringify(key)} had an expiry or a lease, and would come back permanent; pass a new ttlMs, such as '1h', or ttlMs: null to make the key permanent`,
+      );
     if (to === undefined && isSameValue && isExpiryKept)
       throw invalidArgument(
         'to',
         `the last write to ${JSON.stringify(key)} did not change its value, and a revert can't restore an earlier expiry; choose a revision from its history, or set the expiry`,
       );
-    // A value that was permanent must not inherit the expiry of the write that is undone.
-    const keepTtl = isExpiring(target) || !isExpiring(latest);
+    const keepTtl = isExpiryKept || (!hasNewTtl && !isExpiring(latest));
     const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, keepTtl };
-    const { revision } = await call(setOperation(raw, key, target.value, condition, sending));
-    const isExpiryLost = isExpiring(target) && !isExpiring(latest);
+    const options = { ttlMs: ttlMs ?? undefined, ...condition };
+    const { revision } = await call(setOperation(raw, key, target.value, options, sending));
     const isUnchanged = isSameValue && keepTtl;
     return {
       type: 'put',
       revision,
       restored: target.revision,
-      ...(isExpiryLost && { isExpiryLost }),
       ...(isExpiryKept && { isExpiryKept }),
       ...(isUnchanged && { isUnchanged }),
     };
   }
+  if (hasNewTtl)
+    throw invalidArgument(
+      'ttlMs',
+      `ttlMs needs an earlier value, but ${JSON.stringify(key)} did not exist then; choose a revision from its history, or omit ttlMs to delete the key`,
+    );
   if (ifRevision === undefined) return { type: 'delete', isUnchanged: true };
   await call(deleteOperation(raw, key, { ifRevision }, sending));
   return { type: 'delete' };

@@ -111,7 +111,7 @@ test('a revert says when it leaves the key as it was, and does not skip back', a
   t.like(await kv.revert('a', { to: deletion!.revision }), { type: 'delete', isUnchanged: true });
 });
 
-longTest('a revert takes back an expiry or a lease, and says when it cannot put one back', async (t) => {
+longTest('a revert takes back an expiry or a lease, and needs ttlMs to put one back', async (t) => {
   const { admin, compact } = await start(t);
   await admin.keepHistory('config/');
   const kv = admin.namespace('config/');
@@ -124,9 +124,11 @@ longTest('a revert takes back an expiry or a lease, and says when it cannot put 
     await kv.set('a', 'good');
     await kv.set('a', 'bad', ending);
     await compact();
-    t.like(await kv.revert('a'), { isExpiryLost: undefined });
+    await kv.revert('a');
     t.is(await read(), 'good stays');
-    t.like(await kv.revert('a'), { isExpiryLost: true });
+    t.like(await t.throwsAsync(kv.revert('a')), { field: 'ttlMs' });
+    t.is(await read(), 'good stays');
+    await kv.revert('a', { ttlMs: null });
     t.is(await read(), 'bad stays');
 
     const { revision } = await kv.set('a', 'good', ending);
@@ -135,6 +137,39 @@ longTest('a revert takes back an expiry or a lease, and says when it cannot put 
     t.like(await kv.revert('a', { to: revision }), { isExpiryKept: true });
     t.is(await read(), 'good ends');
   }
+});
+
+test("a revert doesn't bring back an invitation or an election's key without a new expiry", async (t) => {
+  const { admin: kv } = await start(t);
+  const { revision } = await kv.set('invitation', 'abc', { ttlMs: '1h' });
+  await kv.delete('invitation');
+  await (await kv.election('chief').campaign('one')).resign();
+  const refusal = { code: 'invalid-argument', message: /would come back permanent; pass .*ttlMs.*null/ };
+  for (const key of ['invitation', 'chief']) await t.throwsAsync(kv.revert(key), refusal);
+  await t.throwsAsync(kv.revert('invitation', { to: revision }), refusal);
+  t.is(await kv.count(), 0);
+});
+
+test("a revert's ttlMs replaces the key's expiry and lease, and a deletion can't take one", async (t) => {
+  const { admin: kv } = await start(t);
+  const read = async () => {
+    const { value, ttlMs, lease } = (await kv.getEntry('a', { verbose: true }))!;
+    return [value, ttlMs && Math.round(ttlMs / 3_600_000), lease];
+  };
+  const { revision: to } = await kv.set('a', 'old', { ttlMs: '1h' });
+  t.like(await t.throwsAsync(kv.revert('a', { ttlMs: '1h' })), { field: 'ttlMs' });
+  await kv.delete('a');
+  for (const ttlMs of [0, 'soon']) t.like(await t.throwsAsync(kv.revert('a', { ttlMs })), { field: 'ttlMs' });
+  t.like(await kv.revert('a', { ttlMs: '2h' }), { type: 'put', restored: to, isExpiryKept: undefined });
+  t.deepEqual(await read(), ['old', 2, undefined]);
+  for (const ttlMs of [3 * 3_600_000, null]) {
+    await kv.set('a', 'old', { ttlMs: '1h', lease: await kv.leases.grant(3_600_000) });
+    t.like(await kv.revert('a', { ttlMs }), { isExpiryKept: undefined, isUnchanged: undefined });
+    t.deepEqual(await read(), ['old', ttlMs === null ? undefined : 3, undefined]);
+  }
+  t.like(await kv.revert('a', { to, ttlMs: null }), { isUnchanged: true });
+  await kv.set('new', '');
+  t.deepEqual(await kv.revert('new', { ttlMs: null }), { type: 'delete' });
 });
 
 test('a revert changes nothing if its version is unknown or gone, or if the key changes meanwhile', async (t) => {
