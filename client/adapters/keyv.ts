@@ -36,8 +36,6 @@ export interface KeyvQuorumEntry {
  * expired entries. Errors reject with a `KVError`, which Keyv emits as its `error` event.
  */
 export class KeyvQuorum extends EventEmitter {
-  /** Read by Keyv 5, which offers its iterator only for dialects that it knows. */
-  readonly opts: { readonly dialect: 'etcd'; readonly url: string };
   /**
    * Set by Keyv 5. Only declared: if a store has this property, Keyv 6 sets it instead of adding
    * the namespace to the keys, and two Keyvs on one store would read each other's entries.
@@ -45,10 +43,13 @@ export class KeyvQuorum extends EventEmitter {
   declare namespace?: string | undefined;
   /** The namespaces of other Keyvs on this store. */
   readonly #otherNamespaces = new Set<string | undefined>();
-  #isKeyv6 = false;
+  /** Stays undefined behind Keyv 6's `KeyvBridgeAdapter`, which reads neither of the getters. */
+  #keyvVersion: 5 | 6 | undefined;
+  readonly #opts: KeyvQuorum['opts'];
   /** Undefined if the store was given a client. */
   readonly #ownClient: KVClient | undefined;
   readonly #entries: KVClient;
+  #rawEntries: KVClient<Uint8Array> | undefined;
 
   /** @param kv a `KVClient` with any codec, such as an embedded node's client. */
   constructor(kv: AnyClient, options?: Pick<KeyvQuorumOptions, 'prefix'>);
@@ -70,13 +71,13 @@ export class KeyvQuorum extends EventEmitter {
     if (isClient(target)) {
       checkKnownOptions(options ?? {}, ['prefix'], '');
       this.#entries = openNamespace(target, options?.prefix ?? PREFIX_DEFAULT, { codec: codecs.string });
-      this.opts = { dialect: 'etcd', url: '' };
+      this.#opts = { dialect: 'etcd', url: '' };
       return;
     }
     const { prefix = PREFIX_DEFAULT, ...rest } = optionsOf(target, options);
     this.#ownClient = new KVClient(rest);
     this.#entries = openNamespace(this.#ownClient, prefix, { codec: codecs.string });
-    this.opts = {
+    this.#opts = {
       dialect: 'etcd',
       url: [rest.endpoints]
         .flat()
@@ -85,14 +86,20 @@ export class KeyvQuorum extends EventEmitter {
     };
   }
 
+  /** Only Keyv 5 reads this. It offers its iterator only for dialects that it knows. */
+  get opts(): { readonly dialect: 'etcd'; readonly url: string } {
+    this.#keyvVersion ??= 5;
+    return this.#opts;
+  }
+
   /** Only Keyv 6 reads this. */
   get capabilities(): undefined {
-    this.#isKeyv6 = true;
+    this.#keyvVersion = 6;
     return undefined;
   }
 
   get #isKeyv5(): boolean {
-    return !this.#isKeyv6 && this.listenerCount('error') > 0;
+    return this.#keyvVersion === 5 && this.listenerCount('error') > 0;
   }
 
   /**
@@ -117,12 +124,16 @@ export class KeyvQuorum extends EventEmitter {
 
   /** Reads several entries, up to 1,000 per round trip. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
+    return (await this.#read(this.#entries, keys)) as (Value | undefined)[];
+  }
+
+  async #read<V>(entries: KVClient<V>, keys: string[]): Promise<(V | undefined)[]> {
     const storedKeys = keys.map((key) => this.#storedKeysOf(key));
-    const values = await this.#entries.getMany(storedKeys.flat());
+    const values = await entries.getMany(storedKeys.flat());
     let end = 0;
     return storedKeys.map(({ length }) => {
       end += length;
-      return values.slice(end - length, end).find((value) => value !== undefined) as Value | undefined;
+      return values.slice(end - length, end).find((value) => value !== undefined);
     });
   }
 
@@ -173,11 +184,12 @@ export class KeyvQuorum extends EventEmitter {
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.getMany([key]))[0] !== undefined;
+    return (await this.hasMany([key]))[0] === true;
   }
 
   async hasMany(keys: string[]): Promise<boolean[]> {
-    return (await this.getMany(keys)).map((value) => value !== undefined);
+    this.#rawEntries ??= this.#entries.namespace('', { codec: codecs.bytes });
+    return (await this.#read(this.#rawEntries, keys)).map((value) => value !== undefined);
   }
 
   /**

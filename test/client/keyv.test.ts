@@ -58,6 +58,12 @@ test('Keyv 5: a namespace may be changed before clear', async (t) => {
   t.deepEqual(await keys(), ['keyv/a:k']);
 });
 
+test('Keyv 5: deleteMany returns one answer, also from a store that was set later', async (t) => {
+  const keyv = new Keyv5({ namespace: '' });
+  keyv.store = (await setUp(t)).adapter();
+  t.false(await keyv.deleteMany(['missing']));
+});
+
 test('Keyv 5 without key prefixes', async (t) => {
   const { adapter } = await setUp(t);
   const [a, b] = ['a', 'b'].map(

@@ -37,3 +37,11 @@ test6('Keyv 6: entries of version 0.1.0 are found', async (t) => {
   const store = new keyv6!.KeyvBridgeAdapter(adapter(), { namespaceSeparator: ':' });
   t.is(await new keyv6!.Keyv({ store, namespace: 'a' }).get('k'), 'keyv/a:k');
 });
+
+test6("Keyv 6: through the manual's bridge, deleteMany answers for each key", async (t) => {
+  const { adapter } = await setUp(t);
+  const store = new keyv6!.KeyvBridgeAdapter(adapter(), { namespaceSeparator: ':' });
+  const keyv = new keyv6!.Keyv({ store, namespace: 'a' });
+  await keyv.set('present', 'v');
+  t.deepEqual(await keyv.deleteMany(['present', 'missing']), [true, false]);
+});
