@@ -57,6 +57,28 @@ export function dateError(date: unknown): string | undefined {
   return isSeconds ? 'looks like seconds since 1970; multiply it by 1000' : undefined;
 }
 
+/** As microseconds, these are the years 2001 to 2096. As milliseconds, they begin in 33658. */
+const MICROSECONDS = { min: 1e15, end: 4e15 };
+
+function looksLikeMicroseconds(date: number): boolean {
+  return date >= MICROSECONDS.min && date < MICROSECONDS.end;
+}
+
+/** Like `dateError`, for a date that a caller chooses. A stored date may fail this check. */
+export function newDateError(date: unknown): string | undefined {
+  return typeof date === 'number' && looksLikeMicroseconds(date)
+    ? 'looks like microseconds since 1970; divide it by 1000'
+    : dateError(date);
+}
+
+/**
+ * The date with which a stored key can be written again. Dividing a date that was given in
+ * microseconds could delete a key that exists, so the key stays until the year 33658 instead.
+ */
+export function toWritableDate(stored: number): number {
+  return looksLikeMicroseconds(stored) ? MICROSECONDS.min - 1 : stored;
+}
+
 /** The order is part of the log's format: a new option goes to the end of its operation. */
 export const WRITE_OPTIONS = {
   set: {

@@ -4,8 +4,8 @@ import { keyError, mayOverlap } from '../../api/limits.js';
 import {
   CONDITIONS,
   PAUSE_NEEDS_TTL,
-  dateError,
   listOptions,
+  newDateError,
   type OptionKind,
   type WireOptions,
   type WriteName,
@@ -160,7 +160,7 @@ export function checkDate(name: string, value: unknown): number {
   const date = isDate(value) ? value.getTime() : value;
   if (typeof date !== 'number' || Number.isNaN(date))
     throw invalidArgument(name, `${name} must be a valid Date, or milliseconds since 1970`);
-  const fault = dateError(Math.ceil(date));
+  const fault = newDateError(Math.ceil(date));
   if (fault !== undefined) throw invalidArgument(name, `${name} ${fault}`);
   if (typeof value === 'number' && value < DATE_NUMBER_MIN)
     throw invalidArgument(name, `${name} is too small for milliseconds since 1970; pass a Date`);
@@ -202,7 +202,7 @@ export function encodeOptions<Name extends WriteName>(
   if ('expiresAt' in fields && 'ttlMs' in fields)
     throw invalidArgument(
       'expiresAt',
-      "expiresAt can't be combined with ttlMs; pass one of them, such as entry.expiresAt to copy an entry's expiry",
+      "expiresAt can't be combined with ttlMs; pass one of them, or to copy an entry's expiry, see RULES.md#copy-an-expiry in the SDK's package",
     );
   if ('pauseTtl' in fields && fields['ttlMs'] === undefined)
     throw invalidArgument('pauseTtl', `pauseTtl ${PAUSE_NEEDS_TTL}`);

@@ -3,6 +3,7 @@ import { KVClient } from 'quorumkv-client';
 import { kv as run } from '../apps/cli/kv.js';
 import { assertProblem, postJson, startNode } from '../server/http/harness.js';
 import { longTest } from '../support/size.js';
+import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
 test('expire moves or removes the end of a key, and never creates one', async (t) => {
@@ -43,6 +44,30 @@ test('POST /expire takes only a time to live or null, so that no mistake removes
     t.regex(detail, ttlMs === undefined ? /use null/ : /whole number of milliseconds/);
   }
   t.deepEqual(service.proposed, []);
+});
+
+test('the SDK and HTTP refuse a date in microseconds, and take the dates on both sides', async (t) => {
+  const { url, service } = await startNode(t);
+  const kv = clientOf(t, url);
+  const raw = { method: 'PUT', headers: { 'content-type': 'application/octet-stream' }, body: 'v' };
+  for (const expiresAt of [1e15, 1_799_524_615_413_007, 4e15 - 1]) {
+    const refusal = { code: 'invalid-argument', message: /^\w+ looks like microseconds .*divide it by 1000/ };
+    await t.throwsAsync(kv.set('a', '', { expiresAt }), refusal);
+    await t.throwsAsync(kv.increment('a', 1, { expiresAt }), refusal);
+    await t.throwsAsync(kv.expire('a', new Date(expiresAt)), refusal);
+    await t.throwsAsync(kv.queue('q').enqueue('', { runAt: expiresAt }), refusal);
+    for (const response of [
+      await postJson(`${url}/set`, { key: 'a', value: '', expiresAt }),
+      await postJson(`${url}/expire`, { key: 'a', expiresAt }),
+      await fetch(`${url}/kv/a?expiresAt=${expiresAt}`, raw),
+    ])
+      t.regex((await assertProblem(t, response, 400, 'bad-request', 'expiresAt')).detail, /microseconds/);
+  }
+  t.is((await service.entries()).size, 0);
+  for (const expiresAt of [1e15 - 1, 4e15, 8.64e15]) {
+    await kv.set('a', '', { expiresAt });
+    t.like(await kv.getEntry('a'), { expiresAt });
+  }
 });
 
 test('concurrent heartbeats with pauseTtl share a request and a log entry', async (t) => {

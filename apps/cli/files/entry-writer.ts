@@ -5,6 +5,7 @@ import { ConflictError, SessionExpiredError, TooLargeError, type KVEntry } from 
 import { TXN_OPS_MAX } from '../../../api/limits.js';
 import { isTimedJobKey } from '../../../api/queues.js';
 import { decodeLockHolder } from '../../../api/types/locks.js';
+import { toWritableDate } from '../../../api/write-options.js';
 import type { Context } from '../context.js';
 import type { Value } from '../value.js';
 import type { Entry } from './entry.js';
@@ -67,7 +68,7 @@ export class EntryWriter {
       // With a unit, the SDK accepts even a stored TTL that looks like a timestamp.
       ttlMs: ttlMs === undefined ? undefined : `${ttlMs}ms`,
       pauseTtl,
-      expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt),
+      expiresAt: expiresAt === undefined ? undefined : new Date(toWritableDate(expiresAt)),
     };
     const isJob = isTimedJobKey(key);
     let live = this.#isReplacing && !isJob ? await this.#read(key) : undefined;

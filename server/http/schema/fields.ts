@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { PORT_MAX } from '../../../configs/address.js';
 import { KEY_BYTES_MAX, TTL_MS_MAX, keyError, ttlError } from '../../../api/limits.js';
 import { CONSISTENCIES } from '../../../api/types.js';
-import { DATE_MS_MAX, PAUSE_NEEDS_TTL, dateError } from '../../../api/write-options.js';
+import { DATE_MS_MAX, PAUSE_NEEDS_TTL, dateError, newDateError } from '../../../api/write-options.js';
 import { toInt64 } from '../../../state-machine/kv/codec/integers.js';
 
 export function object<Shape extends z.ZodRawShape>(shape: Shape) {
@@ -123,15 +123,22 @@ export const leaseField = customField<string>(leaseError)
   .meta({ description: 'The id of a lease', type: 'string', pattern: LEASE_ID.source })
   .transform((id) => toInt64(BigInt(id)));
 
-export const dateField = customField<number>(dateError).meta({
+const DATE_META = {
   type: 'integer',
   minimum: 0,
   maximum: DATE_MS_MAX,
-});
+} as const;
+
+/** For a date that a worker may repeat from a stored step. */
+export const dateField = customField<number>(dateError).meta(DATE_META);
+
+export const newDateField = customField<number>(newDateError).meta(DATE_META);
 
 /** 0 is what Go sends for an unset number, and it would delete the key. */
 function expiryError(date: unknown): string | undefined {
-  return date === 0 ? 'must not be 0; omit it for no date, or pass 1 to expire the key now' : dateError(date);
+  return date === 0
+    ? 'must not be 0; omit it for no date, or pass 1 to expire the key now'
+    : newDateError(date);
 }
 
 export const expiryField = customField<number>(expiryError).meta({

@@ -34,6 +34,7 @@ import {
   base64Field,
   booleanField,
   dateField,
+  newDateField,
   flagField,
   boundaryField,
   consistencyField as consistency,
@@ -115,7 +116,7 @@ const newJob = {
   ),
   delayMs: duration('The job joins the queue after this many milliseconds').default(0),
   runAt: optional(
-    dateField.describe(
+    newDateField.describe(
       'Instead of delayMs: the job joins the queue at this date, in milliseconds since 1970. A past ' +
         'date means now',
     ),

@@ -1,5 +1,6 @@
 /** Writes planned changes, each only if its key is still as it was in the comparison. */
 
+import { toWritableDate } from '../../../../api/write-options.js';
 import type { Context } from '../../context.js';
 import type { Change } from './plan.js';
 
@@ -37,8 +38,8 @@ export async function applyBatch(
       if (change.action === 'delete') transaction.delete(change.key);
       else if (change.pausedTtlMs !== undefined)
         transaction.set(change.key, change.value, { ttlMs: `${change.pausedTtlMs}ms`, pauseTtl: true });
-      else if (change.hasDate === true)
-        transaction.set(change.key, change.value, { expiresAt: change.expiresAtMs });
+      else if (change.hasDate === true && change.expiresAtMs !== undefined)
+        transaction.set(change.key, change.value, { expiresAt: toWritableDate(change.expiresAtMs) });
       else transaction.set(change.key, change.value, { ttlMs: formatTimeLeft(change.expiresAtMs) });
     }
     const result = await transaction.commit({ signal });
