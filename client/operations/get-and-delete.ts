@@ -46,11 +46,16 @@ async function takeInSlot<V>(
   const limit = slot.startTimeLimit();
   const limits = () => limit.takeCallOptions(signal);
   const read = (body: ResponseBody) => entryIfFound(raw, body);
-  const decodeOrPutBack = async ({ value, ttlMs, lease }: KVEntry<Uint8Array>): Promise<V> => {
+  const decodeOrPutBack = async ({ value, ttlMs, pauseTtl, lease }: KVEntry<Uint8Array>): Promise<V> => {
     try {
       return decodeValue(namespace.codec, key, value);
     } catch (error) {
-      const options = { ifAbsent: true, lease, ttlMs: ttlMs === undefined ? undefined : `${ttlMs + 1}ms` };
+      const options = {
+        ifAbsent: true,
+        lease,
+        pauseTtl,
+        ttlMs: ttlMs === undefined ? undefined : `${ttlMs + 1}ms`,
+      };
       // After a conflict, the value would have been overwritten, or deleted with its lease.
       await raw.call(setOperation(raw, key, value, options, sending), {}).catch((refusal: unknown) => {
         if (!(refusal instanceof ConflictError)) throw refusal;

@@ -75,12 +75,13 @@ test('a refused value also stays, with its expiry, if it was written after the r
   await kv.set('n/a', '1');
   node.script(
     store.step,
-    (...request) => void other.set('n/a', '{', { ttlMs: '1h' }).then(() => store.step(...request)),
+    (...request) =>
+      void other.set('n/a', '{', { ttlMs: '1h', pauseTtl: true }).then(() => store.step(...request)),
     store.step,
   );
   await t.throwsAsync(kv.namespace('n/', { codec: codecs.json() }).getAndDelete('a'), {
     code: 'bad-response',
   });
   const entry = await other.getEntry('n/a');
-  t.deepEqual([entry?.value, Math.round(entry!.ttlMs! / 60_000)], ['{', 60]);
+  t.deepEqual([entry?.value, Math.round(entry!.ttlMs! / 60_000), entry?.pauseTtl], ['{', 60, true]);
 });

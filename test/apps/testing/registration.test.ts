@@ -42,6 +42,20 @@ for (const outage of ['12s', '1h'])
     t.deepEqual(await readHistory(), ['a']);
   });
 
+longTest('a registration of 5 s outlasts outages that begin at any time between its renewals', async (t) => {
+  const { cluster, kv, readHistory } = setUp();
+  const registration = await cluster.until(() => kv.register('web/1', 'a', { ttlMs: '5s' }));
+  recordChanges(registration);
+  for (let round = 0; round < 10; round += 1) {
+    cluster.crash('n1');
+    await cluster.skip(3000 + round * 2700);
+    cluster.heal();
+    await cluster.run(6000 + round * 170);
+    t.true(registration.isRegistered);
+  }
+  t.deepEqual(await readHistory(), ['a']);
+});
+
 test('a registered key returns after it is deleted, and after its lease has ended', async (t) => {
   const { cluster, kv, other, readHistory } = setUp();
   const changes = recordChanges(await cluster.until(() => kv.register('web/1', 'a', { ttlMs: '1h' })));
