@@ -73,28 +73,31 @@ test('the recipe copies an expiry that the transaction has set itself', async (t
 });
 
 for (const pauseTtl of [false, true])
-  tableTest(`the recipe's copy of a key that is just expiring ends too, with pauseTtl: ${pauseTtl}`, async (t) => {
-    const { node, kv, other } = await start(t);
-    const expiry = { ttlMs: 1000, pauseTtl };
-    await kv.set('outside', '', expiry);
-    const entry = (await kv.getEntry('outside', { verbose: true }))!;
-    await node.pass(1000);
-    await kv.set('copies/late', '', copyExpiry(entry));
-    await kv.set('copies/zero', '', copyExpiry({ key: 'zero', value: '', ttlMs: 0 }));
+  tableTest(
+    `the recipe's copy of a key that is just expiring ends too, with pauseTtl: ${pauseTtl}`,
+    async (t) => {
+      const { node, kv, other } = await start(t);
+      const expiry = { ttlMs: 1000, pauseTtl };
+      await kv.set('outside', '', expiry);
+      const entry = (await kv.getEntry('outside', { verbose: true }))!;
+      await node.pass(1000);
+      await kv.set('copies/late', '', copyExpiry(entry));
+      await kv.set('copies/zero', '', copyExpiry({ key: 'zero', value: '', ttlMs: 0 }));
 
-    await kv.set('inside', '', expiry);
-    let runs = 0;
-    await kv.transact(async (tx) => {
-      // After a listing whose range then changes, the run stays at its revision, and sees the key.
-      await tx.count({ prefix: 'listed/' });
-      runs += 1;
-      if (runs === 1) await other.set('listed/a', '').then(() => node.pass(1500));
-      const found = await tx.getEntry('inside');
-      if (found !== undefined) tx.set('copies/inside', '', copyExpiry(found));
-    });
-    await node.pass(2000);
-    t.is(await kv.count({ prefix: 'copies/' }), 0);
-  });
+      await kv.set('inside', '', expiry);
+      let runs = 0;
+      await kv.transact(async (tx) => {
+        // After a listing whose range then changes, the run stays at its revision, and sees the key.
+        await tx.count({ prefix: 'listed/' });
+        runs += 1;
+        if (runs === 1) await other.set('listed/a', '').then(() => node.pass(1500));
+        const found = await tx.getEntry('inside');
+        if (found !== undefined) tx.set('copies/inside', '', copyExpiry(found));
+      });
+      await node.pass(2000);
+      t.is(await kv.count({ prefix: 'copies/' }), 0);
+    },
+  );
 
 test('the refusal of ttlMs with expiresAt leads to the recipe', async (t) => {
   const both = clientOf(t, 'localhost:1').set('a', '', { ttlMs: 5, expiresAt: 2e12 });
