@@ -87,7 +87,7 @@ for (const pauseTtl of [false, true])
       await kv.set('inside', '', expiry);
       let runs = 0;
       await kv.transact(async (tx) => {
-        // After a listing whose range then changes, the run stays at its revision, and sees the key.
+        // Once a listed range has changed, the run stays at its revision, and sees the key.
         await tx.count({ prefix: 'listed/' });
         runs += 1;
         if (runs === 1) await other.set('listed/a', '').then(() => node.pass(1500));
