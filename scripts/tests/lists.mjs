@@ -11,41 +11,17 @@ const within = (folder, names) => names.map((name) => `${folder}/${name}`);
  * names it.
  */
 export const SUITES = {
-  testing: ['apps/testing', 'robustness/simulation'],
-  http: [
-    'server/http',
-    'server/etcd',
-    'server/rpc',
-    'apps/gateway',
-    'apps/manager',
-    'robustness/fuzz',
-    'server/overload',
-  ],
   nodes: [
-    'server/startup',
-    'server/backups',
-    'server/engine',
-    'apps/cli/edits',
-    'client/mirror-rights',
-    'server/restart',
-    'backup/restore',
-    'server/embedded',
+    ...within('server', ['http', 'etcd', 'rpc', 'overload', 'startup', 'backups', 'engine', 'restart']),
+    ...['server/embedded', 'apps/gateway', 'apps/manager', 'robustness/fuzz'],
+    ...['apps/cli/edits', 'client/mirror-rights', 'backup/restore'],
   ],
+  client: ['client', 'apps/testing', 'robustness/simulation'],
   programs: [
-    'apps/cli',
-    'client/bullmq',
-    'client/identity',
-    'scripts',
-    'docs',
-    'configs',
-    'system',
-    'apps/console',
-    'style',
+    ...['apps/cli', 'apps/console', 'scripts', 'docs', 'configs', 'system', 'style'],
+    ...['persistence', 'snapshot', 'backup'],
   ],
-  service: ['server'],
-  client: ['client'],
-  storage: ['persistence', 'snapshot', 'backup'],
-  core: ['raft', 'membership', 'state-machine', 'store', 'robustness/linearizability'],
+  core: ['server', 'raft', 'membership', 'state-machine', 'store', 'robustness/linearizability'],
 };
 
 /**
@@ -130,7 +106,7 @@ export const LONGEST = [
   ...within('real', ['mistakes/files', 'packages', 'slow/programs', 'manual', 'slow/integration']),
   ...within('real', ['upgrade', 'slow/backups', 'slow/simulation', 'slow/cli', 'jobs/transfers']),
   ...within('real', ['slow/startup', 'mistakes/addresses', 'etcdctl', 'helm', 'kept-changes/story']),
-  ...['real/upgrade-data', 'http', 'storage', 'nodes', 'client', 'programs', 'testing', 'service', 'core'],
+  ...['real/upgrade-data', 'nodes', 'client', 'programs', 'core'],
 ];
 
 /**

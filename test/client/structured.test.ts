@@ -12,7 +12,7 @@ import { bySize, longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
-const SEEDED = { seed: 1, numRuns: bySize({ short: 500, long: 20_000 }) };
+const SEEDED = { seed: 1, numRuns: bySize({ short: 150, long: 20_000 }) };
 const LONG = '106242075399214372653';
 
 const codec = structured();

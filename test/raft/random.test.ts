@@ -13,7 +13,7 @@ import type { Setup } from './toy-node.js';
 import { Cluster } from './cluster.js';
 import { prng, text } from './tools.js';
 
-const SEEDS = bySize({ short: 20, long: 250 });
+const SEEDS = bySize({ short: 8, long: 250 });
 const STEPS = 400;
 
 function setupOf(seed: number, random: () => number): Setup {

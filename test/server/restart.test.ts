@@ -3,15 +3,12 @@ import { longTest } from '../support/size.js';
 import { KVClient } from 'quorumkv-client';
 import { startCluster } from '../support/cluster.js';
 import { checkWrites, startLoad } from '../support/load.js';
-import { shared } from '../support/shared-fixture.js';
 import { WAIT_MS } from '../support/wait-for.js';
-
-const started = shared((scope) => startCluster(scope));
 
 test.serial(
   'three nodes serve the plain routes and the SDK, before and after their leader is killed',
   async (t) => {
-    const cluster = await started();
+    const cluster = await startCluster(t);
     const { http } = cluster;
     const kv = new KVClient({ endpoints: [...cluster.urls], timeoutMs: WAIT_MS });
     t.teardown(() => kv.close());
@@ -42,8 +39,7 @@ test.serial(
 );
 
 longTest.serial('every acknowledged write survives kill -9 of all nodes under load', async (t) => {
-  const cluster = await started();
-  for (const id of cluster.ids) if (!cluster.isRunning(id)) await cluster.restart(id);
+  const cluster = await startCluster(t);
   const load = startLoad(t, cluster, 24);
   for (let round = 1; round <= 2; round += 1) {
     const before = load.acknowledged();

@@ -59,7 +59,12 @@ for (const [name, codec] of [
   ['compressed', ZLIB_CODEC],
 ] as const) {
   tableTest(`${name}: written snapshots can be read`, async (t) => {
-    for (const rows of [[], rowsOf(1, 0), rowsOf(3, 200_000), rowsOf(5000, 60)]) {
+    for (const rows of [
+      [],
+      rowsOf(1, 0),
+      rowsOf(3, 200_000),
+      rowsOf(bySize({ short: 1200, long: 5000 }), 60),
+    ]) {
       const bytes = await sample(rows, codec);
       const found = await rowsFrom(bytes, codec);
       t.deepEqual(found.rows, rows);

@@ -17,6 +17,7 @@ import { closed, nextOf, viewOf } from '../support/contracts/state-restore.js';
 import { batchOf, scanOf, written } from '../support/contracts/state-store.js';
 import { anyEngine as engine } from '../persistence/engines.js';
 import { inTemporaryDirectory, unexpected } from '../persistence/directories.js';
+import { bySize } from '../support/size.js';
 import {
   APPLIED,
   PLAIN,
@@ -54,7 +55,7 @@ async function contentOf(state: StateStore): Promise<{ rows: unknown; applied: u
 
 test('a restored state equals the original, on real disks, during writes', (t) =>
   inTemporaryDirectory(async (root) => {
-    const rows = rowsOf(3000, 120);
+    const rows = rowsOf(bySize({ short: 1000, long: 3000 }), 120);
     const first = await openDiskStateStore({
       engine,
       directory: path.join(root, 'first'),

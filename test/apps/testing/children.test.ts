@@ -108,11 +108,12 @@ const JOINS: Record<string, (calls: Promise<unknown>[], job: Job) => Promise<unk
 for (const [name, join] of thinOut(Object.entries(JOINS), 4))
   test(`one retry of a dead parent repeats all children that have failed, and no other: ${name}`, async (t) => {
     const { cluster, queue, parts, work, result, callMany, findChild } = await setUpParent();
+    const children = bySize({ short: 6, long: 40 });
     const runs: string[] = [];
     parts.work(({ value }) => {
-      if (runs.push(value) <= 40 && Number(value) % 2 === 0) throw new Error('down');
+      if (runs.push(value) <= children && Number(value) % 2 === 0) throw new Error('down');
     }, QUIET);
-    work((job) => join(callMany(job, 40), job), { idleMs: 0 });
+    work((job) => join(callMany(job, children), job), { idleMs: 0 });
     await t.throwsAsync(result(), { code: 'job-dead', message: /the child "c\d+" is dead: down|some/ });
     t.is((await cluster.until(() => queue.get('p')))?.attempt, name.includes('own') ? 3 : 1);
     const first = await findChild();
@@ -120,8 +121,8 @@ for (const [name, join] of thinOut(Object.entries(JOINS), 4))
     await cluster.run('1s');
     await cluster.until(() => queue.retry('p'));
     await result();
-    t.is(runs.length, 60);
-    t.like(await cluster.until(() => parts.stats()), { ...EMPTY, completed: 40 });
+    t.is(runs.length, 1.5 * children);
+    t.like(await cluster.until(() => parts.stats()), { ...EMPTY, completed: children });
   });
 
 longTest('a parent of many children runs a few times, and lists each of them once', async (t) => {

@@ -99,7 +99,7 @@ async function runOrder({ options, strike, snoozes }: Stop, shape: (typeof SHAPE
 
 for (const [name, stop] of thinOut(Object.entries(GOING_ON), 7))
   test(`after ${name}, only the run that finishes the job reaches the finally`, async (t) => {
-    for (const [shape, run] of Object.entries(SHAPES)) {
+    for (const [shape, run] of thinOut(Object.entries(SHAPES), 4)) {
       const expected = ['defer', `finally in the ${stop.inTime?.test(shape) ? 'first' : 'later'} run`];
       t.deepEqual(await runOrder(stop, run), expected, shape);
     }
@@ -107,7 +107,7 @@ for (const [name, stop] of thinOut(Object.entries(GOING_ON), 7))
 
 for (const [name, stop] of thinOut(Object.entries(OVER), 2))
   test(`after ${name}, the handler reaches its catch and its finally`, async (t) => {
-    for (const [shape, run] of Object.entries(SHAPES))
+    for (const [shape, run] of thinOut(Object.entries(SHAPES), 5))
       t.deepEqual(await runOrder(stop, run), ['catch', 'defer', 'finally in the first run'], shape);
   });
 

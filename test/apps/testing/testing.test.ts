@@ -7,7 +7,7 @@ import { simulateCluster } from '../../../apps/testing/index.js';
 import { Random } from '../../../apps/testing/random.js';
 import { isSpare } from '../../../raft/replication/thrifty.js';
 import type { LeaderState } from '../../../raft/state.js';
-import { longTest, thinOut } from '../../support/size.js';
+import { bySize, longTest, thinOut } from '../../support/size.js';
 
 /** A typical application: it increments a counter, conditional on its revision. */
 async function increment(kv: SimulatedKV, key: string): Promise<void> {
@@ -175,7 +175,7 @@ for (const seed of thinOut([1, 2], 2))
       const cluster = simulateCluster({ seed, faults, faultsEveryMs: 100 });
       const kv = cluster.client({ timeoutMs: 60_000 });
       const { id } = await cluster.until(() => kv.lease());
-      for (let round = 0; round < 10; round += 1) {
+      for (let round = 0; round < bySize({ short: 4, long: 10 }); round += 1) {
         const results = await cluster.until(() =>
           Promise.all([
             kv.deletePrefix('n', { allowOverlap: true }).then(() => 0),

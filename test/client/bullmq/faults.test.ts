@@ -12,7 +12,7 @@ import { createFlow, createInstance } from './instance.js';
 
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const SEEDS = Number(process.env['BULLMQ_SEEDS'] ?? bySize({ short: 1, long: 2 }));
-const FLOWS = bySize({ short: 3, long: 6 });
+const FLOWS = bySize({ short: 2, long: 6 });
 
 /** The errors that a fault explains. */
 function ignoreExpected(error: unknown): undefined {

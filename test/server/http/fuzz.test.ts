@@ -93,7 +93,7 @@ test('random requests are answered, or refused with the invalid field', async (t
       t.is(problem.outcome, 'not-applied');
       t.is(service.proposed.length, before, 'something was proposed of what was refused');
     }),
-    { numRuns: bySize({ short: 150, long: 1500 }) },
+    { numRuns: bySize({ short: 60, long: 1500 }) },
   );
   t.true(statuses.has(200) && statuses.has(400));
 });

@@ -19,6 +19,7 @@ import {
 } from '../../../state-machine/kv/older-formats/history.js';
 import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, type Row } from '../../../state-machine/kv/rows.js';
 import { Machine } from '../machine.js';
+import { bySize } from '../../support/size.js';
 
 const LEASE = 1;
 
@@ -181,7 +182,7 @@ test('after any sequence of commands, a history of format 4 has correct counters
         most = Math.max(most, there.length);
       }
     }),
-    { numRuns: 500 },
+    { numRuns: bySize({ short: 250, long: 500 }) },
   );
   t.true(most > 3);
   t.true(known > 100);

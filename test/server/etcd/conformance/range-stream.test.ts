@@ -11,7 +11,7 @@ import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { toJson } from '../../../../server/etcd/protocol/gateway/json.js';
 import { shared } from '../../../support/shared-fixture.js';
 import { peersOf, testNodes } from '../../startup/nodes.js';
-import { longTest } from '../../../support/size.js';
+import { bySize, longTest } from '../../../support/size.js';
 import { Gateway } from './checks.js';
 
 type Chunk = Received<'RangeResponse'>;
@@ -21,7 +21,7 @@ const rangeOf = (folder: string) => ({
   key: Buffer.from(`${folder}/`),
   range_end: Buffer.from(`${folder}0`),
 });
-const SMALL_KEYS = 2500;
+const SMALL_KEYS = bySize({ short: 200, long: 2500 });
 /** Of 1 MiB each: far more than a client that does not read lets a node send. */
 const LARGE_KEYS = 40;
 

@@ -1,24 +1,29 @@
 /** The `Lock` and `Election` services on a cluster in one process. */
 
 import test, { type ExecutionContext } from 'ava';
-import type { LeaseId } from '../../../../state-machine/kv/codec/integers.js';
-import { ServiceError } from '../../../../api/service-error.js';
-import { restrictTo } from '../../access/restrict.js';
-import type { AccessRule } from '../../../../api/types.js';
-import { KeyRights } from '../../../../server/access/key-rights.js';
-import { concurrencyHandlers } from '../../../../server/etcd/concurrency.js';
-import { decode, encode } from '../../../../api/etcd/codec.js';
-import { etcdErrorOf } from '../../../../server/etcd/protocol/status.js';
-import { watchHandlers } from '../../../../server/etcd/watch/handlers.js';
-import { EtcdCall } from '../../../../server/etcd/protocol/etcd-call.js';
-import type { Message } from '../../../../api/etcd/messages.js';
-import type { ClientService } from '../../../../server/service/service.js';
-import { startCluster, type TestNode } from '../../cluster.js';
+import type { LeaseId } from '../../../state-machine/kv/codec/integers.js';
+import { ServiceError } from '../../../api/service-error.js';
+import { restrictTo } from '../access/restrict.js';
+import type { AccessRule } from '../../../api/types.js';
+import { KeyRights } from '../../../server/access/key-rights.js';
+import { concurrencyHandlers } from '../../../server/etcd/concurrency.js';
+import { decode, encode } from '../../../api/etcd/codec.js';
+import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
+import { watchHandlers } from '../../../server/etcd/watch/handlers.js';
+import { EtcdCall } from '../../../server/etcd/protocol/etcd-call.js';
+import type { Message } from '../../../api/etcd/messages.js';
+import type { ClientService } from '../../../server/service/service.js';
+import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 
 const name = Buffer.from('l');
-const cluster = await startCluster();
-const { clock } = cluster;
-await cluster.leader();
+let cluster: Cluster;
+let clock: Cluster['clock'];
+
+test.before(async () => {
+  cluster = await startCluster();
+  ({ clock } = cluster);
+  await cluster.leader();
+});
 
 interface PendingCall<T> {
   readonly call: EtcdCall;
